@@ -425,6 +425,14 @@ export class Replica<Op, Value> {
   }
 
   /**
+   * True if the peer that answered `request` has not let this replica in, and would with the next request. That request
+   * is due at once, since the peer's floor rises each time it attests.
+   */
+  mayEnter(request: PullRequest, { seen, standing: { floor } }: PullBatch<Op>): boolean {
+    return request.clock < floor && floor <= this.#members.attested && this.lastOwn === 0 && !seen.has(this.origin);
+  }
+
+  /**
    * Notes what a peer claims of this replica's writes. False if that shows that another process gives stamps under its
    * origin.
    */

@@ -439,7 +439,8 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     const known = batch.seen.clone();
     if (link?.isDetour !== true) known.merge(request.seen);
     link?.heardFrom(batch.from, known);
-    if (outcome.fresh) this.#tellNeighbours();
+    if (outcome.fresh || wasBehind) this.#tellNeighbours();
+    if (link?.isDetour === false && this.#replica.mayEnter(request, batch)) link.pull(() => undefined);
   }
 
   /** Prunes in steps, so that no call waits long. */

@@ -1,6 +1,6 @@
 import type { Address } from '../base/address.js';
 import { BaristaError, type ErrorCode } from '../base/errors.js';
-import type { Origin, ReplicaId } from '../base/ids.js';
+import { incarnationOf, type Origin, type ReplicaId } from '../base/ids.js';
 import { ORIGINS_MAX } from '../base/limits.js';
 import { type Done, fail, type Outcome, type Refused, succeed } from '../base/outcome.js';
 import type { Cancel, Clock, Timers } from '../base/time.js';
@@ -134,6 +134,8 @@ export class Link<Op> {
   #drift: Drift | null = null;
   /** True if the last batch could not be used, or only in part, or if a failing disk kept it from arriving. */
   #unusable = false;
+  /** The latest incarnation under which the peer has spoken. */
+  #incarnation = 0;
   /** When the pull under way began, in milliseconds. */
   #begunAt = 0;
   /** The number of writes and snapshot entries that the pull under way has taken. */
@@ -331,6 +333,12 @@ export class Link<Op> {
 
   /** Records that the peer is present, and that it holds `vector` or was notified of it. */
   heardFrom(origin: Origin, vector: VersionVector): void {
+    const incarnation = incarnationOf(origin);
+    if (incarnation > this.#incarnation) {
+      this.#incarnation = incarnation;
+      // The peer has rejoined so that its writes can be taken. By the next period they may be too old again.
+      this.#unusable = false;
+    }
     this.#notifier.heardFrom(origin, vector);
   }
 

@@ -160,6 +160,33 @@ describe('replicas that exchange by themselves', () => {
     expectEqual([a, b, c], ['shared', 'meanwhile', 'only c had this', 'and this']);
   });
 
+  test('take the writes of one that has rejoined at once, since they are too old again by the next period', () => {
+    const SELDOM = { antiEntropyMs: 12 * WINDOW_MS };
+    const [a, away, gone] = ['a', 'away', 'gone'].map((id) => start(id)) as [Node, Node, Node];
+    const [b, c] = ['b', 'c'].map((id) => start(id, SELDOM)) as [Node, Node];
+    chain([away, a, b]);
+    chain([c, gone]);
+    put(b, 'folded', 1);
+    put(c, 'folded apart', 1);
+    world.sleep(4 * SELDOM.antiEntropyMs);
+    cut(c, gone);
+    retire(c, gone);
+    // From here on a and b attest again and again, so their floor rises.
+    cut(away, a);
+    put(a, 'kept', 2);
+    // The periodic pulls of the two are more than a retry window apart.
+    for (const [node, { id, host }] of [
+      [c, b],
+      [b, c],
+    ] as const) {
+      world.answer<void>((done) => node.line.link({ peer: id, address: host.address, incarnation: null }, 1_000, done));
+      world.sleep(4 * WINDOW_MS);
+    }
+    world.sleep(3 * SELDOM.antiEntropyMs);
+    expect(world.said.filter((line) => line.includes('rejoins as'))).toEqual(['c: c#1 rejoins as c#2']);
+    expectEqual([a, b, c], ['folded', 'folded apart', 'kept']);
+  });
+
   test('give the base store to who joins late, also by way of another that joined late', () => {
     const [a, b] = [start('a'), start('b')];
     world.link(a, b);

@@ -47,9 +47,9 @@ if (isDue) {
     format: 'cjs',
     outExtension: { '.js': '.cjs' },
     define: { ...options.define, 'import.meta.url': '__fileUrl' },
-    // The shorter the code, the sooner it is read. Stacks of errors still show the names.
-    minify: true,
-    keepNames: true,
+    // The shorter the code, the sooner it is read. Names stay for the stacks of errors: `keepNames` would define a property of each closure as it is made.
+    minifyWhitespace: true,
+    minifySyntax: true,
     lineLimit: 200,
     plugins: [
       { name: 'late-builtins', setup: loadLate },
@@ -124,25 +124,36 @@ function leaveOut({ onResolve }) {
 
 /** Has the programs do what is done most, and save what was compiled for it. */
 async function cacheCode() {
-  const replica = run(
-    'replica',
-    'module.exports.started.then(save)',
-    'server --id built --port 0 --cluster built --incarnation 1 --tie-break higher --clock logical --retry-window 1000ms --history pruned --max-drift off --anti-entropy off --lifeline',
-  );
-  const [said] = await Promise.race([once(replica.stdout, 'data'), once(replica, 'exit')]);
-  const { port } = JSON.parse(said);
-  await ended(run('main', AT_END, `put key value --at 127.0.0.1:${port}`));
-  await ended(run('main', AT_END, `get key --at 127.0.0.1:${port}`));
-  await ended(replica);
+  const [a, b] = await Promise.all([listening('a', AT_END), listening('b', '')]);
+  try {
+    await ended(run('main', AT_END, `put key value --at ${a.at}`));
+    await ended(run('main', AT_END, `get key --at ${a.at}`));
+    for (const words of [`put key other --at ${b.at}`, `link b=${b.at} --at ${a.at}`])
+      await ended(run('main', '', words));
+  } finally {
+    // A replica that runs on would keep the build from ending.
+    await Promise.all([ended(a.replica), ended(b.replica)]);
+  }
   await ended(
     run('main', AT_END, 'master'),
     'joinServer s\njoinClient c s\nput c key value\nget c key\nstabilize\nprintStore s\n',
   );
 }
 
+/** Starts a replica as a master does. */
+async function listening(id, saving) {
+  const terms = '--tie-break higher --clock logical --retry-window 1000ms --history pruned --max-drift off';
+  const words = `server --id ${id} --port 0 --cluster built --incarnation 1 ${terms} --anti-entropy 1000ms --lifeline`;
+  const replica = run('replica', saving, words);
+  const [said] = await Promise.race([once(replica.stdout, 'data'), once(replica, 'exit')]);
+  return { replica, at: `127.0.0.1:${JSON.parse(said).port}` };
+}
+
 /** Runs a program that saves its code cache, with all functions that were compiled by then, also in earlier runs. */
 function run(name, saving, words) {
+  // V8 refuses a cache that was made under other flags than those of a start.
   const program = `
+    require('node:v8').setFlagsFromString = () => undefined;
     const { cachePath, module, script } = require(${JSON.stringify(join(outdir, `${name}.cjs`))});
     const save = () => require('node:fs').writeFileSync(cachePath, Buffer.concat([Buffer.from(process.version.padEnd(16)), script.createCachedData()]));
     ${saving};`;

@@ -1,4 +1,6 @@
+import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 
 test('errors of the bundled library go by their own name in a stack trace', async () => {
@@ -13,3 +15,10 @@ test.for(['../cli/main.js', '../client/library.js', '../../../package.json', '..
     expect(existsSync(new URL(path, import.meta.resolve('barista')))).toBe(true);
   },
 );
+
+test.for(['main', 'replica'])('V8 takes the code cache of %s', (name) => {
+  const path = fileURLToPath(new URL(`../../dist/src/bin/${name}.cjs`, import.meta.url));
+  const program = `process.stderr.write(String(require(${JSON.stringify(path)}).script.cachedDataRejected)); process.exit()`;
+  const words = ['server', '--id', 'a', '--port', '0', '--lifeline'];
+  expect(spawnSync(process.execPath, ['-e', program, name, ...words], { encoding: 'utf8' }).stderr).toBe('false');
+});

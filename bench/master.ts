@@ -126,13 +126,15 @@ async function operations(): Promise<Row[]> {
   return rows;
 }
 
+/** The least that a replica does as it starts: it holds a lifeline, listens, and says so. */
+const ONLY_LISTENS = `process.stdin.on('end', () => process.exit()).resume();
+require('node:net').createServer().listen(0, '127.0.0.1', () => process.stdout.write('listens'));`;
+
 /**
- * A script that starts replicas, from the command to its end. Beside it: as many bare Node processes started at once,
- * in the environment of the replicas, which is what the machine takes for them alone.
+ * A script that starts replicas, from the command to its end. Beside it: as many Node processes started at once, in the
+ * environment of the replicas. Bare ones are what the machine takes for them alone, and ones that only listen the limit.
  */
-async function startUp(replicas: number): Promise<Row> {
-  const ours: number[] = [];
-  const bare: number[] = [];
+async function startUp(replicas: number): Promise<Row[]> {
   const joins = Array.from({ length: replicas }, (_, i) => `joinServer ${i}\n`);
   const script = `${joins.join('')}printMembers 0\n`;
   const start = async (words: readonly string[], input: string): Promise<void> => {
@@ -141,17 +143,23 @@ async function startUp(replicas: number): Promise<Row> {
     const [status] = await once(child, 'exit');
     if (status !== 0) throw new Error(`${words.join(' ')} ended with status ${status}`);
   };
+  const ours: number[] = [];
+  const others = [
+    { name: 'bare Node processes', program: '0', times: [] as number[] },
+    { name: 'Node processes that only listen', program: ONLY_LISTENS, times: [] as number[] },
+  ];
   for (let run = 0; run < RUNS; run++) {
     ours.push(await seconds(() => start([COMMAND, 'master'], script)));
-    const processes = (): Promise<void>[] => joins.map(() => start(['-e', '0'], ''));
-    bare.push(await seconds(async () => void (await Promise.all(processes()))));
+    for (const { program, times } of others) {
+      times.push(await seconds(async () => void (await Promise.all(joins.map(() => start(['-e', program], ''))))));
+    }
   }
-  return {
+  return others.map(({ name, times }) => ({
     measure: `a script that starts ${replicas} replicas`,
     barista: milliseconds(median(ours)),
-    beside: `${replicas} bare Node processes ${milliseconds(median(bare))}`,
-    ratio: median(ours.map((time, i) => time / (bare[i] as number))).toFixed(2),
-  };
+    beside: `${replicas} ${name} ${milliseconds(median(times))}`,
+    ratio: median(ours.map((time, i) => time / (times[i] as number))).toFixed(2),
+  }));
 }
 
 /** Two partitions of two replicas write apart, N each; then the cut is healed and the cluster stabilized. */
@@ -204,4 +212,4 @@ function milliseconds(time: number): string {
   return `${(time * 1_000).toFixed(0)} ms`;
 }
 
-report('master', [...(await operations()), await startUp(5), await startUp(20), ...(await merges())]);
+report('master', [...(await operations()), ...(await startUp(5)), ...(await startUp(20)), ...(await merges())]);

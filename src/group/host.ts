@@ -337,7 +337,7 @@ export class GroupHost {
     this.#tryAgain(request.budgetMs, told, (budgetMs, answered) => {
       // The databases hear late that this member leads no more if its disk hangs. Each change would be made in vain.
       const leads = this.#ledIn !== null && this.#member.takesCommands;
-      if (leads) return here({ ...request, isAgain }, answered);
+      if (leads) return here(isAgain === request.isAgain ? request : { ...request, isAgain }, answered);
       this.#atLeader(answered, (leader) => {
         this.#parts.peers.sql(leader, { ...request, isAgain, budgetMs }, (outcome) => {
           isUnderWay ||= !outcome.ok && UNANSWERED.includes(outcome.error.code);

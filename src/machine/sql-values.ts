@@ -52,17 +52,18 @@ export interface SqlAnswer {
 
 export function encodeParameters(params: SqlParams): Uint8Array {
   const writer = WRITER.begin();
-  const isList = Array.isArray(params);
-  const entries = Object.entries(params) as readonly [string, SqlValue][];
-  writer.list(ThriftType.struct, entries.length);
-  for (const [name, value] of entries) {
-    if (!isList) {
+  const names = Array.isArray(params) ? [] : Object.keys(params);
+  const values: readonly SqlValue[] = Object.values(params);
+  writer.list(ThriftType.struct, values.length);
+  for (let i = 0; i < values.length; i++) {
+    const name = names[i];
+    if (name !== undefined) {
       writer.field(ThriftType.string, 1);
       writer.text(name);
     }
     writer.field(ThriftType.struct, 2);
     // A number is a real for SQLite, as node:sqlite has it. A column for integers stores an integer all the same.
-    writeValue(writer, value);
+    writeValue(writer, values[i] as SqlValue);
     writer.stop();
   }
   return writer.take();
@@ -70,11 +71,12 @@ export function encodeParameters(params: SqlParams): Uint8Array {
 
 export function decodeParameters(bytes: Uint8Array): {
   readonly list: SqlValue[];
-  readonly named: Record<string, SqlValue>;
+  /** Null if no parameter has a name. */
+  readonly named: Record<string, SqlValue> | null;
 } {
   const reader = new ThriftReader(bytes);
   const list: SqlValue[] = [];
-  const named: Record<string, SqlValue> = Object.create(null) as Record<string, SqlValue>;
+  let named: Record<string, SqlValue> | null = null;
   for (let left = reader.list(); left > 0; left--) {
     let name: string | null = null;
     let value: SqlValue = null;
@@ -85,7 +87,10 @@ export function decodeParameters(bytes: Uint8Array): {
       return true;
     });
     if (name === null) list.push(value);
-    else named[name] = value;
+    else {
+      named ??= Object.create(null) as Record<string, SqlValue>;
+      named[name] = value;
+    }
   }
   return { list, named };
 }

@@ -116,21 +116,22 @@ export class ThriftWriter {
   }
 }
 
+/** Holds a number while it is read. A view of the bytes themselves would take longer to make than a short answer to read. */
+const EIGHT = new DataView(new ArrayBuffer(8));
+
 /** Reads what is known to be well-formed as far as its lengths go. Throws a RangeError beyond the end. */
 export class ThriftReader {
   readonly #bytes: Uint8Array;
-  readonly #view: DataView;
   #at = 0;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
-    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
   /** Reads the fields of a struct: `read` reads the one with an id, or returns false if it does not know it. */
   fields(read: (id: number) => boolean): void {
     for (let type = this.#byte(); type !== STOP; type = this.#byte()) {
-      const id = this.#view.getInt16(this.#take(2));
+      const id = (this.#byte() << 8) | this.#byte();
       if (!read(id)) this.#skip(type);
     }
   }
@@ -142,18 +143,24 @@ export class ThriftReader {
   }
 
   i32(): number {
-    return this.#view.getInt32(this.#take(4));
+    return (this.#byte() << 24) | (this.#byte() << 16) | (this.#byte() << 8) | this.#byte();
   }
 
   /** An integer, as a number if it is safe. */
   i64(): number | bigint {
-    const at = this.#take(8);
-    const value = this.#view.getInt32(at) * 0x1_0000_0000 + this.#view.getUint32(at + 4);
-    return Number.isSafeInteger(value) ? value : this.#view.getBigInt64(at);
+    const view = this.#eight();
+    const value = view.getInt32(0) * 0x1_0000_0000 + view.getUint32(4);
+    return Number.isSafeInteger(value) ? value : view.getBigInt64(0);
   }
 
   double(): number {
-    return this.#view.getFloat64(this.#take(8));
+    return this.#eight().getFloat64(0);
+  }
+
+  #eight(): DataView {
+    EIGHT.setInt32(0, this.i32());
+    EIGHT.setInt32(4, this.i32());
+    return EIGHT;
   }
 
   text(): string {

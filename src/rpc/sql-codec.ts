@@ -52,7 +52,7 @@ function asBytes({ shape, wireType }: Pick<Codec<unknown>, 'shape' | 'wireType'>
     read: (reader) => {
       const from = reader.position;
       reader.skip(wireType);
-      return Uint8Array.prototype.slice.call(reader.viewAt(from, reader.position - from));
+      return reader.bytesAt(from, reader.position - from);
     },
     write: (writer, value) => writer.raw(value),
   };
@@ -167,8 +167,8 @@ export const sqlReply: Codec<SqlReply> = structOf<SqlReply>('SqlReply')
   .optional(3, 'isPart', bool, (reply) => (reply.isPart === true ? true : null))
   .optional(4, 'leader', replicaId as Codec<string>, ({ leader }) => leader ?? null)
   .build((index, answer, isPart, leader) => {
-    const reply = { index, answer, ...(isPart === true ? { isPart } : {}) };
-    return leader === null ? reply : { ...reply, leader };
+    const reply = isPart === true ? { index, answer, isPart } : { index, answer };
+    return leader === null ? reply : { leader, ...reply };
   });
 
 export const sqlCopyRequest: Codec<SqlCopyRequest> = structOf<SqlCopyRequest>('SqlCopyRequest')

@@ -194,7 +194,11 @@ export class BinaryReader {
 
   /** Copies `length` bytes, so that a kept value does not keep the frame in memory. */
   bytes(length: number): Uint8Array {
-    const at = this.#take(length);
+    return this.bytesAt(this.#take(length), length);
+  }
+
+  /** Copies bytes that were read or skipped before. */
+  bytesAt(at: number, length: number): Uint8Array {
     const copy = new Uint8Array(length);
     if (length <= SHORT_BYTES) {
       for (let i = 0; i < length; i++) copy[i] = this.#bytes[at + i] as number;

@@ -27,7 +27,7 @@ export interface AskOptions<T> {
   /** Milliseconds that this request may take beyond others, since it waits at the replica. */
   readonly waitsMs?: number;
   /** Sends all requests that share the pin to the replica that answers the first of them. */
-  readonly pin?: Pin;
+  readonly pin?: Pin | undefined;
   /** The id of the replica to ask first, wherever it is; null or absent: the nearest one. */
   readonly first?: string | null;
   /** True for a write. It is not sent again after the retry window of the cluster. */

@@ -20,6 +20,8 @@ import type { ConnectionOptions, Statement } from './messages.js';
 const ANSWER_BYTES_MAX = 15 * 1024 * 1024;
 /** The bytes at which a piece of a long answer ends. With one more row it fits into a message too. */
 const PIECE_BYTES = 512 * 1024;
+/** The pages that a writer keeps in memory: 16 MiB. A transaction that changes more writes some of them several times. */
+const CACHED_PAGES = 4096;
 /** The prepared statements that are kept, and the length up to which they are. */
 const STATEMENTS_KEPT = 500;
 const KEPT_LENGTH_MAX = 4096;
@@ -48,12 +50,19 @@ const SETTINGS = new Set([
 const HARMLESS =
   /^(table_|index_|foreign_key_|integrity_|quick_|user_version|application_id|optimize|function_|module_|pragma_)/;
 
+/** All words that the patterns below look for. A script is searched for them once, since it may be long. */
+const NOTABLE = /\b(?:pragma|vacuum|savepoint|release|rollback|attach|detach|temp|begin|commit|end)\w*/gi;
 /** Words of statements that do something else within a transaction, or to it. */
 const APART = /\b(?:pragma|vacuum|savepoint|release|rollback|attach|detach)\b/i;
 /** A script that is one transaction, from its first statement to its last. */
 const BEGINNING = /^\s*begin\b/i;
-const ENDING = /\b(?:commit|end)(?:\s+transaction)?\s*;?\s*$/i;
+const ENDING = /\W(?:commit|end)(?:\s+transaction)?\s*;?\s*$/i;
 const ENDS = /\b(?:commit|end)\b/gi;
+/** The characters at the end of a script within which its last statement is looked for. */
+const TAIL_LENGTH = 1024;
+/** Words of the statements that `#authorize` looks for, beside those that stand apart. */
+const TEMPORARIES = /\btemp/i;
+const GUARDED = /\b(?:temp|begin|commit|end)/i;
 
 /** The first words of statements that change rows. After others SQLite still has the counts of an earlier one, of any client. */
 const CHANGING = new Set(['INSERT', 'REPLACE', 'UPDATE', 'DELETE', 'WITH']);
@@ -63,16 +72,19 @@ const TOO_LONG = `the rows, or one of them, take more than ${ANSWER_BYTES_MAX} b
 /** The character at which SQLite's interface ends a text. It would drop the rest of a value, or of a statement. */
 const NUL = '\0';
 
-/** Words of the statements that `#authorize` looks for, beside those that stand apart. */
-const TEMPORARIES = /\btemp/i;
-const GUARDED = /\b(?:temp|begin|commit|end)/i;
-
 const TEMPORARY: ReadonlySet<number> = new Set([
   constants.SQLITE_CREATE_TEMP_INDEX,
   constants.SQLITE_CREATE_TEMP_TABLE,
   constants.SQLITE_CREATE_TEMP_TRIGGER,
   constants.SQLITE_CREATE_TEMP_VIEW,
 ]);
+
+interface Prepared {
+  readonly statement: StatementSyncInstance;
+  readonly hasCounts: boolean;
+  readonly hasRows: boolean;
+  readonly isReturning: boolean;
+}
 
 /** Takes a piece of an answer that is not the last one. */
 export type TakePiece = (piece: Uint8Array) => void;
@@ -83,7 +95,7 @@ export class Connection {
   readonly #options: ConnectionOptions;
   readonly #isReader: boolean;
   #db: DatabaseSyncInstance;
-  readonly #statements = new Map<string, StatementSyncInstance>();
+  readonly #statements = new Map<string, Prepared>();
   /** True if the last statements have left something in the connection that others must not find. */
   #isUsed = false;
   #isGuarded = false;
@@ -110,7 +122,8 @@ export class Connection {
       enableDoubleQuotedStringLiterals: this.#options.looseQuotes,
       timeout: 10_000,
     });
-    if (!this.#isReader) db.exec('pragma wal_autocheckpoint = 0; pragma synchronous = off');
+    if (!this.#isReader)
+      db.exec(`pragma wal_autocheckpoint = 0; pragma synchronous = off; pragma cache_size = ${CACHED_PAGES}`);
     this.#guard(db);
     return db;
   }
@@ -173,17 +186,16 @@ export class Connection {
   #runOne({ text, parameters }: Statement, take?: TakePiece): Uint8Array {
     let change: (() => unknown) | null = null;
     try {
-      const prepared = this.#prepare(text);
+      const { statement: prepared, hasCounts, hasRows, isReturning } = this.#prepare(text);
       const { list, named } = decodeParameters(parameters);
       for (const value of list) refuseNul(value);
       for (const name in named) refuseNul(named[name]);
-      const values: readonly unknown[] = Object.keys(named).length > 0 ? [named, ...list] : list;
-      const hasCounts = CHANGING.has(firstWordOf(text));
-      if (prepared.columns().length === 0) {
+      const values: readonly unknown[] = named === null ? list : [named, ...list];
+      if (!hasRows) {
         const counts = prepared.run(...values);
         return encodeAnswer([], [], () => (hasCounts ? counts : NO_COUNTS), ANSWER_BYTES_MAX) as Uint8Array;
       }
-      if (RETURNING.test(text)) {
+      if (isReturning) {
         // Its rows may turn out to be too many, and then nothing is to be changed.
         this.#db.exec('savepoint answer');
         change = () => prepared.run(...values);
@@ -261,12 +273,13 @@ export class Connection {
    * with nothing changed, if that fails: the statement that is to blame must then be found.
    */
   #runAtOnce(text: string): boolean {
-    if (APART.test(text)) return false;
+    const words = text.match(NOTABLE)?.join(' ') ?? '';
+    if (APART.test(words)) return false;
     const hasTransaction = !this.#isGuarded && BEGINNING.test(text);
     // The only end is the last statement, so nothing is committed if one before it fails.
-    if (hasTransaction && (!ENDING.test(text) || text.match(ENDS)?.length !== 1)) return false;
+    if (hasTransaction && (!ENDING.test(text.slice(-TAIL_LENGTH)) || words.match(ENDS)?.length !== 1)) return false;
     // To be asked for each statement takes longer than most of them do.
-    const isFree = text.length > KEPT_LENGTH_MAX && !(this.#isGuarded ? GUARDED : TEMPORARIES).test(text);
+    const isFree = text.length > KEPT_LENGTH_MAX && !(this.#isGuarded ? GUARDED : TEMPORARIES).test(words);
     if (isFree) this.#db.setAuthorizer(null);
     try {
       // Apart from the text, which would be copied to join them.
@@ -283,15 +296,21 @@ export class Connection {
     }
   }
 
-  #prepare(text: string): StatementSyncInstance {
+  #prepare(text: string): Prepared {
     const known = this.#statements.get(text);
     if (known !== undefined) return known;
     const [first, second] = splitSql(text);
     if (first === undefined) throw new Error('the text has no statement');
     if (second !== undefined) throw new Error('the text has several statements, which exec takes');
-    const prepared = this.#db.prepare(text);
-    prepared.setReadBigInts(true);
-    prepared.setReturnArrays(true);
+    const statement = this.#db.prepare(text);
+    statement.setReadBigInts(true);
+    statement.setReturnArrays(true);
+    const prepared = {
+      statement,
+      hasCounts: CHANGING.has(firstWordOf(text)),
+      hasRows: statement.columns().length > 0,
+      isReturning: RETURNING.test(text),
+    };
     if (text.length <= KEPT_LENGTH_MAX) {
       this.#statements.set(text, prepared);
       const [oldest] = this.#statements.keys();

@@ -256,7 +256,7 @@ export class MemberDatabase {
       const { host } = this.#parts;
       const index = host.applied;
       this.#writer.whenAt(index, () => {
-        end = this.#readers.read({ ...statementOf(request), pieces }, (answer, commits, isPart) => {
+        end = this.#readers.read(statementOf(request, pieces), (answer, commits, isPart) => {
           if (answer === null) {
             this.#answers.release(request);
             return answered(fail(begunAnew()));
@@ -362,10 +362,8 @@ export class MemberDatabase {
     if (isCommitAgain(request) && !this.#isOpen(request)) return this.#settle(request, done);
     if (kind === 'begin') this.#open({ client, clientTime, since: this.#now, heard: this.#now, answered: 0 });
     const pieces = request.piece === undefined || request.transaction === 0 ? undefined : this.#answers.newFile();
-    const order = orderFor(request);
-    const whole = order.kind === 'run' && pieces !== undefined ? { ...order, pieces } : order;
     let isLong = false;
-    const id = this.#writer.order(whole, (answer, report, isPart) => {
+    const id = this.#writer.order(orderFor(request, pieces), (answer, report, isPart) => {
       if (!isPart) this.#running.take(id);
       if (answer === null) {
         this.#answers.release(request);
@@ -456,7 +454,7 @@ export class MemberDatabase {
     const before = this.#told;
     this.#told = commits;
     if (changes.length > 0) {
-      const outcomes = done.flatMap(({ id, answer }) => this.#outcomeOf(id, answer));
+      const outcomes = done.map(({ id, answer }) => this.#outcomeOf(id, answer)).filter((outcome) => outcome !== null);
       this.#proposals.add(changes, before, outcomes);
     }
     const ahead = this.#ahead;
@@ -464,11 +462,11 @@ export class MemberDatabase {
     for (const read of ahead) this.#whenAgreed(read.commits, read.done);
   }
 
-  #outcomeOf(id: number, answer: Uint8Array): readonly SqlOutcome[] {
+  #outcomeOf(id: number, answer: Uint8Array): SqlOutcome | null {
     const request = this.#running.get(id);
     // The statements of a transaction count with its commit.
-    if (request === undefined || (request.transaction !== 0 && request.kind !== 'commit')) return [];
-    return [outcomeOf(request, answer)];
+    if (request === undefined || (request.transaction !== 0 && request.kind !== 'commit')) return null;
+    return outcomeOf(request, answer);
   }
 
   #open(transaction: Transaction): void {
@@ -546,16 +544,18 @@ function outcomeOf({ client, clientTime, answered }: SqlRequest, answer: Uint8Ar
   return { client, clientTime, answered, answer: answer.length > REMEMBERED_BYTES_MAX ? null : answer };
 }
 
-function orderFor(request: SqlRequest): NewOrder {
+function orderFor(request: SqlRequest, pieces: string | undefined): NewOrder {
   const { kind, parameters } = request;
   if (kind === 'commit' || kind === 'rollback') return { kind };
-  if (kind !== 'replace') return { kind: kind === 'begin' ? kind : 'run', ...statementOf(request) };
+  if (kind !== 'replace') return statementOf(request, pieces);
   const [bytes] = decodeParameters(parameters).list;
   return { kind, bytes: bytes instanceof Uint8Array ? bytes : new Uint8Array() };
 }
 
-function statementOf({ kind, text, parameters, foreignKeys, looseQuotes }: SqlRequest): Statement {
-  return { isScript: kind === 'script', text, parameters, foreignKeys, looseQuotes };
+function statementOf(request: SqlRequest, pieces: string | undefined): Statement & { readonly kind: 'begin' | 'run' } {
+  const { kind, text, parameters, foreignKeys, looseQuotes } = request;
+  const isScript = kind === 'script';
+  return { kind: kind === 'begin' ? kind : 'run', isScript, text, parameters, foreignKeys, looseQuotes, pieces };
 }
 
 function tooLong(): BaristaError {

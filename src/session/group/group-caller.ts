@@ -95,10 +95,10 @@ export async function askMembers<Name extends BudgetedName>(
             done(succeed(lacking ?? { refusal }));
           };
           const leftMs = name === 'sql' ? TOLD_BY * Math.min(tryMs, deadline.leftMs) : budgetMs;
-          const repeated = isAgain && name === 'sql' ? { isAgain } : {};
+          const sent = { ...request, budgetMs: Math.ceil(leftMs) };
+          const repeated = isAgain && name === 'sql' ? { ...sent, isAgain } : sent;
           isAgain = true;
-          const sent = { ...request, ...repeated, budgetMs: Math.ceil(leftMs) };
-          connection.call(name, sent, timeoutMs, answered as Done<never>);
+          connection.call(name, repeated, timeoutMs, answered as Done<never>);
         },
         {
           what,
@@ -106,7 +106,7 @@ export async function askMembers<Name extends BudgetedName>(
           first,
           waitsMs: budgetMs,
           isWatch: waitMs !== undefined,
-          ...(pin === undefined ? {} : { pin }),
+          pin,
           isEnough: (given) =>
             'reply' in given ? isEnough?.(given.reply) !== false : OF_THE_LEADER.includes(given.refusal.code),
         },

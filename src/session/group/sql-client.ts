@@ -140,9 +140,7 @@ abstract class SqlCaller<Options extends SqlOptions> {
   async run(sql: string, params?: SqlParams, options: SqlOptions = {}): Promise<SqlRun> {
     checkParams(params);
     checkOptions(options, RUN, 'run');
-    // Rows that nobody asks for may have any integers.
-    const whole = { ...options, bigints: true };
-    const { changes, lastInsertRowid } = await this.inTurn('run', whole, (left) =>
+    const { changes, lastInsertRowid } = await this.inTurn('run', options, (left) =>
       this.ask({ call: 'run', kind: 'run', text: sql, params, options: left }),
     );
     return { changes, lastInsertRowid };
@@ -373,7 +371,7 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
         const reply = await next;
         isPart = reply.isPart === true;
         isLong ||= isPart;
-        yield { ...this.#read(reply, options), bytes: reply.answer.length };
+        yield { ...this.#read(reply, asked), bytes: reply.answer.length };
       }
     } catch (thrown) {
       throw advised(thrown, transaction !== 0);
@@ -386,7 +384,7 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
     return undefined;
   }
 
-  #requestFor(caller: Caller, transaction: number, asked: Asked): Omit<SqlRequest, 'budgetMs'> {
+  #requestFor(caller: Caller, transaction: number, asked: Asked): SqlRequest {
     const { kind, text = '', params, options } = asked;
     if ('text' in asked && typeof asked.text !== 'string') {
       throw new BaristaError('ERR_OPTION', `SQL is a text, not ${kindName(asked.text)}`);
@@ -414,13 +412,16 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
       foreignKeys: options.foreignKeys ?? true,
       looseQuotes: options.looseQuotes ?? false,
       isAgain: false,
+      // Each try has a budget of its own. To add a field later would take longer than all else here.
+      budgetMs: 0,
     };
   }
 
-  #read({ index, answer: bytes, leader }: SqlReply, { bigints = false }: SqlOptions): SqlAnswer {
+  #read({ index, answer: bytes, leader }: SqlReply, { call, options }: Asked): SqlAnswer {
     this.#seen = Math.max(this.#seen, index);
     this.#leader = leader ?? this.#leader;
-    const answer = decodeAnswer(bytes, bigints ? BigInt : numberOf);
+    // Rows that nobody asks for may have any integers.
+    const answer = decodeAnswer(bytes, options.bigints === true || call === 'run' ? BigInt : numberOf);
     if (answer.failure !== null) throw new SqlError(answer.failure);
     return answer;
   }
@@ -432,15 +433,10 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
     const request = this.#requestFor(caller, transaction, asked);
     const { clientTime } = request;
     const trace = { isSent: false };
-    let isAgain = false;
-    const carryOut = async (deadline: Deadline): Promise<SqlAnswer> => {
-      const sent = { ...request, isAgain };
-      isAgain = true;
-      const first = this.#leader;
-      return this.#read(await askMembers(this.#route, 'sql', sent, { what: call, deadline, first, trace }), options);
-    };
+    const ask = (sent: typeof request, deadline: Deadline): Promise<SqlReply> =>
+      askMembers(this.#route, 'sql', sent, { what: call, deadline, first: this.#leader, trace });
     try {
-      const answer = await carryOut(new Deadline(timeoutMs, signal));
+      const answer = this.#read(await ask(request, new Deadline(timeoutMs, signal)), asked);
       caller.times.end(clientTime);
       return answer;
     } catch (thrown) {
@@ -457,7 +453,8 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
       // The group remembers what became of it for this client, until the client says that it knows.
       if (caller === this.#caller) this.#caller = newCaller();
       throw new SqlOutcomeError(toBaristaError(thrown), async (next = {}) => {
-        const { failure: _, ...result } = await carryOut(new Deadline(next.timeoutMs ?? TIMEOUT_MS, next.signal));
+        const deadline = new Deadline(next.timeoutMs ?? TIMEOUT_MS, next.signal);
+        const { failure: _, ...result } = this.#read(await ask({ ...request, isAgain: true }, deadline), asked);
         return result;
       });
     }
@@ -584,10 +581,9 @@ function checkParams(params: unknown): void {
     const message = `parameters are an array, or an object with their names, not ${kindName(params)}`;
     throw new BaristaError('ERR_OPTION', message, { advice: 'Pass them as run(sql, [1, 2]).' });
   }
+  if (Object.values(params).every(isStorable)) return;
   for (const [name, value] of Object.entries(params)) {
-    const isValue =
-      value === null || ['number', 'bigint', 'string'].includes(typeof value) || value instanceof Uint8Array;
-    if (isValue && (typeof value !== 'bigint' || BigInt.asIntN(64, value) === value)) continue;
+    if (isStorable(value)) continue;
     const what = typeof value === 'bigint' ? `${value}` : kindName(value);
     const isOption = !Array.isArray(params) && Object.hasOwn(READ, name);
     const advice = isOption
@@ -599,6 +595,11 @@ function checkParams(params: unknown): void {
       { advice },
     );
   }
+}
+
+function isStorable(value: unknown): boolean {
+  if (typeof value === 'bigint') return BigInt.asIntN(64, value) === value;
+  return value === null || typeof value === 'number' || typeof value === 'string' || value instanceof Uint8Array;
 }
 
 function refuseOfConnection(text: string): void {

@@ -1,8 +1,16 @@
+import { randomUUID } from 'node:crypto';
+import { statSync } from 'node:fs';
+import { hostname } from 'node:os';
+import { setTimeout as delay } from 'node:timers/promises';
 import { DatabaseSync } from '@photostructure/sqlite';
 import { BaristaError } from '../src/base/errors.js';
 import { connect } from '../src/client/connect.js';
+import { encodeSqlCommit } from '../src/machine/sql-commit.js';
+import { encodeParameters, type SqlParams } from '../src/machine/sql-values.js';
 import type { SqlDatabase } from '../src/session/group/sql.js';
-import { type Row, rateRows, report, seconds } from './measure.js';
+import { Database } from '../src/sql/database.js';
+import type { Report } from '../src/sql/messages.js';
+import { median, type Row, rateRows, report, seconds } from './measure.js';
 import { startRaw } from './raw-server.js';
 import { type Call, roundTripRates, roundTrips } from './round-trips.js';
 import { freshPath } from './scratch.js';
@@ -23,11 +31,16 @@ const INSERT_BYTES = [1_400, 60] as const;
 const WARM_UP_ROWS = 30_000;
 const DUMP_ROWS = 200_000;
 const LOAD = 15_000;
+const LOGGED_ROWS = 20_000;
+const ROUNDS = 5;
+/** The milliseconds within which followers have written the pages of the last change. */
+const REST_MS = 1_000;
 /** A dump goes out in parts of about this many characters. */
 const PART_LENGTH = 1_000_000;
 const PATIENT = { timeoutMs: 600_000 };
 
-const SCHEMA = 'create table item(id integer primary key, name text, price real); create index by_name on item(name)';
+const TABLE = 'create table item(id integer primary key, name text, price real)';
+const SCHEMA = `${TABLE}; create index by_name on item(name)`;
 const INSERT = 'insert into item(name, price) values (?, ?)';
 
 const nameOf = (number: number): string => `item ${(number * 7_919) % 1_000_003}`;
@@ -83,20 +96,18 @@ function dump(): readonly string[] {
   return parts.map((part) => Buffer.from(part).toString());
 }
 
-async function dumpRow({ db, plain }: Sides): Promise<Row> {
+function dumpRow({ db, plain }: Sides): Promise<Row> {
   const parts = dump();
   const length = parts.reduce((sum, part) => sum + part.length, 0);
-  const load = (): Promise<void> =>
+  // Each round fills a table of its own, on pages that the database did not have.
+  const partsOf = (round: number): readonly string[] => [...parts, `alter table dumped rename to dumped_${round}`];
+  const ours = (round: number): Promise<void> =>
     db.transaction(async (transaction) => {
-      for (const part of parts) await transaction.exec(part);
+      for (const part of partsOf(round)) await transaction.exec(part);
     }, PATIENT);
-  const ours = await secondsOfOne(load);
-  const theirs = await seconds(async () => {
-    plain.exec('begin');
-    for (const part of parts) plain.exec(part);
-    plain.exec('commit');
+  return timeRow(`a dump of ${Math.round(length / 1e6)} MB`, ours, (round) => {
+    for (const part of ['begin', ...partsOf(round), 'commit']) plain.exec(part);
   });
-  return timeRow(`a dump of ${Math.round(length / 1e6)} MB`, ours, theirs);
 }
 
 /** The time of the first run in which the group keeps its leader. A busy machine may take that from it. */
@@ -111,21 +122,57 @@ async function secondsOfOne(work: () => Promise<void>): Promise<number> {
 }
 
 /** A load of statements, of which `writes` in a hundred write. */
-async function loadRow({ db, plain }: Sides, name: string, writes: number): Promise<Row> {
+function loadRow({ db, plain }: Sides, name: string, writes: number): Promise<Row> {
   const statements = Array.from({ length: LOAD }, (_, i) =>
     i % 100 < writes
       ? `insert into item(name, price) values ('${nameOf(i)}', 2.5);`
       : `select * from item where id = ${i + 1};`,
   );
   const text = `begin; ${statements.join('\n')} commit;`;
-  const ours = await seconds(() => db.exec(text, PATIENT));
-  const theirs = await seconds(async () => plain.exec(text));
-  return timeRow(`${LOAD.toLocaleString('en')} statements, ${name}`, ours, theirs);
+  const ours = (): Promise<void> => db.exec(text, PATIENT);
+  return timeRow(`${LOAD.toLocaleString('en')} statements, ${name}`, ours, () => plain.exec(text));
 }
 
-function timeRow(measure: string, ours: number, theirs: number): Row {
-  const ms = (time: number): string => `${Math.round(1000 * time).toLocaleString('en')} ms`;
-  return { measure, barista: ms(ours), beside: `sqlite ${ms(theirs)}`, ratio: (theirs / ours).toFixed(2) };
+/** Times both sides in turn, each once the members have come to rest. */
+async function timeRow(
+  measure: string,
+  ours: (round: number) => Promise<void>,
+  theirs: (round: number) => void,
+): Promise<Row> {
+  const [here, there]: [number[], number[]] = [[], []];
+  for (let round = 0; round < ROUNDS; round++) {
+    await delay(REST_MS);
+    here.push(await secondsOfOne(() => ours(round)));
+    await delay(REST_MS);
+    there.push(await seconds(async () => theirs(round)));
+  }
+  const ms = (times: readonly number[]): string => `${Math.round(1000 * median(times)).toLocaleString('en')} ms`;
+  const ratio = median(here.map((time, i) => (there[i] as number) / time)).toFixed(2);
+  return { measure, barista: ms(here), beside: `sqlite ${ms(there)}`, ratio };
+}
+
+/** The bytes that the log of the group takes for a row that is inserted alone, beside those of SQLite's own log. */
+function logRow(table: string, schema: string): Row {
+  const path = freshPath('logged');
+  const database = Database.open(path) as Database;
+  const carryOut = (text: string, params: SqlParams | null): Report => {
+    const statement = { text, isScript: params === null, parameters: encodeParameters(params ?? []) };
+    return database.carryOut([{ kind: 'run', id: 1, foreignKeys: true, looseQuotes: false, ...statement }]);
+  };
+  carryOut(schema, null);
+  const client = `${hostname()}/${process.pid}/${randomUUID()}`;
+  let bytes = 0;
+  for (let row = 1; row <= LOGGED_ROWS; row++) {
+    const { done, changes } = carryOut(INSERT, [nameOf(row), 1.5]);
+    const outcomes = done.map(({ answer }) => ({ client, clientTime: row, answered: row, answer }));
+    const commit = { database: 'bench', isFirst: true, isLast: true, outcomes, changes: Buffer.concat(changes) };
+    bytes += encodeSqlCommit(commit).length;
+  }
+  const own = statSync(`${path}-wal`).size;
+  database.close();
+  const each = (all: number): string => `${Math.round(all / LOGGED_ROWS).toLocaleString('en')} B`;
+  const measure = `log for each row, ${table}`;
+  return { measure, barista: each(bytes), beside: `sqlite ${each(own)}`, ratio: (own / bytes).toFixed(2) };
 }
 
 async function main(): Promise<void> {
@@ -151,6 +198,7 @@ async function main(): Promise<void> {
   rows.push(await loadRow(sides, 'mostly writes', 90));
   rows.push(await loadRow(sides, 'mostly reads', 10));
   rows.push(await loadRow(sides, 'only reads', 0));
+  rows.push(logRow('an integer key', TABLE), logRow('an index too', SCHEMA));
   await client.close();
   plain.close();
   for (const server of [raw, ...followers]) await server.close();

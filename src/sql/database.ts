@@ -15,6 +15,9 @@ import { digestTables } from './table-digests.js';
 const DONE = Uint8Array.of(1);
 const NOT_DONE = Uint8Array.of(0);
 
+/** The frames in SQLite's log at which a checkpoint is due: 64 MiB. Each commit adds whole pages, however little it changes. */
+const LOG_FRAMES = 16 * 1024;
+
 /** Statements that may share a transaction with those of others. */
 const SHARING = /^\s*(?:insert|update|delete|replace)\b/i;
 
@@ -25,6 +28,8 @@ export interface DatabaseOptions {
   readonly flush: FlushFile;
   /** The bytes at which a part of a commit ends. */
   readonly partBytes: number;
+  /** The frames in SQLite's log at which a checkpoint is due. */
+  readonly logFrames: number;
 }
 
 /**
@@ -46,6 +51,8 @@ export class Database {
   /** True until a commit brings back the first page, which may be torn in the file. */
   #isFirstHidden: boolean;
   #checksum = 0;
+  /** True if the last commit was made elsewhere. */
+  #follows = false;
   #transaction: Connection | null = null;
   /** The length of the file that is to replace the database with the next commit; 0 if there is none. */
   #replacement = 0;
@@ -53,9 +60,10 @@ export class Database {
   #replaced: readonly Uint8Array[] = [];
 
   /** Opens the database in a folder; null while another process has it open. */
-  static open(path: string, { flush = fsync, partBytes = PART_BYTES }: Partial<DatabaseOptions> = {}): Database | null {
+  static open(path: string, options: Partial<DatabaseOptions> = {}): Database | null {
+    const { flush = fsync, partBytes = PART_BYTES, logFrames = LOG_FRAMES } = options;
     const lock = lockFile(`${path}-lock`);
-    return lock === 'held' ? null : new Database(path, lock, { flush, partBytes });
+    return lock === 'held' ? null : new Database(path, lock, { flush, partBytes, logFrames });
   }
 
   private constructor(path: string, lock: FileLock | 'unknown', options: DatabaseOptions) {
@@ -82,8 +90,13 @@ export class Database {
     return this.#note;
   }
 
-  get state(): Pick<Report, 'commits' | 'isTransaction'> {
-    return { commits: this.#file.commits, isTransaction: this.#transaction?.isTransaction === true };
+  get state(): Omit<Report, 'done' | 'changes'> {
+    const { commits, backlog } = this.#file;
+    return {
+      commits,
+      isTransaction: this.#transaction?.isTransaction === true,
+      isLogLong: backlog >= this.#options.logFrames,
+    };
   }
 
   /** Carries out orders, in turn. All that they have committed goes into one report. */
@@ -99,6 +112,7 @@ export class Database {
     }
     const changes = [...this.#replaced, ...takeChanges(this.#file, this.#options.partBytes)];
     this.#replaced = [];
+    if (changes.length > 0) this.#follows = false;
     return { done, changes, ...this.state };
   }
 
@@ -114,13 +128,15 @@ export class Database {
   /** Brings all up to the entry `index` into the database file. Calls `done` with false if readers were in the way. */
   checkpoint(index: number, done: (isDone: boolean) => void): void {
     if (index > this.#note.reached) this.#noteDown({ ...this.#note, reached: index });
-    const [result] = this.#keeper.prepare('pragma wal_checkpoint(truncate)').all() as {
+    // SQLite begins the log anew with its next commit, and to overwrite a file costs far less than to lengthen one.
+    const isReused = !this.#follows && this.#file.capacity <= 2 * this.#options.logFrames;
+    const [result] = this.#keeper.prepare(`pragma wal_checkpoint(${isReused ? 'passive' : 'truncate'})`).all() as {
       readonly log: number;
       readonly checkpointed: number;
     }[];
+    if (result?.log !== result?.checkpointed) return done(false);
     const pages = this.#file.count;
     this.#file.checkpointed();
-    if (result?.log !== result?.checkpointed) return done(false);
     this.#file.flush(this.#options.flush, (error) => {
       if (error !== null) throw error;
       if (index > this.#note.flushed) this.#noteDown({ ...this.#note, flushed: index, pages });
@@ -245,6 +261,7 @@ export class Database {
 
   /** Makes the pages that were put visible to all connections. */
   #publish(pages: number): void {
+    this.#follows = true;
     if (this.#isTorn) this.#correctHeader(pages);
     this.#keeper.exec('begin immediate');
     this.#file.commit(pages);

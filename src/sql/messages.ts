@@ -1,4 +1,5 @@
 import { ByteReader, ByteWriter } from '../base/byte-codec.js';
+import { readList } from '../machine/group-codec.js';
 
 /* The messages between a member and the process that has a database open. Each is a frame: 4 bytes of length, and its data. */
 
@@ -55,6 +56,8 @@ export interface Report {
   readonly commits: number;
   /** True if a transaction that a client has begun is open. */
   readonly isTransaction: boolean;
+  /** True if SQLite's own log has grown so long that a checkpoint is due. */
+  readonly isLogLong?: boolean;
 }
 
 const KINDS: readonly Order['kind'][] = [
@@ -72,9 +75,20 @@ const KINDS: readonly Order['kind'][] = [
 /** Messages are written here, one after the other, since many small buffers take longer to make than to fill. */
 const WRITER = new ByteWriter(64 * 1024);
 
-/** Encodes orders, each in a frame of its own, for one write. */
-export function encodeOrders(orders: readonly Order[]): Uint8Array {
-  return framed(orders, writeOrder);
+/** The bytes at which a frame of orders ends. */
+const ORDERS_BYTES = 8 * 1024 * 1024;
+
+/** Encodes orders. Those of one frame are carried out together, however many reads it takes. */
+export function encodeOrders(orders: readonly Order[]): readonly Uint8Array[] {
+  const frames: Uint8Array[] = [];
+  for (let at = 0; at < orders.length; ) {
+    frames.push(
+      framed((writer) => {
+        while (at < orders.length && writer.length < ORDERS_BYTES) writeOrder(writer, orders[at++] as Order);
+      }),
+    );
+  }
+  return frames;
 }
 
 function writeOrder(writer: ByteWriter, order: Order): void {
@@ -84,41 +98,47 @@ function writeOrder(writer: ByteWriter, order: Order): void {
     writer.number(Number(order.isScript) + 2 * Number(order.foreignKeys) + 4 * Number(order.looseQuotes));
     writer.text(order.pieces ?? '');
     writer.text(order.text);
-    writer.raw(order.parameters);
+    writer.bytes(order.parameters);
   } else if (order.kind === 'put') {
     writer.number(Number(order.isFirst) + 2 * Number(order.isLast));
-    writer.raw(order.changes);
-  } else if (order.kind === 'replace') writer.raw(order.bytes);
+    writer.bytes(order.changes);
+  } else if (order.kind === 'replace') writer.bytes(order.bytes);
   else if (order.kind === 'checkpoint') writer.number(order.index);
   else if (order.kind === 'copy') writer.text(order.path);
 }
 
-export function decodeOrder(bytes: Uint8Array): Order {
-  const reader = new ByteReader(bytes);
+/** Decodes the orders of a frame, which share its memory. */
+export function decodeOrders(bytes: Uint8Array): readonly Order[] {
+  const reader = new ByteReader(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length));
+  const orders: Order[] = [];
+  while (reader.remaining > 0) orders.push(readOrder(reader));
+  return orders;
+}
+
+function readOrder(reader: ByteReader): Order {
   const kind = KINDS[reader.number()] as Order['kind'];
   const id = reader.number();
   switch (kind) {
     case 'run':
     case 'begin': {
       const flags = reader.number();
-      const pieces = reader.newText();
-      const text = reader.newText();
-      const parameters = bytes.subarray(bytes.length - reader.remaining);
-      const [isScript, foreignKeys, looseQuotes] = [1, 2, 4].map((flag) => (flags & flag) !== 0) as [
-        boolean,
-        boolean,
-        boolean,
-      ];
-      const where = pieces === '' ? {} : { pieces };
-      return { kind, id, isScript, foreignKeys, looseQuotes, text, parameters, ...where };
+      return {
+        kind,
+        id,
+        isScript: (flags & 1) !== 0,
+        foreignKeys: (flags & 2) !== 0,
+        looseQuotes: (flags & 4) !== 0,
+        pieces: reader.text() || undefined,
+        text: reader.text(),
+        parameters: reader.view(),
+      };
     }
     case 'put': {
       const flags = reader.number();
-      const changes = bytes.subarray(bytes.length - reader.remaining);
-      return { kind, id, isFirst: (flags & 1) !== 0, isLast: (flags & 2) !== 0, changes };
+      return { kind, id, isFirst: (flags & 1) !== 0, isLast: (flags & 2) !== 0, changes: reader.view() };
     }
     case 'replace':
-      return { kind, id, bytes: bytes.subarray(bytes.length - reader.remaining) };
+      return { kind, id, bytes: reader.view() };
     case 'checkpoint':
       return { kind, id, index: reader.number() };
     case 'copy':
@@ -129,27 +149,25 @@ export function decodeOrder(bytes: Uint8Array): Order {
 }
 
 /** Encodes a report. Each part of the changes but the last goes before it in a frame of its own, so that none takes long. */
-export function encodeReport({ changes, ...report }: Report): readonly Uint8Array[] {
-  const alone = { done: [], commits: report.commits, isTransaction: false, isWhole: false };
-  const parts: readonly ReportPart[] = [
-    ...changes.slice(0, -1).map((part) => ({ ...alone, changes: [part] })),
-    { ...report, changes: changes.slice(-1), isWhole: true },
-  ];
-  return parts.map((part) => framed([part], writePart));
+export function encodeReport(report: Report): readonly Uint8Array[] {
+  const { changes, commits } = report;
+  const before = changes.slice(0, -1).map((part) => ({ done: [], changes: [part], commits, isTransaction: false }));
+  return [...before, report].map((part) => framed((writer) => writePart(writer, part, part === report)));
 }
 
-function writePart(writer: ByteWriter, { done, changes, commits, isTransaction, isWhole }: ReportPart): void {
-  writer.number(Number(isWhole));
+/** Writes a report with the last part of its changes. */
+function writePart(writer: ByteWriter, report: Report, isWhole: boolean): void {
+  const { done, changes, commits, isTransaction, isLogLong = false } = report;
+  writer.number(Number(isWhole) + 2 * Number(isTransaction) + 4 * Number(isLogLong));
+  writer.number(commits);
   writer.number(done.length);
   for (const { id, answer, isPart = false } of done) {
     writer.number(id);
     writer.number(Number(isPart));
     writer.bytes(answer);
   }
-  writer.number(changes.length);
-  for (const part of changes) writer.bytes(part);
-  writer.number(commits);
-  writer.number(Number(isTransaction));
+  const last = changes.at(-1);
+  if (last !== undefined) writer.bytes(last);
 }
 
 /** A frame of a report. `isWhole`: it is the last one. */
@@ -159,26 +177,26 @@ export interface ReportPart extends Report {
 
 export function decodeReport(bytes: Uint8Array): ReportPart {
   const reader = new ByteReader(bytes);
-  const isWhole = reader.number() === 1;
-  const list = <T>(read: () => T): readonly T[] => Array.from({ length: reader.number() }, read);
-  const done = list(() => ({ id: reader.number(), isPart: reader.number() === 1, answer: reader.bytes() }));
-  const changes = list(() => reader.view());
-  return { done, changes, commits: reader.number(), isTransaction: reader.number() === 1, isWhole };
+  const flags = reader.number();
+  const commits = reader.number();
+  const done = readList(reader, () => ({ id: reader.number(), isPart: reader.number() === 1, answer: reader.bytes() }));
+  const changes = reader.remaining > 0 ? [reader.view()] : [];
+  return {
+    done,
+    changes,
+    commits,
+    isWhole: (flags & 1) !== 0,
+    isTransaction: (flags & 2) !== 0,
+    isLogLong: (flags & 4) !== 0,
+  };
 }
 
-/** Writes messages behind each other, each after 4 bytes with its length. */
-function framed<T>(messages: readonly T[], write: (writer: ByteWriter, message: T) => void): Uint8Array {
-  const ends = messages.map((message) => {
-    WRITER.word(0);
-    write(WRITER, message);
-    return WRITER.length;
-  });
+/** Writes a message after 4 bytes with its length. */
+function framed(write: (writer: ByteWriter) => void): Uint8Array {
+  WRITER.word(0);
+  write(WRITER);
   const bytes = WRITER.cut();
-  const view = new DataView(bytes.buffer, bytes.byteOffset);
-  for (const [i, end] of ends.entries()) {
-    const begin = ends[i - 1] ?? 0;
-    view.setUint32(begin, end - begin - 4, true);
-  }
+  new DataView(bytes.buffer, bytes.byteOffset).setUint32(0, bytes.length - 4, true);
   return bytes;
 }
 

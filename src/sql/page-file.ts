@@ -1,4 +1,13 @@
-import { closeSync, constants, copyFileSync, ftruncateSync, openSync, readSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  constants,
+  copyFileSync,
+  fstatSync,
+  ftruncateSync,
+  openSync,
+  readSync,
+  writeFileSync,
+} from 'node:fs';
 import { writeWhole } from '../storage/node/write-whole.js';
 import { addToChecksum, WalIndex, type WalState } from './wal-index.js';
 
@@ -17,11 +26,11 @@ const VERSION = 3_007_000;
 const TREE_AT = 100;
 const EMPTY_LEAF = 13;
 /** The most pages of a commit that are gathered in memory. */
-const GATHERED_MAX = 1024;
+const GATHERED_MAX = 4096;
 /** The frames that are read or written at once. */
 const FRAMES_AT_ONCE = 64;
 /** The pages of which the last content is kept in memory, since the next commit mostly changes the same ones. */
-const KEPT_PAGES = 1024;
+const KEPT_PAGES = 4096;
 
 /** Flushes an open file, as `fsync` does. */
 export type FlushFile = (file: number, done: (error: Error | null) => void) => void;
@@ -39,6 +48,8 @@ export class PageFile {
   readonly #index: WalIndex;
   /** By page, the frame of the log that has its last content. */
   readonly #frames = new Map<number, number>();
+  /** The number of frames at the start of the log that the database file has. */
+  #checkpointed = 0;
   readonly #before = Buffer.alloc(PAGE_BYTES);
   /** Frames that were read together, or are to be written together. */
   readonly #together = Buffer.alloc(FRAMES_AT_ONCE * FRAME_BYTES);
@@ -76,6 +87,16 @@ export class PageFile {
     return this.#seen.pages;
   }
 
+  /** The number of frames in the log that the database file lacks. */
+  get backlog(): number {
+    return this.#seen.frames - this.#checkpointed;
+  }
+
+  /** The number of frames for which the file of the log has room. */
+  get capacity(): number {
+    return Math.floor(fstatSync(this.#wal).size / FRAME_BYTES);
+  }
+
   /**
    * Calls `each` for every page that SQLite has changed since the last call, with its old content and its new one, which
    * are valid until `each` returns. The old content is null for a page that the database did not have. Returns false if
@@ -94,7 +115,7 @@ export class PageFile {
       if (place === 0) this.#readFrames(first + i, Math.min(pages.length - i, FRAMES_AT_ONCE));
       if (last.get(page) !== first + i || page > state.pages) continue;
       const after = this.#contentAt(place);
-      each(page, this.read(page, this.#before), after);
+      each(page, this.#keptContent(page) ?? this.read(page, this.#before), after);
       this.keep(page, after);
     }
     this.#note(pages, first);
@@ -138,12 +159,18 @@ export class PageFile {
   readCommitted(page: number, content: Buffer): Buffer | null {
     const frame = this.#frames.get(page);
     if (page > this.#seen.pages) return null;
-    if (this.#keptPages[page % KEPT_PAGES] === page) {
-      const place = (page % KEPT_PAGES) * PAGE_BYTES;
-      this.#kept.copy(content, 0, place, place + PAGE_BYTES);
-    } else if (frame !== undefined) this.#readFrame(frame, content);
+    const kept = this.#keptContent(page);
+    if (kept !== null) content.set(kept);
+    else if (frame !== undefined) this.#readFrame(frame, content);
     else if (readSync(this.#data, content, 0, PAGE_BYTES, (page - 1) * PAGE_BYTES) < PAGE_BYTES) return null;
     return content;
+  }
+
+  /** A page as the last commit left it, where it is in memory; null if it is not. */
+  #keptContent(page: number): Buffer | null {
+    const place = page % KEPT_PAGES;
+    if (this.#keptPages[place] !== page || page > this.#seen.pages) return null;
+    return this.#kept.subarray(place * PAGE_BYTES, (place + 1) * PAGE_BYTES);
   }
 
   /** Adds a page to the next commit. The content is kept. */
@@ -222,15 +249,18 @@ export class PageFile {
     }
   }
 
-  /** Notes that a checkpoint has run, after which the log may have begun anew. */
+  /** Notes that the database file has all of the log. SQLite may overwrite the log from here on. */
   checkpointed(): void {
     this.#follow(this.#index.read());
+    this.#frames.clear();
+    this.#checkpointed = this.#seen.frames;
   }
 
   /** Returns the first frame that is not known. */
   #follow(state: WalState): number {
     if (!state.salt.equals(this.#seen.salt) || state.frames < this.#seen.frames) {
       this.#frames.clear();
+      this.#checkpointed = 0;
       this.#seen = { ...state, frames: 0, pages: this.#seen.pages };
     }
     return this.#seen.frames + 1;

@@ -50,7 +50,7 @@ export class SqlProcess implements RunningDatabase {
     process.nextTick(() => {
       const orders = this.#orders;
       this.#orders = [];
-      this.#child.stdin?.write(encodeOrders(orders));
+      for (const frame of encodeOrders(orders)) this.#child.stdin?.write(frame);
     });
   }
 
@@ -65,9 +65,9 @@ export function reportsTo(onReport: ProcessEvents['onReport']): (data: Buffer) =
   const changes: Uint8Array[] = [];
   return (data) => {
     for (const message of frames.add(data)) {
-      const { isWhole, ...report } = decodeReport(message);
-      changes.push(...report.changes);
-      if (isWhole) onReport({ ...report, changes: changes.splice(0) });
+      const part = decodeReport(message);
+      changes.push(...part.changes);
+      if (part.isWhole) onReport({ ...part, changes: changes.splice(0) });
     }
   };
 }

@@ -6,7 +6,7 @@ import { encodeFailure } from '../machine/sql-values.js';
 import { Database, type DatabaseOptions } from './database.js';
 import { DatabaseReader, READER_OPENED } from './database-reader.js';
 import { DISK_FAILS, SQLITE_FULL } from './disk-fault.js';
-import { decodeOrder, encodeOrders, encodeReport, Frames, type Order, type Report } from './messages.js';
+import { decodeOrders, encodeOrders, encodeReport, Frames, type Order, type Report } from './messages.js';
 import { carryOut, openedReport } from './orders.js';
 import { type ProcessEvents, type RunningDatabase, reportsTo } from './process-handle.js';
 
@@ -49,8 +49,8 @@ export class SimulatedProcess implements RunningDatabase {
 
   send(order: Order): void {
     const isFirst = this.#waiting.length === 0;
-    for (const message of this.#orders.add(Buffer.from(encodeOrders([order]))))
-      this.#waiting.push(decodeOrder(message));
+    for (const message of this.#orders.add(Buffer.concat(encodeOrders([order]))))
+      this.#waiting.push(...decodeOrders(message));
     if (isFirst && this.#open !== null) this.#later(() => this.#work());
   }
 

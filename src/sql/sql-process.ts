@@ -2,7 +2,7 @@ import { Worker } from 'node:worker_threads';
 import { Database } from './database.js';
 import { DatabaseReader, READER_OPENED } from './database-reader.js';
 import { DISK_STATUS, isOfDisk } from './disk-fault.js';
-import { decodeOrder, encodeReport, Frames, type Order, type Report } from './messages.js';
+import { decodeOrders, encodeReport, Frames, type Order, type Report } from './messages.js';
 import { carryOut, openedReport } from './orders.js';
 
 /*
@@ -43,9 +43,10 @@ function takeOrders(work: (orders: readonly Order[]) => void): void {
     work(orders);
   };
   process.stdin.on('data', (data: Buffer) => {
-    const arrived = frames.add(data).map(decodeOrder);
-    if (waiting.length === 0 && arrived.length > 0) setImmediate(workNow);
-    waiting.push(...arrived);
+    for (const frame of frames.add(data)) {
+      if (waiting.length === 0) setImmediate(workNow);
+      waiting = waiting.concat(decodeOrders(frame));
+    }
   });
   // The database is not closed: SQLite would then bring pages into its file that the group has not agreed on.
   process.stdin.on('end', () => process.kill(process.pid, 'SIGKILL'));

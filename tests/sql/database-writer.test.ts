@@ -18,9 +18,9 @@ function world() {
         orders,
         open: (note = { flushed: 0, pages: 0, reached: 0 }) =>
           events.onReport({ done: [{ id: 0, answer: Buffer.from(JSON.stringify(note)) }], changes: [], commits: 0 }),
-        answer: () => {
-          const done = orders.splice(0).map(({ id }) => ({ id, answer: ANSWER }));
-          events.onReport({ done, changes: [], commits: 0 });
+        answer: (state = {}, answer = ANSWER) => {
+          const done = orders.splice(0).map(({ id }) => ({ id, answer }));
+          events.onReport({ done, changes: [], commits: 0, ...state });
         },
         end: () => events.onEnd('SIGKILL'),
       });
@@ -112,4 +112,19 @@ test('changes of others are put into the database together, before any order, an
   passTime();
   started[1].open();
   expect(started[1].orders.map(({ changes }) => changes[0])).toEqual([1, 2, 3, 4, 5, 6, 7]);
+});
+
+test('a long log of SQLite makes a checkpoint due, for which no reader has to wait', () => {
+  const { writer, started, apply } = world();
+  const [{ orders, open, answer }] = started;
+  open();
+  apply(1);
+  writer.order({ kind: 'digest' }, () => undefined);
+  expect(writer.isCheckpointDue).toBe(false);
+  answer({ isLogLong: true });
+  writer.checkpoint(0);
+  expect(orders).toMatchObject([{ kind: 'checkpoint', index: 1 }]);
+  answer({ isLogLong: true }, Uint8Array.of(0));
+  expect(writer.mayCheckpoint(100_000)).toBe(true);
+  expect(writer.isStarved(100_000)).toBe(false);
 });

@@ -12,8 +12,8 @@ const CHECKPOINT_BYTES = 64 * 1024 * 1024;
  * The milliseconds, and the bytes, of changes made elsewhere that wait for others. The process then takes all at once, which
  * costs it little more than one. Whoever needs them gets them sooner.
  */
-const GATHERED_MS = 50;
-const GATHERED_BYTES = 1024 * 1024;
+const GATHERED_MS = 500;
+const GATHERED_BYTES = 4 * 1024 * 1024;
 /** The pause before a process that ended is replaced, in milliseconds: in general, and if the disk was to blame. */
 const PAUSE_MS = 100;
 const DISK_PAUSE_MS = 2_000;
@@ -86,6 +86,8 @@ export class DatabaseWriter {
   #waiting: { readonly index: number; readonly done: () => void }[] = [];
   #flushes: { readonly index: number; readonly done: () => void }[] = [];
   #isCheckpointing = false;
+  /** True if the process has told that SQLite's own log is long. */
+  #isLogLong = false;
   #mayNotCheckpointUntil = 0;
   /** When the first checkpoint since the last one found readers in its way; null if none did. */
   #refusedAt: number | null = null;
@@ -115,6 +117,11 @@ export class DatabaseWriter {
 
   /** True if a checkpoint is due. The leader makes way for it: pages that are not agreed must not reach the file. */
   get isCheckpointDue(): boolean {
+    return this.#isLogLong || this.#isCheckpointUrgent;
+  }
+
+  /** True if memory, or the log of the group, waits for a checkpoint. Only then may readers have to wait for it. */
+  get #isCheckpointUrgent(): boolean {
     return this.#flushes.length > 0 || this.#bytes >= CHECKPOINT_BYTES;
   }
 
@@ -174,7 +181,7 @@ export class DatabaseWriter {
   }
 
   #send(order: NewOrder, answered: Answered): number {
-    const whole = { ...order, id: ++this.#orders } as Order;
+    const whole = { id: ++this.#orders, ...order } as Order;
     this.#pending.add(whole.id, answered);
     if (this.#isOpen) this.#process?.send(whole);
     else this.#held.push(whole);
@@ -213,7 +220,7 @@ export class DatabaseWriter {
         return this.#hold(index);
       }
       this.#mayNotCheckpointUntil = now + CHECKPOINT_PAUSE_MS;
-      this.#refusedAt ??= now;
+      if (this.#isCheckpointUrgent) this.#refusedAt ??= now;
     });
   }
 
@@ -254,6 +261,7 @@ export class DatabaseWriter {
 
   #reported(report: Report): void {
     if (this.#isVoid) return;
+    this.#isLogLong = report.isLogLong === true;
     if (!this.#isOpen) return this.#opened(report);
     this.#events.onReport(report);
     for (const { id, answer, isPart = false } of report.done) {

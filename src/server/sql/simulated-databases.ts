@@ -21,6 +21,7 @@ import { SILENT_LOG } from '../../base/log.js';
 import { type Random, seededRandom } from '../../base/random.js';
 import type { Clock, Timers } from '../../base/time.js';
 import type { GroupDatabases } from '../../group/ports.js';
+import type { DatabaseOptions } from '../../sql/database.js';
 import { PAGE_BYTES } from '../../sql/page-file.js';
 import { SimulatedProcess } from '../../sql/simulated-process.js';
 import { MemberDatabases } from './databases.js';
@@ -31,6 +32,7 @@ const LOG = 'data.db-wal';
 /** Files that go with a process. */
 const OF_PROCESS = /-(?:shm|lock)$/;
 const PART_BYTES = [600, 5_000, 256 * 1024];
+const LOG_FRAMES = [5, 50, 16 * 1024];
 const FLUSH_MS = 200;
 
 /** The database file as the disk has it. All else is in the cache of the machine. */
@@ -47,7 +49,7 @@ interface Stored {
 export class SimulatedDatabases {
   readonly #root: string;
   readonly #random: Random;
-  readonly #partBytes: number;
+  readonly #limits: Omit<DatabaseOptions, 'flush'>;
   readonly #processes = new Set<SimulatedProcess>();
   /** By folder. */
   readonly #stored = new Map<string, Stored>();
@@ -61,7 +63,8 @@ export class SimulatedDatabases {
   constructor(root: string, seed: number) {
     this.#root = root;
     this.#random = seededRandom(seed);
-    this.#partBytes = PART_BYTES[this.#random.below(PART_BYTES.length)] as number;
+    const oneOf = (values: readonly number[]): number => values[this.#random.below(values.length)] as number;
+    this.#limits = { partBytes: oneOf(PART_BYTES), logFrames: oneOf(LOG_FRAMES) };
     mkdirSync(this.#folder, { recursive: true });
   }
 
@@ -85,7 +88,7 @@ export class SimulatedDatabases {
           timers,
           random: this.#random,
           isFull: () => this.isFull,
-          options: { partBytes: this.#partBytes, flush: (_, done) => this.#flush(folder, timers, done) },
+          options: { ...this.#limits, flush: (_, done) => this.#flush(folder, timers, done) },
           onClosing: () => {
             this.#processes.delete(simulated);
             if (isWriter) this.#leave(folder, 'kill');

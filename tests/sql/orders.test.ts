@@ -58,6 +58,8 @@ test('a copy is whole after a transaction that overwrote the log and was rolled 
   const leader = open('a.db');
   leader.carryOut([run('create table t(v)'), run("insert into t values ('kept')")]);
   leader.checkpoint(1, () => undefined);
+  // After a digest no page is in memory.
+  leader.carryOut([{ kind: 'digest', id: 1 }]);
   const path = join(folder, 'copy.db');
   // More pages than SQLite keeps in memory.
   const large = run('insert into t values (zeroblob(20000000))');

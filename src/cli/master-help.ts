@@ -107,7 +107,7 @@ const ACTION_MEANINGS: Readonly<Record<Action['kind'], string>> = {
   sqlAdd: 'appends an item to a list in the SQL database: always; if there is no such list; if its text is even',
   sqlMove: 'takes an item from one list to another in a transaction, with pauses between its statements',
   sqlSee: 'reads the lists a, b, c, d and e',
-  sqlTidy: 'changes how the database is stored',
+  sqlTidy: 'changes how the database is stored, or has the members compare it',
   member: 'an operator has the replica take this part in the group',
   lead: 'an operator has it lead',
   cut: 'messages one way are lost; the other way is another cut',

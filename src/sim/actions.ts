@@ -101,7 +101,7 @@ const SQL_ACTIONS = {
   sqlAdd: { client: CLIENT, list: KEY, how: choice('always', 'new', 'alone', 'even'), bytes: whole('BYTES', 0) },
   sqlMove: { client: CLIENT, list: KEY, other: KEY, how: choice('commit', 'rollback'), pauseMs: whole('PAUSE_MS', 0) },
   sqlSee: { client: CLIENT, mode: choice('current', 'leader', 'here') },
-  sqlTidy: { client: CLIENT, how: choice('vacuum', 'index', 'unindex') },
+  sqlTidy: { client: CLIENT, how: choice('vacuum', 'index', 'unindex', 'check') },
 };
 
 export type SqlAction = UnionOf<typeof SQL_ACTIONS>;

@@ -1,6 +1,6 @@
 import { BaristaError, messageOf } from '../base/errors.js';
 import { type Origin, originOf, type ReplicaId } from '../base/ids.js';
-import type { Log, LogFields } from '../base/log.js';
+import { type Log, type LogFields, SILENT_LOG } from '../base/log.js';
 import { type Done, fail, succeed, unwrap } from '../base/outcome.js';
 import type { Random } from '../base/random.js';
 import type { StateMachine } from '../base/state-machine.js';
@@ -493,10 +493,15 @@ export class SimMachine {
     const say = ({ code }: LogFields): void => {
       if (typeof code === 'string') this.#parts.network.recorder.code(code);
     };
+    // No fault changes the pages of a database, and a member that mends itself would hide a mistake.
+    const warn = ({ code }: LogFields, message: string): void => {
+      if (code === 'ERR_CORRUPT')
+        this.#parts.network.recorder.failed(`databases of the group differ: ${this.id}: ${message}`);
+    };
     const { process } = this.host;
     const group = serveGroup(this.host, {
       ...spec,
-      databases: this.#groupDisk.databases?.open({ now: () => process.steadyMs }, process),
+      databases: this.#groupDisk.databases?.open({ now: () => process.steadyMs }, process, { ...SILENT_LOG, warn }),
       name: GROUP_NAME,
       disk: this.#groupDisk,
       random: this.#parts.random,

@@ -128,3 +128,30 @@ test('a long log of SQLite makes a checkpoint due, for which no reader has to wa
   expect(writer.mayCheckpoint(100_000)).toBe(true);
   expect(writer.isStarved(100_000)).toBe(false);
 });
+
+test('a digest is of its place in the log, also if it comes before the process has opened its file', () => {
+  const { writer, started, apply } = world();
+  const digests = [];
+  const digest = (index) => writer.digest(index, (answer) => digests.push([index, answer]));
+  apply(1);
+  digest(2);
+  apply(3);
+  digest(4);
+  apply(5);
+  digest(6);
+  // A checkpoint has brought entry 3 into the file.
+  started[0].open({ flushed: 1, pages: 1, reached: 3 });
+  expect(digests).toEqual([[2, null]]);
+  expect(started[0].orders.map(({ kind, changes }) => changes?.[0] ?? kind)).toEqual([3, 'digest', 5, 'digest']);
+  started[0].answer();
+  expect(digests.slice(1)).toEqual([4, 6].map((index) => [index, ANSWER]));
+});
+
+test('a file is torn until the entries of a checkpoint that was cut short have come again', () => {
+  const { writer, started, apply } = world();
+  started[0].open({ flushed: 1, pages: 1, reached: 3 });
+  apply(2);
+  expect(writer.isTorn).toBe(true);
+  apply(3);
+  expect(writer.isTorn).toBe(false);
+});

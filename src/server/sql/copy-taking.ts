@@ -114,11 +114,13 @@ export class CopyTaking {
     return this.#isUnderWay;
   }
 
-  begin(why: string): void {
+  /** `isDamaged`: the file has other pages than it should, and does not just lack some. */
+  begin(why: string, isDamaged = false): void {
     if (this.#isUnderWay) return;
     this.#isUnderWay = true;
     const { name, log } = this.#parts;
-    log.warn({ database: name }, `this member takes a copy of database ${name} from another one: ${why}`);
+    const fields = isDamaged ? { database: name, code: 'ERR_CORRUPT' } : { database: name };
+    log.warn(fields, `this member takes a copy of database ${name} from another one: ${why}`);
     this.#readers.restart();
     this.#giveWay();
     this.#writer.pause(() => this.#tryOnce());

@@ -3,6 +3,7 @@ import { type Done, fail, succeed } from '../../base/outcome.js';
 import type { SqlReply, SqlRequest } from '../../group/calls.js';
 import type { DatabaseHost } from '../../group/ports.js';
 import { decodeAnswer, encodeAnswer, encodeParameters, NO_COUNTS } from '../../machine/sql-values.js';
+import { begunAnew } from './proposals.js';
 
 /** The checks whose results are kept for the other members. */
 const KEPT = 8;
@@ -21,8 +22,8 @@ interface Check {
 export interface CheckParts {
   readonly database: string;
   readonly host: DatabaseHost;
-  /** Has the process compute a digest of the database, as it is after the orders before. */
-  readonly order: (done: (digest: Digest) => void) => void;
+  /** Has the process compute a digest of the database, as it is at the entry `index`, which was applied last. */
+  readonly order: (index: number, done: (digest: Digest) => void) => void;
   /** Called when this member differs from a majority, with the first table that does. */
   readonly onWrong: (table: string) => void;
 }
@@ -43,22 +44,21 @@ export class DatabaseChecks {
 
   /** Begins a check as the leader, whose database is as agreed. An entry of the log is to follow at once. */
   begin(done: Done<SqlReply>): void {
-    this.#begun.push({ check: this.#start(), done });
+    this.#begun.push({ check: this.#start(this.#parts.host.applied), done });
   }
 
   /** Notes the entry of a check. `isOwn`: this leader has begun it. */
   applied(index: number, isOwn: boolean): void {
     const begun = isOwn ? this.#begun.shift() : undefined;
-    const check = begun?.check ?? this.#start();
+    const check = begun?.check ?? this.#start(index);
     this.#checks.set(index, check);
     for (const old of [...this.#checks.keys()].slice(0, -KEPT)) this.#checks.delete(old);
     whenKnown(check, (own) => this.#compare(index, own, begun?.done ?? (() => undefined)));
   }
 
-  /** Drops what this member has begun as the leader. */
+  /** Drops what this member has begun as the leader, since it leads no more or its process has ended. */
   end(): void {
-    const error = new BaristaError('ERR_NO_MAJORITY', 'the leader has changed');
-    for (const { done } of this.#begun.splice(0)) done(fail(error));
+    for (const { done } of this.#begun.splice(0)) done(fail(begunAnew()));
   }
 
   /** Tells another member the digest at an index. */
@@ -69,9 +69,9 @@ export class DatabaseChecks {
     whenKnown(check, (digest) => done(digest === null ? fail(unknown) : succeed({ index: after, answer: digest })));
   }
 
-  #start(): Check {
+  #start(index: number): Check {
     const check: Check = { digest: undefined, waiting: [] };
-    this.#parts.order((digest) => {
+    this.#parts.order(index, (digest) => {
       check.digest = digest;
       for (const waiting of check.waiting.splice(0)) waiting(digest);
     });

@@ -45,7 +45,7 @@ export interface WriterEvents {
   /** Called when the process has ended: all that it had not told is undone. */
   readonly onEnd: (why: string) => void;
   /** Called when the file is not what the log says, or lacks entries that the log does not have any more. */
-  readonly onLacking: (why: string) => void;
+  readonly onLacking: (why: string, isDamaged?: boolean) => void;
 }
 
 /**
@@ -83,6 +83,8 @@ export class DatabaseWriter {
   readonly #pending = new RingMap<Answered>();
   /** Orders that came before the process had opened the database. */
   #held: Order[] = [];
+  /** The same for digests, each with its place in the log. */
+  #digests: { readonly index: number; readonly done: (digest: Uint8Array | null) => void }[] = [];
   #waiting: { readonly index: number; readonly done: () => void }[] = [];
   #flushes: { readonly index: number; readonly done: () => void }[] = [];
   #isCheckpointing = false;
@@ -113,6 +115,11 @@ export class DatabaseWriter {
   /** True if the database is as the log says up to the last entry, or soon will be. */
   get isWhole(): boolean {
     return this.#isOpen && this.#paused === null && !this.#isLacking;
+  }
+
+  /** True while the file may have pages of entries that have not come again since a crash in a checkpoint. */
+  get isTorn(): boolean {
+    return this.last < this.#reached;
   }
 
   /** True if a checkpoint is due. The leader makes way for it: pages that are not agreed must not reach the file. */
@@ -186,6 +193,22 @@ export class DatabaseWriter {
     if (this.#isOpen) this.#process?.send(whole);
     else this.#held.push(whole);
     return whole.id;
+  }
+
+  /**
+   * Answers with the checksums of the tables at the entry `index`, the last one that was applied. Null if the database
+   * cannot tell: a member that reads its log again finds a file that has later entries.
+   */
+  digest(index: number, done: (digest: Uint8Array | null) => void): void {
+    if (!this.#isOpen && this.#paused === null) this.#digests.push({ index, done });
+    else if (!this.isWhole || index < this.#reached) done(null);
+    else this.order({ kind: 'digest' }, done);
+  }
+
+  #digestBefore(next: number): void {
+    const due = this.#digests.filter(({ index }) => index < next);
+    this.#digests = this.#digests.slice(due.length);
+    for (const { index, done } of due) this.digest(index, done);
   }
 
   /** Calls `done` once the database has all entries up to `index` that concern it. */
@@ -278,7 +301,11 @@ export class DatabaseWriter {
     this.#index = note.flushed;
     this.#hold(note.flushed);
     if (!this.isWhole) return this.#events.onLacking(`its file has only the entries up to ${note.flushed}`);
-    for (const entry of this.#entries) this.#put(entry);
+    for (const entry of this.#entries) {
+      this.#digestBefore(entry.index);
+      this.#put(entry);
+    }
+    this.#digestBefore(Number.POSITIVE_INFINITY);
     for (const order of this.#held.splice(0)) this.#process?.send(order);
     this.#reach(this.#index);
     this.#events.onAnswered();
@@ -304,6 +331,7 @@ export class DatabaseWriter {
     const lost = this.#pending.entries();
     this.#pending.clear();
     for (const [, answered] of lost) answered(null, NO_REPORT, false);
+    for (const { done } of this.#digests.splice(0)) done(null);
     if (!this.#isStopped) this.#events.onEnd(why);
   }
 
@@ -311,7 +339,8 @@ export class DatabaseWriter {
     const { isFirst, isLast, changes } = commit;
     this.#send({ kind: 'put', isFirst, isLast, changes }, (answer) => {
       if (answer === null) return;
-      if (answer[0] !== 1 && index > this.#reached) return this.#events.onLacking(`entry ${index} does not fit it`);
+      if (answer[0] !== 1 && index > this.#reached)
+        return this.#events.onLacking(`entry ${index} does not fit it`, true);
       this.#reach(index);
     });
   }

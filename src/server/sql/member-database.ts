@@ -113,8 +113,8 @@ export class MemberDatabase {
     this.#checks = new DatabaseChecks({
       database: parts.name,
       host: parts.host,
-      order: (done) => this.#writer.order({ kind: 'digest' }, done),
-      onWrong: (table) => this.#copying.begin(`${table} differs from that of the other members`),
+      order: (index, done) => this.#writer.digest(index, done),
+      onWrong: (table) => this.#copying.begin(`${table} differs from that of the other members`, true),
     });
     this.#checkInTime();
     this.#copies = new ServedCopies(parts.path, system.timers, (path, done) => this.#copyTo(path, done));
@@ -123,7 +123,7 @@ export class MemberDatabase {
       onReport: (report) => this.#reported(report),
       onAnswered: () => this.#goOn(),
       onEnd: (why) => this.#ended(why),
-      onLacking: (why) => this.#copying.begin(why),
+      onLacking: (why, isDamaged) => this.#copying.begin(why, isDamaged),
     });
     this.#copying = new CopyTaking(parts, this.#writer, this.#readers);
   }
@@ -216,7 +216,7 @@ export class MemberDatabase {
   #copyTo(path: string, done: Done<number>): void {
     this.#restDue.push(() => {
       const index = this.#writer.last;
-      if (!this.#writer.isWhole) return done(fail(begunAnew()));
+      if (!this.#writer.isWhole || this.#writer.isTorn) return done(fail(begunAnew()));
       this.#writer.order({ kind: 'copy', path }, (answer) =>
         done(answer === null ? fail(begunAnew()) : succeed(index)),
       );
@@ -528,6 +528,7 @@ export class MemberDatabase {
     this.#readers.restart();
     this.#told = 0;
     this.#proposals.undo();
+    this.#checks.end();
     const ahead = this.#ahead;
     this.#ahead = [];
     for (const { done } of ahead) done(fail(begunAnew()));

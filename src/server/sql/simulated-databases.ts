@@ -17,7 +17,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { SILENT_LOG } from '../../base/log.js';
+import type { Log } from '../../base/log.js';
 import { type Random, seededRandom } from '../../base/random.js';
 import type { Clock, Timers } from '../../base/time.js';
 import type { GroupDatabases } from '../../group/ports.js';
@@ -73,8 +73,8 @@ export class SimulatedDatabases {
   }
 
   /** Opens them for a process of the machine, which has just begun. */
-  open(clock: Clock, timers: Timers): GroupDatabases {
-    return new MemberDatabases(this.#folder, false, SILENT_LOG, {
+  open(clock: Clock, timers: Timers, log: Log): GroupDatabases {
+    return new MemberDatabases(this.#folder, false, log, {
       clock,
       timers,
       start: (path, part, events) => {

@@ -1,3 +1,4 @@
+import type { Log } from '../../base/log.js';
 import type { Clock, Timers } from '../../base/time.js';
 import type { GroupDatabases } from '../../group/ports.js';
 
@@ -6,7 +7,7 @@ export interface SimDatabases {
   /** True while the disk has no room for them. */
   isFull: boolean;
   /** Opens them for a process of the machine, which has just begun. */
-  open(clock: Clock, timers: Timers): GroupDatabases;
+  open(clock: Clock, timers: Timers, log: Log): GroupDatabases;
   /** Ends their processes. With `power` the machine also loses all that was not flushed. */
   end(how: 'kill' | 'power'): void;
   /** Returns databases with the same content, for another disk. */

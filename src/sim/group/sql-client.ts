@@ -38,9 +38,10 @@ const ADDING = {
     where lists.name = new.name and length(lists.items) % 2 = 0 returning lists.name, lists.items, lists.sum`,
 } as const;
 const TIDYING = {
-  vacuum: 'vacuum',
-  index: 'create index if not exists by_sum on lists(sum, items)',
-  unindex: 'drop index if exists by_sum',
+  vacuum: { kind: 'run', text: 'vacuum' },
+  index: { kind: 'run', text: 'create index if not exists by_sum on lists(sum, items)' },
+  unindex: { kind: 'run', text: 'drop index if exists by_sum' },
+  check: { kind: 'check' },
 } as const;
 
 export interface SqlClientParts {
@@ -123,7 +124,7 @@ export class SqlClient {
       case 'sqlSee':
         return this.#see(action.mode);
       case 'sqlTidy':
-        return this.#ask({ kind: 'run', text: TIDYING[action.how] }, () => this.#end());
+        return this.#ask(TIDYING[action.how], () => this.#end());
     }
   }
 

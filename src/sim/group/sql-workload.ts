@@ -34,6 +34,7 @@ function drawTransaction(client: string, random: Random): SqlAction {
     const pauseMs = pickOf([0, 0, 0, 50, 2_000, 12_000], random);
     return { kind: 'sqlMove', client, list, other: pickOf(LISTS, random), how, pauseMs };
   }
-  if (dice < 98) return { kind: 'sqlSee', client, mode: pickOf(['current', 'current', 'here', 'leader'], random) };
+  if (dice < 96) return { kind: 'sqlSee', client, mode: pickOf(['current', 'current', 'here', 'leader'], random) };
+  if (dice < 98) return { kind: 'sqlTidy', client, how: 'check' };
   return { kind: 'sqlTidy', client, how: pickOf(['vacuum', 'index', 'unindex'], random) };
 }

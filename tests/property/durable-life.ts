@@ -100,8 +100,8 @@ function live(
       else if (random.below(2) === 0) directory.answerNext();
       else table.held.shift()?.();
       if (storage.failed) break;
-      const [ours, theirs] = [dump(storage), dump(mirror.memory)];
-      if (ours !== theirs) return `durable storage shows ${ours}, memory ${theirs}`;
+      const [ours, theirs] = [shown(storage), shown(mirror.memory)];
+      if (!isSame(ours, theirs)) return `durable storage shows ${nameAll(ours)}, memory ${nameAll(theirs)}`;
     }
     directory.answerAll();
   } catch (thrown) {
@@ -274,34 +274,54 @@ class Mirror implements ReplicaStorage<KvOperation> {
   }
 }
 
-/** Everything a storage shows, as a text. */
-function dump(storage: ReplicaStorage<KvOperation>): string {
-  const name = (write: Write<KvOperation>): string => {
-    const { origin, acceptTime, client, clientTime, key, operation, after, over, overToo = [], replaced } = write;
-    const knows = `${after} ${[over, ...overToo].map((it) => `${it?.acceptTime}@${it?.origin}`)} ${replaced}`;
-    return `${acceptTime}@${origin} ${client}:${clientTime} ${key} ${operation.kind === 'put' ? operation.value.length : '-'} ${knows}`;
-  };
-  const under = ({ base, history }: KeyEntry<KvOperation>): string =>
-    `${base === null ? '' : name(base)} | ${history.map(name).join(', ')}`;
-  const histories = drain(storage.keys()).map((key) =>
-    under({ base: storage.base(key), history: storage.history(key) }),
-  );
+/** Everything a storage shows. Throws if a walk shows other entries than look-ups. */
+function shown(storage: ReplicaStorage<KvOperation>) {
+  const writesOf = ({ base, history }: KeyEntry<KvOperation>) => [base, ...history];
+  const histories = drain(storage.keys()).map((key) => [storage.base(key), ...storage.history(key)]);
   for (const reverse of [false, true]) {
-    const walked: string[] = [];
-    storage.walk(null, reverse, (_, entry) => walked.push(under(entry)) > 0);
-    const expected = reverse ? histories.toReversed() : histories;
-    if (walked.join() !== expected.join()) return `a walk shows ${walked}, look-ups ${expected}`;
+    const walked = [];
+    storage.walk(null, reverse, (_, entry) => walked.push(writesOf(entry)) > 0);
+    if (reverse) walked.reverse();
+    if (!areSameLists(walked, histories))
+      throw new Error(`a walk shows ${nameLists(walked)}, look-ups ${nameLists(histories)}`);
   }
   const fields = Object.entries(storage.loadState() ?? {}).sort(([a], [b]) => (a < b ? -1 : 1));
   const state = JSON.stringify(fields, (_, value) => (value instanceof VersionVector ? `${value}` : value));
-  const runs = [...storage.origins()].sort().map((origin) =>
-    drain(storage.run(origin, 0, Number.POSITIVE_INFINITY))
-      .map(name)
-      .join(', '),
-  );
-  const written = runs.filter((run) => run !== '');
-  return JSON.stringify({ size: storage.size, seen: storage.loadSeen().toString(), state, histories, runs: written });
+  const runs = [...storage.origins()].sort().map((origin) => drain(storage.run(origin, 0, Number.POSITIVE_INFINITY)));
+  const head = `${storage.size} ${storage.loadSeen()} ${state} ${histories.length}`;
+  return { head, lists: [...histories, ...runs.filter((run) => run.length > 0)] };
 }
+
+/* Storages are compared after each step, field by field: to name their writes would take longer than all else. */
+
+const isSame = (a, b) => a.head === b.head && areSameLists(a.lists, b.lists);
+const areAlike = (a, b, isAlike) => a.length === b.length && a.every((one, i) => isAlike(one, b[i]));
+const areSameLists = (a, b) => areAlike(a, b, (one, other) => areAlike(one, other, isSameWrite));
+const isSameStamp = (a, b) => a?.acceptTime === b?.acceptTime && a?.origin === b?.origin;
+
+function isSameWrite(a: Write<KvOperation> | null, b: Write<KvOperation> | null): boolean {
+  if (a === null || b === null) return a === b;
+  const isNamedAlike = isSameStamp(a, b) && a.client === b.client && a.clientTime === b.clientTime && a.key === b.key;
+  const knowsAlike = a.after === b.after && a.replaced === b.replaced && isSameStamp(a.over, b.over);
+  return (
+    isNamedAlike && knowsAlike && sizeOf(a) === sizeOf(b) && areAlike(a.overToo ?? [], b.overToo ?? [], isSameStamp)
+  );
+}
+
+const sizeOf = ({ operation }: Write<KvOperation>) => (operation.kind === 'put' ? operation.value.length : '-');
+
+function nameWrite(write: Write<KvOperation> | null): string {
+  if (write === null) return 'no base';
+  const { origin, acceptTime, client, clientTime, key, after, over, overToo = [], replaced } = write;
+  const knows = `${after} ${[over, ...overToo].map((it) => `${it?.acceptTime}@${it?.origin}`)} ${replaced}`;
+  return `${acceptTime}@${origin} ${client}:${clientTime} ${key} ${sizeOf(write)} ${knows}`;
+}
+
+const nameLists = (lists) => lists.map((writes) => writes.map(nameWrite).join(', ')).join(' | ');
+const nameAll = ({ head, lists }) => `${head} ${nameLists(lists)}`;
+
+/** Everything a storage shows, as a text. */
+const dump = (storage: ReplicaStorage<KvOperation>) => nameAll(shown(storage));
 
 function drain<T>(items: Iterator<T>): T[] {
   const found: T[] = [];

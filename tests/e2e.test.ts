@@ -6,6 +6,7 @@ import { execa } from 'execa';
 import { afterEach, describe, expect, test } from 'vitest';
 import { CLI } from './barista.js';
 import { replicaHere } from './cli/here.js';
+import { freePort } from './ports.js';
 import { eventually, isRunning, processesWith } from './processes/process-table.js';
 
 /* The command line as a user meets it: real masters, real replicas, signals, pipes and ports. */
@@ -203,14 +204,7 @@ describe('a server', () => {
     const { ReplicaConnection } = await import('../src/rpc/client.js');
     const { Client } = await import('../src/client/client.js');
     const { Session } = await import('../src/bayou/session.js');
-    const free = async (): Promise<number> => {
-      const probe = createServer().listen(0, '127.0.0.1');
-      await once(probe, 'listening');
-      const address = probe.address();
-      probe.close();
-      return address !== null && typeof address === 'object' ? address.port : 0;
-    };
-    const [a, b] = [await free(), await free()];
+    const [a, b] = [await freePort(), await freePort()];
     const start = (id: string, port: number, peer: string) =>
       replicaHere([
         ...['--id', id, '--port', `${port}`, '--anti-entropy', '1h'],

@@ -14,6 +14,7 @@ import type { StabilizeReply, Status, StoreReply } from '../src/bayou/admin-mess
 import type { ReadReply, WriteReply } from '../src/bayou/messages.js';
 import { ReplicaConnection } from '../src/rpc/client.js';
 import { CLI } from './barista.js';
+import { freePort } from './ports.js';
 
 /*
  * Durable replicas in processes of their own, killed with SIGKILL at random moments: while clients write, while they fold
@@ -48,7 +49,7 @@ function spawnServer(id: string, port: number) {
 }
 
 async function startServer(id: string, port = 0): Promise<{ readonly server: Server; readonly address: Address }> {
-  const server = spawnServer(id, port);
+  const server = spawnServer(id, port || (await freePort()));
   servers.add(server);
   void server.finally(() => servers.delete(server));
   const lines = createInterface({ input: server.stdout });

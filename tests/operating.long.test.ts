@@ -1,13 +1,13 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { CLI } from './barista.js';
+import { freePort } from './ports.js';
 
 /* The procedures of docs/operating.md, run as they are printed, but on ports that are free. */
 
@@ -27,14 +27,6 @@ test('each procedure for operators works as printed', async () => {
   const { status, errors } = await run(`trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n${script}`);
   expect(status, errors).toBe(0);
 });
-
-async function freePort() {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address();
-  await new Promise((resolve) => server.close(resolve));
-  return port;
-}
 
 /** Runs a script in an empty folder, in a process group of its own, which ends with the test. */
 async function run(script) {

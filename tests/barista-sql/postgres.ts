@@ -1,9 +1,9 @@
 import { chownSync, existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import pg from 'pg';
+import { freePort } from '../ports.js';
 
 /* A plain PostgreSQL, as Debian has it. */
 
@@ -11,14 +11,6 @@ const DEBIAN = '/usr/lib/postgresql';
 
 /** The folder of its programs; null if there is none on this machine. */
 export const PROGRAMS = existsSync(DEBIAN) ? join(DEBIAN, readdirSync(DEBIAN).sort().at(-1), 'bin') : null;
-
-export async function freePort() {
-  const server = createServer();
-  await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const { port } = server.address();
-  await new Promise((resolve) => server.close(resolve));
-  return port;
-}
 
 /** PostgreSQL refuses to run as root. */
 async function user() {

@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { execa } from 'execa';
 import { expect, test } from 'vitest';
 import { CLI } from '../barista.js';
+import { freePort } from '../ports.js';
 import { MISSING } from '../postgres/installed.js';
 
 /* The demo of clients/barista-sql, with the program in Python. */
@@ -23,8 +24,8 @@ test('a server that is killed comes back with the rows that were written meanwhi
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   cpSync(SAMPLES, folder, { recursive: true });
   await execa('sh', ['-c', 'cd python && thrift --gen py -out . ../barista.thrift'], { cwd: folder });
-  // Below the ports that the system gives out.
-  const port = 20_000 + 200 * Math.floor(Math.random() * 50);
+  // The servers speak with each other 100 ports above their own.
+  const port = await freePort(110);
   const env = { PORT: `${port}`, BARISTA: `${process.execPath} ${CLI}` };
   const { stdout } = await execa('sh', ['demo.sh', '/usr/bin/python3 python/client.py'], { cwd: folder, env });
   const [before, killed, after] = stdout.split(/^Server 1 .*$/m);

@@ -12,6 +12,7 @@ import { connect } from '../../src/client/library.js';
 import { initFolder } from '../../src/tls/authority.js';
 import { CLI } from '../barista.js';
 import { runHere } from '../cli/here.js';
+import { freePort } from '../ports.js';
 
 /*
  * A cluster of release 0.1.0 that is upgraded, one replica after the other, while clients write. `release-0.1.0/barista.mjs.gz` is the
@@ -33,7 +34,15 @@ function releasedProgram() {
 }
 
 async function start(program, id, port, dataDir, peers) {
-  const words = ['--id', id, '--port', `${port}`, '--data-dir', dataDir, ...peers.flatMap((peer) => ['--peer', peer])];
+  const words = [
+    '--id',
+    id,
+    '--port',
+    `${port || (await freePort())}`,
+    '--data-dir',
+    dataDir,
+    ...peers.flatMap((peer) => ['--peer', peer]),
+  ];
   const server = execa(process.execPath, [program, 'server', ...words], { reject: false, stderr: 'ignore' });
   onTestFinished(async () => {
     server.kill('SIGKILL');

@@ -11,6 +11,7 @@ import { followSettings } from '../../examples/groups/settings.js';
 import { type Client, connect } from '../../src/client/library.js';
 import { CLI } from '../barista.js';
 import { runHere } from '../cli/here.js';
+import { freePort } from '../ports.js';
 
 /* The examples for groups, over three real processes. In each test the one that leads the group is killed. */
 
@@ -19,7 +20,17 @@ const servers = new Map();
 let client: Client;
 
 async function start(id, port = 0) {
-  const words = ['server', '--id', id, '--port', `${port}`, '--group', 'shop', '--data-dir', join(folder, id)];
+  const words = [
+    'server',
+    '--id',
+    id,
+    '--port',
+    `${port || (await freePort())}`,
+    '--group',
+    'shop',
+    '--data-dir',
+    join(folder, id),
+  ];
   const child = execa(process.execPath, [CLI, ...words, '--lifeline'], { reject: false, stdin: 'pipe' });
   const [line] = await once(createInterface({ input: child.stdout }), 'line');
   servers.set(id, { child, port: JSON.parse(line).port });

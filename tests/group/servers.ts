@@ -8,6 +8,7 @@ import { promised } from '../../src/base/outcome.js';
 import { GroupWork } from '../../src/cli/group-run.js';
 import { ReplicaConnection } from '../../src/rpc/client.js';
 import { CLI } from '../barista.js';
+import { freePort } from '../ports.js';
 
 const ANSWER_MS = 3_000;
 
@@ -34,13 +35,16 @@ export class Servers {
     });
   }
 
-  /** Runs a replica, and returns its address. */
-  async run(id, port) {
+  /** Runs a replica, and returns its address. Port 0: one that stays free while the replica is away. */
+  async run(id, given) {
+    const port = given || (await freePort());
     const data = join(this.folder, id);
     const words = ['server', '--id', id, '--port', `${port}`, '--group', 'shop', '--data-dir', data, '--lifeline'];
     const child = execa(process.execPath, [CLI, ...words, ...this.words], { reject: false, stdin: 'pipe' });
     const [line] = await once(createInterface({ input: child.stdout }), 'line');
-    this.running.set(id, { ...JSON.parse(line), child });
+    const said = JSON.parse(line);
+    if (said.event !== 'listening') throw new Error(`replica ${id} did not start: ${line}`);
+    this.running.set(id, { ...said, child });
     return `127.0.0.1:${this.running.get(id).port}`;
   }
 

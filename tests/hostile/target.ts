@@ -24,6 +24,7 @@ import type { AcceptStamp } from '../../src/bayou/write.js';
 import type { KvOperation } from '../../src/machine/kv.js';
 import { ReplicaConnection } from '../../src/rpc/client.js';
 import { CLI } from '../barista.js';
+import { freePort } from '../ports.js';
 
 /* A real replica for hostile input: a process of its own, its data on disk, its heap small. */
 
@@ -103,7 +104,7 @@ export class Target {
 
   /** Starts the process over the data that is there. */
   async open(): Promise<void> {
-    const replica = spawnReplica(this.folder, this.#address.port, this.#flags);
+    const replica = spawnReplica(this.folder, this.#address.port || (await freePort()), this.#flags);
     this.#process = replica;
     if (replica.stdout === null) throw new Error('it has no output');
     const lines = createInterface({ input: replica.stdout });

@@ -12,6 +12,7 @@ import { type Client, connect, type Watch } from '../../src/client/library.js';
 import { ReplicaConnection } from '../../src/rpc/client.js';
 import { CLI } from '../barista.js';
 import { isLong } from '../length.js';
+import { freePort } from '../ports.js';
 import { eventually } from './world.js';
 
 /* Watches over real replicas that are killed in turn, and start again over what they flushed. */
@@ -28,7 +29,7 @@ afterEach(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-/** A replica at the port, 0 for one that is free, with its data on disk. */
+/** A replica at the port, with its data on disk. */
 async function start(id: string, port: number, peers: readonly string[]) {
   const exchange = ['--anti-entropy', '20ms', ...peers.flatMap((peer) => ['--peer', peer])];
   const words = ['server', '--id', id, '--lifeline', '--port', `${port}`, '--data-dir', join(folder, id), ...exchange];
@@ -58,12 +59,9 @@ async function seenAt(port: number): Promise<VersionVector> {
 }
 
 test('whichever replica is killed, a watch tells of each change once, and of what stands in the end', async () => {
-  const free = await start('a', 0, []);
-  await free.kill();
-  const ports = [free.port, 0];
+  const ports = [await freePort(), await freePort()];
   const peersOf = (id: string): string[] => (id === 'a' ? [`b=127.0.0.1:${ports[1]}`] : [`a=127.0.0.1:${ports[0]}`]);
-  const b = await start('b', 0, peersOf('b'));
-  ports[1] = b.port;
+  const b = await start('b', ports[1], peersOf('b'));
   const servers = [await start('a', ports[0] as number, peersOf('a')), b];
   const client = await clientOf(ports);
 

@@ -1,5 +1,4 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execa } from 'execa';
@@ -7,6 +6,7 @@ import { afterAll, expect, test } from 'vitest';
 import { CLI } from '../barista.js';
 import { runHere } from '../cli/here.js';
 import { isLong, onlyShort } from '../length.js';
+import { freePort } from '../ports.js';
 import { Client } from './servers.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'barista-metadr-server-'));
@@ -18,25 +18,9 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-/** Ports below those that a system gives to connections: none of these takes one while its server is away. */
-async function freePorts(count) {
-  const ports = [];
-  for (let port = 20_000 + (process.pid % 1_000) * 10; ports.length < count; port++) {
-    const server = createServer();
-    const isFree = new Promise((resolve) => {
-      server.once('error', () => resolve(false)).once('listening', () => resolve(true));
-    });
-    server.listen(port, '127.0.0.1');
-    if (await isFree) {
-      ports.push(port);
-      await new Promise((resolve) => server.close(resolve));
-    }
-  }
-  return ports;
-}
-
 test('servers of three configuration files found a group, and one that restarts comes back', async () => {
-  const ports = await freePorts(6);
+  const first = await freePort(6);
+  const ports = Array.from({ length: 6 }, (_, i) => first + i);
   const [clientPorts, replicationPorts] = [ports.slice(0, 3), ports.slice(3)];
   const start = (n, recovering) => {
     const path = join(folder, `${n}.cfg`);

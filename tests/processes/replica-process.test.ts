@@ -3,6 +3,7 @@ import { connect, createServer } from 'node:net';
 import { Writable } from 'node:stream';
 import { expect, test } from 'vitest';
 import type { BaristaError } from '../../src/base/errors.js';
+import { freePort } from '../ports.js';
 import { misbehaving } from './fixture-commands.js';
 import { eventually, isRunning } from './process-table.js';
 import { useTestRun } from './test-run.js';
@@ -63,7 +64,7 @@ function stateOf(pid: number | undefined): string | undefined {
 }
 
 test('with a base port each replica gets the lowest port that no replica of the run has', async () => {
-  const base = await freeStretch(3);
+  const base = await freePort(3);
   const run = current.open(base);
   const first = current.start(run, { id: 'a' });
   const second = current.start(run, { id: 'b' });
@@ -75,7 +76,7 @@ test('with a base port each replica gets the lowest port that no replica of the 
 });
 
 test('a port that another program holds is named', async () => {
-  const base = await freeStretch(1);
+  const base = await freePort(1);
   const holder = createServer();
   await new Promise<void>((resolve) => holder.listen(base, '127.0.0.1', resolve));
   current.finally(() => holder.close());
@@ -191,12 +192,4 @@ async function failureOf(promise: Promise<unknown>): Promise<BaristaError> {
     return error as BaristaError;
   }
   throw new Error('it did not fail');
-}
-
-/** The first of `count` neighbouring ports that were free a moment ago, outside the range of cleanup-ports.sh. */
-async function freeStretch(count: number): Promise<number> {
-  for (let base = 20_000 + (process.pid % 10_000); ; base += count) {
-    const held = await Promise.all(Array.from({ length: count }, (_, i) => isListening(base + i)));
-    if (!held.includes(true)) return base;
-  }
 }

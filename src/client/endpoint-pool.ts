@@ -10,7 +10,7 @@ import { ReplicaConnection } from '../rpc/client.js';
 import type { SecureDialer } from '../rpc/secure-dialer.js';
 import { type Deadline, startStopwatch } from '../session/arguments.js';
 import { CALLS_MAX, WATCHES_MAX } from '../session/limits.js';
-import type { Ask, AskOptions, Route } from '../session/route.js';
+import type { Ask, AskOptions, Pin, Route } from '../session/route.js';
 import { tooManyCalls } from '../session/too-many-calls.js';
 import { AHEAD_MS_MAX, BACKOFF_MS, BACKOFF_MS_MAX, MEASURE_MS } from './limits.js';
 import { courseAfter } from './next-replica.js';
@@ -139,7 +139,7 @@ export class EndpointPool implements Route {
     let lacking: { readonly reply: T; readonly from: object } | null = null;
     let unable: BaristaError | null = null;
     let error = before;
-    for (const endpoint of this.#awake(first)) {
+    for (const endpoint of this.#awake(first, pin?.works)) {
       if (pin !== undefined && pin.to !== null && pin.to !== endpoint) continue;
       if (this.#closed) throw closed();
       if (deadline.leftMs <= 0 || (error !== null && isTooLate())) break;
@@ -177,10 +177,12 @@ export class EndpointPool implements Route {
     return lacking ?? { error };
   }
 
-  #awake(first: string | null): readonly Endpoint[] {
+  #awake(first: string | null, works: Pin['works']): readonly Endpoint[] {
     const now = performance.now();
-    const distance = ({ id, roundTripMs }: Endpoint): number =>
-      first !== null && id !== null && givenNameOf(id) === first ? -1 : roundTripMs;
+    const distance = (endpoint: Endpoint): number => {
+      const { id, roundTripMs } = endpoint;
+      return endpoint === works || (first !== null && id !== null && givenNameOf(id) === first) ? -1 : roundTripMs;
+    };
     return this.endpoints
       .filter(({ id, asleepUntil }) => id !== null && asleepUntil <= now)
       .sort((a, b) => distance(a) - distance(b));

@@ -17,6 +17,8 @@ export type Ask<T> = (connection: Connection, timeoutMs: number, done: Done<T>) 
 /** The replica that several requests must go to, as the route identifies it; null until one has answered. */
 export interface Pin {
   to: object | null;
+  /** The replica to ask first while `to` is null, since it works on the request already. */
+  works?: object | null;
 }
 
 /** Says how a route treats one request. */

@@ -1,6 +1,7 @@
 import { BaristaError, type ErrorCode, isUnsent, toBaristaError } from '../../base/errors.js';
 import { type Done, succeed } from '../../base/outcome.js';
 import { type GroupCalls, UNANSWERED, UNFOUNDED } from '../../group/calls.js';
+import { TAKES_LONGER } from '../../machine/sql-values.js';
 import type { Deadline } from '../arguments.js';
 import type { Pin, Route } from '../route.js';
 
@@ -118,8 +119,11 @@ export async function askMembers<Name extends BudgetedName>(
       });
     if ('reply' in answer) return answer.reply;
     before = answer.refusal;
-    // A refusal binds nobody to the member that gave it.
-    if (pin !== undefined && isFirst) pin.to = null;
+    if (pin !== undefined && isFirst) {
+      // A refusal binds nobody to the member that gave it. But at another one a long query would begin again.
+      pin.works = answer.refusal.message.endsWith(TAKES_LONGER) ? pin.to : null;
+      pin.to = null;
+    }
     const isFounding = isUnfounded(answer.refusal);
     const pauseMs = isFounding ? UNFOUNDED_PAUSE_MS : PAUSE_MS;
     const isStrange = answer.refusal.code === 'ERR_GROUP' && !isFounding && performance.now() - begun >= STRANGERS_MS;

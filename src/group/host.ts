@@ -45,6 +45,9 @@ const ENTRY_BYTES = 100;
 /** How many times as much stands behind the snapshot at most while it is brought to another member. */
 const BRINGING_FACTOR = 4;
 
+/** The part of `bytesKept` that may come behind a snapshot while it is made, without a second one being made. */
+const TAIL_SHARE = 1 / 8;
+
 /** The pause before a request that no leader took is tried again. */
 const TRY_AGAIN_MS = 20;
 
@@ -81,6 +84,8 @@ interface Encoding {
   readonly epoch: number;
   readonly bytes: number;
   readonly steps: Generator<void, Uint8Array, void>;
+  /** True if it takes the place of one that too much came behind. */
+  readonly isSecond: boolean;
 }
 
 /**
@@ -628,11 +633,16 @@ export class GroupHost {
     const isDue = (entries >= entriesKept || bytes >= bytesKept) && bytes >= data.length;
     if (!isDue || this.#encoding !== null) return;
     if (this.#member.isBringingSnapshot && bytes < BRINGING_FACTOR * Math.max(bytesKept, data.length)) return;
+    this.#beginSnapshot(false);
+  }
+
+  #beginSnapshot(isSecond: boolean): void {
     this.#encoding = {
       index: this.#applied,
       epoch: this.#appliedEpoch,
       bytes: this.#bytesSince,
       steps: this.#state.encode(),
+      isSecond,
     };
     this.#encode();
   }
@@ -654,6 +664,10 @@ export class GroupHost {
   /** Lets a snapshot stand for the log up to it, unless the member has taken another one meanwhile. */
   #cut(encoding: Encoding, value: Uint8Array): void {
     if (this.#encoding !== encoding || this.#isStopped) return;
+    // The entries behind a snapshot are written once more with it, while all else waits. The rest of a large change of a
+    // database would take seconds.
+    const isTailLong = this.#bytesSince - encoding.bytes > Math.max(TAIL_SHARE * this.#limits.bytesKept, value.length);
+    if (isTailLong && !encoding.isSecond) return this.#beginSnapshot(true);
     this.#encoding = null;
     const compacted = this.#member.compact(encoding.index);
     if (compacted === null) return;

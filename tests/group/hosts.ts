@@ -17,7 +17,9 @@ const LIMITS = {
 
 /** Members on virtual time, each with a disk, and calls between them that take a while or are lost. */
 export class Hosts {
-  constructor(seed, count = 3) {
+  /** `parts` replace those that each member would have. */
+  constructor(seed, count = 3, parts = {}) {
+    this.parts = parts;
     this.random = seededRandom(seed);
     this.now = 0;
     this.tasks = [];
@@ -62,6 +64,7 @@ export class Hosts {
       onBroken: (error) => {
         throw error;
       },
+      ...this.parts,
     });
   }
 

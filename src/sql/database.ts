@@ -51,6 +51,8 @@ export class Database {
   /** True until a commit brings back the first page, which may be torn in the file. */
   #isFirstHidden: boolean;
   #checksum = 0;
+  /** True once a change did not fit. Its pages must not reach the file, which would then count as whole. */
+  #isWrong = false;
   /** True if the last commit was made elsewhere. */
   #follows = false;
   #transaction: Connection | null = null;
@@ -125,8 +127,9 @@ export class Database {
     file.end(this.#run(order, file.add));
   }
 
-  /** Brings all up to the entry `index` into the database file. Calls `done` with false if readers were in the way. */
+  /** Brings all up to the entry `index` into the database file. Calls `done` with false if that cannot be done now. */
   checkpoint(index: number, done: (isDone: boolean) => void): void {
+    if (this.#isWrong) return done(false);
     if (index > this.#note.reached) this.#noteDown({ ...this.#note, reached: index });
     // SQLite begins the log anew with its next commit, and to overwrite a file costs far less than to lengthen one.
     const isReused = !this.#follows && this.#file.capacity <= 2 * this.#options.logFrames;
@@ -312,6 +315,7 @@ export class Database {
       if (isFirst && count === null) this.#file.abandon();
       const put = putChanges(this.#file, changes, isFirst ? 0 : this.#checksum);
       this.#checksum = put.checksum;
+      this.#isWrong ||= !put.isRight && !this.#isTorn;
       done.push({ id, answer: put.isRight ? DONE : NOT_DONE });
       if (put.pages === null) continue;
       const before: number = count ?? this.#file.count;

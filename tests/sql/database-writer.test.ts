@@ -36,8 +36,8 @@ function world() {
   const passTime = () => {
     for (const work of timers.splice(0)) work();
   };
-  const apply = (index) => {
-    const commit = { database: 'shop', isFirst: true, isLast: true, outcomes: [], changes: Uint8Array.of(index) };
+  const apply = (index, isFirst = true, isLast = true) => {
+    const commit = { database: 'shop', isFirst, isLast, outcomes: [], changes: Uint8Array.of(index) };
     writer.apply({ index, epoch: 1, commit }, false);
   };
   return { writer, started, told, passTime, apply };
@@ -154,4 +154,26 @@ test('a file is torn until the entries of a checkpoint that was cut short have c
   expect(writer.isTorn).toBe(true);
   apply(3);
   expect(writer.isTorn).toBe(false);
+});
+
+test('the rest of a commit behind a snapshot is never put: the file has all of it, or a copy is due', () => {
+  const behind = world();
+  behind.started[0].open();
+  behind.apply(1, true, false);
+  behind.writer.skip();
+  behind.apply(3, false, false);
+  behind.apply(4, false, true);
+  behind.passTime();
+  expect(behind.started[0].orders.map(({ changes }) => changes[0])).toEqual([1]);
+  expect(behind.told).toEqual(['it lacks entries up to 4']);
+  for (const [flushed, told] of [
+    [0, ['its file has only the entries up to 0']],
+    [4, []],
+  ]) {
+    const restarted = world();
+    restarted.apply(4, false, true);
+    restarted.started[0].open({ flushed, pages: 1, reached: flushed });
+    expect(restarted.told).toEqual(told);
+    expect(restarted.started[0].orders).toEqual([]);
+  }
 });

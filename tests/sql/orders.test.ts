@@ -95,3 +95,15 @@ test('orders arrive as they were sent, in few frames, however the stream is cut'
     [orders.slice(0, 3), orders.slice(3)].map((some) => some.map(told)),
   );
 });
+
+test('a change that does not fit never reaches the file', () => {
+  const [leader, follower] = [open('a.db'), open('b.db')];
+  follower.carryOut(putsOf(leader.carryOut([run('create table t(v)')])));
+  leader.carryOut([run("insert into t values ('missed')")]);
+  const { done } = follower.carryOut(putsOf(leader.carryOut([run("insert into t values ('next')")])));
+  expect(done[0].answer[0]).toBe(0);
+  const outcomes = [];
+  follower.checkpoint(3, (isDone) => outcomes.push(isDone));
+  expect(outcomes).toEqual([false]);
+  expect(follower.note.flushed).toBe(0);
+});

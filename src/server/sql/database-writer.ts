@@ -79,6 +79,8 @@ export class DatabaseWriter {
   #expected = 0;
   /** True if neither the file nor the entries have that one. */
   #isLacking = false;
+  /** True until a commit begins behind the last snapshot, which may stand between two parts of one. */
+  #lacksBeginning = true;
   #orders = 0;
   readonly #pending = new RingMap<Answered>();
   /** Orders that came before the process had opened the database. */
@@ -152,8 +154,16 @@ export class DatabaseWriter {
     if (this.#isOpen && !this.isWhole) this.#events.onLacking(`it lacks entries up to ${index}`);
   }
 
+  /** Says that the next entries come behind a snapshot, and not behind those before. */
+  skip(): void {
+    this.#lacksBeginning = true;
+  }
+
   /** Takes an entry that the group has agreed on. `isOwn`: the database has it already, since it was made here. */
   apply(entry: Agreed, isOwn: boolean): void {
+    this.#lacksBeginning &&= !entry.commit.isFirst;
+    // The rest of a commit is of no use: the file has all of it, or a copy must bring it.
+    if (this.#lacksBeginning) return entry.commit.isLast ? this.expect(entry.index) : undefined;
     if (this.#isOpen && entry.index <= this.#flushed) return;
     this.#entries.push(entry);
     this.#bytes += entry.commit.changes.length;

@@ -58,6 +58,7 @@ export class MemberDatabases implements GroupDatabases {
     this.#expected = databases;
     const host = this.#host;
     if (host === null) return;
+    for (const database of this.#databases.values()) database.skip();
     // The others were dropped by entries that this member does not get, or come back with the log.
     for (const name of this.#folders.names) {
       if (!databases.has(name) && index > this.#folders.after(name)) this.#drop(name, index);

@@ -148,6 +148,11 @@ export class MemberDatabase {
     this.#writer.expect(index);
   }
 
+  /** Says that the log goes on behind a snapshot. */
+  skip(): void {
+    this.#writer.skip();
+  }
+
   lead(epoch: number | null): void {
     const isAhead = !this.#proposals.isEmpty || this.#running.size > 0 || this.#transaction !== null;
     this.#epoch = epoch;

@@ -290,9 +290,12 @@ export class SimMachine {
     else if (fault.kind === 'fail' && fault.call !== 'commit') directory.failAt(fault.call, fault.nth, fault.lasting);
   }
 
+  /** Ends all faults of its disks, also of its own while it runs on other data. */
   mendDisk(): void {
     this.#disk.mend();
     this.#groupDisk.heal();
+    this.#aside?.disk.mend();
+    this.#aside?.groupDisk.heal();
   }
 
   /** Empties the data directory. Call it only while the process is down. */

@@ -80,5 +80,5 @@ function rewrite(path: string, pattern: RegExp, table: (name: string) => string 
   );
 }
 
-rewrite(ALL, /(<!-- bench (\w+) -->\n)[\s\S]*?(?=<!-- end -->)/g, tableOf);
+rewrite(ALL, /(<!-- bench ([\w-]+) -->\n)[\s\S]*?(?=<!-- end -->)/g, tableOf);
 rewrite(FEW, /(<!-- headlines -->\n)[\s\S]*?(?=<!-- end -->)/g, headlines);

@@ -18,7 +18,7 @@ const sizeOf = (name: string, usual: number): number => Number(process.env[name]
 const ROWS = sizeOf('BARISTA_ROWS', 10_000_000);
 const VALUE_BYTES = sizeOf('BARISTA_VALUE', 10_000_000);
 const TOGETHER = sizeOf('BARISTA_TOGETHER', 100_000);
-const QUERY_STEPS = sizeOf('BARISTA_STEPS', 500_000_000);
+const QUERY_STEPS = sizeOf('BARISTA_STEPS', 300_000_000);
 const WANTED = process.env['BARISTA_PARTS']?.split(',') ?? null;
 const PATIENT = { timeoutMs: 3_600_000 };
 const SAMPLE_MS = 100;

@@ -78,7 +78,7 @@ const WRITER = new ByteWriter(64 * 1024);
 /** The bytes at which a frame of orders ends. */
 const ORDERS_BYTES = 8 * 1024 * 1024;
 
-/** Encodes orders. Those of one frame are carried out together, however many reads it takes. */
+/** Encodes orders in frames. The process carries out each frame as a whole, however many reads bring it. */
 export function encodeOrders(orders: readonly Order[]): readonly Uint8Array[] {
   const frames: Uint8Array[] = [];
   for (let at = 0; at < orders.length; ) {

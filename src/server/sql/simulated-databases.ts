@@ -18,7 +18,7 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { Log } from '../../base/log.js';
-import { type Random, seededRandom } from '../../base/random.js';
+import { pickOf, type Random, seededRandom } from '../../base/random.js';
 import type { Clock, Timers } from '../../base/time.js';
 import type { GroupDatabases } from '../../group/ports.js';
 import type { DatabaseOptions } from '../../sql/database.js';
@@ -63,8 +63,7 @@ export class SimulatedDatabases {
   constructor(root: string, seed: number) {
     this.#root = root;
     this.#random = seededRandom(seed);
-    const oneOf = (values: readonly number[]): number => values[this.#random.below(values.length)] as number;
-    this.#limits = { partBytes: oneOf(PART_BYTES), logFrames: oneOf(LOG_FRAMES) };
+    this.#limits = { partBytes: pickOf(PART_BYTES, this.#random), logFrames: pickOf(LOG_FRAMES, this.#random) };
     mkdirSync(this.#folder, { recursive: true });
   }
 

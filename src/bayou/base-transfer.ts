@@ -44,10 +44,12 @@ export function cutPage<Op, Value>(log: WriteLog<Op, Value>, after: string | nul
  * Applies a page of a peer's base store. For each key that the page speaks for, this replica takes over the peer's
  * base, and drops the writes of its log that are folded into it.
  *
- * `theirs` is the vector that the peer claims. A write up to the page's accept time that `theirs` does not cover was
- * received by nobody there. It stays, and is resubmitted (`resubmitMissing`) when all pages and the tail of the log
- * have come: the other parts of its batch may be on keys of other pages. `answered` has the same meaning as in
- * `WriteLog.lowerSeen`, for each origin.
+ * A write up to the page's accept time that the page's vector does not cover is not in that base store. It stays until
+ * all pages and the tail of the log have come, which another peer may bring. Then it is dropped if that peer claims it
+ * (`dropUnsent`), and else resubmitted (`resubmitMissing`), with the parts of its batch that are on other pages.
+ *
+ * `theirs` is the vector that the peer claims. `answered` has the same meaning as in `WriteLog.lowerSeen`, for each
+ * origin.
  */
 export function takePage<Op, Value>(
   log: WriteLog<Op, Value>,
@@ -59,7 +61,7 @@ export function takePage<Op, Value>(
   const bases = new Map(page.entries.map((entry) => [entry.key, entry]));
   for (const key of keysOf(log, page)) {
     if (!bases.has(key) && storage.base(key) !== null) log.setBase(key, null);
-    takeKey(log, key, page.time, bases.get(key) ?? null, theirs, answered);
+    takeKey(log, key, page, bases.get(key) ?? null, theirs, answered);
   }
   for (const [key, base] of bases) {
     const there = storage.base(key);
@@ -82,14 +84,15 @@ function keysOf<Op, Value>(log: WriteLog<Op, Value>, { after, upTo }: StorePage<
 function takeKey<Op, Value>(
   log: WriteLog<Op, Value>,
   key: string,
-  time: number,
+  { time, vector }: StorePage<Op>,
   base: Write<Op> | null,
   theirs: VersionVector,
   answered: (origin: Origin) => number,
 ): void {
   const history = [...log.storage.history(key)];
   const isFolded = ({ acceptTime }: Write<Op>): boolean => acceptTime <= time;
-  const isKnown = ({ origin, acceptTime }: Write<Op>): boolean => theirs.covers(origin, acceptTime);
+  const isKnown = ({ origin, acceptTime }: Write<Op>): boolean =>
+    (acceptTime <= time ? vector : theirs).covers(origin, acceptTime);
   const known = history.filter(isKnown);
   // The peer dropped retries of folded writes when it folded these.
   const effects = new Effects(known, log.rules);

@@ -417,15 +417,19 @@ export class Integration<Op, Value> {
   #checkWrites(batch: PullBatch<Op>): Refused | Integrated | null {
     const { log } = this.#parts;
     const floor = Math.max(this.#isKnown(batch) ? 0 : this.#floorFor(batch), log.baseTime);
-    for (const { origin, acceptTime } of batch.writes) {
-      if (acceptTime > floor) break;
-      if (log.seen.covers(origin, acceptTime)) continue;
-      if (acceptTime <= log.baseTime || !log.seen.has(origin)) {
-        const what = `a write of ${origin} at ${acceptTime} stands in what is folded here, up to ${floor}`;
-        return this.#strange(batch, what);
-      }
+    for (const write of batch.writes) {
+      if (write.acceptTime > floor) break;
+      if (!this.#refuses(write, floor)) continue;
+      const what = `a write of ${write.origin} at ${write.acceptTime} stands in what is folded here, up to ${floor}`;
+      return this.#strange(batch, what);
     }
     return null;
+  }
+
+  /** True if a write is new here, and stands in the base store, or is of an unknown origin and not above `floor`. */
+  #refuses({ origin, acceptTime }: AcceptStamp, floor: number): boolean {
+    const { seen, baseTime } = this.#parts.log;
+    return !seen.covers(origin, acceptTime) && acceptTime <= (seen.has(origin) ? baseTime : Math.max(baseTime, floor));
   }
 
   /**
@@ -442,14 +446,14 @@ export class Integration<Op, Value> {
    * Decides whether this replica must rejoin; null if nothing is to be done.
    *
    * It rejoins if the peer could not take writes that this replica holds, since they stand where the peer has already
-   * folded. If the peer does not know this replica, it is enough that the peer might refuse them, unless a member that
-   * the peer knows counts this replica as one.
+   * folded. If the peer does not know this replica, it also refuses writes of unknown origins up to its floor, unless a
+   * member that it knows counts this replica as one.
    *
    * A peer whose base store is merely older, as in a restored backup, takes over this one instead. To take this one
    * apart would lose the deletes in it.
    */
   #join(batch: PullBatch<Op>, limit: number): Integrated | Refused | Rejoin | null {
-    const { log, members, self, clock, save, trust } = this.#parts;
+    const { log, members, self, clock, save, trust, floor } = this.#parts;
     const { standing, from, report, seen, store } = batch;
     const isKnown = seen.has(self);
     if (!isKnown && standing.floor > members.attested && standing.floor <= limit) {
@@ -461,9 +465,9 @@ export class Integration<Op, Value> {
     if (this.#isRejoining) return null;
     const base = standing.base > 0 && log.isAheadOf(seen) ? `its base store, up to ${log.baseTime}` : null;
     const isOlder = store === null && standing.base <= log.baseTime;
-    let hidden = this.#hiddenFrom(seen, standing.base) ?? (isOlder ? null : base);
+    let hidden = this.#hiddenFrom(seen, () => standing.base) ?? (isOlder ? null : base);
     if (hidden === null && !isKnown) {
-      hidden = base ?? this.#hiddenFrom(seen, standing.floor);
+      hidden = base ?? this.#hiddenFrom(seen, (origin) => (seen.has(origin) ? 0 : standing.floor));
       if (hidden === null) return null;
       if (report === null) {
         this.#wantsReport = true;
@@ -471,7 +475,7 @@ export class Integration<Op, Value> {
       }
       // If neither can take the writes of the other, one must rejoin. The peer may have counted this replica before it was
       // restored from a backup, and does not know that any more.
-      const isForgotten = this.#isHiddenHere(batch);
+      const isForgotten = this.#isHiddenHere(batch, ({ acceptTime }) => acceptTime <= floor());
       const mayVouch = (member: Origin): boolean => {
         if (isForgotten && replicaIdOf(member) === replicaIdOf(from)) return false;
         // The word of a limited member does not count with the peer.
@@ -481,7 +485,9 @@ export class Integration<Op, Value> {
       if (vouchers.some(mayVouch)) return null;
     }
     if (hidden === null) return null;
-    if (isKnown === members.isMember(from) && this.#isHiddenHere(batch)) {
+    // The larger side stays only where the peer finds that it must rejoin, too. Else each would wait for the other.
+    const isEven = isKnown ? members.isMember(from) : !this.#isKnown(batch);
+    if (isEven && this.#isHiddenHere(batch, (write) => this.#refuses(write, isKnown ? 0 : floor()))) {
       const mine = members.view().length;
       const yields = mine < standing.members || (mine === standing.members && compareOrigins(self, from) > 0);
       if (!yields)
@@ -490,24 +496,22 @@ export class Integration<Op, Value> {
     return { kind: 'rejoin', message: `${from} has folded what stands after ${hidden}, and does not hold it` };
   }
 
-  /** Names a write up to `upTo` that `known` does not cover; null if there is none. */
-  #hiddenFrom(known: VersionVector, upTo: number): string | null {
+  /** Names a write that `known` does not cover, of each origin up to the accept time `upTo`; null if there is none. */
+  #hiddenFrom(known: VersionVector, upTo: (origin: Origin) => number): string | null {
     const { log } = this.#parts;
     for (const [origin, time] of log.seen.entries()) {
       const from = known.get(origin);
-      if (from >= time || from >= upTo) continue;
-      const write = log.storage.run(origin, from, upTo).next().value;
+      if (from >= time || from >= upTo(origin)) continue;
+      const write = log.storage.run(origin, from, upTo(origin)).next().value;
       if (write !== undefined) return `its write of ${origin} at ${write.acceptTime}`;
     }
     return null;
   }
 
-  /** True if this replica could not take the writes that the peer holds. */
-  #isHiddenHere(batch: PullBatch<Op>): boolean {
+  /** True if this replica could not take the peer's base store, or one of its writes is `isHidden`. */
+  #isHiddenHere(batch: PullBatch<Op>, isHidden: (write: Write<Op>) => boolean): boolean {
     const { log } = this.#parts;
-    if (batch.store !== null) return log.baseTime > 0 && log.isAheadOf(batch.seen);
-    const floor = this.#parts.floor();
-    return batch.writes.some(({ acceptTime }) => acceptTime <= floor);
+    return batch.store === null ? batch.writes.some(isHidden) : log.baseTime > 0 && log.isAheadOf(batch.seen);
   }
 
   /**
@@ -521,7 +525,8 @@ export class Integration<Op, Value> {
     // claimed before may have gone into that part. So only another page can go on from there; else everything is taken
     // again.
     const isCutShort = this.#store !== null && store === null;
-    if (isCutShort && !this.#isRejoining && this.#dissolved === null && log.seen.highestTime() > 0) {
+    const hasClaims = !this.#isRejoining && this.#dissolved === null && log.seen.highestTime() > 0;
+    if (isCutShort && hasClaims) {
       if (++this.#lessFolded < 4 * IN_VAIN_MAX) return NOTHING_MORE;
       return { kind: 'rejoin', message: `${from} has folded nothing of the base store that a part was taken of` };
     }
@@ -536,6 +541,10 @@ export class Integration<Op, Value> {
     const differs = isPast || log.isAheadOf(seen) || (first !== undefined && first.acceptTime <= log.baseTime);
     const isDue = log.baseTime > 0 && (differs || this.#dissolved !== null);
     if (!isDue && !isCutShort) return null;
+    if (hasClaims) {
+      // Writes that are claimed here have gone into the base store. Only a rejoin keeps sessions off until they are back.
+      return { kind: 'rejoin', message: `${from} has folded less than the base store that was taken over` };
+    }
     // Other transfers count on this base store. A peer that comes back to a part of it begins again.
     transfers.reset();
     // The writes that the part stood for may have left the log without a trace, so they are claimed no more.

@@ -34,7 +34,7 @@ export function resubmitMissing<Op, Value>(
     acceptTime <= upTo(origin) && !known.covers(origin, acceptTime);
   const worth = new Set<Write<Op>>();
   for (const [key, writes] of byKey(due)) {
-    const history = log.storage.history(key);
+    const history = log.storage.history(key).filter((write) => isDue(write) || isHandedOn(log, known, write));
     const base = log.storage.base(key);
     const others = [...(base === null ? [] : [base]), ...history.filter((write) => !isDue(write))];
     // `last` was overwritten for good. The write that did so stands behind it, and so behind all writes before it:
@@ -54,6 +54,14 @@ export function resubmitMissing<Op, Value>(
     resubmitJoined(left, resubmit);
   }
   return due.length > 0;
+}
+
+/**
+ * True if peers that pull from this replica are sent `write`, once it claims what the vector `known` covers. A write of
+ * a transfer that has not ended is not, so it cannot stand in for a write that is given up.
+ */
+function isHandedOn<Op, Value>(log: WriteLog<Op, Value>, known: VersionVector, write: Write<Op>): boolean {
+  return log.seen.covers(write.origin, write.acceptTime) || known.covers(write.origin, write.acceptTime);
 }
 
 /**

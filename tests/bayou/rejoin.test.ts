@@ -14,6 +14,7 @@ import {
   introduce,
   LIMITS,
   log,
+  meetUp,
   openOver,
   pull,
   put,
@@ -178,4 +179,34 @@ test('an overwritten write that was resubmitted hides no other: replicas show th
   for (const history of [rest, [original, ...rest]]) {
     expect(foldHistory(null, history, rules)).toMatchObject({ last: { acceptTime: 30 } });
   }
+});
+
+test('a peer that does not know a replica is no reason to rejoin, if it knows the origins of its old writes', () => {
+  const [a, b] = ['a', 'b'].map((id) => homeOf(id, TERMS)) as [Home, Home];
+  introduce([a.replica, b.replica]);
+  exchange([a.replica, b.replica], NOW);
+  a.replica.accept(put('x', 1, 'of a', 'old'), NOW);
+  const c = homeOf('c', TERMS);
+  pull(c.replica, a.replica, LIMITS, LATER);
+  // The floor of b rises past the clock of c, which is not let in by its request then.
+  tryPull(a.replica, b.replica, 2 * LATER);
+  expect(tryPull(c.replica, b.replica, 2 * LATER)).toMatchObject({ kind: 'integrated' });
+  pull(b.replica, c.replica, LIMITS, 2 * LATER);
+  expect(log(b.replica)).toEqual(log(a.replica));
+});
+
+test('the larger of two strangers rejoins if a member vouches for the other, which so does not', () => {
+  const homes = ['vouched', 'member', 'larger', 'x', 'y'].map((id) => homeOf(id, TERMS));
+  const [vouched, member, larger, x, y] = homes as [Home, Home, Home, Home, Home];
+  introduce([vouched.replica, member.replica]);
+  introduce([larger.replica, x.replica, y.replica]);
+  larger.replica.meet(member.replica.origin);
+  vouched.replica.accept(put('v', 1, 'of vouched', 'v'), NOW);
+  larger.replica.accept(put('l', 1, 'of larger', 'l'), NOW);
+  exchange([vouched.replica, member.replica], LATER);
+  tryPull(x.replica, larger.replica, LATER);
+  expect(tryPull(vouched.replica, larger.replica, LATER)).toMatchObject({ code: 'ERR_BEHIND' });
+  expect(tryPull(larger.replica, vouched.replica, LATER)).toMatchObject({ kind: 'rejoin' });
+  meetUp([vouched, larger], LATER);
+  for (const { replica } of [vouched, larger]) expect(store(replica)).toEqual(['of larger=l', 'of vouched=v']);
 });

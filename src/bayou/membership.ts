@@ -93,7 +93,8 @@ export class Membership {
    */
   get isNewcomer(): boolean {
     if (this.#own !== null || this.#mayHaveAttested) return false;
-    return [...this.#seen.entries()].every(([origin, time]) => time === 0 || origin === this.#self);
+    for (const [origin, time] of this.#seen.entries()) if (time > 0 && origin !== this.#self) return false;
+    return true;
   }
 
   /**
@@ -253,7 +254,9 @@ export class Membership {
    * report leaves.
    */
   report(clock: AcceptClock, now: number): Report {
-    const others = this.view().flatMap((member) => this.#attestations.get(member) ?? []);
+    const others = this.view()
+      .map((member) => this.#attestations.get(member))
+      .filter((attestation) => attestation !== undefined);
     // A replica that attests nothing keeps the others from folding, and needs to promise nothing.
     if (this.unmet.length > 0) return { attestations: others, retired: this.retired };
     clock.advance(now);

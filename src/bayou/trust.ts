@@ -47,12 +47,12 @@ export interface Admitted<Op> {
 }
 
 export function admitted<Op>(batch: PullBatch<Op>, limits: ReplicaLimits): Admitted<Op> {
-  const { replaced, report, standing, writes, more, ...rest } = batch;
+  const { replaced, report, standing, writes, more } = batch;
   const isSpokenFor = ({ origin }: Write<Op>): boolean => limits.speaksFor(origin);
   const denied = writes.find((write) => isSpokenFor(write) && !limits.mayWrite(write.key)) ?? null;
   const end = denied === null ? writes.length : writes.findIndex((write) => hasSameStamp(write, denied));
   const part: PullBatch<Op> = {
-    ...rest,
+    ...batch,
     writes: writes.slice(0, end).filter(isSpokenFor),
     more: more || denied !== null,
     seen: partOf(batch.seen, limits),

@@ -52,11 +52,19 @@ export interface Write<Op> extends AcceptStamp {
   readonly replaced?: true;
 }
 
+/**
+ * A write whose fields are still being set. Every write that is read or accepted is built so, since Node.js 20 takes
+ * microseconds to spread an object and add fields.
+ */
+type Draft<Op> = { -readonly [Field in keyof Write<Op>]: Write<Op>[Field] };
+
 /** Returns the write with these marks, and no others. */
 export function marked<Op>(write: Write<Op>, resubmitted: boolean, part: boolean): Write<Op> {
   const { origin, acceptTime, client, clientTime, key, operation } = write;
-  const marks = resubmitted ? (part ? { resubmitted, part } : { resubmitted }) : part ? { part } : {};
-  return { origin, acceptTime, client, clientTime, key, operation, ...marks };
+  const draft: Draft<Op> = { origin, acceptTime, client, clientTime, key, operation };
+  if (resubmitted) draft.resubmitted = true;
+  if (part) draft.part = true;
+  return draft;
 }
 
 /** The fields in which a write speaks of others on its key. */
@@ -70,14 +78,13 @@ export function saysMore({ after, over, overToo, replaced }: Knowledge): boolean
 /** Returns the write with these fields. */
 export function withKnowledge<Op>(write: Write<Op>, known: Knowledge): Write<Op> {
   if (!saysMore(known)) return write;
-  const { after, over, overToo, replaced } = known;
-  return {
-    ...write,
-    ...(after === undefined ? {} : { after }),
-    ...(over === undefined ? {} : { over }),
-    ...(overToo === undefined ? {} : { overToo }),
-    ...(replaced === undefined ? {} : { replaced }),
-  };
+  const { after = write.after, over = write.over, overToo = write.overToo, replaced = write.replaced } = known;
+  const draft: Draft<Op> = marked(write, write.resubmitted === true, write.part === true);
+  if (after !== undefined) draft.after = after;
+  if (over !== undefined) draft.over = over;
+  if (overToo !== undefined) draft.overToo = overToo;
+  if (replaced !== undefined) draft.replaced = replaced;
+  return draft;
 }
 
 /** The stamp of a write, without the write. */

@@ -71,12 +71,12 @@ const NUMBER_DIGITS = 10;
 
 const ROOT: Node = { value: new Uint8Array(), version: 1, created: 0, changed: 0, session: null, numbered: 0 };
 
-class Fault extends Error {
+/** Ends a change that cannot be made. It is an ordinary answer, so it does without the stack of an `Error`. */
+class Fault {
   readonly fault: NodeFault;
   readonly version: number;
 
   constructor(fault: NodeFault, version: number) {
-    super(fault);
     this.fault = fault;
     this.version = version;
   }

@@ -1,3 +1,4 @@
+import uniq from 'lodash/uniq.js';
 import {
   type ClientId,
   incarnationOf,
@@ -419,7 +420,7 @@ class History {
     else if (outcome.kind === 'refused') this.#failed(node, peer, outcome);
     else if (outcome.more) {
       node.pulls.set(peer, null);
-      this.#wrong ??= this.#judge.judgeEnds(node);
+      this.#wrong ??= this.#judge.judgeEnds(node, uniq(sent.batch.writes.map(({ key }) => key)));
     } else node.pulls.delete(peer);
   }
 

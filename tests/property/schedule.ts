@@ -1,7 +1,7 @@
 import { type ClientId, originOf, type ReplicaId } from '../../src/base/ids.js';
 import { type Random, seededRandom } from '../../src/base/random.js';
 import type { PullBatch, PullRequest } from '../../src/bayou/messages.js';
-import { Replica } from '../../src/bayou/replica.js';
+import { Replica, writesOf } from '../../src/bayou/replica.js';
 import { Session } from '../../src/bayou/session.js';
 import { type AcceptStamp, stampOrder, VersionVector, type Write } from '../../src/bayou/write.js';
 import type { Bundle } from '../../src/bundle/bundle.js';
@@ -136,7 +136,7 @@ function accept(node: Node, reader: Reader, key: string, accepted: Write<KvOpera
   const reply = node.replica.accept(request, nowAt(node));
   if (reply.kind === 'refused' && reply.code === 'ERR_CLOCK_DRIFT') return null;
   if (reply.kind !== 'accepted') throw new Error(`a put was refused: ${reply.kind}`);
-  accepted.push({ ...reply.stamp, ...request });
+  accepted.push(writesOf(request, reply.stamp, (operation) => operation)[0] as Write<KvOperation>);
   reader.session.wrote(key, reply.stamp, true);
   reader.last.set(key, reply.stamp);
   return checkTimes(node);

@@ -5,9 +5,12 @@ import { VersionVector } from '../../bayou/write.js';
  * their order has no meaning.
  */
 export function canonical(value: unknown): string {
+  if (typeof value !== 'object' || value === null)
+    return typeof value === 'string' ? JSON.stringify(value) : `${value}`;
   if (value instanceof VersionVector) return `<${value}>`;
-  if (value instanceof Uint8Array || Array.isArray(value)) return `[${Array.from(value, canonical).join()}]`;
-  if (typeof value !== 'object' || value === null) return JSON.stringify(value) ?? 'undefined';
-  const fields = Object.entries(value).map(([name, field]) => `${name}:${canonical(field)}`);
-  return `{${fields.sort().join()}}`;
+  if (value instanceof Uint8Array) return `[${value}]`;
+  if (Array.isArray(value)) return `[${value.map(canonical)}]`;
+  let text = '';
+  for (const name of Object.keys(value).sort()) text += `${name}:${canonical(value[name as keyof typeof value])},`;
+  return `{${text}}`;
 }

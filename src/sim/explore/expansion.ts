@@ -31,8 +31,6 @@ interface Touched {
 export class Expansion {
   readonly #world: World;
   readonly #clients: ClientSteps;
-  /** The number of the message that each step sent. */
-  readonly #sent = new WeakMap<Move, number>();
   readonly #next: Uint32Array;
   #state: Uint32Array = new Uint32Array();
   #nodes: readonly Node[] = [];
@@ -99,12 +97,8 @@ export class Expansion {
     const move = this.#move(asker, input);
     const { output } = move;
     if (output.kind !== 'request') return this.#commit(action, touched, [], move);
-    let sent = this.#sent.get(move);
-    if (sent === undefined) {
-      sent = this.#world.pullNumber(output.request, null, peer);
-      this.#sent.set(move, sent);
-    }
-    const pulls = this.#node(asker).pulls.with(peer, sent + 1);
+    move.sent ??= this.#world.pullNumber(output.request, null, peer);
+    const pulls = this.#node(asker).pulls.with(peer, move.sent + 1);
     this.#commit(
       action,
       touched,
@@ -121,12 +115,8 @@ export class Expansion {
     const move = this.#move(peer, input);
     const { output } = move;
     if (output.kind !== 'batch') return this.#commit(action, touched, [], move);
-    let sent = this.#sent.get(move);
-    if (sent === undefined) {
-      sent = this.#world.pullNumber(request, output.batch, peer);
-      this.#sent.set(move, sent);
-    }
-    const pulls = this.#node(asker).pulls.with(peer, sent + 1);
+    move.sent ??= this.#world.pullNumber(request, output.batch, peer);
+    const pulls = this.#node(asker).pulls.with(peer, move.sent + 1);
     const changed: [number, Node][] = [
       [asker, { ...this.#node(asker), pulls }],
       [peer, { ...this.#node(peer), replica: move.next, fresh: this.#freshOf(asker, peer) }],

@@ -1,5 +1,6 @@
 import type { PullBatch, PullRequest, ReadRequest } from '../../bayou/messages.js';
 import type { KvOperation } from '../../machine/kv.js';
+import { canonical } from './canonical.js';
 import type { OwnRequest } from './client-states.js';
 import type { Input } from './live-replica.js';
 import type { ReplicaStates } from './replica-states.js';
@@ -35,7 +36,15 @@ export class Inputs {
 
   /** Returns the number of a `take`. The batch alone identifies it, since a batch answers one request. */
   take(peer: number, request: PullRequest, batch: PullBatch<KvOperation>): number {
-    return this.#of(this.#known, batch, () => ({ kind: 'take', peer, request, batch }));
+    let number = this.#known.get(batch);
+    if (number === undefined) {
+      number = this.#replicas.input(
+        { kind: 'take', peer, request, batch },
+        `${this.serve(request)} ${canonical(batch)}`,
+      );
+      this.#known.set(batch, number);
+    }
+    return number;
   }
 
   read(request: ReadRequest): number {

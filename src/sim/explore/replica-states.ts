@@ -20,6 +20,8 @@ export interface Move {
   readonly output: Output;
   /** The error that the step revealed; null if there is none. */
   readonly wrong: string | null;
+  /** The number of the message that the step sent; null until a world has asked for it. */
+  sent: number | null;
 }
 
 /**
@@ -72,8 +74,9 @@ export class ReplicaStates {
     return this.#states.at(state).fingerprint;
   }
 
-  input(input: Input): number {
-    return this.#inputs.numberOf(canonical(input), () => input);
+  /** Returns the number of an input. Equal inputs, and no others, must have the same `name`. */
+  input(input: Input, name = canonical(input)): number {
+    return this.#inputs.numberOf(name, () => input);
   }
 
   move(state: number, inputNumber: number): Move {
@@ -85,7 +88,7 @@ export class ReplicaStates {
     const replica = this.live(state);
     const output = replica.step(input);
     const next = this.#numberOf(index, mortal, replica, { state, input });
-    const move = { next, output, wrong: this.#wrong(state, next, output) };
+    const move = { next, output, wrong: this.#wrong(state, next, output), sent: null };
     moves.set(inputNumber, move);
     return move;
   }

@@ -4,7 +4,6 @@ import { Replica } from '../../bayou/replica.js';
 import type { Guarantee } from '../../bayou/session.js';
 import type { KvOperation } from '../../machine/kv.js';
 import { type FaultKind, REPLICAS_MAX } from './bounds.js';
-import { canonical } from './canonical.js';
 import { ClientStates, type Line } from './client-states.js';
 import { Inputs } from './inputs.js';
 import { Interner } from './interner.js';
@@ -190,11 +189,8 @@ export class World {
 
   /** Returns the number of a message that a replica sent. */
   pullNumber(request: PullRequest, batch: PullBatch<KvOperation> | null, peer: number): number {
-    return this.#pulls.numberOf(`${canonical(request)} ${canonical(batch)}`, () => ({
-      request,
-      batch,
-      input: batch === null ? this.inputs.serve(request) : this.inputs.take(peer, request, batch),
-    }));
+    const input = batch === null ? this.inputs.serve(request) : this.inputs.take(peer, request, batch);
+    return this.#pulls.numberOf(input, () => ({ request, batch, input }));
   }
 }
 

@@ -121,8 +121,12 @@ test('a commit that was sent to another leader before has the outcome that comes
   const commit = (isAgain) => request('', { kind: 'commit', transaction: 77, isAgain });
   await expect(write(commit(false))).rejects.toMatchObject({ code: 'ERR_TRANSACTION' });
   const [lost, made] = [commit(true), commit(true)];
-  const answers = Promise.allSettled([write(lost), write(made)]);
-  await until(() => proposed.length === 2);
+  let isAnswered = false;
+  const answers = Promise.allSettled([write(lost), write(made)]).finally(() => {
+    isAnswered = true;
+  });
+  await until(() => proposed.length === 2 || isAnswered);
+  expect(isAnswered).toBe(false);
   // The other leader's entry was on its way.
   const { client, clientTime } = made;
   const outcomes = [{ client, clientTime, answered: 0, answer: NO_ANSWER }];

@@ -185,7 +185,9 @@ function noticeOf(
     case 'lost':
       return [`${replica} has lost its data${hasLeader ? `: ${replace(nameAddress(address))}` : ''}`];
     case 'disk fails':
-      return [`${replica} takes no part, since its disk is full or broken: make room, and it goes on by itself`];
+      return [
+        `${replica} takes no part, since its disk is full or broken, and goes on by itself once that works: see barista status --at ${nameAddress(address)}`,
+      ];
     case 'copying':
       return [`${replica} is copying ${copying.join(', ')} from another member: its log says what that waits for`];
     case 'disk is slow':

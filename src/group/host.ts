@@ -112,7 +112,8 @@ export class GroupHost {
   #encoding: Encoding | null = null;
   #isWorking = false;
   #isWorkDue = false;
-  #isStopped = false;
+  /** The error that calls get, since this member has stopped; null while it runs. */
+  #stopped: BaristaError | null = null;
   #cancelTick: Cancel = () => undefined;
   /** By index, the commands of clients that this member has put into the log as the leader. */
   readonly #proposed = new RingMap<{ readonly epoch: number; readonly done: Done<Answer> }>();
@@ -218,14 +219,14 @@ export class GroupHost {
     return { ...this.#member.held, data: this.#snapshot.data };
   }
 
-  stop(): void {
-    if (this.#isStopped) return;
-    this.#isStopped = true;
+  stop(error = new BaristaError('ERR_CLOSED', 'this member of the group has stopped')): void {
+    if (this.#stopped !== null) return;
+    this.#stopped = error;
     this.#cancelTick();
-    this.#giveUp(stopped());
+    this.#giveUp(error);
     for (const [read] of this.#reads.entries()) this.#readDone(read, null);
-    for (const { done } of this.#waiting.splice(0)) done(fail(stopped()));
-    for (const { done } of this.#watching.splice(0)) done(fail(stopped()));
+    for (const { done } of this.#waiting.splice(0)) done(fail(error));
+    for (const { done } of this.#watching.splice(0)) done(fail(error));
   }
 
   /**
@@ -396,13 +397,13 @@ export class GroupHost {
     const { clock, timers } = this.#parts;
     const until = clock.now() + timeoutMs;
     const tryOnce = (): void => {
-      if (this.#isStopped) return done(fail(stopped()));
+      if (this.#stopped !== null) return done(fail(this.#stopped));
       let isAnswered = false;
       attempt(Math.max(Math.ceil(until - clock.now()), 1), (outcome) => {
         if (isAnswered) return;
         isAnswered = true;
         if (outcome.ok || !PASSING.includes(outcome.error.code)) return done(outcome);
-        if (this.#isStopped) return done(fail(stopped()));
+        if (this.#stopped !== null) return done(fail(this.#stopped));
         if (clock.now() + TRY_AGAIN_MS >= until) done(fail(noLeader(outcome.error)));
         else timers.after(TRY_AGAIN_MS, tryOnce);
       });
@@ -412,7 +413,7 @@ export class GroupHost {
 
   /** Answers once this member has applied the log up to `index`. One that was removed, or cut off, may never do so. */
   reach(index: number, done: Done<void>, timeoutMs = Number.POSITIVE_INFINITY): void {
-    if (this.#isStopped) done(fail(stopped()));
+    if (this.#stopped !== null) done(fail(this.#stopped));
     else if (this.#applied >= index) done(succeed(undefined));
     else {
       this.#waiting.push({ index, done, until: this.#parts.clock.now() + timeoutMs });
@@ -421,7 +422,7 @@ export class GroupHost {
   }
 
   #tick(): void {
-    if (this.#isStopped) return;
+    if (this.#stopped !== null) return;
     this.#cancelTick = this.#parts.timers.after(this.#limits.heartbeatMs / 2, () => this.#tick());
     this.#step((now) => {
       this.#member.tick(now);
@@ -432,13 +433,13 @@ export class GroupHost {
 
   /** Steps the core. The work of all steps that come together is done together. */
   #step(step: (now: number) => void): void {
-    if (this.#isStopped) return;
+    if (this.#stopped !== null) return;
     step(this.#parts.clock.now());
     if (this.#isWorkDue) return;
     this.#isWorkDue = true;
     this.#parts.timers.soon(() => {
       this.#isWorkDue = false;
-      if (!this.#isStopped) this.#work();
+      if (this.#stopped === null) this.#work();
     });
   }
 
@@ -446,7 +447,7 @@ export class GroupHost {
     // Work that answers somebody may lead to another step.
     if (this.#isWorking) return;
     this.#isWorking = true;
-    for (let batch = this.#member.take(); batch !== null && !this.#isStopped; batch = this.#member.take()) {
+    for (let batch = this.#member.take(); batch !== null && this.#stopped === null; batch = this.#member.take()) {
       const { number, send, answers, pieces, agreed, reads, lostReads } = batch;
       this.#tell(send);
       for (const piece of pieces) this.#takePiece(piece);
@@ -488,15 +489,15 @@ export class GroupHost {
   /** Writes to the disk, in order, once the messages of this turn have left: so the others write at the same time. */
   #store(write: (storage: GroupStorage) => void): void {
     this.#parts.timers.soon(() => {
-      if (!this.#isStopped) write(this.#parts.storage);
+      if (this.#stopped === null) write(this.#parts.storage);
     });
   }
 
   /** Without its log a member ends. */
   #isStored(outcome: Outcome<void>): boolean {
-    if (this.#isStopped) return false;
+    if (this.#stopped !== null) return false;
     if (outcome.ok) return true;
-    this.stop();
+    this.stop(new BaristaError('ERR_CLOSED', `this member takes no part in the group: ${outcome.error.message}`));
     this.#parts.onBroken(outcome.error);
     return false;
   }
@@ -650,7 +651,7 @@ export class GroupHost {
   /** Makes a step of the snapshot that is under way, and the next one after the inputs that wait. */
   #encode(): void {
     const encoding = this.#encoding;
-    if (encoding === null || this.#isStopped) return;
+    if (encoding === null || this.#stopped !== null) return;
     const { done, value } = encoding.steps.next();
     if (done !== true) {
       this.#parts.timers.after(0, () => this.#encode());
@@ -663,7 +664,7 @@ export class GroupHost {
 
   /** Lets a snapshot stand for the log up to it, unless the member has taken another one meanwhile. */
   #cut(encoding: Encoding, value: Uint8Array): void {
-    if (this.#encoding !== encoding || this.#isStopped) return;
+    if (this.#encoding !== encoding || this.#stopped !== null) return;
     // The entries behind a snapshot are written once more with it, while all else waits. The rest of a large change of a
     // database would take seconds.
     const isTailLong = this.#bytesSince - encoding.bytes > Math.max(TAIL_SHARE * this.#limits.bytesKept, value.length);
@@ -675,10 +676,6 @@ export class GroupHost {
     this.#snapshot = { snapshot: compacted.snapshot, data: value };
     this.#store((storage) => storage.begin({ ...compacted, data: value }, (outcome) => void this.#isStored(outcome)));
   }
-}
-
-function stopped(): BaristaError {
-  return new BaristaError('ERR_CLOSED', 'this member of the group has stopped');
 }
 
 function noLeader(cause?: BaristaError): BaristaError {

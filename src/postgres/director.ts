@@ -104,7 +104,8 @@ export class Director {
       if (answer === 'refused') known.refusals += 1;
       if (typeof answer === 'string') return;
       known.refusals = 0;
-      known.heardIn = this.#looks;
+      // A member that knows no leader, as one whose disk fails, cannot renew its lease, nor give the office back.
+      if (answer.leader !== null) known.heardIn = this.#looks;
       known.state = answer.postgres ?? null;
     });
   }

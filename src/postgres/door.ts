@@ -28,6 +28,8 @@ const OPTION = /(?:^|\s)-(?:c\s*|-)barista\.(\S*)/;
 export interface Inside {
   /** True once the replica is a member of its group. */
   readonly isMember: boolean;
+  /** True while the member takes no part in its group, since its disk fails. */
+  readonly hasDiskFault: boolean;
   readonly socket: string;
   readonly epoch: number;
   /** Whether the primary is here, and may answer clients. */
@@ -182,7 +184,7 @@ export class Door {
           return;
         }
       }
-      if (performance.now() > until) {
+      if (performance.now() > until || this.#inside.hasDiskFault) {
         return void socket.end(this.#noPrimary(isHere));
       }
       await pause(TRY_AGAIN_MS);
@@ -194,6 +196,10 @@ export class Door {
     if (!this.#inside.isMember) {
       const hint = 'Found the group first, or have the replica join it: see `barista group status`.';
       return writeError('57P03', 'this replica is no member of a group yet', hint);
+    }
+    if (this.#inside.hasDiskFault) {
+      const hint = 'Connect to another member: `barista group status` names them.';
+      return writeError('57P03', 'this member takes no part in its group, since its disk fails', hint);
     }
     const text = isHere ? 'this member does not follow the primary yet' : 'no member leads PostgreSQL';
     return writeError('57P03', text, 'A majority of the members must run: see `barista group status`.');

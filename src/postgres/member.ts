@@ -148,6 +148,11 @@ export class PostgresMember {
     return (this.#state?.number ?? null) !== null;
   }
 
+  /** True while the member takes no part in its group, and so does not hear who leads PostgreSQL. */
+  get hasDiskFault(): boolean {
+    return this.#state?.fault !== undefined;
+  }
+
   /** Says whether this member, as the primary, may answer clients. */
   get gate(): GateState {
     if (!this.isPrimary) return 'lost';
@@ -219,7 +224,7 @@ export class PostgresMember {
     if (state === null || state.number === null) return;
     this.#parts.office.read((office) => this.#see(office));
     this.#parts.director.look(state, this.#office, () => this.state());
-    if (this.#isWorking || this.#office === null) return;
+    if (this.#isWorking || this.#office === null || this.hasDiskFault) return;
     this.#isWorking = true;
     this.#work(this.#office, state.number).then(
       () => {

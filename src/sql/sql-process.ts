@@ -1,3 +1,5 @@
+import { existsSync } from 'node:fs';
+import { dirname } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { Database } from './database.js';
 import { DatabaseReader, READER_OPENED } from './database-reader.js';
@@ -24,7 +26,7 @@ new Worker(WATCH, { eval: true, workerData: process.ppid }).unref();
 
 process.on('uncaughtException', (thrown) => {
   // The member tells its operator of the disk.
-  if (isOfDisk(thrown)) process.exit(DISK_STATUS);
+  if (isOfDisk(thrown) || !existsSync(dirname(path))) process.exit(DISK_STATUS);
   process.stderr.write(`${thrown.stack}\n`);
   process.exit(1);
 });

@@ -1,4 +1,4 @@
-import { rmSync } from 'node:fs';
+import { renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { GroupWork } from '../../src/cli/group-run.js';
@@ -27,6 +27,23 @@ test('all members stop at once, and go on with all rows', async ({ skip }) => {
   await Promise.all(members.ids.map((id) => members.restart(id)));
   await expectAllTheSame();
   expect(await members.query('b', 'select count(*)::int from kept')).toEqual([[1000]]);
+});
+
+test('a primary whose data directory is moved away gives way, and sends its clients to the others', async ({
+  skip,
+}) => {
+  if (MISSING !== null) skip(MISSING);
+  const id = await members.primary();
+  const other = members.ids.find((one) => one !== id);
+  const [data, away] = [join(members.folder, id), join(members.folder, 'away')];
+  renameSync(data, away);
+  await expect.poll(async () => [id, undefined].includes(await members.primary()), { timeout: 60_000 }).toBe(false);
+  await members.query(other, 'update kept set n = -2 where n = 1');
+  await expect(members.connect(id)).rejects.toThrow('its disk fails');
+  members.kill(id);
+  renameSync(away, data);
+  await members.restart(id);
+  await expectAllTheSame();
 });
 
 test('a member whose disk was emptied is replaced by itself, and copies the database while the others serve', async ({

@@ -1,10 +1,8 @@
 #!/usr/bin/env bash
 # Proof beyond the tests: what failed before, every run of small worlds, simulated hours with all faults, some of them over small limits,
 # every planted bug.
-# Needs a build. With --minutes N it ends after about so long, and says what it had no time for: of what is left after the small
-# worlds the hours get all but what the rest takes, or half of it if that is more; the bugs are then taken in another order for
-# each commit. With --after-tests it leaves out what `npm test` and `npm run test:long` play, too: what failed before, and the small world with
-# faults.
+# Needs a build. With --minutes N the simulated hours end after so long, or after one minute if N is less. With --after-tests it
+# leaves out what `npm test` and `npm run test:long` play, too: what failed before, and the small world with faults.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -22,25 +20,6 @@ while [ $# -gt 0 ]; do
 done
 
 source scripts/step.sh
-
-seconds_left() {
-  echo $((minutes * 60 - SECONDS))
-}
-
-# About what comes after the hours takes on two cores that have nothing else to do: small limits half a minute, all bugs the rest.
-last_seconds=180
-
-# So many seconds in minutes, but at least one minute.
-minutes_of() {
-  awk "BEGIN { print ($1 > 60 ? $1 : 60) / 60 }"
-}
-
-hours_seconds() {
-  local left half
-  left=$(seconds_left)
-  half=$((left / 2))
-  echo $((left - last_seconds > half ? left - last_seconds : half))
-}
 
 barista() {
   node dist/src/cli/main.js "$@"
@@ -65,21 +44,12 @@ small_worlds() {
 }
 
 simulated_hours() {
-  barista sim --seeds "$seeds" ${minutes:+--minutes "$(minutes_of "$(hours_seconds)")"} --clients 8 --shrink-runs 50 --out "$made"
+  barista sim --seeds "$seeds" ${minutes:+--minutes $((minutes > 1 ? minutes : 1))} --clients 8 --shrink-runs 50 --out "$made"
 }
 
 # What happens from the thousandth write on, from the third: hardly any hour comes so far.
 small_limits() {
   npm run -s small -- --seeds 16 --hours 0.2 --minutes 0.5 --first-seed 1000 --clients 8 --shrink-runs 50 --out "$made"
-}
-
-planted_bugs() {
-  # To build them, and in the end to play without bugs what saw one, takes a minute on a slow machine.
-  if [ -n "$minutes" ] && [ "$(seconds_left)" -lt 120 ]; then
-    echo 'none were tried: the time was up'
-    return
-  fi
-  npm run -s mutants -- --budget short ${minutes:+--minutes "$(minutes_of "$(seconds_left)")" --shuffle "$(git rev-list --count HEAD)"}
 }
 
 made=$(mktemp -d)
@@ -88,4 +58,4 @@ trap 'rm -rf "$made"' EXIT
 step 'exhaustive small worlds' small_worlds
 step "$seeds seeds of one simulated hour, all faults" simulated_hours
 step 'the same with small limits' small_limits
-step 'planted bugs, each to be caught on a short budget' planted_bugs
+step 'planted bugs, each to be caught on a short budget' npm run -s mutants

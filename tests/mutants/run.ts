@@ -3,7 +3,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { seededRandom } from '../../src/base/random.js';
 import { apart, type Build, build, install, uninstall } from './builds.js';
 import { type Budget, type Lane, replaySeeds, replayTests, runCheck, type Verdict } from './checks.js';
 import { endAll } from './child.js';
@@ -13,9 +12,7 @@ import { compile, copyTree, plant, pull } from './tree.js';
 
 /*
  * Plants one bug after the other and says which checks see it:
- * npm run mutants [-- NAME...] [--budget short|long] [--minutes N] [--shuffle SEED]
- *
- * --minutes: after so long no other is begun, and how many were left is said. --shuffle: in the order that the seed says.
+ * npm run mutants [-- NAME...] [--budget short|long]
  */
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
@@ -52,24 +49,18 @@ interface Trial {
 
 async function main(): Promise<boolean> {
   const { values, positionals } = parseArgs({
-    options: {
-      budget: { type: 'string', default: 'short' },
-      minutes: { type: 'string', default: 'Infinity' },
-      shuffle: { type: 'string' },
-    },
+    options: { budget: { type: 'string', default: 'short' } },
     allowPositionals: true,
   });
   const budget = BUDGETS[values.budget];
-  const endsAt = performance.now() + Number(values.minutes) * 60_000;
   const all = readMutants(join(ROOT, 'tests/mutants/bugs'));
   const unknown = positionals.filter((name) => !all.some((mutant) => mutant.name === name));
-  if (budget === undefined || Number.isNaN(endsAt) || unknown.length > 0) {
-    say('usage: npm run mutants [-- NAME...] [--budget short|long] [--minutes N] [--shuffle SEED]');
+  if (budget === undefined || unknown.length > 0) {
+    say('usage: npm run mutants [-- NAME...] [--budget short|long]');
     if (unknown.length > 0) say(`there is no ${unknown.join(', ')}`);
     return false;
   }
-  const named = positionals.length === 0 ? all : all.filter(({ name }) => positionals.includes(name));
-  const mutants = values.shuffle === undefined ? named : shuffled(named, Number(values.shuffle));
+  const mutants = positionals.length === 0 ? all : all.filter(({ name }) => positionals.includes(name));
   const isLong = values.budget === 'long';
   const folder = mkdtempSync(join(tmpdir(), 'barista-mutants-'));
   process.on('exit', () => {
@@ -90,16 +81,12 @@ async function main(): Promise<boolean> {
   const builds = new Map(built.flat().map((it) => [it.mutant, it]));
   await compileAll(lanes);
   say(`${builds.size} mutants built`);
-  const trials = await inLanes(
-    mutants,
-    lanes,
-    (mutant, lane) => tryMutant(builds.get(mutant) as Build, lane, budget, isLong),
-    () => performance.now() < endsAt,
+  const trials = await inLanes(mutants, lanes, (mutant, lane) =>
+    tryMutant(builds.get(mutant) as Build, lane, budget, isLong),
   );
   report(trials);
   const isSound = await checkUnmutated(trials, lanes, budget);
   for (const { tests } of lanes) await tests.close();
-  if (trials.length < mutants.length) say(`${mutants.length - trials.length} were not tried: the time was up`);
   return isSound && trials.every(isCaught);
 }
 
@@ -109,12 +96,6 @@ async function compileAll(lanes: readonly Lane[]): Promise<void> {
     const broken = await compile(tree);
     if (broken !== null) throw new Error(broken);
   }
-}
-
-function shuffled<T>(items: readonly T[], seed: number): T[] {
-  const random = seededRandom(seed);
-  const drawn = items.map((item) => ({ item, place: random.below(2 ** 31) }));
-  return drawn.sort((a, b) => a.place - b.place).map(({ item }) => item);
 }
 
 /** What saw a bug must pass without one, or it would see one anywhere: each of those tests, and each seed. */
@@ -206,17 +187,16 @@ function lineOf(verdict: Verdict): string {
   return `${check.name === SIMULATOR.name ? 'simulator: ' : ''}${cellOf(verdict)}${what}`;
 }
 
-/** Works on one item in each lane at a time, and begins another while `goesOn`. The results are in the order of the items. */
+/** Works on one item in each lane at a time. The results are in the order of the items. */
 async function inLanes<T, R>(
   items: readonly T[],
   lanes: readonly Lane[],
   work: (item: T, lane: Lane) => Promise<R>,
-  goesOn: () => boolean = () => true,
 ): Promise<readonly R[]> {
   const results: R[] = [];
   let next = 0;
   const goThrough = async (lane: Lane): Promise<void> => {
-    for (let at = next++; at < items.length && goesOn(); at = next++) results[at] = await work(items[at] as T, lane);
+    for (let at = next++; at < items.length; at = next++) results[at] = await work(items[at] as T, lane);
   };
   await Promise.all(lanes.map(goThrough));
   return results;

@@ -268,10 +268,9 @@ export class Integration<Op, Value> {
       transfers.wait(peer, received, batch.seen);
       return { kind: 'deferred', origin: ahead.origin, aheadMs: clock.aheadMs(ahead.acceptTime, now) };
     }
-    const claimed = log.seen.clone();
     if (!batch.more && !this.#resubmitMissing(batch, now)) return this.#finish(peer, batch);
-    if (!log.seen.dominates(claimed)) {
-      // The originals of resubmitted writes are gone, so no transfer may count on them.
+    if (!batch.more) {
+      // The originals of resubmitted writes are gone, also unclaimed ones, so no transfer may count on them.
       transfers.reset();
       for (const [origin] of received.entries()) received.lower(origin, batch.seen.get(origin));
     }

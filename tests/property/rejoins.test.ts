@@ -5,12 +5,16 @@ import { runRejoins } from './rejoins.js';
 const HISTORIES = searchLength('BARISTA_REJOINS', 50, 1_000);
 const FIRST = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 
-test('rejoins that overlap keep what sessions need, and come to an end', { timeout: 3_600_000 }, () => {
-  for (let seed = FIRST; seed < FIRST + HISTORIES; seed++) {
-    const wrong = runRejoins(seed);
-    if (wrong !== null) expect.fail(`seed ${seed}: ${wrong}`);
-  }
-});
+test.each(['put', 'append'])(
+  'rejoins that overlap keep what sessions need, and come to an end, where clients %s',
+  { timeout: 3_600_000 },
+  (kind) => {
+    for (let seed = FIRST; seed < FIRST + HISTORIES; seed++) {
+      const wrong = runRejoins(seed, kind === 'append');
+      if (wrong !== null) expect.fail(`seed ${seed}: ${wrong}`);
+    }
+  },
+);
 
 test.each([
   [2306, 'a write is given up while its resubmitted copy has come by a transfer that was cut'],

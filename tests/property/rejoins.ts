@@ -17,10 +17,10 @@ type Link = readonly [Home, Home];
  * - After each step, a replica that serves a session shows the write that the session needs, or a later one.
  * - At the end, when every link works, the rejoins come to an end and all show the same.
  *
- * Returns what went wrong, or null.
+ * Clients put, or with `appends` append. Returns what went wrong, or null.
  */
-export function runRejoins(seed: number): string | null {
-  return new History(seededRandom(seed)).play();
+export function runRejoins(seed: number, appends = false): string | null {
+  return new History(seededRandom(seed), appends).play();
 }
 
 class History {
@@ -29,11 +29,13 @@ class History {
   readonly #links: Link[];
   readonly #backups = new Map<Home, Home['storage']>();
   readonly #written: { readonly key: string; readonly stamp: AcceptStamp }[] = [];
+  readonly #appends: boolean;
   readonly #folds: boolean;
   #now = 1_000_000;
   #rejoins = 0;
 
-  constructor(random: Random) {
+  constructor(random: Random, appends: boolean) {
+    this.#appends = appends;
     this.#random = random;
     const homes = ['a', 'b', 'c', 'd', 'e'].slice(0, 3 + random.below(3)).map((id) => homeOf(id, TERMS));
     introduce(homes.map(({ replica }) => replica));
@@ -79,7 +81,9 @@ class History {
   #write({ replica }: Home): void {
     const count = this.#written.length;
     const key = `k${this.#random.below(12)}`;
-    const reply = replica.accept(put(`c${count}`, 1, key, `${count}`), this.#now);
+    const request = put(`c${count}`, 1, key, `${count}`);
+    const operation = this.#appends ? { kind: 'append', bytes: Buffer.from(`${count};`) } : request.operation;
+    const reply = replica.accept({ ...request, operation }, this.#now);
     if (reply.kind === 'accepted') this.#written.push({ key, stamp: reply.stamp });
   }
 

@@ -2,7 +2,7 @@ import { BaristaError, type ErrorCode } from '../base/errors.js';
 import { givenNameOf, namesakeOf, type Origin, originOf, type ReplicaId, replicaIdOf } from '../base/ids.js';
 import type { Log } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
-import { type Done, fail, isRefused, outcomeOf, type Refused, succeed } from '../base/outcome.js';
+import { type Done, fail, isRefused, outcomeOf, type Refused, refused, succeed } from '../base/outcome.js';
 import { ANYBODY, type Principal } from '../base/principal.js';
 import type { Cancel, Clock, Timers } from '../base/time.js';
 import type { LinkRequest, RetireRequest, Status, UnlinkRequest } from '../bayou/admin-messages.js';
@@ -40,7 +40,7 @@ import { FlushGate, Outage, type StallWatch } from './loop/flush-gate.js';
 import { type Arrival, Pace } from './loop/pace.js';
 import { Notices } from './notices.js';
 import { type Observation, observe } from './observation.js';
-import { type DriverSettings, OVERTAKEN_MAX, REJOINS_MAX, REJOINS_WITHIN_MS } from './settings.js';
+import { type DriverSettings, OVERTAKEN_MAX, REJOINS_MAX, REJOINS_WITHIN_MS, rejoinPauseMs } from './settings.js';
 import { Stabilizer } from './stabilizer.js';
 import { SurveyHandler } from './survey-handler.js';
 
@@ -411,8 +411,12 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       return done(fail(new BaristaError('ERR_STORAGE', 'the replica went back to what was durable during the pull')));
     }
     const wasBehind = this.#replica.isBehind;
-    const outcome = this.#replica.integrate(peer, request, batch, this.#config.clock.now());
-    if (outcome.kind === 'rejoin') this.#replica.noteSuccessor(batch.seen);
+    const taken = this.#replica.integrate(peer, request, batch, this.#config.clock.now());
+    if (taken.kind === 'rejoin') this.#replica.noteSuccessor(batch.seen);
+    const outcome =
+      taken.kind === 'rejoin' && this.#pausesRejoins
+        ? refused('ERR_BEHIND', `${taken.message}: this replica has just rejoined, and does so again after a pause`)
+        : taken;
     this.#leaveCopy(peer);
     const goesOn = outcome.kind === 'integrated' && outcome.more && batch.seen.has(this.#replica.origin);
     // A replica that catches up with a snapshot resubmits the writes that the peer lacks.
@@ -530,6 +534,13 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       // writes.
       if (this.#exchangesByItself) this.#links.get(peer)?.pull(() => undefined);
     }, succeed(undefined));
+  }
+
+  /** True while peers get time to pull from this incarnation. One that has a successor is of no use to them. */
+  get #pausesRejoins(): boolean {
+    if (!this.#mayLeave || this.#replica.successor !== null) return false;
+    const sinceMs = Math.abs(this.#config.clock.now() - (this.#leftAt.at(-1) ?? 0));
+    return sinceMs < rejoinPauseMs(this.#leftAt.length);
   }
 
   get #mayLeave(): boolean {

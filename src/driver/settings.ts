@@ -79,3 +79,12 @@ export const OVERTAKEN_MAX = 2;
  */
 export const REJOINS_MAX = 16;
 export const REJOINS_WITHIN_MS = 3_600_000;
+
+/**
+ * Returns the milliseconds that a replica lets pass before it rejoins for writes that a peer cannot take, after `count`
+ * rejoins within REJOINS_WITHIN_MS. Between two sides that refuse each other it would else rejoin the one and the other
+ * in turn, before either has pulled from it and so come to know the origins of the other.
+ */
+export function rejoinPauseMs(count: number): number {
+  return count < 2 ? 0 : Math.min(1_000 * 2 ** (count - 2), 60_000);
+}

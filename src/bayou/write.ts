@@ -77,7 +77,17 @@ export function saysMore({ after, over, overToo, replaced }: Knowledge): boolean
 
 /** Returns the write with these fields. */
 export function withKnowledge<Op>(write: Write<Op>, known: Knowledge): Write<Op> {
-  if (!saysMore(known)) return write;
+  return saysMore(known) ? copyOf(write, known) : write;
+}
+
+/** Returns the write with another operation. */
+export function withOperation<Op>(write: Write<Op>, operation: Op): Write<Op> {
+  const draft = copyOf(write, write);
+  draft.operation = operation;
+  return draft;
+}
+
+function copyOf<Op>(write: Write<Op>, known: Knowledge): Draft<Op> {
   const { after = write.after, over = write.over, overToo = write.overToo, replaced = write.replaced } = known;
   const draft: Draft<Op> = marked(write, write.resubmitted === true, write.part === true);
   if (after !== undefined) draft.after = after;

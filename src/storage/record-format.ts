@@ -3,7 +3,15 @@ import { BaristaError } from '../base/errors.js';
 import type { ClientId, Origin, ReplicaId } from '../base/ids.js';
 import { assert } from '../base/outcome.js';
 import type { ReplicaState } from '../bayou/ports.js';
-import { type AcceptStamp, type Knowledge, marked, VersionVector, type Write, withKnowledge } from '../bayou/write.js';
+import {
+  type AcceptStamp,
+  type Knowledge,
+  marked,
+  VersionVector,
+  type Write,
+  withKnowledge,
+  withOperation,
+} from '../bayou/write.js';
 import type { EntryArena } from './entry-arena.js';
 
 /** The data that storage keeps for one key. */
@@ -233,11 +241,7 @@ export class RecordFormat<Op> {
 
   #detached(write: Write<Op>): Write<Op> {
     const operation = this.#codec.detached(write.operation);
-    if (operation === write.operation) return write;
-    const { origin, acceptTime, client, clientTime, key, resubmitted, part } = write;
-    const copy: Write<Op> = { origin, acceptTime, client, clientTime, key, operation };
-    const whole = resubmitted === true || part === true ? marked(copy, resubmitted === true, part === true) : copy;
-    return withKnowledge(whole, write);
+    return operation === write.operation ? write : withOperation(write, operation);
   }
 
   encodeState(state: ReplicaState): Uint8Array {

@@ -59,9 +59,10 @@ export class Judge {
     this.#operations.set(name, known);
   }
 
-  /** Says which put on these keys of the replica ends at another time than where it was accepted; null if none does. */
-  judgeEnds({ id, storage }: Node, keys: readonly string[]): string | null {
-    for (const write of keys.flatMap((key) => storage.history(key))) {
+  /** Says which put in the log of the replica ends at another time than where it was accepted; null if none does. */
+  judgeEnds({ id, storage }: Node): string | null {
+    if (this.#ends.size === 0) return null;
+    for (const write of [...storage.keys()].flatMap((key) => storage.history(key))) {
       const { operation, replaced } = write;
       const end = this.#ends.get(nameWrite(write));
       if (replaced === true || operation.kind !== 'put' || end === undefined || operation.expires === end) continue;

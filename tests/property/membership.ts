@@ -1,4 +1,3 @@
-import uniq from 'lodash/uniq.js';
 import {
   type ClientId,
   incarnationOf,
@@ -420,7 +419,7 @@ class History {
     else if (outcome.kind === 'refused') this.#failed(node, peer, outcome);
     else if (outcome.more) {
       node.pulls.set(peer, null);
-      this.#wrong ??= this.#judge.judgeEnds(node, uniq(sent.batch.writes.map(({ key }) => key)));
+      this.#wrong ??= this.#judge.judgeEnds(node);
     } else node.pulls.delete(peer);
   }
 

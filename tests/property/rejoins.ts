@@ -1,5 +1,5 @@
 import { incarnationOf } from '../../src/base/ids.js';
-import { type Random, seededRandom } from '../../src/base/random.js';
+import { pickOf, type Random, seededRandom } from '../../src/base/random.js';
 import { type AcceptStamp, stampOrder, VersionVector } from '../../src/bayou/write.js';
 import { copyOf, fold, type Home, homeOf, introduce, LIMITS, openOver, put, rejoin, store } from '../bayou/replicas.js';
 
@@ -66,7 +66,7 @@ class History {
   #steps(links: readonly Link[], count: number): string | null {
     for (let step = 0; step < count && links.length > 0; step++) {
       this.#now += this.#random.below(300);
-      const [home, peer] = links[this.#random.below(links.length)] as Link;
+      const [home, peer] = pickOf(links, this.#random);
       const dice = this.#random.below(100);
       if (dice < 20) this.#write(home);
       else if (dice < 24) this.#backUpOrRestore(home);

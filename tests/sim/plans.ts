@@ -1,9 +1,12 @@
 import fc from 'fast-check';
+import { argumentsOf, commandNamed, restAt } from '../../master/commands.js';
+import { lexLine } from '../../master/script.js';
 import { TTL_MS_MAX } from '../../src/base/limits.js';
 import { GUARANTEES } from '../../src/bayou/session.js';
 import type { Action, DiskFault } from '../../src/sim/actions.js';
 import { GROUP_ORDERS, type Plan } from '../../src/sim/plan.js';
 import { withoutStrangers } from '../../src/sim/plan-names.js';
+import { PlanScript } from '../../src/sim/script.js';
 
 /** A plan of two replicas and a client in which nothing happens. */
 export const QUIET: Plan = {
@@ -157,3 +160,17 @@ export const anyPlan: fc.Arbitrary<Plan> = fc
   .map(withoutStrangers);
 
 const REQUIRED = Object.keys(QUIET) as (keyof typeof QUIET)[];
+
+/** Reads lines as the master does. */
+export function readPlan(lines: readonly string[]): Plan {
+  const script = new PlanScript();
+  for (const line of lines) {
+    const [name = '', ...words] = lexLine(line, restAt);
+    if (name === '') continue;
+    argumentsOf(commandNamed(name), [name, ...words]);
+    const [at = '', ...action] = words;
+    if (name === 'simulate') script.set(words);
+    else if (name === 'at') script.add(at, action);
+  }
+  return script.plan();
+}

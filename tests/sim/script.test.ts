@@ -1,28 +1,13 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { argumentsOf, commandNamed, restAt } from '../../master/commands.js';
-import { lexLine } from '../../master/script.js';
 import { BaristaError } from '../../src/base/errors.js';
 import type { Plan } from '../../src/sim/plan.js';
 import { ACTION_USAGES, PlanScript, SETTING_USAGES, writePlan } from '../../src/sim/script.js';
-import { anyPlan, QUIET } from './plans.js';
-
-/** Reads lines as the master does. */
-function read(lines: readonly string[]): Plan {
-  const script = new PlanScript();
-  for (const line of lines) {
-    const [name = '', ...words] = lexLine(line, restAt);
-    argumentsOf(commandNamed(name), [name, ...words]);
-    const [at = '', ...action] = words;
-    if (name === 'simulate') script.set(words);
-    else if (name === 'at') script.add(at, action);
-  }
-  return script.plan();
-}
+import { anyPlan, QUIET, readPlan } from './plans.js';
 
 function messageOf(...lines: readonly string[]): string {
   try {
-    read(['simulate replica 1 replica 2 client c none', ...lines]);
+    readPlan(['simulate replica 1 replica 2 client c none', ...lines]);
   } catch (thrown) {
     if (thrown instanceof BaristaError) return `${thrown.code}: ${thrown.message}`;
     throw thrown;
@@ -34,7 +19,7 @@ describe('a plan as a script', () => {
   it('reads as it was written, whatever it holds', () => {
     fc.assert(
       fc.property(anyPlan, (plan) => {
-        expect(read(writePlan(plan))).toEqual(plan);
+        expect(readPlan(writePlan(plan))).toEqual(plan);
       }),
       { numRuns: 500 },
     );
@@ -67,7 +52,7 @@ describe('a plan as a script', () => {
   });
 
   it('can be written by hand: settings have defaults, a value is the rest of the line, comments are skipped', () => {
-    const plan = read([
+    const plan = readPlan([
       'simulate replica 1 client ana none  # one of each',
       'at 10 put ana k two espressos # no comment',
       'at 10 get ana k # why',
@@ -124,7 +109,7 @@ describe('a plan as a script', () => {
   });
 
   it('needs a replica', () => {
-    expect(() => read(['simulate client c none'])).toThrow('the simulation has no replica');
+    expect(() => readPlan(['simulate client c none'])).toThrow('the simulation has no replica');
   });
 
   it('is not changed by a line that is refused', () => {

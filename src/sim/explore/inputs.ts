@@ -36,15 +36,8 @@ export class Inputs {
 
   /** Returns the number of a `take`. The batch alone identifies it, since a batch answers one request. */
   take(peer: number, request: PullRequest, batch: PullBatch<KvOperation>): number {
-    let number = this.#known.get(batch);
-    if (number === undefined) {
-      number = this.#replicas.input(
-        { kind: 'take', peer, request, batch },
-        `${this.serve(request)} ${canonical(batch)}`,
-      );
-      this.#known.set(batch, number);
-    }
-    return number;
+    const name = (): string => `${this.serve(request)} ${canonical(batch)}`;
+    return this.#of(this.#known, batch, () => ({ kind: 'take', peer, request, batch }), name);
   }
 
   read(request: ReadRequest): number {
@@ -59,10 +52,11 @@ export class Inputs {
     known: { get(key: Key): number | undefined; set(key: Key, number: number): unknown },
     key: Key,
     make: () => Input,
+    name?: () => string,
   ): number {
     let number = known.get(key);
     if (number === undefined) {
-      number = this.#replicas.input(make());
+      number = this.#replicas.input(make(), name?.());
       known.set(key, number);
     }
     return number;

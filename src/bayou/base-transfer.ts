@@ -65,8 +65,15 @@ export function takePage<Op, Value>(
   }
   for (const [key, base] of bases) {
     const there = storage.base(key);
-    if (there === null || log.order(there, base) !== 0) log.setBase(key, base);
+    // A total has the stamp of its last write, whichever others were folded into it.
+    const isSame = there !== null && log.order(there, base) === 0 && isOneWrite(log, there) && isOneWrite(log, base);
+    if (!isSame) log.setBase(key, base);
   }
+}
+
+/** True if a base is a blind write as it was accepted, and not the total of several writes. */
+export function isOneWrite<Op, Value>({ rules: { machine } }: WriteLog<Op, Value>, { operation }: Write<Op>): boolean {
+  return machine.isBlind(operation) && !machine.isTotal(operation);
 }
 
 /** This replica's keys in the range that the page speaks for. */

@@ -14,8 +14,8 @@ import {
   type StorePage,
 } from './messages.js';
 import { checkBatch, firstAhead } from './refusals.js';
-import { dissolveBase, dropUnsent, resubmitMissing, settleOrphans } from './rejoin.js';
-import type { Transfers } from './transfers.js';
+import { dissolveBase, dropUnsent, findUnsent, hasMissing, resubmitMissing, settleOrphans } from './rejoin.js';
+import type { Transfers, Unsent } from './transfers.js';
 import { admitted, type ReplicaLimits, type Trust } from './trust.js';
 import { type AcceptClock, type AcceptStamp, VersionVector, type Write } from './write.js';
 import type { WriteLog } from './write-log.js';
@@ -64,6 +64,8 @@ export class Integration<Op, Value> {
   readonly #vouchedFor = new Set<Origin>();
   /** The last key of this replica's own base store that was taken apart; null if that is not under way. */
   #dissolved: string | null = null;
+  /** The writes that this replica has let go of as it rejoins, since a peer claims them and is to send them. */
+  #awaited = new VersionVector();
   /** True if the base store is known to be a copy of a peer's, so that other replicas have folded as much. */
   #isTaken = false;
   /** The number of answers in a row from peers that had folded less. */
@@ -149,7 +151,7 @@ export class Integration<Op, Value> {
   fingerprint(): string {
     const { time = '', after = '' } = this.#store ?? {};
     const peers = `${time} ${after} from ${this.#storePeer} with ${this.#rejoinsWith} dissolved ${this.#dissolved} ${this.#isTaken} ${this.#lessFolded}`;
-    return `${peers} ${this.#inVain} ${this.#handedOn} ${this.#wantsReport} ${[...this.#vouchedFor].sort()}`;
+    return `${peers} ${this.#awaited} ${this.#inVain} ${this.#handedOn} ${this.#wantsReport} ${[...this.#vouchedFor].sort()}`;
   }
 
   rejoinWith(peer: ReplicaId): void {
@@ -159,15 +161,33 @@ export class Integration<Op, Value> {
   /**
    * Notes a request from another replica that rejoins too. Each would wait for the other. If nobody else has answered
    * for a while, the one with the lower origin ends its rejoin and keeps what it has. If that one is unable to, the
-   * other does so later.
+   * other does so later. It is unable to while it copies a base store, or has yet to settle the writes that stand in it.
    */
   askedByRejoining(from: Origin): void {
     const { log, self, save } = this.#parts;
     if (!this.#isRejoining || this.#store !== null || !log.isWhole) return;
+    if (hasMissing(log, () => log.baseTime, new VersionVector())) return;
     this.#inVain += 1;
     if (this.#inVain < (compareOrigins(self, from) < 0 ? IN_VAIN_MAX : 4 * IN_VAIN_MAX)) return;
-    this.#rejoinsWith = null;
+    this.#endRejoin();
     save();
+  }
+
+  /** Adds the folded writes that `claimed` covers to those that are awaited. */
+  #countOn(folded: VersionVector, claimed: VersionVector): void {
+    if (!this.#isRejoining) return;
+    for (const [origin, time] of folded.entries()) this.#awaited.raise(origin, Math.min(time, claimed.get(origin)));
+  }
+
+  /**
+   * Ends the rejoin. If awaited writes have not come, the replica answers only for what it claims: any of them may be
+   * the resubmitted copy of a write that a session needs.
+   */
+  #endRejoin(): void {
+    const { seen, replaced } = this.#parts.log;
+    if (!seen.dominates(this.#awaited)) for (const [origin] of replaced.clone().entries()) replaced.forget(origin);
+    this.#awaited = new VersionVector();
+    this.#rejoinsWith = null;
   }
 
   get #isRejoining(): boolean {
@@ -207,6 +227,7 @@ export class Integration<Op, Value> {
     const strange = this.#checkWrites(batch);
     if (strange !== null) return strange;
     if (batch.store !== null) return this.#takePage(peer, batch, batch.store, now);
+    if (peer === this.#rejoinsWith && batch.resumed && batch.standing.base <= limit) this.#takeBaseTime(batch, base);
     if (this.#refetchesLog && batch.standing.base < log.baseTime) return this.#passOver();
     if (this.#refetchesLog && !batch.resumed) {
       // The peer could not resume a transfer that was cut, so its writes begin after what is claimed here.
@@ -214,6 +235,19 @@ export class Integration<Op, Value> {
       return ASK_AGAIN;
     }
     return this.#takeWrites(peer, batch, base, now);
+  }
+
+  /**
+   * Takes over the base time of a peer that sends no page, since its base store holds the same writes as this one. Else
+   * other peers could bring back a write that stands between the two base times, and this replica would rejoin again.
+   */
+  #takeBaseTime({ standing }: PullBatch<Op>, base: VersionVector): void {
+    const { log, clock, save } = this.#parts;
+    if (standing.base <= log.baseTime || !log.baseVector.dominates(base)) return;
+    clock.observe(standing.base);
+    log.baseTime = standing.base;
+    this.#isTaken = true;
+    save();
   }
 
   /** Takes the writes that a limited peer may bring. */
@@ -263,18 +297,21 @@ export class Integration<Op, Value> {
     received.raiseTo(taken);
     clock.observe(taken.at(-1)?.acceptTime ?? 0);
     log.insertAllReceived(this.#thatMayStand(taken), again);
-    this.#dropUnsent(base, batch, taken.length);
+    const unsent = this.#unsent(peer, base, batch, taken.length);
     if (ahead !== null) {
-      transfers.wait(peer, received, batch.seen);
+      transfers.wait(peer, received, batch.seen, unsent);
       return { kind: 'deferred', origin: ahead.origin, aheadMs: clock.aheadMs(ahead.acceptTime, now) };
     }
-    if (!batch.more && !this.#resubmitMissing(batch, now)) return this.#finish(peer, batch);
     if (!batch.more) {
+      dropUnsent(log, unsent, batch.seen);
+      if (!this.#resubmitMissing(batch, now)) return this.#finish(peer, batch);
       // The originals of resubmitted writes are gone, also unclaimed ones, so no transfer may count on them.
       transfers.reset();
+      // Writes were given up for copies that the peer has sent. These are claimed in the same step if possible.
+      if (!hasMissing(log, this.#ownUpTo, batch.seen)) return this.#finish(peer, batch);
       for (const [origin] of received.entries()) received.lower(origin, batch.seen.get(origin));
     }
-    transfers.advance(peer, received, batch.seen);
+    transfers.advance(peer, received, batch.seen, batch.more ? unsent : []);
     this.#parts.save();
     return ASK_AGAIN;
   }
@@ -286,16 +323,24 @@ export class Integration<Op, Value> {
   }
 
   /**
-   * Drops writes that the peer claims and did not send, while this replica takes the peer's whole log again. `taken` is
-   * the number of writes that it took from the batch.
+   * The writes that the peer claims and has not sent so far, while this replica takes the peer's whole log again.
+   * `taken` is the number of writes that it took from the batch.
    */
-  #dropUnsent(base: VersionVector, { writes, more, seen, standing }: PullBatch<Op>, taken: number): void {
-    const { log } = this.#parts;
+  #unsent(
+    peer: ReplicaId,
+    base: VersionVector,
+    { writes, more, seen, standing }: PullBatch<Op>,
+    taken: number,
+  ): Unsent {
+    if (!this.#refetchesLog) return [];
+    const { log, transfers } = this.#parts;
+    const before = transfers.unsent(peer);
     const folded = Math.max(log.baseTime, standing.base);
     const isCut = more || taken < writes.length;
-    if (!this.#refetchesLog || folded === 0 || (isCut && taken === 0)) return;
+    if (folded === 0 || (isCut && taken === 0)) return before;
     const upTo = folded + log.rules.retryWindow - 1;
-    dropUnsent(log, base, { writes: writes.slice(0, taken), more: isCut, seen }, upTo);
+    const found = findUnsent(log, base, { writes: writes.slice(0, taken), more: isCut, seen }, upTo);
+    return found.length === 0 ? before : [...before, found];
   }
 
   /**
@@ -329,10 +374,11 @@ export class Integration<Op, Value> {
     if (batch.replaced !== undefined) log.replaced.merge(batch.replaced);
     const fresh = log.claim(target);
     transfers.finish(peer, log.seen);
+    if (this.#awaited.size > 0 && log.seen.dominates(this.#awaited)) this.#awaited = new VersionVector();
     const isHeard = peer === this.#rejoinsWith || (this.#isRejoining && this.#inVain++ >= IN_VAIN_MAX);
     const changed = kept !== transfers.latest || isHeard || this.#store !== null || !known.dominates(log.replaced);
     if (isHeard) {
-      this.#rejoinsWith = null;
+      this.#endRejoin();
       this.#handedOn = log.seen.get(self);
     }
     this.#store = null;
@@ -552,6 +598,7 @@ export class Integration<Op, Value> {
     }
     this.#store = { time: this.#store?.time ?? log.baseTime, after: null };
     const resubmit = (write: Write<Op>): void => this.#resubmit([write], now);
+    this.#countOn(log.baseVector, seen);
     this.#dissolved = dissolveBase(log, this.#dissolved, seen, log.limits.dissolveKeys, this.#ownUpTo, resubmit);
     if (this.#dissolved === null) {
       this.#store = null;
@@ -592,6 +639,7 @@ export class Integration<Op, Value> {
     // Other transfers may count on writes that the page replaces.
     transfers.reset();
     if (page.after === null) this.#dissolved = null;
+    this.#countOn(page.vector, log.seen);
     takePage(log, { ...page, entries: this.#thatMayStand(page.entries) }, batch.seen, (origin) =>
       Math.max(page.time, this.#ownUpTo(origin)),
     );

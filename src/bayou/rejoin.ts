@@ -1,9 +1,11 @@
 import { compareKeys, givenNameOf, type Origin, replicaIdOf } from '../base/ids.js';
 import { BATCH_PARTS_MAX } from '../base/limits.js';
+import { isOneWrite } from './base-transfer.js';
 import { RunMerge } from './batch.js';
 import { foldHistory, isReplacedBy, positionOf, worthResubmitting } from './key-history.js';
 import type { PullBatch } from './messages.js';
-import { hasSameStamp, nameOperation, nameWrite, type VersionVector, type Write } from './write.js';
+import type { Unsent } from './transfers.js';
+import { hasSameStamp, nameOperation, nameWrite, type VersionVector, type Write, type WriteId } from './write.js';
 import type { WriteLog } from './write-log.js';
 
 /*
@@ -56,6 +58,17 @@ export function resubmitMissing<Op, Value>(
   return due.length > 0;
 }
 
+/** True if the log has writes that `known` does not cover, of each origin up to the accept time `upTo`. */
+export function hasMissing<Op, Value>(
+  { storage }: WriteLog<Op, Value>,
+  upTo: (origin: Origin) => number,
+  known: VersionVector,
+): boolean {
+  return [...storage.origins()].some(
+    (origin) => storage.run(origin, known.get(origin), upTo(origin)).next().done !== true,
+  );
+}
+
 /**
  * True if peers that pull from this replica are sent `write`, once it claims what the vector `known` covers. A write of
  * a transfer that has not ended is not, so it cannot stand in for a write that is given up.
@@ -77,31 +90,42 @@ function isSameApart<Op>(write: Write<Op>, other: Write<Op>): boolean {
 }
 
 /**
- * Drops writes up to the accept time `upTo` that a peer claims and does not hold. The peer has sent all that `base`
+ * Finds the writes up to the accept time `upTo` that a peer claims and does not hold. The peer has sent all that `base`
  * does not cover; with `more`, all of that up to the last of `writes`. Such a write may be a retry of one that is
  * folded there, which nobody else can tell.
  */
-export function dropUnsent<Op, Value>(
+export function findUnsent<Op, Value>(
   log: WriteLog<Op, Value>,
   base: VersionVector,
   { writes, more, seen }: Pick<PullBatch<Op>, 'writes' | 'more' | 'seen'>,
   upTo: number,
-): void {
+): readonly WriteId[] {
   const last = more ? writes.at(-1) : undefined;
   const end = Math.min(upTo, last?.acceptTime ?? upTo);
   const sent = new Set<string>();
   for (const write of writes) if (write.acceptTime <= end) sent.add(nameWrite(write));
+  const unsent: WriteId[] = [];
   for (const origin of log.storage.origins()) {
     const run = log.storage.run(origin, base.get(origin), Math.min(end, seen.get(origin)));
-    const due: Write<Op>[] = [];
     for (let next = run.next(); next.done !== true; next = run.next()) {
+      const { acceptTime, key } = next.value;
       const isPast = last !== undefined && log.order(next.value, last) > 0;
-      if (!isPast && !sent.has(nameWrite(next.value))) due.push(next.value);
+      if (!isPast && !sent.has(nameWrite(next.value))) unsent.push({ origin, acceptTime, key });
     }
-    for (const write of due) {
-      log.dropReplacedBy(write, seen);
-      log.drop(write);
-    }
+  }
+  return unsent;
+}
+
+/**
+ * Drops the writes that a peer with the vector `known` did not send. It is called only once the peer has sent all: it
+ * may hold the write that replaced one of them, or a copy under a new stamp.
+ */
+export function dropUnsent<Op, Value>(log: WriteLog<Op, Value>, unsent: Unsent, known: VersionVector): void {
+  for (const id of unsent.flat()) {
+    const write = log.get(id);
+    if (write === undefined) continue;
+    log.dropReplacedBy(write, known);
+    log.drop(write);
   }
 }
 
@@ -202,13 +226,13 @@ function dissolveKey<Op, Value>(
   resubmit: (write: Write<Op>) => void,
 ): void {
   const { rules, storage, baseVector } = log;
-  const { isBlind, isTotal, total } = rules.machine;
+  const { isBlind, total } = rules.machine;
   const base = storage.base(key);
   if (base === null) return;
   // Writes before the base were left there to be resubmitted.
   const history = storage.history(key).filter((write) => log.order(write, base) > 0);
   log.setBase(key, null);
-  const isOne = isBlind(base.operation) && !isTotal(base.operation);
+  const isOne = isOneWrite(log, base);
   if (!isOne) for (const [origin] of baseVector.entries()) log.lowerSeen(origin, 0, answered(origin));
   if (history.some(({ operation }) => isBlind(operation))) return;
   if (known.covers(base.origin, base.acceptTime)) {

@@ -141,7 +141,11 @@ export class Replica<Op, Value> {
     // has folded nothing waits for its peers first.
     const expected = (): Iterable<string> => (this.#log.baseTime > 0 ? [] : (config.peers ?? []));
     this.#members = new Membership({ self: origin, seen: this.#log.seen, kept: state, expected });
-    this.#transfers = new Transfers(state?.resume ?? null, (peer) => this.limitsOf(peer) !== null);
+    this.#transfers = new Transfers(
+      state?.resume ?? null,
+      (peer) => this.limitsOf(peer) !== null,
+      () => this.#saveState(),
+    );
     this.#integration = new Integration({
       self: origin,
       log: this.#log,

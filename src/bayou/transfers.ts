@@ -1,6 +1,9 @@
 import type { ReplicaId } from '../base/ids.js';
 import type { Resume } from './messages.js';
-import type { VersionVector } from './write.js';
+import { nameWrite, type VersionVector, type WriteId } from './write.js';
+
+/** Writes of this replica's log that the peer of a transfer claims and did not send, batch by batch. */
+export type Unsent = readonly (readonly WriteId[])[];
 
 interface Transfer {
   /** Every write up to here is held, or was replaced by one that is held or still to come under `target`. */
@@ -9,6 +12,8 @@ interface Transfer {
   readonly target: VersionVector | null;
   /** True if the next write was too far ahead of the wall clock. */
   readonly waits: boolean;
+  /** The writes that leave the log when the transfer ends. */
+  readonly unsent: Unsent;
 }
 
 /**
@@ -18,17 +23,19 @@ interface Transfer {
 export class Transfers {
   readonly #active = new Map<ReplicaId, Transfer>();
   /** The last transfer that was cut. The next peer goes on with it. */
-  #interrupted: Resume | null;
-  /** The transfer that moved last. After a restart, the replica goes on with it. */
+  #interrupted: (Resume & Pick<Transfer, 'unsent'>) | null;
+  /** The transfer that moved last and had no `unsent`, which a restart loses. After one, the replica goes on with it. */
   #latest: Resume | null;
   readonly #isLimited: (peer: ReplicaId) => boolean;
+  readonly #save: () => void;
 
   /**
    * `resume` is the transfer that was under way when the replica last ran; null if there was none. No peer goes on with
-   * the transfer of a limited one, which brings only a part of what the peer holds.
+   * the transfer of a limited one, which brings only a part of what the peer holds. `save` stores `latest`.
    */
-  constructor(resume: Resume | null, isLimited: (peer: ReplicaId) => boolean = () => false) {
-    this.#interrupted = resume;
+  constructor(resume: Resume | null, isLimited: (peer: ReplicaId) => boolean, save: () => void) {
+    this.#save = save;
+    this.#interrupted = resume && { ...resume, unsent: [] };
     this.#latest = resume;
     this.#isLimited = isLimited;
   }
@@ -49,24 +56,29 @@ export class Transfers {
     const from = active ?? this.#interrupted;
     const waits = active?.waits === true;
     if (from === null || from.target === null) {
-      this.#active.set(peer, { received: seen, target: null, waits });
+      this.#active.set(peer, { received: seen, target: null, waits, unsent: [] });
       return null;
     }
     const received = from.received.clone();
     received.merge(seen);
-    this.#active.set(peer, { received, target: from.target, waits });
+    this.#active.set(peer, { received, target: from.target, waits, unsent: from.unsent });
     return { received, target: from.target };
   }
 
   /** Notes that a batch was taken. The transfer stands at `received`, and its target is the reply's `seen`. */
-  advance(peer: ReplicaId, received: VersionVector, target: VersionVector): void {
-    this.#active.set(peer, { received, target, waits: false });
-    if (!this.#isLimited(peer)) this.#latest = { received, target };
+  advance(peer: ReplicaId, received: VersionVector, target: VersionVector, unsent: Unsent = []): void {
+    this.#active.set(peer, { received, target, waits: false, unsent });
+    if (!this.#isLimited(peer) && unsent.length === 0) this.#latest = { received, target };
   }
 
   /** Does the same as `advance`, but the peer's next write cannot be taken yet. */
-  wait(peer: ReplicaId, received: VersionVector, target: VersionVector): void {
-    this.#active.set(peer, { received, target, waits: true });
+  wait(peer: ReplicaId, received: VersionVector, target: VersionVector, unsent: Unsent): void {
+    this.#active.set(peer, { received, target, waits: true, unsent });
+  }
+
+  /** The writes that leave the log when the transfer from the peer ends. */
+  unsent(peer: ReplicaId): Unsent {
+    return this.#active.get(peer)?.unsent ?? [];
   }
 
   /** True if a request went out to the peer, and no transfer was forgotten since. */
@@ -97,21 +109,23 @@ export class Transfers {
   fingerprint(seen: VersionVector, restarts: boolean): string {
     // A transfer that goes on adds `seen` to `received`, so that is done here as well. Without a target nobody reads
     // `received`.
-    const place = (it: Omit<Transfer, 'waits'> | null): string => {
+    const place = (it: (Pick<Transfer, 'received' | 'target'> & Partial<Transfer>) | null): string => {
       if (it?.target == null) return 'none';
       const received = it.received.clone();
       received.merge(seen);
-      return `${received} to ${it.target}`;
+      return `${received} to ${it.target} without ${(it.unsent ?? []).flat().map(nameWrite)}`;
     };
     const active = [...this.#active].map(([peer, it]) => `${peer} ${place(it)} ${it.waits}`);
     return `${active.sort()} cut ${place(this.#interrupted)} latest ${place(restarts ? this.#latest : null)}`;
   }
 
-  /** Forgets where all transfers stand, since some of what they brought is gone. */
+  /** Forgets where all transfers stand, also for a restart, since some of what they brought is gone. */
   reset(): void {
     this.#active.clear();
     this.#interrupted = null;
+    if (this.#latest === null) return;
     this.#latest = null;
+    this.#save();
   }
 
   /**
@@ -123,6 +137,6 @@ export class Transfers {
     if (transfer?.waits === true) return;
     this.#active.delete(peer);
     if (transfer?.target != null && !this.#isLimited(peer))
-      this.#interrupted = { received: transfer.received, target: transfer.target };
+      this.#interrupted = { received: transfer.received, target: transfer.target, unsent: transfer.unsent };
   }
 }

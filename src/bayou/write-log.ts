@@ -19,7 +19,15 @@ import {
 import { CORE_LIMITS, type CoreLimits } from './limits.js';
 import { LongHistories } from './long-histories.js';
 import type { KeyEntry, ReplicaStorage } from './ports.js';
-import { type AcceptStamp, areOneBatch, type StampOrder, VersionVector, type Write, withKnowledge } from './write.js';
+import {
+  type AcceptStamp,
+  areOneBatch,
+  type StampOrder,
+  VersionVector,
+  type Write,
+  type WriteId,
+  withKnowledge,
+} from './write.js';
 
 /** About how many bytes a write takes in a batch beside its key and operation. */
 const STAMP_BYTES = 16;
@@ -575,8 +583,14 @@ export class WriteLog<Op, Value> {
     return `${this.seen} replaced ${this.replaced} base ${this.baseTime} ${this.baseVector} received ${keys} reached ${reached}`;
   }
 
+  /** The write in the log; undefined if it is not there. */
+  get(id: WriteId): Write<Op> | undefined {
+    const position = this.#find(id);
+    return position === null ? undefined : this.storage.history(id.key)[position];
+  }
+
   /** The position of the write in its key's history; null if it is not there. */
-  #find(write: Write<Op>): number | null {
+  #find(write: WriteId): number | null {
     const history = this.storage.history(write.key);
     const position = positionOf(history, write, this.order);
     const there = history[position];

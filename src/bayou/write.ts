@@ -112,8 +112,11 @@ export function areOneBatch<Op>(a: Write<Op>, b: Write<Op>): boolean {
   return isPart && a.client === b.client && a.clientTime === b.clientTime && a.resubmitted === b.resubmitted;
 }
 
-/** Names a write among all: parts of a batch have one stamp, and each a key of its own. */
-export function nameWrite<Op>(write: Write<Op>): string {
+/** Tells a write from all others: parts of a batch have one stamp, and each a key of its own. */
+export type WriteId = Pick<Write<never>, 'origin' | 'acceptTime' | 'key'>;
+
+/** Names a write among all. */
+export function nameWrite(write: WriteId): string {
   return `${nameStamp(write)} ${write.key}`;
 }
 

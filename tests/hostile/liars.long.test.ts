@@ -242,3 +242,20 @@ describe('a peer that says the replica', () => {
     expect((await target.dump()).store).toHaveLength(before.store.length + 1);
   });
 });
+
+test('a peer that has always folded past all that the replica holds gets pauses between its rejoins', async () => {
+  const target = await startTarget();
+  const before = await target.dump();
+  const askers = new Set<string>();
+  await linkPeer(target, (asked) => {
+    const { from, seen, resume } = asked.request;
+    askers.add(from);
+    const [id = '', incarnation] = from.split('#');
+    const known = vector(entry(id, 0, Number(incarnation)), entry(PEER, 0));
+    asked.batch(batch(PEER, { 2: bool(resume !== null), 4: known, 6: standing({ base: seen.highestTime() }) }));
+  });
+  for (let i = 0; i < 4 * REJOINS_MAX; i++) await target.pullFrom(PEER);
+  expect(askers.size).toBeGreaterThan(2);
+  expect(askers.size).toBeLessThan(REJOINS_MAX);
+  expect((await target.dump()).store).toHaveLength(before.store.length);
+});

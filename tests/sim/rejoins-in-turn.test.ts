@@ -5,7 +5,7 @@ import { REJOINS_MAX } from '../../src/driver/settings.js';
 import { runPlan } from '../../src/sim/run.js';
 import { readPlan } from './plans.js';
 
-test('a replica between two sides that refuse each other pauses, so that they agree after few rejoins', () => {
+test('two sides that refuse each other, with one replica between them, agree after few rejoins', () => {
   const script = readFileSync(new URL('seeds/seed-700111-rejoins-in-turn.txt', import.meta.url), 'utf8');
   const { faults, failures } = runPlan(readPlan(script.split('\n')), { checksum: (bytes) => crc32(bytes) });
   expect(failures).toEqual([]);

@@ -337,7 +337,8 @@ export class WriteLog<Op, Value> {
       if (there.replaced === true && write.replaced !== true) this.#exchange(write, position);
       return;
     }
-    if (this.#prunes() && isPrunedOnArrival(history, position, write, this.seen, this.rules)) return;
+    // With `again` the write that replaces it may yet be given up, and its resubmitted name replaces nothing.
+    if (!again && this.#prunes() && isPrunedOnArrival(history, position, write, this.seen, this.rules)) return;
     if (this.#isTaken(write)) return;
     const others = late === null || late.size === 0 ? undefined : late.get(write.key);
     if (late === null || (others === undefined && history.length - position < this.limits.lateWritesMin)) {

@@ -102,6 +102,10 @@ test.runIf(isLong).each(ONCE_FAILED)('nor does the history of %s clocks and seed
   expect(tryMembership(seed, clock)).toBeNull();
 });
 
+test('nor one in which a rejoining replica receives what a write has replaced of which it resubmits the name', () => {
+  expect(tryMembership(100_327, 'logical', { mistakes: true })).toBeNull();
+});
+
 test('nor one of operations, of which a replica that is asked for its base store has a part that nobody claims', () => {
   expect(tryMembership(425, 'hybrid', { operations: true })).toBeNull();
 });

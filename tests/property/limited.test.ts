@@ -21,3 +21,7 @@ test('replicas agree when one hears late that it may not write what it has writt
 test.each([466, 573])('and agree later in history %i, in which one gives up writes that others have taken', (seed) => {
   expect(playLimited(seed, true)).toBeNull();
 });
+
+test('and in one in which a limited replica overwrites its own write with one that it may not bring', () => {
+  expect(playLimited(119, false)).toBeNull();
+});

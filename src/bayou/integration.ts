@@ -14,7 +14,7 @@ import {
   type StorePage,
 } from './messages.js';
 import { checkBatch, firstAhead } from './refusals.js';
-import { dissolveBase, dropUnsent, findUnsent, hasMissing, resubmitMissing, settleOrphans } from './rejoin.js';
+import { dissolveBase, dropUnsent, findUnsent, resubmitMissing, settleOrphans } from './rejoin.js';
 import type { Transfers, Unsent } from './transfers.js';
 import { admitted, type ReplicaLimits, type Trust } from './trust.js';
 import { type AcceptClock, type AcceptStamp, VersionVector, type Write } from './write.js';
@@ -166,7 +166,7 @@ export class Integration<Op, Value> {
   askedByRejoining(from: Origin): void {
     const { log, self, save } = this.#parts;
     if (!this.#isRejoining || this.#store !== null || !log.isWhole) return;
-    if (hasMissing(log, () => log.baseTime, new VersionVector())) return;
+    if (log.hasBeyond(new VersionVector(), () => log.baseTime)) return;
     this.#inVain += 1;
     if (this.#inVain < (compareOrigins(self, from) < 0 ? IN_VAIN_MAX : 4 * IN_VAIN_MAX)) return;
     this.#endRejoin();
@@ -308,7 +308,7 @@ export class Integration<Op, Value> {
       // The originals of resubmitted writes are gone, also unclaimed ones, so no transfer may count on them.
       transfers.reset();
       // Writes were given up for copies that the peer has sent. These are claimed in the same step if possible.
-      if (!hasMissing(log, this.#ownUpTo, batch.seen)) return this.#finish(peer, batch);
+      if (!log.hasBeyond(batch.seen, this.#ownUpTo)) return this.#finish(peer, batch);
       for (const [origin] of received.entries()) received.lower(origin, batch.seen.get(origin));
     }
     transfers.advance(peer, received, batch.seen, batch.more ? unsent : []);

@@ -58,17 +58,6 @@ export function resubmitMissing<Op, Value>(
   return due.length > 0;
 }
 
-/** True if the log has writes that `known` does not cover, of each origin up to the accept time `upTo`. */
-export function hasMissing<Op, Value>(
-  { storage }: WriteLog<Op, Value>,
-  upTo: (origin: Origin) => number,
-  known: VersionVector,
-): boolean {
-  return [...storage.origins()].some(
-    (origin) => storage.run(origin, known.get(origin), upTo(origin)).next().done !== true,
-  );
-}
-
 /**
  * True if peers that pull from this replica are sent `write`, once it claims what the vector `known` covers. A write of
  * a transfer that has not ended is not, so it cannot stand in for a write that is given up.

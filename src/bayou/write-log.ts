@@ -169,10 +169,11 @@ export class WriteLog<Op, Value> {
     return this.#dependencies?.isOn(key) === true;
   }
 
-  /** True if there are writes here that `vector` does not cover. */
-  hasBeyond(vector: VersionVector): boolean {
+  /** True if there are writes here that `vector` does not cover, of each origin up to the accept time `upTo`. */
+  hasBeyond(vector: VersionVector, upTo?: (origin: Origin) => number): boolean {
     for (const origin of this.storage.origins()) {
-      if (this.storage.run(origin, vector.get(origin), Number.POSITIVE_INFINITY).next().done !== true) return true;
+      const end = upTo?.(origin) ?? Number.POSITIVE_INFINITY;
+      if (this.storage.run(origin, vector.get(origin), end).next().done !== true) return true;
     }
     return false;
   }

@@ -19,7 +19,8 @@ test.each(['put', 'append'])(
 test.each([
   [2306, 'a write is given up while its resubmitted copy has come by a transfer that was cut'],
   [3346, 'one peer gives a page of the base store, and another the rest'],
-  [29134, 'a base store that was just taken over is taken apart again'],
+  [6959, 'a base store that was just taken over is taken apart again'],
+  [29134, 'a base store that was just taken over is taken apart while sessions need its writes'],
   [963, 'the larger side has old writes that a member could not take, and has folded nothing'],
   [14884, 'a transfer is cut before the copy of a write that its peer did not send'],
 ])('seed %i: %s', (seed) => {

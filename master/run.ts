@@ -48,10 +48,7 @@ export class Run {
     this.#record.replica(pid, port, id);
   }
 
-  /**
-   * Resolves when the watchdog is certain to kill this process if the master ends. Await it before you pause the
-   * process.
-   */
+  /** Resolves when the watchdog has been told of this process. Await it before you pause the process. */
   secure(pid: number): Promise<void> {
     return this.#watchdog.watch(pid);
   }

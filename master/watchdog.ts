@@ -25,36 +25,34 @@ done
 if [ -n "$record" ]; then rm -f -- "$record"; fi
 `;
 
+/** Limits how often a watchdog is replaced as soon as it ends, for systems that end every shell at once. */
+const MAX_REPLACEMENTS = 100;
+
 /**
  * Ensures that no replica outlives the master. A running replica ends by its lifeline. A replica that is paused or
- * hangs cannot notice that the master is gone, so the watchdog kills it.
+ * hangs cannot notice that the master is gone, so the watchdog kills it. If somebody kills the watchdog, a new one
+ * replaces it and gets the whole list.
  */
 export class Watchdog {
   readonly #runId: string;
   readonly #recordPath: string | null;
   readonly #pids = new Set<number>();
   #shell: Shell;
+  #replacements = 0;
+  #isClosed = false;
 
   /** Starts the watchdog. */
   constructor(runId: string, recordPath: string | null) {
     this.#runId = runId;
     this.#recordPath = recordPath;
-    this.#shell = startShell(runId, recordPath);
+    this.#shell = this.#start();
   }
 
-  /**
-   * Resolves when the watchdog is certain to kill this process if the master ends. Idempotent. If somebody killed the
-   * watchdog, a new one replaces it and gets the whole list.
-   */
+  /** Resolves when the watchdog has been told to kill this process if the master ends. Idempotent. */
   async watch(pid: number): Promise<void> {
     this.#pids.add(pid);
     const shell = this.#shell;
-    if ((await tell(shell, [`+${pid}`])) || this.#shell !== shell) return;
-    this.#shell = startShell(this.#runId, this.#recordPath);
-    await tell(
-      this.#shell,
-      [...this.#pids].map((each) => `+${each}`),
-    );
+    if (!(await tell(shell, [`+${pid}`]))) await this.#replace(shell);
   }
 
   forget(pid: number): void {
@@ -64,11 +62,31 @@ export class Watchdog {
 
   /** Ends the watchdog, which kills the processes that it still watches. Resolves when it is gone. */
   async close(): Promise<void> {
+    this.#isClosed = true;
     const { process, stdin } = this.#shell;
     if (process.exitCode !== null || process.signalCode !== null) return;
     process.ref();
     stdin.end();
     await once(process, 'exit');
+  }
+
+  #start(): Shell {
+    const shell = startShell(this.#runId, this.#recordPath);
+    // A shell that is ending still takes lines, so a write that succeeds does not show that it runs.
+    shell.process.once('exit', () => {
+      // Where no shell can be started now, the next `watch` tries again.
+      if (++this.#replacements <= MAX_REPLACEMENTS) this.#replace(shell).catch(() => undefined);
+    });
+    return shell;
+  }
+
+  async #replace(ended: Shell): Promise<void> {
+    if (this.#isClosed || this.#shell !== ended) return;
+    this.#shell = this.#start();
+    await tell(
+      this.#shell,
+      [...this.#pids].map((pid) => `+${pid}`),
+    );
   }
 }
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { BARISTA } from './fixture-commands.js';
-import { killAll, startMaster } from './master-fixture.js';
+import { startMaster } from './master-fixture.js';
 import { eventually, isRunning, processesWith } from './process-table.js';
 import { useTestRun } from './test-run.js';
 
@@ -180,9 +180,12 @@ test('replicas of a master that is alive are left alone', async () => {
 
 test('replicas of a master that died with its watchdog are ended', async () => {
   const master = await startMaster(current, { replicas: 2, paused: 2 });
-  killAll(processesWith(master.runId).filter((pid) => !master.replicas.includes(pid)));
+  const [watchdog] = processesWith(master.runId).filter((pid) => !master.replicas.includes(pid));
+  // Stopped, it neither acts on the master's end nor is replaced before that.
+  process.kill(watchdog, 'SIGSTOP');
   process.kill(master.pid, 'SIGKILL');
   await master.exited;
+  process.kill(watchdog, 'SIGKILL');
   const { status, said } = await cleanup();
   expect(status).toBe(0);
   for (const pid of master.replicas)

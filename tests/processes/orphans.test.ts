@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { BARISTA, misbehaving } from './fixture-commands.js';
-import { type MasterOptions, startMaster } from './master-fixture.js';
+import { killAll, type MasterOptions, startMaster } from './master-fixture.js';
 import { eventually, isRunning, processesWith } from './process-table.js';
 import { useTestRun } from './test-run.js';
 
@@ -63,19 +63,36 @@ test('the watchdog outlives signals meant for its master', async () => {
   await expectNothingLeftOf(master.runId);
 });
 
-test('a watchdog that was killed is replaced before a replica is paused', async () => {
-  const run = current.open();
-  const replica = current.start(run);
-  await replica.ready;
-  const watchdogs = () => processesWith(run.id).filter((pid) => pid !== replica.pid);
-  const [first = 0] = watchdogs();
-  process.kill(first, 'SIGKILL');
-  await eventually('the first watchdog is gone', () => watchdogs().length === 0);
-  await replica.pause();
-  expect(watchdogs()).toHaveLength(1);
-  await run.close();
-  await replica.exited;
-  await expectNothingLeftOf(run.id);
+describe('a watchdog that is killed is replaced', () => {
+  test('while a replica is paused, again and again', async () => {
+    const master = await startMaster(current, { replicas: 2, paused: 1 });
+    const watchdogs = () => processesWith(master.runId).filter((pid) => !master.replicas.includes(pid));
+    for (let round = 0; round < 3; round++) {
+      const killed = watchdogs();
+      expect(killed).toHaveLength(1);
+      killAll(killed);
+      await eventually('another watchdog runs', () => watchdogs().some((pid) => !killed.includes(pid)));
+    }
+  });
+
+  // A process that is ending takes what is written to it for a moment longer.
+  test.each(['is ending', 'has ended unnoticed'])('and learns of a replica that is paused when it %s', async (when) => {
+    const run = current.open();
+    const replica = current.start(run);
+    await replica.ready;
+    const watchdogs = () => processesWith(run.id).filter((pid) => pid !== replica.pid);
+    const [first] = watchdogs();
+    process.kill(first, when === 'is ending' ? 'SIGSTOP' : 'SIGKILL');
+    if (when !== 'is ending') Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100);
+    await replica.pause();
+    if (when === 'is ending') process.kill(first, 'SIGKILL');
+    await eventually('another watchdog runs', () => watchdogs().some((pid) => pid !== first));
+    expect(watchdogs()).toHaveLength(1);
+    // Only a watchdog that knows of the paused replica ends it.
+    await run.close();
+    await replica.exited;
+    await expectNothingLeftOf(run.id);
+  });
 });
 
 test('a run that ends in order leaves nothing', async () => {

@@ -68,6 +68,8 @@ async function main(): Promise<boolean> {
     rmSync(folder, { recursive: true, force: true });
   });
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => process.exit(1));
+  // Its reader may leave early, as `head` does.
+  process.stdout.on('error', () => process.exit(1));
 
   // What tests leave behind goes with it.
   process.env['TMPDIR'] = folder;

@@ -1,6 +1,5 @@
 import { compareKeys, type Origin } from '../base/ids.js';
 import type { BatchLimits } from './batch.js';
-import { yieldingTo } from './folding.js';
 import { Effects, isReplacedBy, worthResubmitting } from './key-history.js';
 import type { StorePage } from './messages.js';
 import type { VersionVector, Write } from './write.js';
@@ -100,12 +99,11 @@ function takeKey<Op, Value>(
   const isFolded = ({ acceptTime }: Write<Op>): boolean => acceptTime <= time;
   const isKnown = ({ origin, acceptTime }: Write<Op>): boolean =>
     (acceptTime <= time ? vector : theirs).covers(origin, acceptTime);
-  const known = history.filter(isKnown);
-  // The peer dropped retries of folded writes when it folded these.
-  const effects = new Effects(known, log.rules);
-  const effective = known.filter((write) => effects.take(write) && isFolded(write));
-  const repeats = yieldingTo(effective, history.slice(history.filter(isFolded).length), log.rules);
   const folded = history.filter(isFolded);
+  // The peer dropped retries of folded writes when it folded these.
+  const effects = new Effects(history.filter(isKnown), log.rules);
+  for (const write of folded.filter(isKnown)) effects.take(write);
+  const repeats = history.slice(folded.length).filter((write) => effects.yields(write));
   const unknown = folded.filter((write) => !isKnown(write));
   const worth = new Set(worthResubmitting(unknown, history, log.rules));
   for (const write of unknown) {

@@ -1,6 +1,5 @@
-import type { ClientId } from '../base/ids.js';
 import { assert } from '../base/outcome.js';
-import { Effects, KeyFold, type KeyRules, startOf, yieldsTo } from './key-history.js';
+import { Effects, KeyFold, type KeyRules, startOf } from './key-history.js';
 import type { Write } from './write.js';
 import type { WriteLog } from './write-log.js';
 
@@ -24,7 +23,8 @@ export function foldKey<Op, Value>(
   const effects = new Effects(claimed, log.rules);
   const effective = due.filter((write) => effects.take(write));
   for (const { origin, acceptTime } of effective) log.baseVector.raise(origin, acceptTime);
-  for (const write of yieldingTo(effective, history.slice(due.length), log.rules)) log.drop(write);
+  // A write that yields to a folded one would take effect without it.
+  for (const write of history.slice(due.length)) if (effects.yields(write)) log.drop(write);
 
   const valued = effective.filter(({ replaced }) => replaced !== true);
   const { stands, base } = comeTo(log.storage.base(key), valued, rules);
@@ -61,26 +61,4 @@ function comeTo<Op, Value>(
   // These fields speak of one write alone, and the base stands for several.
   const { after: _after, over: _over, overToo: _overToo, ...last } = folded.last;
   return { stands, base: { ...last, operation: machine.total(folded.value, folded.expires) } };
-}
-
-/** The writes of `later` that take no effect because of a folded one. */
-export function yieldingTo<Op, Value>(
-  folded: readonly Write<Op>[],
-  later: readonly Write<Op>[],
-  rules: KeyRules<Op, Value>,
-): Write<Op>[] {
-  const clients = new Map<ClientId, { highest: number; readonly writes: Write<Op>[] }>();
-  for (const write of folded) {
-    const client = clients.get(write.client);
-    if (client === undefined) clients.set(write.client, { highest: write.clientTime, writes: [write] });
-    else {
-      client.highest = Math.max(client.highest, write.clientTime);
-      client.writes.push(write);
-    }
-  }
-  return later.filter((write) => {
-    const client = clients.get(write.client);
-    if (client === undefined || client.highest < write.clientTime) return false;
-    return client.writes.some((earlier) => yieldsTo(write, earlier, rules));
-  });
 }

@@ -70,30 +70,17 @@ export function yieldsTo<Op, Value>(later: Write<Op>, earlier: Write<Op>, rules:
 }
 
 /**
- * True if `write` takes no effect since `later` is the same operation, resubmitted within the retry window after it.
- * Some replicas have the original copy and others never will, so it must not count. That matters if `write` reads its
- * key, and if only its name is left: other writes of its client yield to that name, and the later copy sets no value
- * that would hide them.
+ * Decides which of some writes on one key take effect.
+ *
+ * An operation may have been resubmitted within the retry window after its original copy. Some replicas have the
+ * original, some only its name, and others never will. So no write yields to it, and it takes effect only if it sets a
+ * value, which sessions may need until the writes that overwrite it are here.
  */
-function isResubmittedAs<Op, Value>(
-  write: Write<Op>,
-  later: Write<Op>,
-  { machine, retryWindow }: KeyRules<Op, Value>,
-): boolean {
-  return (
-    write.resubmitted !== true &&
-    later.acceptTime > write.acceptTime &&
-    later.acceptTime - write.acceptTime < retryWindow &&
-    (write.replaced === true || !machine.isBlind(write.operation))
-  );
-}
-
-/** Decides which of some writes on one key take effect. */
 export class Effects<Op, Value> {
   readonly #rules: KeyRules<Op, Value>;
   /** By the name of the operation, the resubmitted writes. */
   readonly #resubmitted = new Map<string, Write<Op>[]>();
-  /** By client, its writes that took effect so far, and the highest of their client times. */
+  /** By client, its writes so far that others may yield to, and the highest of their client times. */
   readonly #clients = new Map<ClientId, { highest: number; readonly effective: Write<Op>[] }>();
 
   /** `history` has all the writes that may bear on the result, in order. */
@@ -109,35 +96,35 @@ export class Effects<Op, Value> {
 
   /** True if the write takes effect. The caller asks for each write in order, from the first. */
   take(write: Write<Op>): boolean {
-    return !this.#isResubmitted(write) && this.#isFirst(write);
+    if (this.yields(write)) return false;
+    if (this.#isResubmitted(write)) return setsValue(write, this.#rules);
+    const client = this.#clients.get(write.client);
+    if (client === undefined) this.#clients.set(write.client, { highest: write.clientTime, effective: [write] });
+    else {
+      client.highest = Math.max(client.highest, write.clientTime);
+      client.effective.push(write);
+    }
+    return true;
+  }
+
+  /** True if the write yields to one of those that were taken, which stand before it. */
+  yields(write: Write<Op>): boolean {
+    const client = this.#clients.get(write.client);
+    // A write with a later client time than theirs yields to none of them.
+    if (client === undefined || write.clientTime > client.highest) return false;
+    for (let i = client.effective.length - 1; i >= 0; i--) {
+      const earlier = client.effective[i] as Write<Op>;
+      if (write.acceptTime - earlier.acceptTime >= this.#rules.retryWindow) break;
+      if (yieldsTo(write, earlier, this.#rules)) return true;
+    }
+    return false;
   }
 
   #isResubmitted(write: Write<Op>): boolean {
-    if (this.#resubmitted.size === 0) return false;
-    return (
-      this.#resubmitted.get(nameOperation(write))?.some((later) => isResubmittedAs(write, later, this.#rules)) === true
-    );
-  }
-
-  /** True if the write yields to none before it. */
-  #isFirst(write: Write<Op>): boolean {
-    const client = this.#clients.get(write.client);
-    if (client === undefined) {
-      this.#clients.set(write.client, { highest: write.clientTime, effective: [write] });
-      return true;
-    }
-    const { highest, effective } = client;
-    // A write with a later client time than theirs yields to none of them.
-    if (write.clientTime <= highest) {
-      for (let i = effective.length - 1; i >= 0; i--) {
-        const earlier = effective[i] as Write<Op>;
-        if (write.acceptTime - earlier.acceptTime >= this.#rules.retryWindow) break;
-        if (yieldsTo(write, earlier, this.#rules)) return false;
-      }
-    }
-    client.highest = Math.max(highest, write.clientTime);
-    effective.push(write);
-    return true;
+    if (this.#resubmitted.size === 0 || write.resubmitted === true) return false;
+    const isSoonAfter = ({ acceptTime }: Write<Op>): boolean =>
+      acceptTime > write.acceptTime && acceptTime - write.acceptTime < this.#rules.retryWindow;
+    return this.#resubmitted.get(nameOperation(write))?.some(isSoonAfter) === true;
   }
 }
 

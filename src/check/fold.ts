@@ -173,16 +173,20 @@ export function readsOf({ change, value }: Change): readonly string[] {
  * - behind a copy of the same operation, unless it was itself resubmitted
  * - as a put or a delete, behind a later put or delete of its client
  * - as an operation that reads its key, if that was resubmitted: then only the first resubmitted copy counts
+ *
+ * No write loses its effect behind the first stamp of an operation that was resubmitted.
  */
 export function effective(writes: readonly Place[], retryWindow: number): Place[] {
   const taken: Place[] = [];
+  const prevailing: Place[] = [];
   for (const [at, write] of writes.entries()) {
     const isChange = write.change !== null && write.change !== 'total';
     const isNear = (other: Place): boolean => Math.abs(other.time - write.time) < retryWindow;
     const isCopy = (other: Place): boolean => other.operation !== null && other.operation === write.operation;
-    if (isChange && write.resubmitted !== true) {
-      if (writes.slice(at + 1).some((other) => other.resubmitted === true && isCopy(other) && isNear(other))) continue;
-    }
+    const isResubmitted =
+      write.resubmitted !== true &&
+      writes.some((other, i) => i > at && other.resubmitted === true && isCopy(other) && isNear(other));
+    if (isChange && isResubmitted) continue;
     const yields = (earlier: Place): boolean => {
       if (!isNear(earlier)) return false;
       if (isCopy(earlier)) return write.resubmitted !== true || (isChange && earlier.resubmitted === true);
@@ -190,7 +194,9 @@ export function effective(writes: readonly Place[], retryWindow: number): Place[
       const [a, b] = [earlier.operation, write.operation];
       return a.client === b.client && a.clientTime > b.clientTime;
     };
-    if (!taken.some(yields)) taken.push(write);
+    if (prevailing.some(yields)) continue;
+    taken.push(write);
+    if (!isResubmitted) prevailing.push(write);
   }
   return taken;
 }

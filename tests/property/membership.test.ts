@@ -106,6 +106,10 @@ test('nor one in which a rejoining replica receives what a write has replaced of
   expect(tryMembership(100_327, 'logical', { mistakes: true })).toBeNull();
 });
 
+test('nor one in which an older write of a client is resubmitted before the name of a later one', () => {
+  expect(tryMembership(100_833, 'hybrid', { mistakes: true })).toBeNull();
+});
+
 test('nor one of operations, of which a replica that is asked for its base store has a part that nobody claims', () => {
   expect(tryMembership(425, 'hybrid', { operations: true })).toBeNull();
 });

@@ -299,7 +299,7 @@ export class Integration<Op, Value> {
     log.insertAllReceived(this.#thatMayStand(taken), again);
     const unsent = this.#unsent(peer, base, batch, taken.length);
     if (ahead !== null) {
-      transfers.wait(peer, received, batch.seen, unsent);
+      transfers.wait(peer, { received, target: batch.seen, unsent });
       return { kind: 'deferred', origin: ahead.origin, aheadMs: clock.aheadMs(ahead.acceptTime, now) };
     }
     if (!batch.more) {
@@ -311,7 +311,7 @@ export class Integration<Op, Value> {
       if (!log.hasBeyond(batch.seen, this.#ownUpTo)) return this.#finish(peer, batch);
       for (const [origin] of received.entries()) received.lower(origin, batch.seen.get(origin));
     }
-    transfers.advance(peer, received, batch.seen, batch.more ? unsent : []);
+    transfers.advance(peer, { received, target: batch.seen, unsent: batch.more ? unsent : [] });
     this.#parts.save();
     return ASK_AGAIN;
   }
@@ -653,7 +653,7 @@ export class Integration<Op, Value> {
       // Writes that were received before may have counted on a later base store.
       const received = this.given.clone();
       received.merge(page.vector);
-      transfers.advance(peer, received, batch.seen);
+      transfers.advance(peer, { received, target: batch.seen, unsent: [] });
     } else {
       this.#store = { time: page.time, after: page.upTo };
       this.#lessFolded = 0;

@@ -5,15 +5,21 @@ import { nameWrite, type VersionVector, type WriteId } from './write.js';
 /** Writes of this replica's log that the peer of a transfer claims and did not send, batch by batch. */
 export type Unsent = readonly (readonly WriteId[])[];
 
-interface Transfer {
+/** Where a transfer stands after a reply. */
+interface Progress {
   /** Every write up to here is held, or was replaced by one that is held or still to come under `target`. */
   readonly received: VersionVector;
-  /** The `seen` of the last reply; null before the first. */
+  /** The `seen` of the last reply. */
+  readonly target: VersionVector;
+  /** The writes that leave the log when the transfer ends. */
+  readonly unsent: Unsent;
+}
+
+interface Transfer extends Omit<Progress, 'target'> {
+  /** Null before the first reply. */
   readonly target: VersionVector | null;
   /** True if the next write was too far ahead of the wall clock. */
   readonly waits: boolean;
-  /** The writes that leave the log when the transfer ends. */
-  readonly unsent: Unsent;
 }
 
 /**
@@ -23,7 +29,7 @@ interface Transfer {
 export class Transfers {
   readonly #active = new Map<ReplicaId, Transfer>();
   /** The last transfer that was cut. The next peer goes on with it. */
-  #interrupted: (Resume & Pick<Transfer, 'unsent'>) | null;
+  #interrupted: Progress | null;
   /** The transfer that moved last and had no `unsent`, which a restart loses. After one, the replica goes on with it. */
   #latest: Resume | null;
   readonly #isLimited: (peer: ReplicaId) => boolean;
@@ -35,7 +41,7 @@ export class Transfers {
    */
   constructor(resume: Resume | null, isLimited: (peer: ReplicaId) => boolean, save: () => void) {
     this.#save = save;
-    this.#interrupted = resume && { ...resume, unsent: [] };
+    this.#interrupted = afterRestart(resume);
     this.#latest = resume;
     this.#isLimited = isLimited;
   }
@@ -65,14 +71,14 @@ export class Transfers {
     return { received, target: from.target };
   }
 
-  /** Notes that a batch was taken. The transfer stands at `received`, and its target is the reply's `seen`. */
-  advance(peer: ReplicaId, received: VersionVector, target: VersionVector, unsent: Unsent = []): void {
+  /** Notes that a batch was taken. */
+  advance(peer: ReplicaId, { received, target, unsent }: Progress): void {
     this.#active.set(peer, { received, target, waits: false, unsent });
     if (!this.#isLimited(peer) && unsent.length === 0) this.#latest = { received, target };
   }
 
   /** Does the same as `advance`, but the peer's next write cannot be taken yet. */
-  wait(peer: ReplicaId, received: VersionVector, target: VersionVector, unsent: Unsent): void {
+  wait(peer: ReplicaId, { received, target, unsent }: Progress): void {
     this.#active.set(peer, { received, target, waits: true, unsent });
   }
 
@@ -109,14 +115,15 @@ export class Transfers {
   fingerprint(seen: VersionVector, restarts: boolean): string {
     // A transfer that goes on adds `seen` to `received`, so that is done here as well. Without a target nobody reads
     // `received`.
-    const place = (it: (Pick<Transfer, 'received' | 'target'> & Partial<Transfer>) | null): string => {
+    const place = (it: Omit<Transfer, 'waits'> | null): string => {
       if (it?.target == null) return 'none';
       const received = it.received.clone();
       received.merge(seen);
-      return `${received} to ${it.target} without ${(it.unsent ?? []).flat().map(nameWrite)}`;
+      return `${received} to ${it.target} without ${it.unsent.flat().map(nameWrite)}`;
     };
     const active = [...this.#active].map(([peer, it]) => `${peer} ${place(it)} ${it.waits}`);
-    return `${active.sort()} cut ${place(this.#interrupted)} latest ${place(restarts ? this.#latest : null)}`;
+    const latest = restarts ? afterRestart(this.#latest) : null;
+    return `${active.sort()} cut ${place(this.#interrupted)} latest ${place(latest)}`;
   }
 
   /** Forgets where all transfers stand, also for a restart, since some of what they brought is gone. */
@@ -139,4 +146,9 @@ export class Transfers {
     if (transfer?.target != null && !this.#isLimited(peer))
       this.#interrupted = { received: transfer.received, target: transfer.target, unsent: transfer.unsent };
   }
+}
+
+/** Returns where a stored transfer stands after a restart. */
+function afterRestart(resume: Resume | null): Progress | null {
+  return resume && { ...resume, unsent: [] };
 }

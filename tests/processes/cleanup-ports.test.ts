@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { BARISTA } from './fixture-commands.js';
 import { startMaster } from './master-fixture.js';
-import { eventually, isRunning, processesWith } from './process-table.js';
+import { eventually, isRunning } from './process-table.js';
 import { useTestRun } from './test-run.js';
 
 const SCRIPT = fileURLToPath(new URL('../../cleanup-ports.sh', import.meta.url));
@@ -180,7 +180,7 @@ test('replicas of a master that is alive are left alone', async () => {
 
 test('replicas of a master that died with its watchdog are ended', async () => {
   const master = await startMaster(current, { replicas: 2, paused: 2 });
-  const [watchdog] = processesWith(master.runId).filter((pid) => !master.replicas.includes(pid));
+  const [watchdog] = master.watchdogs();
   // Stopped, it neither acts on the master's end nor is replaced before that.
   process.kill(watchdog, 'SIGSTOP');
   process.kill(master.pid, 'SIGKILL');

@@ -18,6 +18,8 @@ interface MasterFixture {
   readonly pid: number;
   readonly runId: string;
   readonly replicas: readonly number[];
+  /** The processes of its run that are no replicas, as they are now. */
+  watchdogs(): readonly number[];
   /** Resolves with what ended it. */
   readonly exited: Promise<NodeJS.Signals | number | null>;
   /** Resolves when it has printed the next line. */
@@ -42,7 +44,8 @@ export async function startMaster(current: TestRun, options: MasterOptions): Pro
   const nextLine = async (): Promise<string> => (await lines.next()).value ?? '';
   const { runId, pids } = JSON.parse(await nextLine()) as { runId: string; pids: number[] };
   current.finally(() => killAll(processesWith(runId)));
-  return { pid: master.pid ?? 0, runId, replicas: pids, exited, nextLine };
+  const watchdogs = () => processesWith(runId).filter((pid) => !pids.includes(pid));
+  return { pid: master.pid ?? 0, runId, replicas: pids, watchdogs, exited, nextLine };
 }
 
 export function killAll(pids: readonly number[]): void {

@@ -57,7 +57,7 @@ test('replicas ignore an interrupt from the terminal that their master survives'
 
 test('the watchdog outlives signals meant for its master', async () => {
   const master = await startMaster(current, { replicas: 1 });
-  const [watchdog = 0] = processesWith(master.runId).filter((pid) => !master.replicas.includes(pid));
+  const [watchdog = 0] = master.watchdogs();
   for (const signal of ['SIGINT', 'SIGHUP', 'SIGTERM'] as const) process.kill(watchdog, signal);
   process.kill(master.pid, 'SIGKILL');
   await expectNothingLeftOf(master.runId);
@@ -65,8 +65,7 @@ test('the watchdog outlives signals meant for its master', async () => {
 
 describe('a watchdog that is killed is replaced', () => {
   test('while a replica is paused, again and again', async () => {
-    const master = await startMaster(current, { replicas: 2, paused: 1 });
-    const watchdogs = () => processesWith(master.runId).filter((pid) => !master.replicas.includes(pid));
+    const { watchdogs } = await startMaster(current, { replicas: 2, paused: 1 });
     for (let round = 0; round < 3; round++) {
       const killed = watchdogs();
       expect(killed).toHaveLength(1);

@@ -158,6 +158,8 @@ exception Failure {
   2: required string message
   /** Says what to do about it. */
   3: required string advice
+  /** The specific cause, for programs: a reason of docs/ERRORS.md. Clients ignore values that they do not know. */
+  4: optional string reason
 }
 
 // ---------------------------------------------------------------------------------------------------- for clients

@@ -298,3 +298,15 @@ export const CATALOGUE = {
     advice: 'This is a bug in Barista; please report it with this message.',
   },
 } as const satisfies Readonly<Record<string, Entry>>;
+
+/** Distinguishes causes that share an error code. Programs decide by code and reason, never by the message. */
+export const REASONS = {
+  'not-bootstrapped': '`ERR_GROUP`: the replica is configured for a group that has not been founded yet.',
+  'still-executing': '`ERR_SQL_BUSY`: the query was still executing when its time limit expired.',
+  locked: '`ERR_SQL_BUSY`: a transaction of another process holds the write lock.',
+  'locked-by-caller': '`ERR_SQL_BUSY`: a transaction of the calling process holds the write lock.',
+  'invalid-line': 'A line of an input file is invalid. The message starts with its number.',
+  'line-too-long': '`ERR_SYNTAX`: a line of input exceeds the length limit.',
+  'not-utf8': '`ERR_SYNTAX`: a line of input is not valid UTF-8.',
+  'unmarked-utf16': '`ERR_SYNTAX`: the input looks like UTF-16 without a byte-order mark.',
+} as const satisfies Readonly<Record<string, string>>;

@@ -1,6 +1,8 @@
-import { CATALOGUE } from './error-catalogue.js';
+import { CATALOGUE, REASONS } from './error-catalogue.js';
 
 export type ErrorCode = keyof typeof CATALOGUE;
+
+export type ErrorReason = keyof typeof REASONS;
 
 export const ERROR_CODES = Object.keys(CATALOGUE) as readonly ErrorCode[];
 
@@ -13,6 +15,7 @@ interface Particulars {
   readonly cause?: unknown;
   /** Advice for this place alone. */
   readonly advice?: string;
+  readonly reason?: ErrorReason | undefined;
 }
 
 /**
@@ -24,15 +27,18 @@ export class BaristaError extends Error {
   static override readonly name = 'BaristaError';
   override readonly name = 'BaristaError';
   readonly code: ErrorCode;
+  /** The specific cause, where the code has several that programs distinguish. */
+  declare readonly reason?: ErrorReason;
   /** Advice for the caller. A program that ends with the error prints it too. */
   readonly advice: string;
   readonly #advice: string | undefined;
 
   constructor(code: Exclude<ErrorCode, SeveralCauses>, message: string, particulars?: Particulars);
   constructor(code: SeveralCauses, message: string, particulars: Particulars & { readonly advice: string });
-  constructor(code: ErrorCode, message: string, { advice, ...options }: Particulars = {}) {
+  constructor(code: ErrorCode, message: string, { advice, reason, ...options }: Particulars = {}) {
     super(message, options);
     this.code = code;
+    if (reason !== undefined) this.reason = reason;
     this.#advice = advice;
     this.advice = advice ?? adviceOf(code);
   }
@@ -44,13 +50,14 @@ export class BaristaError extends Error {
 
   /** The same, with what to do about it just here; unless it has that already. */
   advised(advice: string): BaristaError {
-    return this.#advice === undefined ? BaristaError.of(this.code, this.message, { cause: this, advice }) : this;
+    if (this.#advice !== undefined) return this;
+    return BaristaError.of(this.code, this.message, { cause: this, advice, reason: this.reason });
   }
 
-  /** The same advice, at another place or with more to say. */
-  told(message: string, code: ErrorCode = this.code): BaristaError {
+  /** The same advice and reason, at another place or with more to say. */
+  told(message: string, code: ErrorCode = this.code, reason = this.reason): BaristaError {
     const advice = this.#advice === undefined ? {} : { advice: this.#advice };
-    return BaristaError.of(code, message, { cause: this, ...advice });
+    return BaristaError.of(code, message, { cause: this, reason, ...advice });
   }
 }
 
@@ -61,6 +68,10 @@ export function adviceOf(code: ErrorCode): string {
 
 export function isErrorCode(text: string): text is ErrorCode {
   return Object.hasOwn(CATALOGUE, text);
+}
+
+export function isErrorReason(text: string): text is ErrorReason {
+  return Object.hasOwn(REASONS, text);
 }
 
 /** Turns whatever was thrown into a coded error, keeping it as the cause. */

@@ -255,8 +255,9 @@ async function partsFrom(operations: readonly string[]): Promise<BatchPart<KvOpe
   const lines = operations.length > 0 ? operations.map(lineOf) : new ScriptBytes(standardInput(BATCH_INPUT_BYTES_MAX));
   for await (const line of lines) {
     if (line.kind === 'refused') {
-      const { message, advice } = line.error;
-      const what = message.startsWith('the line') ? message.replace('the line', 'standard input') : message;
+      const { message, advice, reason } = line.error;
+      const what =
+        reason === 'not-utf8' || reason === 'line-too-long' ? message.replace('the line', 'standard input') : message;
       throw new BaristaError('ERR_SYNTAX', `${what}, in line ${line.number}`, { cause: line.error, advice });
     }
     try {

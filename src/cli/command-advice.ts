@@ -1,5 +1,5 @@
 import { quoted } from '../../master/format.js';
-import { nameAddress } from '../base/address.js';
+import { DialError } from '../base/dial-error.js';
 import { type BaristaError, type ErrorCode, isUnsent } from '../base/errors.js';
 import type { ClientRequest, ClientTask } from './client-request.js';
 
@@ -115,7 +115,7 @@ export function advisedFor({ task, at }: ClientRequest, error: BaristaError): Ba
 function doubt(task: ClientTask, at: ClientRequest['at'], error: BaristaError): string {
   const [address] = at;
   // A command may speak to other replicas than those of --at.
-  if (at.length === 1 && address !== undefined && isUnsent(error) && error.message.includes(nameAddress(address))) {
+  if (at.length === 1 && address !== undefined && isUnsent(error) && DialError.isFor(error, address)) {
     const isHere = ['127.0.0.1', '::1', 'localhost'].includes(address.host);
     const start = isHere
       ? `start one there: barista server --id NAME --port ${address.port}`

@@ -62,9 +62,9 @@ async function* textPages(lines: ScriptBytes): AsyncGenerator<TextPage> {
 }
 
 function refusal(line: number, error: BaristaError): BaristaError {
-  const { message, advice } = error;
-  if (message === 'the line is not UTF-8') return badLine(line, 'it is not UTF-8', WHICH_ENCODING);
-  const isUnmarked = message.startsWith('it seems to be UTF-16');
+  const { message, advice, reason } = error;
+  if (reason === 'not-utf8') return badLine(line, 'it is not UTF-8', WHICH_ENCODING);
+  const isUnmarked = reason === 'unmarked-utf16';
   return badLine(line, message, isUnmarked ? 'Say --encoding utf-16le, or utf-16be.' : advice, error);
 }
 

@@ -29,7 +29,7 @@ export function entryFrom(line: number, { key, value, base64, until }: EntryText
     throw badLine(line, 'its base64 is damaged', 'Write it as `base64 FILE` does, without line ends.');
   }
   const wrong = checkKey(key) ?? checkValue(bytes);
-  if (wrong !== null) throw wrong.told(`line ${line}: ${wrong.message}`);
+  if (wrong !== null) throw wrong.told(`line ${line}: ${wrong.message}`, wrong.code, 'invalid-line');
   const untilMs = until === undefined ? null : MOMENT.test(until) ? Date.parse(until) : Number.NaN;
   if (Number.isNaN(untilMs)) {
     const what = `until is ${JSON.stringify(until)}, which is no moment`;
@@ -39,5 +39,5 @@ export function entryFrom(line: number, { key, value, base64, until }: EntryText
 }
 
 export function badLine(line: number, message: string, advice: string, cause?: unknown): BaristaError {
-  return new BaristaError('ERR_SYNTAX', `line ${line}: ${message}`, { advice, cause });
+  return new BaristaError('ERR_SYNTAX', `line ${line}: ${message}`, { advice, cause, reason: 'invalid-line' });
 }

@@ -181,7 +181,7 @@ async function loadFrom(
 
 /** Puts the name of the file before the line in an error. */
 function named(error: BaristaError, { path }: LoadTask): BaristaError {
-  if (!/^line \d/.test(error.message)) return error;
+  if (error.reason !== 'invalid-line') return error;
   return error.told(`${path ?? 'standard input'}, ${error.message}`);
 }
 

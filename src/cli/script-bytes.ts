@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import type { ScriptLine, ScriptSource } from '../../master/runner.js';
-import { BaristaError } from '../base/errors.js';
+import { BaristaError, type ErrorReason } from '../base/errors.js';
 import { asUtf8, withLineFeeds } from './text-encoding.js';
 
 /** The longest line of a script, in bytes. A value has up to 1 MiB, and escapes make it longer. */
@@ -54,7 +54,7 @@ export class ScriptBytes implements ScriptSource {
       if (this.#dropping) {
         if (newline >= 0) this.#beginNext();
       } else if (this.#begunBytes + piece.length > this.#lineBytesMax) {
-        const refused = this.#refused(`the line is longer than ${this.#lineBytesMax} bytes`);
+        const refused = this.#refused('line-too-long', `the line is longer than ${this.#lineBytesMax} bytes`);
         if (newline >= 0) this.#beginNext();
         else this.#drop();
         return refused;
@@ -97,13 +97,17 @@ export class ScriptBytes implements ScriptSource {
     const bytes = this.#begunBytes === 0 ? last : Buffer.concat([...this.#begun, last]);
     const line: ScriptLine = isUtf8(bytes)
       ? { kind: 'text', number: this.#number, text: bytes.toString('utf8') }
-      : this.#refused('the line is not UTF-8', NOT_UTF8);
+      : this.#refused('not-utf8', 'the line is not UTF-8', NOT_UTF8);
     this.#beginNext();
     return line;
   }
 
-  #refused(message: string, advice = 'Break it into several.'): ScriptLine {
-    return { kind: 'refused', number: this.#number, error: new BaristaError('ERR_SYNTAX', message, { advice }) };
+  #refused(reason: ErrorReason, message: string, advice = 'Break it into several.'): ScriptLine {
+    return {
+      kind: 'refused',
+      number: this.#number,
+      error: new BaristaError('ERR_SYNTAX', message, { advice, reason }),
+    };
   }
 
   #drop(): void {

@@ -74,7 +74,8 @@ function decoderOf(head: Buffer): ((chunk?: Uint8Array) => Uint8Array) | null {
   const form = FORMS.find(({ mark }) => mark.every((byte, at) => byte === head[at]));
   if (form === undefined) {
     if (head.length < 2 || (head[0] === 0) === (head[1] === 0)) return null;
-    throw unreadable('it seems to be UTF-16, but has no byte-order mark', TO_UTF8);
+    const message = 'it seems to be UTF-16, but has no byte-order mark';
+    throw new BaristaError('ERR_SYNTAX', message, { advice: TO_UTF8, reason: 'unmarked-utf16' });
   }
   const { encoding, what, advice } = form;
   if (encoding === null) throw unreadable(what, advice);

@@ -239,7 +239,7 @@ export class EndpointPool implements Route {
 function failed(what: string, deadline: Deadline, cause: BaristaError | null): BaristaError {
   const message = `${what}: no replica served it within ${deadline.timeoutMs} ms`;
   if (cause === null) return new BaristaError('ERR_TIMEOUT', message);
-  return BaristaError.of(cause.code, `${message}: ${cause.message}`, { cause });
+  return BaristaError.of(cause.code, `${message}: ${cause.message}`, { cause, reason: cause.reason });
 }
 
 function closed(): BaristaError {

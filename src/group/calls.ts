@@ -260,7 +260,7 @@ export const UNANSWERED: readonly ErrorCode[] = [
   'ERR_OUTCOME',
 ];
 
-/** The end of the message of a replica whose group has yet to be founded. */
+/** The end of the message of a replica whose group has yet to be founded. Clients of release 0.1.0 match it. */
 export const UNFOUNDED = 'is not founded here yet';
 
 const refuse = (_: unknown, done: Done<never>): void =>

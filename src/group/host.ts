@@ -338,7 +338,14 @@ export class GroupHost {
     const told: Done<SqlReply> = (outcome) => {
       if (outcome.ok || outcome.error.code !== 'ERR_SQL_BUSY' || !isUnderWay) return done(outcome);
       // This one has not begun, but another that nobody has answered yet may.
-      done(fail(new BaristaError('ERR_OUTCOME', outcome.error.message, { cause: outcome.error })));
+      done(
+        fail(
+          new BaristaError('ERR_OUTCOME', outcome.error.message, {
+            cause: outcome.error,
+            reason: outcome.error.reason,
+          }),
+        ),
+      );
     };
     this.#tryAgain(request.budgetMs, told, (budgetMs, answered) => {
       // The databases hear late that this member leads no more if its disk hangs. Each change would be made in vain.

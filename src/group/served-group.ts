@@ -447,7 +447,7 @@ export class ServedGroup implements GroupService {
     const message = `group ${this.#parts.name} ${UNFOUNDED}`;
     const advice =
       'Found it once with all its replicas: client.foundGroup(), or barista group found --at HOST:PORT,HOST:PORT.';
-    done(fail(new BaristaError('ERR_GROUP', message, { advice })));
+    done(fail(new BaristaError('ERR_GROUP', message, { advice, reason: 'not-bootstrapped' })));
   }
 
   /** Has the member answer from its data. A witness has none, and may learn that it is one while a call waits. */

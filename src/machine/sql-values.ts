@@ -39,7 +39,7 @@ export const UNENDED: SqlFailure = logicError(
   'the text begins a transaction that it does not end, so it was rolled back',
 );
 
-/** The end of the message for a query that did not end within its time limit. Others of its code say who has the database. */
+/** The message for a query that exceeds its time limit. Clients of release 0.1.0 match it. */
 export const TAKES_LONGER = 'the statement takes longer than it may';
 
 export interface SqlAnswer {

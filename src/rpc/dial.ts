@@ -2,7 +2,8 @@ import dns from 'node:dns';
 import { connect, isIP, type OnReadOpts, type Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { type Address, nameAddress } from '../base/address.js';
-import { BaristaError, messageOf } from '../base/errors.js';
+import { DialError } from '../base/dial-error.js';
+import { messageOf } from '../base/errors.js';
 import { systemCodeOf } from '../base/file-error.js';
 import { type Done, fail, succeed } from '../base/outcome.js';
 import { NEXT_ADDRESS_MS } from './limits.js';
@@ -47,7 +48,7 @@ export function dial(address: Address, done: Done<Socket>, options: DialOptions 
     if (attempts.size > 0) return;
     end();
     const message = `no connection to ${nameAddress(address)}: ${[...reasons].join('; ')}`;
-    done(fail(new BaristaError('ERR_CONN', message, { cause })));
+    done(fail(new DialError(address, message, cause)));
   };
   const tryNext = (): void => {
     if (timer !== null) clearTimeout(timer);

@@ -1,4 +1,6 @@
-import { BaristaError, type ErrorCode, isErrorCode } from '../base/errors.js';
+import { BaristaError, type ErrorCode, type ErrorReason, isErrorCode, isErrorReason } from '../base/errors.js';
+import { UNFOUNDED } from '../group/calls.js';
+import { TAKES_LONGER } from '../machine/sql-values.js';
 import { type Codec, errorCodeText, exceptionType, message, structOf } from './schema.js';
 import { ExceptionType } from './thrift.js';
 
@@ -10,11 +12,23 @@ export const failure: Codec<BaristaError> = structOf<BaristaError>('Failure')
   .required(1, 'code', errorCodeText, (error) => error.code)
   .required(2, 'message', message, (error) => error.message)
   .required(3, 'advice', message, (error) => error.advice)
-  .build((code, message, advice) =>
+  .optional(4, 'reason', errorCodeText, (error) => error.reason ?? null)
+  .build((code, message, advice, reason) =>
     isErrorCode(code)
-      ? BaristaError.of(code, message)
+      ? BaristaError.of(code, message, { reason: reasonOf(code, message, reason) })
       : new BaristaError('ERR_PROTOCOL', `a failure this version does not know, ${code}: ${message} ${advice}`),
   );
+
+/**
+ * Decodes the reason. Servers of release 0.1.0 send none, so two of their fixed messages stand in for it. Text that a
+ * user controls, such as that of ERR_SQL, never does.
+ */
+function reasonOf(code: ErrorCode, text: string, reason: string | null): ErrorReason | undefined {
+  if (reason !== null) return isErrorReason(reason) ? reason : undefined;
+  if (code === 'ERR_GROUP' && text.endsWith(UNFOUNDED)) return 'not-bootstrapped';
+  if ((code === 'ERR_SQL_BUSY' || code === 'ERR_OUTCOME') && text === TAKES_LONGER) return 'still-executing';
+  return undefined;
+}
 
 /**
  * Encodes Thrift's own exception, for errors that occur before a method is found. Its message begins with our code, so

@@ -1,5 +1,5 @@
 /** The exports of both `barista` and `barista/client`. */
-export { BaristaError, type ErrorCode } from '../base/errors.js';
+export { BaristaError, type ErrorCode, type ErrorReason } from '../base/errors.js';
 export type { ClientId } from '../base/ids.js';
 export type { Concurrent, LossRule } from '../bayou/conflict-messages.js';
 export type { Fate, NoEffect, WriteName } from '../bayou/fates.js';

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { BaristaError } from '../../src/base/errors.js';
-import { TAKES_LONGER } from '../../src/machine/sql-values.js';
+import { logicError, TAKES_LONGER } from '../../src/machine/sql-values.js';
 import { SqlConnection } from '../../src/session/group/sql-connection.js';
-import { SqlOutcomeError } from '../../src/session/group/sql-error.js';
+import { SqlError, SqlOutcomeError } from '../../src/session/group/sql-error.js';
 
 const RUN = { changes: 1, lastInsertRowid: 1 };
 const busy = () => new BaristaError('ERR_OUTCOME', 'the statement is still being carried out');
@@ -30,12 +30,22 @@ test('a change that takes long is waited for, and not made again', async () => {
   expect(asked).toBe(3);
 });
 
+test('an SQLite error is sent once, whatever its message says', async () => {
+  let sent = 0;
+  const query = async () => {
+    sent += 1;
+    throw new SqlError(logicError(`no such table: ${TAKES_LONGER}`));
+  };
+  await expect(new SqlConnection({ query }, {}).query('select 1')).rejects.toMatchObject({ code: 'ERR_SQL' });
+  expect(sent).toBe(1);
+});
+
 test('a query that takes long begins again with more time', async () => {
   const times = [];
   const query = async (_sql, _params, { timeoutMs }) => {
     times.push(timeoutMs);
     if (timeoutMs < 20_000) throw busy();
-    if (timeoutMs < 40_000) throw new BaristaError('ERR_SQL_BUSY', `query: ${TAKES_LONGER}`);
+    if (timeoutMs < 40_000) throw new BaristaError('ERR_SQL_BUSY', 'query: not done', { reason: 'still-executing' });
     return { ...RUN, columns: [], rows: [] };
   };
   await new SqlConnection({ query }, {}).query('select 1');

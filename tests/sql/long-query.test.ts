@@ -8,7 +8,7 @@ import { SqlClient } from '../../src/session/group/sql-client.js';
 /* A query that takes longer than one request, at members that the test plays. After each request another one is nearest. */
 
 const ROWS = succeed({ index: 1, answer: encodeAnswer([{ name: 'n', type: null }], [[7n]], () => NO_COUNTS, 1024) });
-const NOT_YET = fail(new BaristaError('ERR_SQL_BUSY', TAKES_LONGER));
+const NOT_YET = fail(new BaristaError('ERR_SQL_BUSY', TAKES_LONGER, { reason: 'still-executing' }));
 const GONE = fail(new BaristaError('ERR_CONN', 'nobody listens there'));
 
 /** Returns who was asked, in turn. `outcomes` are the answers, whoever is asked. */

@@ -340,7 +340,7 @@ export class MemberDatabase {
       // A statement cannot be stopped, but its process can.
       if (this.#running.entries().some(([, running]) => running === request)) this.#writer.restart();
     };
-    const why = (): BaristaError => (hasBegun ? notDone() : this.#whyNot());
+    const why = (): BaristaError => (hasBegun ? notDone() : this.#whyNot(request));
     const isWanted = (): boolean => this.#isOpen(request) && (this.#transaction?.answered ?? 0) <= request.clientTime;
     return { end, isUnderWay: () => hasBegun, why, isKept: request.transaction !== 0, isWanted };
   }
@@ -350,12 +350,13 @@ export class MemberDatabase {
     return this.#transaction !== null || this.#proposals.isBehind || this.#isEnding || isPaused;
   }
 
-  #whyNot(): BaristaError {
+  #whyNot({ client }: SqlRequest): BaristaError {
     const transaction = this.#transaction;
     if (transaction === null) return new BaristaError('ERR_SQL_BUSY', `database ${this.#parts.name} is about to begin`);
     const seconds = ((this.#now - transaction.since) / 1000).toFixed(1);
     const message = `database ${this.#parts.name} is locked: ${programOf(transaction.client)} has had a transaction open for ${seconds} s`;
-    return new BaristaError('ERR_SQL_BUSY', message);
+    const reason = programOf(transaction.client) === programOf(client) ? 'locked-by-caller' : 'locked';
+    return new BaristaError('ERR_SQL_BUSY', message, { reason });
   }
 
   #carryOut(request: SqlRequest, done: Done<SqlReply>): void {
@@ -565,7 +566,7 @@ function statementOf(request: SqlRequest, pieces: string | undefined): Statement
 }
 
 function tooLong(): BaristaError {
-  return new BaristaError('ERR_SQL_BUSY', TAKES_LONGER);
+  return new BaristaError('ERR_SQL_BUSY', TAKES_LONGER, { reason: 'still-executing' });
 }
 
 function diskFails(what: string): BaristaError {

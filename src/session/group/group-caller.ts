@@ -1,7 +1,6 @@
 import { BaristaError, type ErrorCode, isUnsent, toBaristaError } from '../../base/errors.js';
 import { type Done, succeed } from '../../base/outcome.js';
-import { type GroupCalls, UNANSWERED, UNFOUNDED } from '../../group/calls.js';
-import { TAKES_LONGER } from '../../machine/sql-values.js';
+import { type GroupCalls, UNANSWERED } from '../../group/calls.js';
 import type { Deadline } from '../arguments.js';
 import type { Pin, Route } from '../route.js';
 
@@ -121,7 +120,7 @@ export async function askMembers<Name extends BudgetedName>(
     before = answer.refusal;
     if (pin !== undefined && isFirst) {
       // A refusal binds nobody to the member that gave it. But at another one a long query would begin again.
-      pin.works = answer.refusal.message.endsWith(TAKES_LONGER) ? pin.to : null;
+      pin.works = answer.refusal.reason === 'still-executing' ? pin.to : null;
       pin.to = null;
     }
     const isFounding = isUnfounded(answer.refusal);
@@ -143,6 +142,6 @@ export async function askMembers<Name extends BudgetedName>(
 }
 
 /** True for the answer of a replica whose group has yet to be founded. */
-export function isUnfounded({ code, message }: BaristaError): boolean {
-  return code === 'ERR_GROUP' && message.endsWith(UNFOUNDED);
+export function isUnfounded({ reason }: BaristaError): boolean {
+  return reason === 'not-bootstrapped';
 }

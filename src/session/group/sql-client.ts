@@ -3,7 +3,6 @@ import { hostname } from 'node:os';
 import { BaristaError, type ErrorCode, toBaristaError } from '../../base/errors.js';
 import type { SqlReply, SqlRequest } from '../../group/calls.js';
 import { databaseNameError } from '../../machine/database-name.js';
-import { programOf } from '../../machine/program-of.js';
 import { firstWordOf, QUOTED } from '../../machine/split-sql.js';
 import {
   decodeAnswer,
@@ -621,9 +620,8 @@ function advised(thrown: unknown, isWithin: boolean): unknown {
   if (!(thrown instanceof BaristaError)) return thrown;
   const unchanged = isWithin ? undefined : UNCHANGED[thrown.code];
   if (unchanged !== undefined) return thrown.advised(unchanged);
-  const isOwn = thrown.code === 'ERR_SQL_BUSY' && thrown.message.includes(`${programOf(PROGRAM)} `);
   const advice = 'This program has it open. Within a transaction call tx.run(), and not db.run().';
-  return isOwn ? thrown.advised(advice) : thrown;
+  return thrown.reason === 'locked-by-caller' ? thrown.advised(advice) : thrown;
 }
 
 /** True if the request may have taken effect, or may yet. */

@@ -1,6 +1,6 @@
 import { BaristaError } from '../../base/errors.js';
 import { QUOTED, splitSql } from '../../machine/split-sql.js';
-import { logicError, type SqlValue, TAKES_LONGER } from '../../machine/sql-values.js';
+import { logicError, type SqlValue } from '../../machine/sql-values.js';
 import { TIMEOUT_MS, TIMEOUT_MS_MAX } from '../limits.js';
 import type { SqlDatabase, SqlOptions, SqlResult, SqlTransaction } from './sql.js';
 import { SqlError, SqlOutcomeError } from './sql-error.js';
@@ -295,7 +295,7 @@ function withParameters(statement: string): { readonly text: string; readonly pa
 
 /** True for a query that was still being carried out at the end of its time. */
 function isSlow(thrown: unknown): boolean {
-  return thrown instanceof BaristaError && (thrown.code === 'ERR_OUTCOME' || thrown.message.endsWith(TAKES_LONGER));
+  return thrown instanceof BaristaError && (thrown.code === 'ERR_OUTCOME' || thrown.reason === 'still-executing');
 }
 
 function interrupted(cause: unknown, advice: string): BaristaError {

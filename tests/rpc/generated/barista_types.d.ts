@@ -334,8 +334,9 @@ declare class Failure extends Thrift.TException {
     public code: string;
     public message: string;
     public advice: string;
+    public reason?: string;
 
-      constructor(args?: { code: string; message: string; advice: string; });
+      constructor(args?: { code: string; message: string; advice: string; reason?: string; });
   }
 
 /**

@@ -1396,6 +1396,7 @@ const Failure = module.exports.Failure = class extends Thrift.TException {
     this.code = null;
     this.message = null;
     this.advice = null;
+    this.reason = null;
     if (args) {
       if (args.code !== undefined && args.code !== null) {
         this.code = args.code;
@@ -1411,6 +1412,9 @@ const Failure = module.exports.Failure = class extends Thrift.TException {
         this.advice = args.advice;
       } else {
         throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field advice is unset!');
+      }
+      if (args.reason !== undefined && args.reason !== null) {
+        this.reason = args.reason;
       }
     }
   }
@@ -1446,6 +1450,13 @@ const Failure = module.exports.Failure = class extends Thrift.TException {
           input.skip(ftype);
         }
         break;
+        case 4:
+        if (ftype == Thrift.Type.STRING) {
+          this.reason = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -1470,6 +1481,11 @@ const Failure = module.exports.Failure = class extends Thrift.TException {
     if (this.advice !== null && this.advice !== undefined) {
       output.writeFieldBegin('advice', Thrift.Type.STRING, 3);
       output.writeString(this.advice);
+      output.writeFieldEnd();
+    }
+    if (this.reason !== null && this.reason !== undefined) {
+      output.writeFieldBegin('reason', Thrift.Type.STRING, 4);
+      output.writeString(this.reason);
       output.writeFieldEnd();
     }
     output.writeFieldStop();

@@ -3,11 +3,13 @@
 # every planted bug.
 # Needs a build. With --minutes N the simulated hours end after so long, or after one minute if N is less. With --after-tests it
 # leaves out what `npm test` and `npm run test:long` play, too: what failed before, and the small world with faults.
+# BARISTA_FIRST_SEED is the first seed of the simulated hours.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 minutes=
 seeds=500
+first=${BARISTA_FIRST_SEED:-1}
 after_tests=
 while [ $# -gt 0 ]; do
   case $1 in
@@ -44,12 +46,12 @@ small_worlds() {
 }
 
 simulated_hours() {
-  barista sim --seeds "$seeds" ${minutes:+--minutes $((minutes > 1 ? minutes : 1))} --clients 8 --shrink-runs 50 --out "$made"
+  barista sim --first-seed "$first" --seeds "$seeds" ${minutes:+--minutes $((minutes > 1 ? minutes : 1))} --clients 8 --shrink-runs 50 --out "$made"
 }
 
 # What happens from the thousandth write on, from the third: hardly any hour comes so far.
 small_limits() {
-  npm run -s small -- --seeds 16 --hours 0.2 --minutes 0.5 --first-seed 1000 --clients 8 --shrink-runs 50 --out "$made"
+  npm run -s small -- --seeds 16 --hours 0.2 --minutes 0.5 --first-seed $((first + 999)) --clients 8 --shrink-runs 50 --out "$made"
 }
 
 made=$(mktemp -d)
@@ -58,4 +60,4 @@ trap 'rm -rf "$made"' EXIT
 step 'exhaustive small worlds' small_worlds
 step "$seeds seeds of one simulated hour, all faults" simulated_hours
 step 'the same with small limits' small_limits
-step 'planted bugs, each to be caught on a short budget' npm run -s mutants
+step 'planted bugs, each to be caught on a short budget' env -u BARISTA_FIRST_SEED npm run -s mutants

@@ -18,6 +18,7 @@ import { execa } from 'execa';
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { CLI } from './barista.js';
 import { isLong } from './length.js';
+import { hasTool } from './tools.js';
 
 /* The files of deploy/: their commands run as they stand there, but for the folders. */
 
@@ -64,10 +65,16 @@ describe('with systemd', () => {
     return line.replaceAll('/etc/', `${folder}/`).replaceAll('/var/lib/', `${folder}/`).split(' ');
   };
 
-  test.skipIf(!existsSync(ANALYZER)).each(units)('%s is sound', (unit) => {
-    const said = execFileSync(ANALYZER, ['verify', '--man=no', join(UNITS, unit)], { encoding: 'utf8', stdio: 'pipe' });
-    expect(said).toBe('');
-  });
+  test.runIf(hasTool(existsSync(ANALYZER), 'systemd-analyze: apt install systemd')).each(units)(
+    '%s is sound',
+    (unit) => {
+      const said = execFileSync(ANALYZER, ['verify', '--man=no', join(UNITS, unit)], {
+        encoding: 'utf8',
+        stdio: 'pipe',
+      });
+      expect(said).toBe('');
+    },
+  );
 
   test('a replica says that it listens and is alive, is backed up, and ends in order', async () => {
     command('barista', `exec node '${CLI}' "$@"`);

@@ -9,6 +9,7 @@ import { seededRandom } from '../../src/base/random.js';
 import { acceptTimeSpan } from '../../src/bayou/write.js';
 import type { HistoryEvent } from '../../src/check/history.js';
 import { stateOf } from '../sessions/replica-state.js';
+import { hasTool } from '../tools.js';
 import { ChaosCluster } from './cluster.js';
 import { launcherForReadOnly, mountSmallDisk, type SmallDisk, whyNoFileLimit } from './disks.js';
 import { Faults } from './faults.js';
@@ -116,9 +117,9 @@ function takeOffers(smallDiskPath: string, print: (line: string) => void): Offer
   const smallDisk = mountSmallDisk(smallDiskPath);
   const noFileLimit = whyNoFileLimit();
   const launcher = launcherForReadOnly();
-  if (typeof smallDisk === 'string') print(`no full disk: ${smallDisk}`);
-  if (noFileLimit !== null) print(`no limited files: ${noFileLimit}`);
-  if (typeof launcher === 'string') print(`no read-only folders: ${launcher}`);
+  if (!hasTool(typeof smallDisk !== 'string', `a small disk: ${smallDisk}`)) print(`no full disk: ${smallDisk}`);
+  if (!hasTool(noFileLimit === null, `file limits: ${noFileLimit}`)) print(`no limited files: ${noFileLimit}`);
+  if (!hasTool(typeof launcher !== 'string', `another user: ${launcher}`)) print(`no read-only folders: ${launcher}`);
   return {
     smallDisk: typeof smallDisk === 'string' ? null : smallDisk,
     fileLimit: noFileLimit === null,

@@ -5,6 +5,7 @@ import { execa, execaSync } from 'execa';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { CLI } from '../barista.js';
 import { isLong } from '../length.js';
+import { hasTool } from '../tools.js';
 import { run } from './running.js';
 
 /* The Tab key, in the shells themselves. A shell that is not installed is skipped, by name. */
@@ -33,7 +34,8 @@ async function inShell(shell, script, ...words) {
   return stdout;
 }
 
-const isInstalled = (shell) => execaSync(shell, ['--version'], { reject: false }).exitCode === 0;
+const isInstalled = (shell) =>
+  hasTool(execaSync(shell, ['--version'], { reject: false }).exitCode === 0, `${shell}: apt install ${shell}`);
 const found = (text) =>
   text
     .split('\n')
@@ -60,7 +62,7 @@ const SHELLS = {
 };
 
 for (const [shell, complete] of Object.entries(SHELLS)) {
-  describe.skipIf(!isLong || !isInstalled(shell))(`${shell}${isInstalled(shell) ? '' : ' (not installed)'}`, () => {
+  describe.skipIf(!isLong || !isInstalled(shell))(shell, () => {
     test('completes commands, options and their values', async () => {
       expect(found(await complete('barista re'))).toEqual([
         'remove-from-set',

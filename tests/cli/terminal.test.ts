@@ -5,10 +5,13 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
 import { CLI } from '../barista.js';
+import { hasTool } from '../tools.js';
 
 /* A person reads this output in a terminal. `script` of util-linux makes one; elsewhere it takes other options. */
 
-const hasTerminal = process.platform === 'linux' && spawnSync('script', ['--version']).status === 0;
+const hasTerminal =
+  process.platform === 'linux' &&
+  hasTool(spawnSync('script', ['--version']).status === 0, 'script: apt install bsdutils');
 
 /** Runs a command in a terminal; what it has shown, once that matches. */
 async function shown(words: readonly string[], awaited: RegExp): Promise<string> {

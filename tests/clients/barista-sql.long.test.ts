@@ -7,6 +7,7 @@ import { expect, test } from 'vitest';
 import { CLI } from '../barista.js';
 import { freePort } from '../ports.js';
 import { MISSING } from '../postgres/installed.js';
+import { hasTool } from '../tools.js';
 
 /* The demo of clients/barista-sql, with the program in Python. */
 
@@ -19,7 +20,8 @@ test('a server that is killed comes back with the rows that were written meanwhi
 }) => {
   if (MISSING !== null) skip(MISSING);
   const { exitCode } = await execa('sh', ['-c', THRIFT], { reject: false });
-  if (exitCode !== 0) skip('Thrift, or its library for Python, is not installed: see clients/barista-sql');
+  const tool = 'Thrift and its library for Python: see clients/barista-sql';
+  if (!hasTool(exitCode === 0, tool)) skip(tool);
   const folder = mkdtempSync(join(tmpdir(), 'barista-sql-demo-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   cpSync(SAMPLES, folder, { recursive: true });

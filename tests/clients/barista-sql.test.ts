@@ -11,6 +11,7 @@ import { startPostgres } from '../barista-sql/postgres.js';
 import { startMember } from '../barista-sql/servers.js';
 import { isLong } from '../length.js';
 import { MISSING } from '../postgres/installed.js';
+import { hasTool } from '../tools.js';
 
 /* The small programs of clients/barista-sql, made and run by the commands of their README, against a real cluster, and in the short run a member alone. */
 
@@ -80,8 +81,8 @@ describe.each(LANGUAGES)('the program in %s', (language) => {
     'prints the rows, passes a server that is gone, and says why a statement failed',
     async ({ skip }) => {
       if (MISSING !== null) skip(MISSING);
-      if (!works(NEEDS[language]))
-        skip(`${language} or its library of Thrift is not installed: see clients/barista-sql`);
+      const tool = `${language} and its Thrift library: see clients/barista-sql`;
+      if (!hasTool(works(NEEDS[language]), tool)) skip(tool);
       const commands = commandsOf(language).map((line) => line.replace('localhost:9000', '"$ADDRESSES"'));
       const run = (script, at = addresses) =>
         execa('sh', ['-e', '-c', script], {

@@ -9,6 +9,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { initFolder } from '../../src/tls/authority.js';
 import { CLI } from '../barista.js';
 import { isLong } from '../length.js';
+import { hasTool } from '../tools.js';
 
 /* The Python client of clients/python, on stock Apache Thrift, against two real replicas that are not linked yet. */
 
@@ -18,21 +19,15 @@ const PATIENCE_MS = 20_000;
 
 /** Debian's python3-thrift is there for Debian's Python, which need not be the first one on the path. */
 const PYTHON = ['python3', '/usr/bin/python3'].find((python) => runs(python, ['-c', 'import thrift']));
-const MISSING = [
-  ...(PYTHON === undefined ? ["Apache Thrift's library for Python (apt-get install python3-thrift)"] : []),
-  ...(runs('thrift', ['-version']) ? [] : ["Apache Thrift's compiler (apt-get install thrift-compiler)"]),
-];
-const MAY_SKIP = process.env['CI'] === undefined;
+const hasThrift =
+  hasTool(PYTHON !== undefined, "Apache Thrift's library for Python: apt install python3-thrift") &&
+  hasTool(runs('thrift', ['-version']), "Apache Thrift's compiler: apt install thrift-compiler");
 
 function runs(program: string, words: readonly string[]): boolean {
   return execaSync(program, [...words], { reject: false, stdio: 'ignore' }).exitCode === 0;
 }
 
-test.skipIf(MISSING.length === 0 || MAY_SKIP)('what the Python client needs is installed', () => {
-  expect.fail(`cannot test clients/python: missing ${MISSING.join(' and ')}`);
-});
-
-describe.skipIf(MISSING.length > 0)('the Python client', () => {
+describe.runIf(hasThrift)('the Python client', () => {
   const servers: ReturnType<typeof spawnServer>[] = [];
   let a = '';
   let b = '';
@@ -117,19 +112,23 @@ describe.skipIf(MISSING.length > 0)('the Python client', () => {
   });
 
   const packs = PYTHON !== undefined && runs(PYTHON, ['-c', 'import setuptools, wheel, pip']);
-  test.skipIf(!isLong || !packs)('can be installed', async () => {
-    const target = mkdtempSync(join(tmpdir(), 'barista-python-'));
-    try {
-      // A copy, as what is installed is built where it lies.
-      const source = join(target, 'source');
-      cpSync(CLIENT, source, { recursive: true });
-      const words = ['--no-deps', '--no-build-isolation', '--no-index', '--quiet', '--target', target];
-      await execa(PYTHON ?? '', ['-m', 'pip', 'install', ...words, source]);
-      const program = 'import barista_client; print(barista_client.connect("h:1").client and barista_client.__file__)';
-      const { stdout } = await execa(PYTHON ?? '', ['-c', program], { cwd: target, env: { PYTHONPATH: target } });
-      expect(stdout).toBe(join(target, 'barista_client/__init__.py'));
-    } finally {
-      rmSync(target, { recursive: true, force: true });
-    }
-  });
+  test.runIf(isLong && hasTool(packs, 'pip: apt install python3-pip python3-setuptools python3-wheel'))(
+    'can be installed',
+    async () => {
+      const target = mkdtempSync(join(tmpdir(), 'barista-python-'));
+      try {
+        // A copy, as what is installed is built where it lies.
+        const source = join(target, 'source');
+        cpSync(CLIENT, source, { recursive: true });
+        const words = ['--no-deps', '--no-build-isolation', '--no-index', '--quiet', '--target', target];
+        await execa(PYTHON ?? '', ['-m', 'pip', 'install', ...words, source]);
+        const program =
+          'import barista_client; print(barista_client.connect("h:1").client and barista_client.__file__)';
+        const { stdout } = await execa(PYTHON ?? '', ['-c', program], { cwd: target, env: { PYTHONPATH: target } });
+        expect(stdout).toBe(join(target, 'barista_client/__init__.py'));
+      } finally {
+        rmSync(target, { recursive: true, force: true });
+      }
+    },
+  );
 });

@@ -10,6 +10,7 @@ import { binary, type CallOptions, type OpenOptions, openReplica, type Session }
 import type { Route } from '../../src/session/route.js';
 import { encodeToken } from '../../src/session/token.js';
 import { limitFiles, whyNoFileLimit } from '../chaos/disks.js';
+import { hasTool } from '../tools.js';
 import { EmbeddedWorld, errorOf, eventually, type LibraryReplica, type LibraryWorld, useTwoReplicas } from './world.js';
 
 const EARLIER_BUNDLE = fileURLToPath(new URL('../earlier/protocol-4/bundle', import.meta.url));
@@ -56,9 +57,9 @@ export function runErrorSuite(make: () => LibraryWorld): void {
   });
 
   describe('a replica', () => {
-    const noLimit = whyNoFileLimit();
+    const canLimitFiles = hasTool(whyNoFileLimit() === null, 'prlimit: apt install util-linux');
 
-    test.skipIf(noLimit !== null)(
+    test.runIf(canLimitFiles)(
       'whose disk takes no more says so until it does, and has then lost the states that scans began in',
       async () => {
         const session = a.sessions.session();

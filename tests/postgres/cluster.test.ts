@@ -9,6 +9,8 @@ import { promised } from '../../src/base/outcome.js';
 import { singleAddress } from '../../src/cli/option-values.js';
 import { ReplicaConnection } from '../../src/rpc/client.js';
 import { CLI } from '../barista.js';
+import { isLong } from '../length.js';
+import { hasTool } from '../tools.js';
 import { cancel } from './cancel.js';
 import { MISSING } from './installed.js';
 
@@ -99,7 +101,14 @@ test('psql copies a table in and out, and a query is cancelled', async () => {
   await client.end();
 });
 
-test('psycopg and pgbench work as with any PostgreSQL', async ({ skip }) => {
+test('pgbench works as with any PostgreSQL', async () => {
+  const begun = await tool(doors[1], 'pgbench', ['-i', '-q', '-I', 'dtp']);
+  expect(begun.stderr).toContain('done');
+  const { stdout } = await tool(doors[1], 'pgbench', ['-c', '4', '-t', '20', '-M', 'prepared']);
+  expect(stdout).toContain('number of failed transactions: 0 ');
+});
+
+test.runIf(isLong)('psycopg works as with any PostgreSQL', async ({ skip }) => {
   const program = `
 import psycopg2
 connection = psycopg2.connect('')
@@ -109,12 +118,9 @@ cursor.executemany('insert into from_python values (%s)', [(1,), (2,)])
 connection.commit()
 cursor.execute('select sum(n) from from_python')
 print(cursor.fetchone()[0])`;
-  const begun = await tool(doors[1], 'pgbench', ['-i', '-q', '-I', 'dtp']);
-  expect(begun.stderr).toContain('done');
-  const { stdout } = await tool(doors[1], 'pgbench', ['-c', '4', '-t', '20', '-M', 'prepared']);
-  expect(stdout).toContain('number of failed transactions: 0 ');
   const python = await tool(doors[2], '/usr/bin/python3', ['-c', program]);
-  if (python.stderr?.includes('No module named') || python.code === 'ENOENT') skip('there is no psycopg2 here');
+  const isMissing = python.stderr?.includes('No module named') || python.code === 'ENOENT';
+  if (!hasTool(!isMissing, 'psycopg2: apt install python3-psycopg2')) skip();
   expect(python).toMatchObject({ stdout: '3', stderr: '' });
 });
 

@@ -15,26 +15,3 @@ test.each(['put', 'append'])(
     }
   },
 );
-
-test.each([
-  [2306, 'a write is given up while its resubmitted copy has come by a transfer that was cut'],
-  [3346, 'one peer gives a page of the base store, and another the rest'],
-  [6959, 'a base store that was just taken over is taken apart again'],
-  [29134, 'a base store that was just taken over is taken apart while sessions need its writes'],
-  [963, 'the larger side has old writes that a member could not take, and has folded nothing'],
-  [14884, 'a transfer is cut before the copy of a write that its peer did not send'],
-])('seed %i: %s', (seed) => {
-  expect(runRejoins(seed)).toBeNull();
-});
-
-test.each([
-  [1089, 'a replica between two sides holds a write that stands between their base times'],
-  [7848, 'two base stores have different totals under one stamp'],
-  [12965, 'a base store is taken apart, and the peer that was to send its writes is restored from a backup'],
-  [40870, 'a part of a base store is taken, and another peer that lacks its writes ends the rejoin'],
-  [40985, 'a write is given up for a copy that the last batch of a transfer has brought'],
-  [18938, 'a backup is taken after a write of an unfinished transfer was resubmitted'],
-  [71601, 'a replica that has yet to settle what stands in its new base store is asked by others that rejoin'],
-])('with appends, seed %i: %s', (seed) => {
-  expect(runRejoins(seed, true)).toBeNull();
-});

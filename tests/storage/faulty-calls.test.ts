@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { searchLength } from '../length.js';
+import { hasTool } from '../tools.js';
 
 const ENOSPC = 28;
 const EIO = 5;
@@ -13,7 +14,8 @@ const CUT_SHORT = 0;
 /** Every how manieth call fails; 1 takes half an hour. */
 const STEP = `${searchLength('BARISTA_FAULTY_STEP', 1_199, 53)}`;
 
-const isThere = process.platform === 'linux' && spawnSync('cc', ['--version']).status === 0;
+const isThere =
+  process.platform === 'linux' && hasTool(spawnSync('cc', ['--version']).status === 0, 'cc: apt install gcc');
 const fileOf = (name: string): string => fileURLToPath(new URL(`./faults/${name}`, import.meta.url));
 
 /** In a process of its own, since what fails is below Node. */

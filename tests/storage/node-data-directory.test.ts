@@ -17,6 +17,7 @@ import type { ClientId, Origin } from '../../src/base/ids.js';
 import { promised } from '../../src/base/outcome.js';
 import { type KvOperation, kvOperationCodec } from '../../src/machine/kv.js';
 import { DataDirectory, type Identity } from '../../src/storage/node/data-directory.js';
+import { hasTool } from '../tools.js';
 
 const IDENTITY: Identity = {
   id: 'a',
@@ -229,13 +230,14 @@ describe('a copy of a data directory', () => {
     await close(renewed);
   });
 
-  test.each([
+  test.for([
     ['cp -a', 'cp -a ../backup/. .'],
     ['cp -r', 'cp -r ../backup/. .'],
     ['rsync -a', 'rsync -a ../backup/ .'],
     ['tar', 'tar cf - -C ../backup . | tar xf -'],
-  ])('that was restored in place by %s is one, too, whoever owns it now', async (tool, restore) => {
-    if (tool.startsWith('rsync') && spawnSync('rsync', ['--version']).status !== 0) return;
+  ])('that was restored in place by %s is one, too, whoever owns it now', async ([tool, restore], { skip }) => {
+    if (tool === 'rsync -a' && !hasTool(spawnSync('rsync', ['--version']).status === 0, 'rsync: apt install rsync'))
+      skip();
     const data = open();
     data.beginLife(1);
     shell('cp -a . ../backup');

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { lockDirectory } from '../../src/storage/node/directory-lock.js';
+import { hasTool } from '../tools.js';
 
 const MODULE = new URL('../../dist/src/storage/node/directory-lock.js', import.meta.url).href;
 
@@ -144,7 +145,9 @@ describe('the lock of a directory', () => {
   });
 
   const unshare = ['--pid', '--fork', '--mount-proc'];
-  const hasNamespaces = process.platform === 'linux' && spawnSync('unshare', [...unshare, 'true']).status === 0;
+  const hasNamespaces =
+    process.platform === 'linux' &&
+    hasTool(spawnSync('unshare', [...unshare, 'true']).status === 0, 'unshare, and permission to create namespaces');
   test.runIf(hasNamespaces)('is seen from a container with its own pids, and free when that was killed', async () => {
     const child = run(`lockDirectory(path); console.log('locked'); process.stdin.resume();`, [
       'unshare',

@@ -6,6 +6,7 @@ import { addToFolder, initFolder } from '../../src/tls/authority.js';
 import { loadCredentials, type TlsOptions } from '../../src/tls/credentials.js';
 import { issue } from '../../src/tls/issue.js';
 import { subjectOf } from '../../src/tls/subject.js';
+import { hasTool } from '../tools.js';
 import { freshFolder, keyText, TestAuthority } from './certificates.js';
 
 const authority = new TestAuthority();
@@ -142,7 +143,8 @@ describe('a folder of certificates', () => {
       join(folder, 'ca.crt'),
       ...own,
     ]);
-    if (error === undefined) expect([status, stderr.toString()]).toEqual([0, '']);
+    if (hasTool(error === undefined, 'openssl: apt install openssl'))
+      expect([status, stderr.toString()]).toEqual([0, '']);
   });
 
   test('is never overwritten', () => {
@@ -155,7 +157,7 @@ describe('a folder of certificates', () => {
     expect(content()).toEqual(before);
   });
 
-  test('goes on with an authority of RSA', () => {
+  test('goes on with an authority of RSA', ({ skip }) => {
     const folder = freshFolder();
     const made = spawnSync('openssl', [
       'req',
@@ -170,7 +172,7 @@ describe('a folder of certificates', () => {
       '-out',
       join(folder, 'ca.crt'),
     ]);
-    if (made.error !== undefined) return;
+    if (!hasTool(made.error === undefined, 'openssl: apt install openssl')) skip();
     addToFolder(folder, { kind: 'replica', name: '1' }, 30);
     const verified = spawnSync('openssl', ['verify', '-CAfile', join(folder, 'ca.crt'), join(folder, 'replica-1.crt')]);
     expect([verified.status, verified.stderr.toString()]).toEqual([0, '']);

@@ -1,0 +1,49 @@
+# Shared by .ci/run and .ci/nightly, which source it from the root of the repository.
+
+source scripts/step.sh
+
+# With CI set, a test whose tool is missing fails instead of being skipped (tests/tools.ts).
+export CI=${CI:-true}
+
+# Debian packages that `npm test` and `npm run gen` need.
+test_packages=(postgresql thrift-compiler python3-thrift gcc libc6-dev rsync openssl systemd bsdutils util-linux)
+
+# Installs the Debian packages that are missing. Without root or apt-get it names them, and the tests that need them fail.
+install_packages() {
+  local package missing=()
+  for package in "$@"; do
+    [ "$(dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null)" = installed ] || missing+=("$package")
+  done
+  [ ${#missing[@]} -gt 0 ] || return 0
+  if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
+    echo "cannot install: ${missing[*]}"
+    return 0
+  fi
+  export DEBIAN_FRONTEND=noninteractive
+  apt-get update -qq
+  if [[ " ${missing[*]} " == *' postgresql '* ]]; then
+    # The tests start their own servers, so Debian must not create one.
+    apt-get install -y -qq --no-install-recommends postgresql-common >/dev/null
+    echo 'create_main_cluster = false' >>/etc/postgresql-common/createcluster.conf
+  fi
+  apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
+}
+
+# Runs two functions concurrently, one for each core, and prints the output of the first afterwards.
+concurrently() {
+  local output
+  output=$(mktemp)
+  # The first runs as its own process group, which is killed if the second fails.
+  set -m
+  "$1" >"$output" 2>&1 </dev/null &
+  local pid=$!
+  set +m
+  trap "kill -- -$pid 2>/dev/null || true; rm -f $output" EXIT
+  "$2"
+  local status=0
+  wait "$pid" || status=$?
+  trap - EXIT
+  cat "$output"
+  rm -f "$output"
+  return "$status"
+}

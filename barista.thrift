@@ -1579,6 +1579,15 @@ struct PostgresState {
   7: optional i64 behindMs
 }
 
+/** The leader election protocol of a group. */
+enum GroupOrder {
+  RAFT = 1
+  /** Viewstamped Replication. */
+  VR = 2
+  /** Multi-Paxos. */
+  PAXOS = 3
+}
+
 struct GroupState {
   /** The name that the replica was started with. */
   1: required string group
@@ -1604,6 +1613,12 @@ struct GroupState {
   12: optional i64 lastEpoch
   /** The SQL databases that the replica has yet to copy from another one; absent: none. */
   13: optional list<string> copying
+  /** Absent: RAFT. Before the replica is a member: the order that it was started with, if any. */
+  14: optional GroupOrder order
+  /** The newest group version that the replica reads. Absent: 1, which supports only RAFT. */
+  15: optional i32 version
+  /** The version that a replica must read to join this group. Absent: 1. */
+  16: optional i32 requiredVersion
 }
 
 struct MemberProgress {
@@ -1620,6 +1635,8 @@ struct FoundRequest {
   3: required i64 number
   /** All members of a new group. For a replica that is added: the present members, which it is to answer. */
   4: required list<GroupMember> members
+  /** Absent: the order that the replica was started with, or else RAFT. */
+  5: optional GroupOrder order
 }
 
 /** Replaces the members. A change adds or removes at most one that is counted. */
@@ -1649,17 +1666,41 @@ struct LogPlace {
   1: required i64 index
 }
 
+/** The address that a member announced after a move. */
+struct MemberAddress {
+  1: required string replica
+  2: required string host
+  3: required i32 port
+  /** The address with the highest count is the current one. */
+  4: required i32 moves
+}
+
+/** The state that members exchange periodically, with or without a leader. */
+struct MemberProbe {
+  /** The newest group version that the sender reads. */
+  1: required i32 version
+  2: required list<MemberAddress> addresses
+  /** The numbers of the members to which the sender cannot connect. */
+  3: required list<i64> unreachable
+  /** In a request: the address that the sender dialed. */
+  4: optional string dialedHost
+  5: optional i32 dialedPort
+}
+
 /** Messages between members, in an encoding of their own: docs/protocol/groups.md says how versions of it meet. */
 struct TellRequest {
   1: required string id
   2: required i64 sender
   3: required i64 receiver
   4: required binary messages
+  5: optional MemberProbe probe
 }
 
 struct TellReply {
   /** Messages back, in the same encoding; absent: there are none yet. */
   1: optional binary messages
+  /** Answers a probe. A member of version 1 leaves it out. */
+  2: optional MemberProbe probe
 }
 
 service Group {

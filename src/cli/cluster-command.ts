@@ -1,8 +1,10 @@
 import { type Command, Option } from 'commander';
 import { BaristaError } from '../base/errors.js';
+import type { OrderName } from '../consensus/order.js';
 import type { TlsOptions } from '../tls/credentials.js';
 import { checkMetadr } from './metadr-command.js';
 import { count, port } from './option-values.js';
+import { checkOrder, orderOption } from './order-option.js';
 import { checkBaristaSql, checkPostgres } from './postgres-options.js';
 import { checkResqlite } from './resqlite-command.js';
 import { tlsCaOption, tlsCertOption, tlsOfReplicas } from './tls-options.js';
@@ -17,6 +19,8 @@ export interface ClusterRequest {
   readonly tls: TlsOptions | null;
   /** True if the replicas also form a group. */
   readonly group: boolean;
+  /** The leader election protocol of the group; absent: the stored one, or `raft`. */
+  readonly order?: OrderName | undefined;
   /** True if the group also has SQL databases. */
   readonly sql: boolean;
   /** True if the replicas answer metaDR's clients too. */
@@ -58,6 +62,7 @@ export function addClusterCommand(program: Command, run: (request: ClusterReques
     .addOption(tlsCertOption('replicas'))
     .addOption(tlsCaOption())
     .option('--group', 'also found a group of them, whose tree and keys a majority agrees on')
+    .addOption(orderOption())
     .option('--sql', 'with --group, also keep SQL databases')
     .option('--metadr', "with --group, also answer metaDR's clients, each replica on a free port")
     .option(
@@ -77,6 +82,7 @@ export function addClusterCommand(program: Command, run: (request: ClusterReques
         const advice = 'Type barista cluster 3 --group --sql.';
         throw new BaristaError('ERR_OPTION', '--sql needs --group', { advice });
       }
+      if (options['order'] !== undefined) checkOrder(options['group'] === true);
       if (options['metadr'] === true) checkMetadr(options['group'] === true, tls);
       if (options['resqlite'] === true) checkResqlite(options['sql'] === true, tls);
       if (options['postgres'] === true) checkPostgres(options['group'] === true);
@@ -87,6 +93,7 @@ export function addClusterCommand(program: Command, run: (request: ClusterReques
         dataDir: (options['dataDir'] as string | undefined) ?? null,
         tls,
         group: options['group'] === true,
+        order: options['order'] as OrderName | undefined,
         sql: options['sql'] === true,
         metadr: options['metadr'] === true,
         postgres: options['postgres'] === true,

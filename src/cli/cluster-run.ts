@@ -94,7 +94,7 @@ export async function runCluster(request: ClusterRequest): Promise<void> {
 }
 
 function start(n: number, request: ClusterRequest): Running {
-  const { basePort, dataDir, tls, group, sql, metadr, postgres, resqlite, baristaSql } = request;
+  const { basePort, dataDir, tls, group, order, sql, metadr, postgres, resqlite, baristaSql } = request;
   const id = String(n);
   const port = basePort === null ? 0 : basePort + n - 1;
   if (port > 65_535) {
@@ -111,6 +111,7 @@ function start(n: number, request: ClusterRequest): Running {
     ...data,
     ...(tls === null ? [] : [...tlsWords(tls), ...clusterWords(tls, id)]),
     ...(group ? GROUP : []),
+    ...(order === undefined ? [] : ['--order', order]),
     ...(sql ? ['--sql'] : []),
     ...(metadr ? ['--metadr', '0'] : []),
     ...(postgres ? ['--postgres'] : []),

@@ -7,13 +7,16 @@ import { assert, type Done, promised } from '../base/outcome.js';
 import type { Status } from '../bayou/admin-messages.js';
 import { foundGroup } from '../client/found-group.js';
 import { isBehind } from '../consensus/entry.js';
+import type { OrderName } from '../consensus/order.js';
 import type { GroupCallName, GroupCalls, GroupMember, GroupStatus } from '../group/calls.js';
+import { joinError } from '../group/joining.js';
 import { ReplicaConnection } from '../rpc/client.js';
 import { secureDialer } from '../rpc/secure-dialer.js';
 import { Deadline } from '../session/arguments.js';
 import type { ClientRequest, ClientTask } from './client-request.js';
+import { MemberFinder } from './group-members.js';
 import { rescuePlan } from './group-rescue.js';
-import { endOf, type GroupReport, groupStatusJson, groupStatusLines } from './group-status.js';
+import { endOf, groupStatusJson, groupStatusLines } from './group-status.js';
 import { singleAddress } from './option-values.js';
 
 type GroupTask = Extract<ClientTask, { kind: 'group' }>;
@@ -68,6 +71,7 @@ export async function groupLines(request: ClientRequest, task: GroupTask): Promi
 export class GroupWork {
   readonly #request: Pick<ClientRequest, 'at' | 'timeoutMs' | 'tls'>;
   readonly #connections = new Map<string, ReplicaConnection>();
+  readonly #finder: MemberFinder;
   /** Whether a member has answered. Only then is it worth waiting for a leader. */
   #isHeard = false;
 
@@ -80,6 +84,7 @@ export class GroupWork {
   ) {
     this.#request = request;
     this.#tlsAt = tlsAt;
+    this.#finder = new MemberFinder(request.at, (address) => this.#promptStateAt(address));
   }
 
   close(): void {
@@ -107,25 +112,27 @@ export class GroupWork {
     }
   }
 
-  async found(): Promise<readonly string[]> {
+  /** `order` applies unless a replica was started with `--order`. */
+  async found(order?: OrderName): Promise<readonly string[]> {
     const { at, timeoutMs } = this.#request;
     const replicas = at.map((address) => ({ address, connection: this.#to(address) }));
-    const group = await foundGroup(replicas, new Deadline(timeoutMs, undefined));
+    const group = await foundGroup(replicas, new Deadline(timeoutMs, undefined), order);
     const leader = await this.#leader();
     return [`group ${group} has ${at.length} members; ${leader.replica} leads`];
   }
 
   async status(json: boolean): Promise<readonly string[]> {
-    const report = await this.#report();
+    const report = await this.#finder.report(await this.#latestState());
     return json ? [JSON.stringify(groupStatusJson(report))] : groupStatusLines(report);
   }
 
   /** Hands the leadership to a member, and waits until it leads. */
   async lead(replica: string): Promise<readonly string[]> {
-    const { members, group } = await this.#stateOfLeader();
-    const { number, address } = memberNamed(replica, members, group);
+    const { members, group, id } = await this.#stateOfLeader();
+    const member = memberNamed(replica, members, group);
+    const { number } = member;
     // While the leader hands over it takes no changes, so it must not wait for one that is away.
-    await this.#promptStateAt(address);
+    await this.#promptStateAt(await this.#finder.addressOf(member, id));
     const until = Date.now() + this.#request.timeoutMs;
     for (let asked = 0; ; await pause()) {
       const leader = await this.#leader();
@@ -143,7 +150,7 @@ export class GroupWork {
   /** Has the member at an address go on alone. Without `isSure` it only says what would be lost. */
   async rescue(isSure: boolean): Promise<readonly string[]> {
     const { address, own } = await this.#bestOfAll();
-    const report = await this.#report(own);
+    const report = await this.#finder.report(own);
     const { plan, id } = rescuePlan(own, report);
     if (!isSure) return [...plan, 'Nothing was changed. To do it, type the same with --yes.'];
     await this.#ask(address, 'rescue', { id, newId: randomUUID() });
@@ -168,23 +175,6 @@ export class GroupWork {
     return others.reduce((best, other) => (isBehind(endOf(best.own), endOf(other.own)) ? other : best), first);
   }
 
-  /** Asks all members. `state` is the one to begin with; absent: the latest that the replicas of the request have. */
-  async #report(state?: GroupStatus): Promise<GroupReport> {
-    let best = state ?? (await this.#latestState());
-    const answered = await Promise.all(
-      best.members.map(async ({ number, address }) => {
-        const own = await this.#promptStateAt(address).catch(() => null);
-        return own === null ? [] : [[number, own] as const];
-      }),
-    );
-    const answers = new Map(answered.flat());
-    const states = [...answers.values()].filter(({ id }) => id === best.id);
-    // Only the leader knows how far the others are.
-    const leader = states.find((other) => other.leader !== null && other.leader === other.number);
-    if (leader !== undefined) best = leader;
-    return { state: best, answers };
-  }
-
   async add(address: Address, part: 'voter' | 'witness'): Promise<readonly string[]> {
     const state = await this.#stateOfLeader();
     // A number is never given twice, and nobody knows those of members that are gone: so it comes from the time.
@@ -200,22 +190,51 @@ export class GroupWork {
       const message = `replica ${added.replica} is a member already`;
       throw new BaristaError('ERR_GROUP', message, { advice: 'Remove it first, if it has lost its data.' });
     }
+    const joiner = await this.#checkJoiner(state, address);
+    if (joiner.id !== null && joiner.id === state.id) await this.#resetRemoved(address, joiner.id, joiner.number);
     // It needs the addresses of the others to answer them.
-    const { group, id, members } = state;
-    await this.#ask(address, 'found', { group, id: id ?? '', number, members });
+    const { group, id, members, order = 'raft' } = state;
+    await this.#ask(address, 'found', { group, id: id ?? '', number, members, order });
     await this.#change((others) => (others.some((other) => other.number === number) ? others : [...others, added]));
     if (part === 'voter') await this.promote(added);
     return [`replica ${added.replica} takes part in group ${group}`];
   }
 
+  /** Returns the state of a replica that is to join. Throws if it cannot take part in the group. */
+  async #checkJoiner(state: GroupStatus, address: Address): Promise<GroupStatus> {
+    const joiner = await this.#stateAt(address);
+    const name = `the replica at ${nameAddress(address)}`;
+    if (joiner.group !== state.group) {
+      const message = `${name} was started for group ${joiner.group}, not ${state.group}`;
+      throw new BaristaError('ERR_GROUP', message, { advice: `Start it with --group ${state.group}.` });
+    }
+    const error = joinError(state, joiner, name);
+    if (error !== null) throw error;
+    return joiner;
+  }
+
+  /** Has a removed member set its log aside, so that it can join under a new number. */
+  async #resetRemoved(address: Address, id: string, number: number | null): Promise<void> {
+    // Until the removal is committed the group may still need this member's log and vote.
+    const { last = 0 } = await this.#stateOfLeader();
+    await this.#until(
+      ({ applied, last: end = last }) => applied >= Math.min(last, end),
+      'the removal is not committed',
+    );
+    const leader = await this.#leader();
+    await this.#ask(leader.address, 'confirm', undefined);
+    if ((await this.#stateAt(leader.address)).members.some((member) => member.number === number)) {
+      const advice = 'Remove it first, if it has lost its data.';
+      throw new BaristaError('ERR_GROUP', `the replica at ${nameAddress(address)} is a member already`, { advice });
+    }
+    await this.#ask(address, 'leave', id);
+  }
+
   /** Checks that a replica can be added, before the member that it replaces is removed. Both may have the same id. */
   async checkSuccessor(member: string, address: Address): Promise<void> {
-    const { group, members } = await this.#stateOfLeader();
-    const successor = await this.#stateAt(address);
-    if (successor.group !== group) {
-      const message = `the replica at ${nameAddress(address)} was started for group ${successor.group}, not ${group}`;
-      throw new BaristaError('ERR_GROUP', message, { advice: `Start it with --group ${group}.` });
-    }
+    const state = await this.#stateOfLeader();
+    const { members } = state;
+    await this.#checkJoiner(state, address);
     const { replica } = await this.#memberAt(address, 0, 'learner');
     if (replica === member || !members.some((other) => other.replica === replica)) return;
     const advice = 'Nothing was changed. Name a replica that is no member.';
@@ -297,20 +316,22 @@ export class GroupWork {
     return this.#stateAt((await this.#leader()).address);
   }
 
+  /** Waits for a leader, and returns it with an address at which it answers. */
   async #leader(): Promise<GroupMember> {
     const until = Date.now() + this.#request.timeoutMs;
     let last: unknown = null;
     for (;;) {
       for (const address of this.#request.at) {
         try {
-          const { members, leader, group, id } = await this.#promptStateAt(address);
+          const { members, leader, group, id, number: asked } = await this.#promptStateAt(address);
           if (id === null) {
             const advice = 'Found it with all its replicas: barista group found.';
             throw new BaristaError('ERR_GROUP', `group ${group} is not founded at ${nameAddress(address)}`, { advice });
           }
           this.#isHeard = true;
           const found = members.find(({ number }) => number === leader);
-          if (found !== undefined) return found;
+          if (found === undefined) continue;
+          return { ...found, address: leader === asked ? address : await this.#finder.addressOf(found, id) };
         } catch (thrown) {
           last = thrown;
         }

@@ -1,4 +1,4 @@
-import { nameAddress } from '../base/address.js';
+import { type Address, nameAddress } from '../base/address.js';
 import { isBehind, type Position } from '../consensus/entry.js';
 import type { GroupMember, GroupStatus, PostgresState } from '../group/calls.js';
 
@@ -6,6 +6,10 @@ import type { GroupMember, GroupStatus, PostgresState } from '../group/calls.js'
 const SLOW_FLUSH_MS = 250;
 /** A member that is this many entries behind is worth a word, if it does not catch up. */
 const FAR_BEHIND = 1_000;
+/** A member whose last message reached the leader within this many milliseconds is alive. */
+const ALIVE_MS = 200;
+/** After this many milliseconds without a message the leader has lost a member. */
+const LOST_MS = 2_000;
 
 /** All that members have said of a group at one time. */
 export interface GroupReport {
@@ -13,6 +17,8 @@ export interface GroupReport {
   readonly state: GroupStatus;
   /** By number, the members that answered, each with its own state. */
   readonly answers: ReadonlyMap<number, GroupStatus>;
+  /** By number, the address of each member that answered at another address than `state` has for it. */
+  readonly elsewhere?: ReadonlyMap<number, Address>;
 }
 
 interface MemberReport extends GroupMember {
@@ -38,11 +44,11 @@ interface GroupSummary {
 }
 
 export function groupStatusLines(report: GroupReport): readonly string[] {
-  const { group, id, applied } = report.state;
+  const { group, id, applied, order } = report.state;
   if (id === null) return [`group ${group} is not founded here yet: see barista group --help`];
   const { members, notices } = summaryOf(report);
   return [
-    `group ${group}, agreed up to ${applied}`,
+    `group ${group}, agreed up to ${applied}${order === undefined ? '' : `, order ${order}`}`,
     ...members.map(({ number, replica, address, part, isLeader, holds, behind, trouble }) => {
       const lag = behind === null || behind === 0 ? '' : `, ${behind} behind`;
       const place = isLeader ? 'leads' : holds === null ? '' : `holds ${holds}${lag}`;
@@ -57,11 +63,12 @@ export function groupStatusLines(report: GroupReport): readonly string[] {
 }
 
 export function groupStatusJson(report: GroupReport): unknown {
-  const { group, id, applied, leader } = report.state;
+  const { group, id, applied, leader, order = 'raft' } = report.state;
   const { members, waitsFor, notices } = summaryOf(report);
   return {
     group,
     id,
+    order,
     leader: members.find(({ number }) => number === leader)?.replica ?? null,
     applied,
     waitsFor,
@@ -116,6 +123,7 @@ function summaryOf(report: GroupReport): GroupSummary {
     const trouble = troubleOf(own, state.id, behind);
     return {
       ...member,
+      address: report.elsewhere?.get(member.number) ?? member.address,
       isLeader,
       holds,
       behind,
@@ -133,6 +141,7 @@ function summaryOf(report: GroupReport): GroupSummary {
     waitsFor,
     notices: [
       ...noticeOfLeader(report, members, waitsFor),
+      ...members.flatMap((member) => noticesOfConfiguration(report, member)),
       ...members.flatMap((member) => noticeOf(member, leader !== null)),
     ],
   };
@@ -168,9 +177,31 @@ function noticeOfLeader(
   return [`the group takes no changes: it waits for ${waitsFor.join(', ')}.${rescue}`];
 }
 
+/** Reports a member that runs, but with an address or an order that keeps it out of the group. */
+function noticesOfConfiguration(
+  { state, answers, elsewhere }: GroupReport,
+  { number, replica, address, silentMs }: MemberReport,
+): readonly string[] {
+  const notices: string[] = [];
+  const own = answers.get(number);
+  const [order, ownOrder] = [state.order ?? 'raft', own?.order ?? 'raft'];
+  if (own?.id === state.id && (ownOrder !== order || (own.version ?? 1) < (state.requiredVersion ?? 1))) {
+    const cause = ownOrder === order ? 'is too old to read the log' : `uses --order ${ownOrder}, not ${order}`;
+    notices.push(`${replica} ${cause}: upgrade it, or replace it`);
+  }
+  const asker = state.members.find((member) => member.number === state.number);
+  const isLost = state.leader === null || (silentMs ?? 0) >= LOST_MS;
+  if (elsewhere?.has(number) === true && isLost && asker !== undefined && asker.number !== number) {
+    const at = nameAddress(elsewhere.get(asker.number) ?? asker.address);
+    const link = `barista link ${replica}=${nameAddress(address)} --at ${at}`;
+    notices.push(`${replica} has moved, and ${asker.replica} does not know its new address: ${link}`);
+  }
+  return notices;
+}
+
 /** Says what to do about a member. Only a leader can replace it. */
 function noticeOf(
-  { replica, address, part, trouble, behind, silentMs, copying }: MemberReport,
+  { replica, address, part, isLeader, trouble, behind, silentMs, copying }: MemberReport,
   hasLeader: boolean,
 ): readonly string[] {
   const since = silentMs === null ? '' : `, silent for ${Math.round(silentMs / 1_000)} s`;
@@ -181,6 +212,11 @@ function noticeOf(
       if (part !== 'learner') return [];
       return [`${replica} is not counted yet: barista group add ${nameAddress(address)} waits until it is`];
     case 'no answer':
+      if (isLeader || (silentMs ?? ALIVE_MS) < ALIVE_MS) {
+        return [
+          `${replica} does not answer at ${nameAddress(address)}, but its peers receive its messages: check the address and the firewall`,
+        ];
+      }
       return [`${replica} does not answer${since}: start it${orReplace}`];
     case 'lost':
       return [`${replica} has lost its data${hasLeader ? `: ${replace(nameAddress(address))}` : ''}`];

@@ -135,7 +135,9 @@ class Members {
         const isEnough = hasWaited && !isRecovering && present.length > endPoints.length / 2;
         const isNew = present.every(({ id }) => id === null);
         // One that is away may have a group already.
-        if (isNew && (isEnough || present.length === endPoints.length)) await work.found();
+        if (!isNew || !(isEnough || present.length === endPoints.length)) return;
+        // metaDR uses Viewstamped Replication. A replica of version 1 supports only Raft.
+        await work.found(present.every(({ version = 1 }) => version > 1) ? 'vr' : 'raft');
         return;
       }
       if (own.leader === null) {

@@ -18,6 +18,7 @@ import {
   retryWindowOption,
   singleAddress,
 } from './option-values.js';
+import { checkOrder, orderOption } from './order-option.js';
 import { checkBaristaSql, checkPostgres } from './postgres-options.js';
 import { checkResqlite } from './resqlite-command.js';
 import { type TlsWords, tlsCaOption, tlsCertOption, tlsKeyOption, tlsOf } from './tls-options.js';
@@ -45,6 +46,7 @@ interface Options extends TlsWords {
   readonly logLevel: ServerOptions['logLevel'];
   readonly json?: true;
   readonly group?: string;
+  readonly order?: ServerOptions['order'];
   readonly metadr?: number;
   readonly postgres?: true;
   readonly postgresPort?: number;
@@ -128,6 +130,7 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
         'also take part in a group, whose tree and keys a majority agrees on; `barista group found` begins one',
         id,
       )
+      .addOption(orderOption())
       .option('--sql', 'with --group, also keep the SQL databases of the group')
       .option(
         '--metadr <port>',
@@ -188,6 +191,7 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
           const advice = 'Start it with --group NAME --sql.';
           throw new BaristaError('ERR_OPTION', '--sql needs --group', { advice });
         }
+        if (options.order !== undefined) checkOrder(options.group !== undefined);
         if (options.resqlite !== undefined) checkResqlite(options.sql === true, tlsOf(options));
         if (options.metadr !== undefined) checkMetadr(options.group !== undefined, tlsOf(options));
         await run({
@@ -196,6 +200,7 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
           port: options.port,
           cluster: options.cluster,
           group: options.group,
+          ...(options.order === undefined ? {} : { order: options.order }),
           ...(options.sql === true ? { sql: true } : {}),
           metadrPort: options.metadr,
           postgres: postgresOf(options),

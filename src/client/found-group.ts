@@ -4,7 +4,8 @@ import { BaristaError } from '../base/errors.js';
 import { givenNameOf, replicaIdOf } from '../base/ids.js';
 import type { Done } from '../base/outcome.js';
 import type { Status } from '../bayou/admin-messages.js';
-import type { GroupCallName, GroupCalls, GroupMember } from '../group/calls.js';
+import type { GroupCallName, GroupCalls, GroupMember, GroupStatus } from '../group/calls.js';
+import { joinError } from '../group/joining.js';
 import type { ReplicaConnection } from '../rpc/client.js';
 import type { Deadline } from '../session/arguments.js';
 
@@ -15,9 +16,13 @@ export interface ReachedReplica {
 
 /**
  * Founds a group of replicas that were started for it. Returns its name. If an earlier attempt ended half-way, this one
- * completes it.
+ * completes it. The group gets the order that a replica was started with, or else `orderDefault`.
  */
-export async function foundGroup(replicas: readonly ReachedReplica[], deadline: Deadline): Promise<string> {
+export async function foundGroup(
+  replicas: readonly ReachedReplica[],
+  deadline: Deadline,
+  orderDefault: GroupStatus['order'] = 'raft',
+): Promise<string> {
   const ask = <Name extends GroupCallName>(
     { connection }: ReachedReplica,
     name: Name,
@@ -44,7 +49,13 @@ export async function foundGroup(replicas: readonly ReachedReplica[], deadline: 
     const message = `group ${group} is founded already`;
     throw new BaristaError('ERR_GROUP', message, { advice: 'Add a replica with barista group add, or replace one.' });
   }
+  const order = states.find((state) => state.order !== undefined)?.order ?? orderDefault;
+  for (const [i, state] of states.entries()) {
+    const error = joinError({ group, order }, state, `replica ${members[i]?.replica}`);
+    if (error !== null) throw error;
+  }
   const id = ids[0] ?? randomUUID();
-  for (const [i, replica] of replicas.entries()) await ask(replica, 'found', { group, id, number: i + 1, members });
+  for (const [i, replica] of replicas.entries())
+    await ask(replica, 'found', { group, id, number: i + 1, members, order });
   return group;
 }

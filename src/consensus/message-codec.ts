@@ -2,6 +2,7 @@ import { ByteReader, ByteWriter } from '../base/byte-codec.js';
 import type { Entry, Position } from './entry.js';
 import { readEntry, readMembers, writeEntry, writeMembers } from './entry-codec.js';
 import type { Message } from './message.js';
+import { ORDER_NAMES, type OrderName } from './order.js';
 
 const KINDS = [
   'ask',
@@ -18,11 +19,24 @@ const KINDS = [
   'alive',
 ] as const satisfies readonly Message['kind'][];
 
+/** Starts a header. A member of version 1 reads it as one message of an unknown kind, and rejects the whole call. */
+const HEADER_MARK = [1, 127] as const;
+
+/** Precedes messages that a member of version 1 must not process. */
+export interface Header {
+  /** The version that the receiver must be able to read. */
+  readonly version: number;
+  readonly order: OrderName;
+}
+
 const WRITER = new ByteWriter(64 * 1024);
 
 /** Encodes messages of one member to another. */
-export function encodeMessages(messages: readonly Message[]): Uint8Array {
+export function encodeMessages(messages: readonly Message[], header: Header | null = null): Uint8Array {
   const writer = WRITER;
+  if (header !== null) {
+    for (const number of [...HEADER_MARK, header.version, ORDER_NAMES.indexOf(header.order)]) writer.number(number);
+  }
   writer.number(messages.length);
   for (const message of messages) {
     writer.number(KINDS.indexOf(message.kind));
@@ -32,9 +46,26 @@ export function encodeMessages(messages: readonly Message[]): Uint8Array {
   return writer.cut();
 }
 
+/** Decodes the header of messages; null if they have none. Throws a RangeError if it is malformed. */
+export function decodeHeader(bytes: Uint8Array): Header | null {
+  return hasHeader(bytes) ? readHeader(new ByteReader(bytes)) : null;
+}
+
+function hasHeader(bytes: Uint8Array): boolean {
+  return bytes[0] === HEADER_MARK[0] && bytes[1] === HEADER_MARK[1];
+}
+
+function readHeader(reader: ByteReader): Header {
+  for (const _ of HEADER_MARK) reader.number();
+  const [version, order] = [reader.number(), ORDER_NAMES[reader.number()]];
+  if (order === undefined) throw new RangeError('an unknown order');
+  return { version, order };
+}
+
 /** Decodes messages. Throws a RangeError if these are none. */
 export function decodeMessages(bytes: Uint8Array): readonly Message[] {
   const reader = new ByteReader(bytes);
+  if (hasHeader(bytes)) readHeader(reader);
   const messages: Message[] = [];
   for (let left = reader.number(); left > 0; left--) {
     const kind = KINDS[reader.number()];

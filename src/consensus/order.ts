@@ -49,3 +49,11 @@ export const MULTI_PAXOS: Order = {
   epochFor: (_self, epoch) => epoch + 1,
   pauseMs: (electionMs, silences, random) => electionMs + random.below(electionMs * 2 ** Math.min(silences, 5)),
 };
+
+/** The values of `--order`. Messages encode an order as its position in this list. */
+export const ORDER_NAMES = ['raft', 'vr', 'paxos'] as const;
+
+/** The leader election protocol of a group: Raft, Viewstamped Replication or Multi-Paxos. */
+export type OrderName = (typeof ORDER_NAMES)[number];
+
+export const ORDERS: Readonly<Record<OrderName, Order>> = { raft: RAFT, vr: VIEWSTAMPED, paxos: MULTI_PAXOS };

@@ -3,6 +3,7 @@ import { BaristaError, type ErrorCode } from '../base/errors.js';
 import { type Done, fail } from '../base/outcome.js';
 import type { Principal } from '../base/principal.js';
 import type { MemberNumber, Part } from '../consensus/entry.js';
+import type { OrderName } from '../consensus/order.js';
 import type { Action, Space } from '../machine/group-codec.js';
 import type { Answer } from '../machine/group-state.js';
 import type { Node } from '../machine/nodes.js';
@@ -86,6 +87,12 @@ export interface GroupStatus {
   readonly postgres?: PostgresState;
   /** The SQL databases that it has yet to copy from another member; absent: none. */
   readonly copying?: readonly string[];
+  /** The group's leader election protocol; absent: `raft`. Before founding: the replica's `--order`, if it has one. */
+  readonly order?: OrderName;
+  /** The newest group version that the replica reads; absent: 1. */
+  readonly version?: number;
+  /** The version that a replica must read to join this group; absent: 1. */
+  readonly requiredVersion?: number;
 }
 
 /** Says, at the leader, how far another member is. */
@@ -109,6 +116,27 @@ export interface FoundRequest {
   readonly id: string;
   readonly number: MemberNumber;
   readonly members: readonly GroupMember[];
+  /** Absent: the replica's `--order`, or else `raft`. */
+  readonly order?: OrderName;
+}
+
+/** The address that a member announced after a move. */
+export interface MemberAddress {
+  readonly replica: string;
+  readonly address: Address;
+  /** The number of moves so far. The address with the highest count is the current one. */
+  readonly moves: number;
+}
+
+/** The state that members exchange periodically, with or without a leader. */
+export interface Probe {
+  /** The newest group version that the sender reads. */
+  readonly version: number;
+  readonly addresses: readonly MemberAddress[];
+  /** The members to which the sender cannot connect. */
+  readonly unreachable: readonly MemberNumber[];
+  /** In a request: the address that the sender dialed. */
+  readonly dialed?: Address;
 }
 
 /** Messages from one member to another. */
@@ -117,11 +145,13 @@ export interface TellRequest {
   readonly sender: MemberNumber;
   readonly receiver: MemberNumber;
   readonly messages: Uint8Array;
+  readonly probe?: Probe;
 }
 
 export interface TellReply {
   /** Messages back; empty if there are none yet. */
   readonly messages: Uint8Array;
+  readonly probe?: Probe;
 }
 
 /** A request of a client about an SQL database. */

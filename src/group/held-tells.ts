@@ -33,6 +33,11 @@ export class HeldTells {
     this.#held.set(from, { calls: [done], cancel });
   }
 
+  /** True if a call of the member is held. */
+  has(from: MemberNumber): boolean {
+    return this.#held.has(from);
+  }
+
   /** Answers the calls of a member with messages for it. False if none waits. */
   answer(to: MemberNumber, messages: Uint8Array): boolean {
     return this.#end(to, { messages });

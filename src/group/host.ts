@@ -177,6 +177,11 @@ export class GroupHost {
     return this.#member.isSettled;
   }
 
+  /** False once the member has stopped. */
+  get isRunning(): boolean {
+    return this.#stopped === null;
+  }
+
   /** The index up to which this member has applied the log. */
   get applied(): number {
     return this.#applied;

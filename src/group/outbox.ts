@@ -1,6 +1,6 @@
 import type { MemberEntry, MemberNumber } from '../consensus/entry.js';
 import type { Message } from '../consensus/message.js';
-import { encodeMessages } from '../consensus/message-codec.js';
+import { encodeMessages, type Header } from '../consensus/message-codec.js';
 import type { HeldTells } from './held-tells.js';
 
 /** The most bytes of messages in one call. */
@@ -25,27 +25,32 @@ export class Outbox {
   }
 
   /** `member` is null if the address is not known: then only the answer to a call brings anything. */
-  tell(to: MemberNumber, member: MemberEntry | null, messages: readonly Message[]): void {
+  tell(to: MemberNumber, member: MemberEntry | null, messages: readonly Message[], header: Header | null): void {
     const others: Message[] = [];
     for (const message of messages) {
       if (message.kind !== 'piece' || member === null) others.push(message);
-      else this.#bringPiece(to, member, message);
+      else this.#bringPiece(to, member, message, header);
     }
     if (others.length === 0) return;
-    const together = encodeMessages(others);
+    const together = encodeMessages(others, header);
     if (together.length <= TOLD_BYTES_MAX) this.#send(to, member, together);
-    else for (const message of others) this.#send(to, member, encodeMessages([message]));
+    else for (const message of others) this.#send(to, member, encodeMessages([message], header));
   }
 
   #send(to: MemberNumber, member: MemberEntry | null, bytes: Uint8Array): void {
     if (!this.#held.answer(to, bytes) && member !== null) this.#bring(to, member, bytes, () => undefined);
   }
 
-  #bringPiece(to: MemberNumber, member: MemberEntry, piece: Extract<Message, { kind: 'piece' }>): void {
+  #bringPiece(
+    to: MemberNumber,
+    member: MemberEntry,
+    piece: Extract<Message, { kind: 'piece' }>,
+    header: Header | null,
+  ): void {
     const name = `${piece.snapshot.index} ${piece.offset}`;
     if (this.#pieces.get(to) === name) return;
     this.#pieces.set(to, name);
-    this.#bring(to, member, encodeMessages([piece]), () => {
+    this.#bring(to, member, encodeMessages([piece], header), () => {
       if (this.#pieces.get(to) === name) this.#pieces.delete(to);
     });
   }

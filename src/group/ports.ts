@@ -1,10 +1,13 @@
+import type { Address } from '../base/address.js';
 import type { Done } from '../base/outcome.js';
 import type { MemberEntry, MemberNumber } from '../consensus/entry.js';
 import type { Batch, GroupRecords, MemberState } from '../consensus/member.js';
 import type { Message } from '../consensus/message.js';
+import type { OrderName } from '../consensus/order.js';
 import type { Answer } from '../machine/group-state.js';
 import type { SqlCommit } from '../machine/sql-commit.js';
 import type { SqlState } from '../machine/sql-state.js';
+import type { StoredAddress } from './address-book.js';
 import type {
   GroupCallName,
   GroupCalls,
@@ -38,7 +41,24 @@ export interface Identity {
   readonly rescuedFrom?: readonly string[];
   /** True until the log has the change with which a rescued group begins. */
   readonly isToBeAlone?: boolean;
+  /** The leader election protocol, fixed when the group was founded; absent: `raft`. */
+  readonly order?: OrderName;
+  /** Absent: the member has not learned anything about its peers beyond the log. */
+  readonly contacts?: Contacts;
 }
+
+/** The results of a member's probes that must survive a restart. */
+export interface Contacts {
+  readonly addresses: readonly StoredAddress[];
+  /** The group version that each peer reads. */
+  readonly versions: readonly (readonly [MemberNumber, number])[];
+}
+
+/**
+ * Finds this replica's own address as seen from `peer`. If `peer` is null, returns the advertised address or the listen
+ * address, which may be a wildcard.
+ */
+export type Locate = (peer: Address | null, done: Done<Address>) => void;
 
 /** The place where a replica keeps its part in a group. */
 export interface GroupDisk {
@@ -126,9 +146,12 @@ export interface GroupConnection {
 export interface GroupPeers {
   /**
    * Brings messages to a member, in order. Messages on a connection that breaks are lost. `member` is null if this one has
-   * yet to learn where the other is reached: then only the answer to a call of the other can bring them.
+   * yet to learn where the other is reached: then only the answer to a call of the other can bring them. A member that does
+   * not read `version` (default: 1) rejects the messages.
    */
-  tell(number: MemberNumber, member: MemberEntry | null, messages: readonly Message[]): void;
+  tell(number: MemberNumber, member: MemberEntry | null, messages: readonly Message[], version?: number): void;
+  /** The group version that a member has last reported; undefined if it has never been reached. */
+  versionOf(number: MemberNumber): number | undefined;
   /** Has the leader carry out a command. */
   agree(leader: MemberEntry, command: Uint8Array, timeoutMs: number, done: Done<Answer>): void;
   /** Asks the leader for the index up to which a read must see the log. */

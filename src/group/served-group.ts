@@ -1,26 +1,23 @@
-import { type Address, nameAddress } from '../base/address.js';
+import type { Address } from '../base/address.js';
 import { checkId } from '../base/checks.js';
-import { BaristaError, messageOf } from '../base/errors.js';
+import { BaristaError } from '../base/errors.js';
 import { givenNameOf, type ReplicaId } from '../base/ids.js';
 import type { Log } from '../base/log.js';
-import { type Done, fail, type Outcome, succeed } from '../base/outcome.js';
+import { assert, type Done, fail, type Outcome, succeed } from '../base/outcome.js';
 import { ANYBODY, type Principal } from '../base/principal.js';
 import type { Random } from '../base/random.js';
 import type { Cancel, Clock, Timers } from '../base/time.js';
 import type { MemberEntry, MemberNumber, Members } from '../consensus/entry.js';
 import type { GroupRecords } from '../consensus/member.js';
-import type { Message } from '../consensus/message.js';
-import { decodeMessages } from '../consensus/message-codec.js';
-import { type Order, RAFT } from '../consensus/order.js';
-import { decodeCommand, encodeCommand } from '../machine/group-codec.js';
+import { ORDERS, type OrderName } from '../consensus/order.js';
+import { encodeCommand, GROUP_VERSION } from '../machine/group-codec.js';
 import type { Answer } from '../machine/group-state.js';
 import { pathError } from '../machine/nodes.js';
+import { membersOf } from './address-book.js';
 import { aloneWith } from './alone.js';
 import {
   type AgreeRequest,
   type FoundRequest,
-  type GroupCallName,
-  type GroupCalls,
   type GroupMember,
   type GroupService,
   type GroupStatus,
@@ -40,22 +37,19 @@ import {
   type WatchNodesRequest,
 } from './calls.js';
 import type { Events } from './events.js';
-import { HeldTells } from './held-tells.js';
 import { GROUP_LIMITS, GroupHost, type GroupLimits } from './host.js';
-import { Outbox } from './outbox.js';
+import { apart, MemberNetwork, TELL_MS } from './member-network.js';
 import { callPatiently } from './patient-call.js';
 import type {
   DatabaseHost,
   GroupConnection,
   GroupDatabases,
   GroupDisk,
-  GroupPeers,
   GroupStorage,
   Identity,
+  Locate,
 } from './ports.js';
 
-/** Milliseconds until messages to a member are given up. */
-const TELL_MS = 2_000;
 /** Milliseconds after which a member whose disk failed tries it again. */
 const TRY_DISK_MS = 2_000;
 /** The most milliseconds in which a member has a copy of a large database ready. */
@@ -69,6 +63,8 @@ export interface ServedGroupParts {
   readonly reach: (replica: string, address: Address) => GroupConnection;
   /** The address at which a replica is linked, which may have moved since it became a member; null if it is not linked. */
   readonly linkedAt: (replica: string) => Address | null;
+  /** Absent: the member never announces a new address. */
+  readonly locate?: Locate | undefined;
   /** True if members reach each other only while they are linked, as a master that cuts links needs it. */
   readonly needsLinks: boolean;
   /** A monotonic clock. */
@@ -80,28 +76,25 @@ export interface ServedGroupParts {
   readonly postgres?: () => PostgresState | null;
   /** Absent: the replica keeps no SQL databases. */
   readonly databases?: GroupDatabases | undefined;
-  /** The way in which the leader changes. Absent: as in Raft. All members have the same. */
-  readonly order?: Order;
+  /** The leader election protocol that the group must have. Absent: any; a new group then uses `raft`. */
+  readonly order?: OrderName | undefined;
   /** Absent: `GROUP_LIMITS`. */
   readonly limits?: GroupLimits;
 }
 
-type Named = readonly [replica: string, host: string, port: number];
-
 /** The group that a replica takes part in: none until it is founded with others, or added. */
 export class ServedGroup implements GroupService {
   readonly #parts: ServedGroupParts;
-  /** By replica. */
-  readonly #connections = new Map<string, { readonly at: string; readonly connection: GroupConnection }>();
-  /** The names of members as the log has them, read. */
-  readonly #named = new Map<string, Named>();
   #identity: Identity | null = null;
   #host: GroupHost | null = null;
+  /** Set whenever `#host` is. */
+  #network: MemberNetwork | null = null;
   #storage: GroupStorage = IN_MEMORY;
   /** The error for which this member takes no part; null if it does. */
   #fault: BaristaError | null = null;
   #cancelTry: Cancel = () => undefined;
-  readonly #held: HeldTells;
+  /** True while the log of a former membership is being set aside. */
+  #isLeaving = false;
   /** The members that did not give a copy of a database when they were last asked. */
   readonly #withoutCopy = new Set<MemberNumber>();
 
@@ -109,7 +102,6 @@ export class ServedGroup implements GroupService {
     const wrong = checkId(parts.name);
     if (wrong !== null) throw wrong;
     this.#parts = parts;
-    this.#held = new HeldTells(parts.timers);
   }
 
   /** The member at work; null while this replica is none. */
@@ -136,6 +128,8 @@ export class ServedGroup implements GroupService {
   }
 
   #openLog(identity: Identity, disk: GroupDisk, done: Done<void>): void {
+    const mismatch = this.#orderMismatch(identity.order ?? 'raft');
+    if (mismatch !== null) return done(fail(mismatch));
     disk.open((outcome) => {
       if (!outcome.ok) return done(outcome);
       const { found, storage } = outcome.value;
@@ -143,6 +137,14 @@ export class ServedGroup implements GroupService {
       this.#begin(identity, found, storage);
       done(succeed(undefined));
     });
+  }
+
+  #orderMismatch(order: OrderName): BaristaError | null {
+    const { name, order: wanted = order } = this.#parts;
+    if (wanted === order) return null;
+    const message = `group ${name} uses --order ${order}, but this replica was started with --order ${wanted}`;
+    const advice = 'The order is fixed when a group is founded. Start the replica without --order.';
+    return new BaristaError('ERR_GROUP', message, { advice });
   }
 
   /** Hands the leadership over, and ends. */
@@ -153,8 +155,7 @@ export class ServedGroup implements GroupService {
     host?.handOver();
     this.#parts.timers.after(wasLeader ? 100 : 0, () => {
       host?.stop();
-      this.#held.release();
-      for (const { connection } of this.#connections.values()) connection.close();
+      this.#network?.close();
       this.#closeStorage(this.#storage, done);
     });
   }
@@ -165,7 +166,8 @@ export class ServedGroup implements GroupService {
     else databases.close(() => storage.close(() => done()));
   }
 
-  found({ group, id, number, members }: FoundRequest, done: Done<void>): void {
+  found(request: FoundRequest, done: Done<void>): void {
+    const { group, id, number, members, order = this.#parts.order ?? 'raft' } = request;
     const { name, disk, log } = this.#parts;
     const refuse = (message: string, advice: string): void =>
       done(fail(new BaristaError('ERR_GROUP', message, { advice })));
@@ -173,7 +175,10 @@ export class ServedGroup implements GroupService {
       const advice = `Name the group ${name}, or start the replica with --group ${group}.`;
       return refuse(`this replica was started for group ${name}, not ${group}`, advice);
     }
-    const identity = { group, id, number };
+    if (this.#isLeaving) return refuse('this replica is still setting its former log aside', 'Try again.');
+    const mismatch = this.#orderMismatch(order);
+    if (mismatch !== null) return done(fail(mismatch));
+    const identity = { group, id, number, ...(order === 'raft' ? {} : { order }) };
     if (this.#identity !== null) {
       if (this.#identity.id === id && this.#identity.number === number) return done(succeed(undefined));
       const advice = 'Leave it out, or start it on an empty --data-dir first.';
@@ -188,7 +193,7 @@ export class ServedGroup implements GroupService {
         this.#identity = null;
         return done(outcome);
       }
-      this.#begin(identity, records, outcome.value);
+      this.#begin(identity, records, outcome.value, true);
       log.info({ group, member: number }, `member ${number} of group ${group} begins`);
       done(succeed(undefined));
     };
@@ -196,24 +201,42 @@ export class ServedGroup implements GroupService {
     else disk.begin(identity, records, begun);
   }
 
-  #begin(identity: Identity, found: GroupRecords, storage: GroupStorage): void {
-    const { clock, timers, random, databases, order = RAFT, limits = GROUP_LIMITS } = this.#parts;
+  #begin(identity: Identity, found: GroupRecords, storage: GroupStorage, isJoining = false): void {
+    const { disk, clock, timers, random, databases, locate, limits = GROUP_LIMITS } = this.#parts;
     this.#identity = identity;
     this.#storage = storage;
+    this.#network?.close();
+    const network = new MemberNetwork({
+      ...this.#parts,
+      identity,
+      isJoining,
+      locate,
+      electionMs: limits.electionMs,
+      save: (contacts, done) => {
+        this.#identity = { ...identity, contacts };
+        if (disk === null) done(succeed(undefined));
+        else disk.keep(this.#identity, done);
+      },
+      onRetired: () => {
+        if (this.#identity?.id === identity.id) this.#leave(() => undefined);
+      },
+    });
+    this.#network = network;
     const host = new GroupHost({
       ...(databases === undefined ? {} : { databases }),
       self: identity.number,
       found,
       storage,
-      peers: this.#peers(identity),
+      peers: network,
       clock,
       timers,
       random,
-      order,
+      order: ORDERS[identity.order ?? 'raft'],
       limits,
       onBroken: (error) => this.#broke(error),
     });
     this.#host = host;
+    network.start(host);
     databases?.serve({
       commit: (commit, done) => host.commit(commit, done),
       confirm: (timeoutMs, done) => host.confirm(timeoutMs, done),
@@ -237,7 +260,7 @@ export class ServedGroup implements GroupService {
     const answers: { readonly member: MemberNumber; readonly reply: SqlReply | null }[] = [];
     if (others.length === 0) return done(answers);
     for (const [number, member] of others) {
-      this.#call('sql', member, request, request.budgetMs, (outcome) => {
+      this.#peers.call('sql', member, request, request.budgetMs, (outcome) => {
         answers.push({ member: number, reply: outcome.ok ? outcome.value : null });
         if (answers.length === others.length) done(answers);
       });
@@ -266,8 +289,8 @@ export class ServedGroup implements GroupService {
       const number = asked[at];
       const member = number === undefined ? undefined : host.members.get(number);
       if (number === undefined || member === undefined) return done(fail(last));
-      if (this.#isApartFrom(member)) return ask(at + 1, apart());
-      const connection = this.#connectionTo(member.name);
+      const connection = this.#peers.connectionTo(member);
+      if (connection === null) return ask(at + 1, apart());
       callPatiently({ connection, timers, workMs: COPY_MS, silenceMs }, 'copySql', request, (outcome) => {
         if (outcome.ok) {
           this.#withoutCopy.delete(number);
@@ -367,78 +390,31 @@ export class ServedGroup implements GroupService {
     if (this.#identity === null) return done();
     log.warn({ group: name }, `group ${name} went on without this member: barista group add takes it in again`);
     this.#identity = null;
+    this.#isLeaving = true;
+    this.#cancelTry();
+    this.#fault = null;
     this.#host?.stop();
     this.#host = null;
+    this.#network?.close();
     const storage = this.#storage;
     this.#storage = IN_MEMORY;
     this.#closeStorage(storage, () => {
       disk?.setAside();
+      this.#isLeaving = false;
       done();
     });
   }
 
-  #peers({ id, number: sender }: Identity): GroupPeers {
-    const outbox = new Outbox(this.#held, (receiver, member, messages, ended) =>
-      this.#call('tell', member, { id, sender, receiver, messages }, TELL_MS, (outcome) => {
-        ended();
-        if (this.#identity?.id !== id || this.#isApartFrom(member)) return;
-        if (outcome.ok && outcome.value.messages.length > 0) this.#takeMessages(receiver, outcome.value.messages);
-        if (!outcome.ok && outcome.error.code === 'ERR_RETIRED') this.#leave(() => undefined);
-      }),
-    );
-    return {
-      tell: (receiver, member, messages) => {
-        if (member === null || !this.#isApartFrom(member)) outbox.tell(receiver, member, messages);
-      },
-      agree: (leader, command, budgetMs, done) =>
-        this.#call('agree', leader, { ...decodeCommand(command), budgetMs }, budgetMs, done),
-      confirm: (leader, budgetMs, done) => this.#call('confirm', leader, undefined, budgetMs, done),
-      // The leader says by the end of the time what the request waits for.
-      sql: (leader, request, done) => this.#call('sql', leader, request, request.budgetMs + TELL_MS, done),
-      read: (leader, request, done) => this.#call('readNode', leader, request, request.budgetMs, done),
-      keep: (leader, client, budgetMs, done) => this.#call('keepSession', leader, { client, budgetMs }, budgetMs, done),
-    };
-  }
-
-  #call<Name extends GroupCallName>(
-    name: Name,
-    to: MemberEntry,
-    request: GroupCalls[Name][0],
-    timeoutMs: number,
-    done: Done<GroupCalls[Name][1]>,
-  ): void {
-    if (this.#isApartFrom(to)) return done(fail(apart()));
-    this.#connectionTo(to.name).call(name, request, timeoutMs, done as Done<never>);
-  }
-
-  #connectionTo(name: string): GroupConnection {
-    const { replica, address } = this.#memberNamed(name);
-    const at = nameAddress(address);
-    const known = this.#connections.get(replica);
-    if (known?.at === at) return known.connection;
-    known?.connection.close();
-    const connection = this.#parts.reach(replica, address);
-    this.#connections.set(replica, { at, connection });
-    return connection;
-  }
-
-  /** True if the members are not linked, and need it. */
-  #isApartFrom({ name }: MemberEntry): boolean {
-    return this.#parts.needsLinks && this.#parts.linkedAt(this.#memberNamed(name).replica) === null;
-  }
-
-  #memberNamed(name: string): Pick<GroupMember, 'replica' | 'address'> {
-    const named = this.#named.get(name) ?? (JSON.parse(name) as Named);
-    this.#named.set(name, named);
-    const [replica, host, port] = named;
-    return { replica, address: this.#parts.linkedAt(replica) ?? { host, port } };
+  get #peers(): MemberNetwork {
+    assert(this.#network !== null, 'a member has a network');
+    return this.#network;
   }
 
   /** The id of the replica that leads; null if this one does, or none is known. */
   #otherLeader(): string | null {
     const { leader = null, self, members } = this.#host ?? {};
     const member = leader === null || leader === self ? undefined : members?.get(leader);
-    return member === undefined ? null : this.#memberNamed(member.name).replica;
+    return member === undefined ? null : this.#peers.addresses.resolve(member).replica;
   }
 
   /** Has the member answer, if this replica is one. */
@@ -508,6 +484,7 @@ export class ServedGroup implements GroupService {
     const silences = host?.silences;
     const postgres = this.#parts.postgres?.() ?? null;
     const copying = this.#parts.databases?.copying ?? [];
+    const order = this.#identity === null ? this.#parts.order : (this.#identity.order ?? 'raft');
     done(
       succeed({
         group: this.#parts.name,
@@ -515,10 +492,10 @@ export class ServedGroup implements GroupService {
         number: this.#identity?.number ?? null,
         // A member without its disk hears nobody.
         leader: this.#fault === null ? (host?.leader ?? null) : null,
-        members: [...(host?.members ?? [])].map(([number, { part, name }]) => ({
+        members: [...(host?.members ?? [])].map(([number, member]) => ({
           number,
-          part,
-          ...this.#memberNamed(name),
+          part: member.part,
+          ...this.#peers.addresses.resolve(member),
         })),
         applied: host?.applied ?? 0,
         progress: [...(host?.matches ?? [])].map(([number, index]) => {
@@ -531,13 +508,15 @@ export class ServedGroup implements GroupService {
         ...(this.#fault === null ? {} : { fault: this.#fault.code }),
         ...(postgres === null ? {} : { postgres }),
         ...(copying.length === 0 ? {} : { copying }),
+        ...(order === undefined ? {} : { order }),
+        version: GROUP_VERSION,
       }),
     );
   }
 
   changeMembers(members: readonly GroupMember[], done: Done<number>): void {
     this.#withHost(done, (host) => {
-      const index = host.change(membersOf(members));
+      const index = host.change(this.#peers.addresses.toLog(members, host.members));
       if (index !== null) return done(succeed(index));
       const message = host.isLeader
         ? 'another change of the members is under way'
@@ -561,12 +540,13 @@ export class ServedGroup implements GroupService {
     });
   }
 
-  tell({ id, sender, receiver, messages }: TellRequest, done: Done<TellReply>, principal: Principal = ANYBODY): void {
+  tell(request: TellRequest, done: Done<TellReply>, principal: Principal = ANYBODY): void {
+    const { id, sender, receiver } = request;
     const identity = this.#identity;
     const member = this.#host?.members.get(sender);
-    if (member !== undefined && this.#isApartFrom(member)) return done(fail(apart()));
+    if (member !== undefined && this.#peers.isApartFrom(member)) return done(fail(apart()));
     if (principal.kind === 'replica' && member !== undefined) {
-      const { replica } = this.#memberNamed(member.name);
+      const { replica } = this.#peers.addresses.resolve(member);
       if (replica !== givenNameOf(principal.id as ReplicaId)) {
         return done(
           fail(new BaristaError('ERR_DENIED', `replica ${principal.id} is not member ${sender} of the group`)),
@@ -581,20 +561,7 @@ export class ServedGroup implements GroupService {
       const message = `member ${receiver} of that group is not here`;
       return done(fail(new BaristaError('ERR_GROUP', message, { advice: 'barista group replace adds it anew.' })));
     }
-    const wrong = this.#takeMessages(sender, messages);
-    if (wrong !== null) done(fail(wrong));
-    else this.#held.hold(sender, member !== undefined, done);
-  }
-
-  #takeMessages(sender: MemberNumber, messages: Uint8Array): BaristaError | null {
-    let told: readonly Message[];
-    try {
-      told = decodeMessages(messages);
-    } catch (thrown) {
-      return new BaristaError('ERR_PROTOCOL', `these are no messages of a member: ${messageOf(thrown)}`);
-    }
-    this.#host?.told(sender, told);
-    return null;
+    this.#peers.receive(request, done);
   }
 
   confirm(_: undefined, done: Done<number>): void {
@@ -640,21 +607,7 @@ function noData(): BaristaError {
   return new BaristaError('ERR_GROUP', 'this member is a witness, which holds no data', { advice });
 }
 
-function apart(): BaristaError {
-  return new BaristaError('ERR_CONN', 'the link to that member is cut');
-}
-
 /** The members after the last entry of the log. */
 function membersIn({ snapshot, entries }: GroupRecords): Members {
   return entries.findLast(({ members }) => members !== null)?.members ?? snapshot.members;
-}
-
-/** The members as the log has them, each with a name that tells where it is reached. */
-function membersOf(members: readonly GroupMember[]): Members {
-  return new Map(
-    members.map(({ number, part, replica, address: { host, port } }) => [
-      number,
-      { part, name: JSON.stringify([replica, host, port]) },
-    ]),
-  );
 }

@@ -1,13 +1,16 @@
 import type { Part } from '../consensus/entry.js';
+import type { OrderName } from '../consensus/order.js';
 import type {
   AgreeRequest,
   FoundRequest,
   GroupMember,
   GroupStatus,
+  MemberAddress,
   MemberProgress,
   NodeReply,
   NodeRequest,
   PostgresState,
+  Probe,
   RescueRequest,
   TellReply,
   TellRequest,
@@ -53,6 +56,12 @@ const part: Codec<Part> = enumeration<Part>('MemberPart', {
   voter: ['VOTER', 1],
   witness: ['WITNESS', 2],
   learner: ['LEARNER', 3],
+});
+
+const order: Codec<OrderName> = enumeration<OrderName>('GroupOrder', {
+  raft: ['RAFT', 1],
+  vr: ['VR', 2],
+  paxos: ['PAXOS', 3],
 });
 
 const fault: Codec<NodeFault> = enumeration<NodeFault>('NodeFault', {
@@ -278,8 +287,28 @@ export const groupState: Codec<GroupStatus> = structOf<GroupStatus>('GroupState'
   .optional(11, 'postgres', postgresState, (state) => state.postgres ?? null)
   .optional(12, 'lastEpoch', time, (state) => state.lastEpoch ?? null)
   .optional(13, 'copying', list(clusterName), (state) => state.copying ?? null)
+  .optional(14, 'order', order, (state) => state.order ?? null)
+  .optional(15, 'version', count, (state) => state.version ?? null)
+  .optional(16, 'requiredVersion', count, (state) => state.requiredVersion ?? null)
   .build(
-    (group, id, number, leader, members, applied, progress, last, fault, flushMs, postgres, lastEpoch, copying) => ({
+    (
+      group,
+      id,
+      number,
+      leader,
+      members,
+      applied,
+      progress,
+      last,
+      fault,
+      flushMs,
+      postgres,
+      lastEpoch,
+      copying,
+      order,
+      version,
+      requiredVersion,
+    ) => ({
       group,
       id,
       number,
@@ -293,6 +322,9 @@ export const groupState: Codec<GroupStatus> = structOf<GroupStatus>('GroupState'
       ...(postgres === null ? {} : { postgres }),
       ...(lastEpoch === null ? {} : { lastEpoch }),
       ...(copying === null ? {} : { copying }),
+      ...(order === null ? {} : { order }),
+      ...(version === null ? {} : { version }),
+      ...(requiredVersion === null ? {} : { requiredVersion }),
     }),
   );
 
@@ -301,7 +333,8 @@ export const foundRequest: Codec<FoundRequest> = structOf<FoundRequest>('FoundRe
   .required(2, 'id', clusterName, (request) => request.id)
   .required(3, 'number', time, (request) => request.number)
   .required(4, 'members', list(groupMember), (request) => request.members)
-  .build((group, id, number, members) => ({ group, id, number, members }));
+  .optional(5, 'order', order, (request) => request.order ?? null)
+  .build((group, id, number, members, order) => ({ group, id, number, members, ...(order === null ? {} : { order }) }));
 
 export const membersRequest: Codec<readonly GroupMember[]> = structOf<readonly GroupMember[]>('MembersRequest')
   .required(1, 'members', list(groupMember), (members) => members)
@@ -324,13 +357,37 @@ export const logPlace: Codec<number> = structOf<number>('LogPlace')
   .required(1, 'index', time, (index) => index)
   .build((index) => index);
 
+const memberAddress: Codec<MemberAddress> = structOf<MemberAddress>('MemberAddress')
+  .required(1, 'replica', replicaId as Codec<string>, (member) => member.replica)
+  .required(2, 'host', host, (member) => member.address.host)
+  .required(3, 'port', port, (member) => member.address.port)
+  .required(4, 'moves', count, (member) => member.moves)
+  .build((replica, host, port, moves) => ({ replica, address: { host, port }, moves }));
+
+const probe: Codec<Probe> = structOf<Probe>('MemberProbe')
+  .required(1, 'version', count, (probe) => probe.version)
+  .required(2, 'addresses', list(memberAddress), (probe) => probe.addresses)
+  .required(3, 'unreachable', list(time), (probe) => probe.unreachable)
+  .optional(4, 'dialedHost', host, (probe) => probe.dialed?.host ?? null)
+  .optional(5, 'dialedPort', port, (probe) => probe.dialed?.port ?? null)
+  .build((version, addresses, unreachable, host, port) => ({
+    version,
+    addresses,
+    unreachable,
+    ...(host === null || port === null ? {} : { dialed: { host, port } }),
+  }));
+
 export const tellRequest: Codec<TellRequest> = structOf<TellRequest>('TellRequest')
   .required(1, 'id', clusterName, (request) => request.id)
   .required(2, 'sender', time, (request) => request.sender)
   .required(3, 'receiver', time, (request) => request.receiver)
   .required(4, 'messages', bytes, (request) => request.messages)
-  .build((id, sender, receiver, messages) => ({ id, sender, receiver, messages }));
+  .optional(5, 'probe', probe, (request) => request.probe ?? null)
+  .build((id, sender, receiver, messages, probe) =>
+    probe === null ? { id, sender, receiver, messages } : { id, sender, receiver, messages, probe },
+  );
 
 export const tellReply: Codec<TellReply> = structOf<TellReply>('TellReply')
   .optional(1, 'messages', bytes, ({ messages }) => (messages.length === 0 ? null : messages))
-  .build((messages) => ({ messages: messages ?? new Uint8Array() }));
+  .optional(2, 'probe', probe, (reply) => reply.probe ?? null)
+  .build((messages, probe) => ({ messages: messages ?? new Uint8Array(), ...(probe === null ? {} : { probe }) }));

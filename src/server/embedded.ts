@@ -11,6 +11,7 @@ import type { HistoryKind } from '../bayou/messages.js';
 import type { ClockKind, TieBreak } from '../bayou/write.js';
 import type { Bundles } from '../bundle/library.js';
 import { RoutedStore } from '../bundle/routed-store.js';
+import { ORDER_NAMES } from '../consensus/order.js';
 import { Procedures } from '../machine/procedures.js';
 import { checkOptions, kindName, type OptionNames } from '../session/arguments.js';
 import type { Group } from '../session/group/group.js';
@@ -85,6 +86,11 @@ export interface OpenOptions {
    * `client.foundGroup()` or `barista group found`. Default: none.
    */
   readonly group?: string;
+  /**
+   * The leader election protocol of the group: Raft, Viewstamped Replication or Multi-Paxos. It is fixed when the group is
+   * founded. Default: the group's, and `raft` for a new group.
+   */
+  readonly order?: 'raft' | 'vr' | 'paxos';
   /** True to keep the SQL databases of the group too. All of its members do, or none. Default: false. */
   readonly sql?: boolean;
   /** Merge procedures that the replica knows from the start. */
@@ -112,6 +118,7 @@ const OPEN_OPTIONS: OptionNames<OpenOptions> = {
   newIncarnation: true,
   tls: true,
   group: true,
+  order: true,
   sql: true,
   procedures: true,
   log: true,
@@ -176,6 +183,7 @@ export async function openReplica(options: OpenOptions): Promise<EmbeddedReplica
     hasMaster: false,
     tls: options.tls ?? null,
     group: options.group,
+    order: options.order === undefined ? undefined : oneOf('order', options.order, ORDER_NAMES),
     sql: options.sql === true,
     procedures,
     log,
@@ -241,7 +249,7 @@ function checkTypes(options: OpenOptions): void {
   }
 }
 
-function addressesOf({ listen, peers = [], advertise, group, sql }: OpenOptions): {
+function addressesOf({ listen, peers = [], advertise, group, order, sql }: OpenOptions): {
   readonly listen: Address | null;
   readonly peers: readonly Address[];
   readonly advertised: Address | null;
@@ -251,6 +259,9 @@ function addressesOf({ listen, peers = [], advertise, group, sql }: OpenOptions)
   }
   if (sql === true && group === undefined) {
     throw new BaristaError('ERR_OPTION', 'the SQL databases belong to a group: openReplica({ group, sql: true })');
+  }
+  if (order !== undefined && group === undefined) {
+    throw new BaristaError('ERR_OPTION', 'order needs a group: openReplica({ group, order })');
   }
   if (group !== undefined && listen === undefined) {
     throw new BaristaError('ERR_OPTION', 'a replica of a group must listen: the other members ask it');

@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto';
 import type { Address } from '../base/address.js';
 import { checkId } from '../base/checks.js';
-import { type BaristaError, toBaristaError } from '../base/errors.js';
+import { BaristaError, toBaristaError } from '../base/errors.js';
 import { type Origin, originOf, type ReplicaId } from '../base/ids.js';
 import { COMPACT_PERIOD_MS } from '../base/limits.js';
 import type { Log } from '../base/log.js';
@@ -12,13 +12,14 @@ import type { Status } from '../bayou/admin-messages.js';
 import type { Answering } from '../bayou/calls.js';
 import { PROTOCOL_VERSION } from '../bayou/messages.js';
 import { Replica } from '../bayou/replica.js';
+import type { OrderName } from '../consensus/order.js';
 import { Driver, served } from '../driver/driver.js';
 import { LinkKeeper, type Peer } from '../driver/link-keeper.js';
 import { StallWatch } from '../driver/loop/flush-gate.js';
 import { DEFAULT_SETTINGS } from '../driver/settings.js';
 import type { BaristaSqlPorts, RunningBaristaSql } from '../gateways/barista-sql/start.js';
 import { type GroupService, type GroupStatus, NO_GROUP } from '../group/calls.js';
-import type { GroupDatabases } from '../group/ports.js';
+import type { GroupDatabases, Locate } from '../group/ports.js';
 import { ServedGroup } from '../group/served-group.js';
 import { type KvOperation, kvMachineWith } from '../machine/kv.js';
 import type { Procedures } from '../machine/procedures.js';
@@ -70,6 +71,8 @@ export interface ReplicaOptions extends DataOptions {
   readonly tls?: TlsOptions | null;
   /** The name of the group that the replica takes part in, besides its own store; absent: none. */
   readonly group?: string | undefined;
+  /** The leader election protocol that the group must have; absent: any, and `raft` for a new group. */
+  readonly order?: OrderName | undefined;
   /** True if the replica also keeps the SQL databases of the group. */
   readonly sql?: boolean | undefined;
   /** The port, beside that of `listen`, that answers metaDR's clients from the tree of the group; absent: none. */
@@ -184,6 +187,12 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
   const groupName = options.group ?? (options.hasMaster ? cluster : undefined);
   const databases = options.sql === true ? await openDatabases(options.dataDir, log) : undefined;
   const groupDisk = options.dataDir === null ? null : new FileGroupDisk(options.dataDir);
+  const locate: Locate = (peer, done) => {
+    const own = options.advertised ?? listener?.address;
+    if (own === undefined) done(fail(new BaristaError('ERR_CONN', 'the replica does not listen yet')));
+    else if (peer === null) done(succeed(own));
+    else reachedFrom(peer, own, done);
+  };
   const group =
     groupName === undefined
       ? null
@@ -193,6 +202,8 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
           reach: (expects, address) => new ReplicaConnection({ address, secure, expects }),
           linkedAt: (replica) => driver.linkTo(replica as ReplicaId)?.address ?? null,
           needsLinks: options.hasMaster,
+          locate: options.hasMaster ? undefined : locate,
+          order: options.order,
           clock: { now: steadyMs },
           timers: systemTimers,
           random: { below: (limit) => randomInt(limit) },

@@ -3,6 +3,7 @@ import { checkId } from '../base/checks.js';
 import { BaristaError } from '../base/errors.js';
 import type { ReplicaId } from '../base/ids.js';
 import type { Log } from '../base/log.js';
+import type { OrderName } from '../consensus/order.js';
 import type { BaristaSqlPorts } from '../gateways/barista-sql/start.js';
 import { Procedures } from '../machine/procedures.js';
 import type { Listener } from '../rpc/server.js';
@@ -38,6 +39,8 @@ export interface ServerOptions extends DataOptions {
   readonly logLevel: LogLevel;
   /** The name of the group that the replica takes part in; absent: none. */
   readonly group?: string | undefined;
+  /** The leader election protocol that the group must have; absent: any, and `raft` for a new group. */
+  readonly order?: OrderName | undefined;
   /** True if it also keeps the SQL databases of the group. */
   readonly sql?: boolean;
   /** The port that answers metaDR's clients from the tree of the group; absent: none. Port 0: the system picks one. */

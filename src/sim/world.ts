@@ -3,7 +3,6 @@ import type { ReplicaId } from '../base/ids.js';
 import { pickOf, type Random, seededRandom } from '../base/random.js';
 import { type ClusterTerms, PROTOCOL_VERSION } from '../bayou/messages.js';
 import type { HistoryEvent, LifeEvent } from '../check/history.js';
-import { MULTI_PAXOS, type Order, RAFT, VIEWSTAMPED } from '../consensus/order.js';
 import { DEFAULT_SETTINGS, type DriverSettings } from '../driver/settings.js';
 import { kvMachineWith } from '../machine/kv.js';
 import type { Procedures } from '../machine/procedures.js';
@@ -15,7 +14,7 @@ import { drawLimits, GroupOperator } from './group/operator.js';
 import type { SimDatabases } from './group/sim-databases.js';
 import { Network } from './network.js';
 import { stateOf } from './observe.js';
-import type { GroupOrder, Plan } from './plan.js';
+import type { Plan } from './plan.js';
 import { Recorder } from './recorder.js';
 import { REPLICA_CALLS, type ReplicaHost, type ReplicaNetwork } from './replica-calls.js';
 import { Scheduler } from './scheduler.js';
@@ -26,7 +25,6 @@ import { SIM_LIMITS } from './small-limits.js';
 /** The longest time, in milliseconds, until the operator reacts to a problem. */
 const OPERATOR_MS_MAX = 20_000;
 
-const ORDERS = { raft: RAFT, vr: VIEWSTAMPED, paxos: MULTI_PAXOS } as const satisfies Record<GroupOrder, Order>;
 /** Derives the seed of all that concerns a group from that of the plan. */
 const GROUPING = 0x960c9;
 
@@ -94,7 +92,7 @@ export class World {
     const machines = (): readonly SimMachine[] => [...this.machines.values()];
     const { recorder, network, scheduler } = this;
     const grouping = seededRandom(plan.seed ^ GROUPING);
-    this.#groupSpec = plan.group === 'none' ? null : { order: ORDERS[plan.group], limits: drawLimits(grouping) };
+    this.#groupSpec = plan.group === 'none' ? null : { order: plan.group, limits: drawLimits(grouping) };
     for (const id of plan.replicas) this.#join(id);
     this.group = plan.group === 'none' ? null : new GroupOperator({ scheduler, recorder, machines });
     const observer = new GroupObserver(recorder);

@@ -97,6 +97,7 @@ test('every option of a replica and of a cluster can be a setting', async () => 
     'metrics-host': 'm',
     'log-level': 'warn',
     group: 'shop',
+    order: 'vr',
   };
   const flags = Object.entries(texts).flatMap(([name, text]) => [`--${name}`, text]);
   const said = await run(['server', ...flags]);

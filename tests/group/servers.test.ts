@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { rmSync } from 'node:fs';
+import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { execa } from 'execa';
@@ -71,6 +71,16 @@ test('a member whose addition was cut short is counted once it is added again', 
   expect(await barista('group', 'add', address)).toBe('replica e takes part in group shop');
   expect(partOf((await status()).members)).toBe('voter');
   expect(await barista('group', 'add', address)).toContain('replica e is a member already');
+  expect(await barista('group', 'remove', 'e')).toContain('is no member');
+});
+
+test('a removed member is added again, and its old log is set aside', async () => {
+  const address = `127.0.0.1:${servers.running.get('e').port}`;
+  expect(await barista('group', 'add', address)).toBe('replica e takes part in group shop');
+  expect(await barista('tree', 'get', '/config', '--here', '--at', address)).toBe('blue');
+  expect(
+    readdirSync(join(servers.folder, 'e'), { recursive: true }).filter((name) => name.endsWith('member.json')),
+  ).toHaveLength(2);
   expect(await barista('group', 'remove', 'e')).toContain('is no member');
 });
 

@@ -16,7 +16,7 @@ export const IDS = ['a', 'b', 'c'];
 
 /** Three replicas on virtual time, which form the group `g` with the id `x`. */
 export class SimMembers {
-  constructor(limits = GROUP_LIMITS) {
+  constructor(limits = GROUP_LIMITS, order = undefined) {
     this.world = new World();
     this.limits = limits;
     /** By id, the calls that a disk has yet to answer. Disks that are not here answer at once. */
@@ -24,9 +24,12 @@ export class SimMembers {
     this.clientTime = 0;
     this.disks = new Map(IDS.map((id, i) => [id, this.diskOf(id, i)]));
     this.lines = new Map();
+    /** By id, the replicas that its store is linked with. */
+    this.links = new Map();
     for (const id of IDS) this.start(id);
     const members = IDS.map((id, i) => ({ number: i + 1, part: 'voter', replica: id, address: this.addressOf(id) }));
-    for (const [i, id] of IDS.entries()) this.ask(id, 'found', { group: 'g', id: 'x', number: i + 1, members });
+    this.founding = { group: 'g', id: 'x', ...(order === undefined ? {} : { order }) };
+    for (const [i, id] of IDS.entries()) this.ask(id, 'found', { ...this.founding, number: i + 1, members });
     this.put('a');
   }
 
@@ -41,7 +44,7 @@ export class SimMembers {
     return this.world.network.host(id).address;
   }
 
-  start(id) {
+  start(id, more = {}) {
     startReplica(this.world.network.host(id), {
       origin: originOf(id, 1),
       terms: TERMS,
@@ -51,8 +54,10 @@ export class SimMembers {
       group: {
         name: 'g',
         disk: new SimGroupDisk(this.disks.get(id), (data) => crc32(data)),
-        random: seededRandom(1),
+        random: seededRandom(id.charCodeAt(0)),
         limits: this.limits,
+        linkedAt: (other) => (this.links.get(id)?.includes(other) ? this.addressOf(other) : null),
+        ...more,
       },
     });
     if (!this.lines.has(id)) this.lines.set(id, this.world.network.host('client').connect(this.addressOf(id)));
@@ -73,7 +78,7 @@ export class SimMembers {
     const number = Math.max(...members.map((member) => member.number)) + 1;
     this.disks.set(id, this.diskOf(id, number));
     this.start(id);
-    this.ask(id, 'found', { group: 'g', id: 'x', number, members });
+    this.ask(id, 'found', { ...this.founding, number, members });
     const learner = { number, part: 'learner', replica: id, address: this.addressOf(id) };
     this.ask(leader, 'changeMembers', [...members, learner]);
     return learner;
@@ -83,6 +88,12 @@ export class SimMembers {
   kill(id) {
     this.world.network.host(id).end();
     this.disks.get(id).crash();
+  }
+
+  /** Gives a machine another address. Only the client is told. */
+  move(id) {
+    this.world.network.move(this.world.network.host(id));
+    this.lines.set(id, this.world.network.host('client').connect(this.addressOf(id)));
   }
 
   try(id, name, request) {

@@ -25,6 +25,18 @@ test.each(GROUP_ORDERS)(
   },
 );
 
+test.each(['moved-host', 'hidden-host'])(
+  'a group stays available and consistent with a %s',
+  (fault) => {
+    for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+      const group = GROUP_ORDERS[seed % GROUP_ORDERS.length];
+      const plan = generatePlan(seed, { replicas: 3, clients: 3, hours: 0.2, faults: [fault, 'crash'], group });
+      expect(judge(plan, { checksum: (bytes) => crc32(bytes) }).violations, `seed ${seed}`).toEqual([]);
+    }
+  },
+  600_000,
+);
+
 test('a member whose log has a flipped bit is replaced, and the group loses nothing', () => {
   const plan = generatePlan(1, { replicas: 5, clients: 4, hours: 0.2, faults: ['bit-flip', 'crash'], group: 'raft' });
   expect(plan.actions.some(({ action }) => action.kind === 'disk' && action.fault.kind === 'flip')).toBe(true);

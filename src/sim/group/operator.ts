@@ -198,7 +198,9 @@ export class GroupOperator {
       if (members.some((member) => member.replica === replica) || machine?.group == null || machine.isAside) continue;
       if (machine.groupNumber !== null) {
         // It was a member before, and has promised things under its old number.
-        machine.forgetGroup();
+        const { group } = machine;
+        if (machine.isGroupDamaged) machine.forgetGroup();
+        else machine.ask(() => group.leave(GROUP_NAME, () => undefined));
         continue;
       }
       const added = this.#memberOn(machine, wanted === 'voter' ? 'learner' : wanted);

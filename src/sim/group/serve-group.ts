@@ -1,7 +1,8 @@
 import type { Address } from '../../base/address.js';
 import { type Log, SILENT_LOG } from '../../base/log.js';
+import { succeed } from '../../base/outcome.js';
 import type { Random } from '../../base/random.js';
-import type { Order } from '../../consensus/order.js';
+import type { OrderName } from '../../consensus/order.js';
 import type { GroupLimits } from '../../group/host.js';
 import type { GroupDatabases, GroupDisk } from '../../group/ports.js';
 import { ServedGroup } from '../../group/served-group.js';
@@ -14,7 +15,7 @@ export interface SimGroupSpec {
   readonly random: Random;
   readonly linkedAt?: (replica: string) => Address | null;
   readonly needsLinks?: boolean;
-  readonly order?: Order;
+  readonly order?: OrderName;
   readonly limits?: GroupLimits;
   readonly log?: Log;
   readonly databases?: GroupDatabases | undefined;
@@ -32,6 +33,7 @@ export function serveGroup(host: ReplicaHost, spec: SimGroupSpec): ServedGroup {
     log: SILENT_LOG,
     ...spec,
     reach: (_replica, address) => host.connect(address),
+    locate: spec.needsLinks === true ? undefined : (_peer, done) => done(succeed(host.address)),
     clock: { now: () => process.steadyMs },
     timers: process,
   });

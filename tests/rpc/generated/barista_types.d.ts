@@ -136,6 +136,15 @@ declare enum PostgresRole {
   PREPARES = 4,
 }
 
+/**
+ * The leader election protocol of a group.
+ */
+declare enum GroupOrder {
+  RAFT = 1,
+  VR = 2,
+  PAXOS = 3,
+}
+
 declare enum SqlKind {
   READ = 1,
   RUN = 2,
@@ -1607,8 +1616,11 @@ declare class GroupState {
     public postgres?: PostgresState;
     public lastEpoch?: Int64;
     public copying?: string[];
+    public order?: GroupOrder;
+    public version?: number;
+    public requiredVersion?: number;
 
-      constructor(args?: { group: string; id?: string; number?: Int64; leader?: Int64; members: GroupMember[]; applied: Int64; progress: MemberProgress[]; last?: Int64; fault?: string; flushMs?: number; postgres?: PostgresState; lastEpoch?: Int64; copying?: string[]; });
+      constructor(args?: { group: string; id?: string; number?: Int64; leader?: Int64; members: GroupMember[]; applied: Int64; progress: MemberProgress[]; last?: Int64; fault?: string; flushMs?: number; postgres?: PostgresState; lastEpoch?: Int64; copying?: string[]; order?: GroupOrder; version?: number; requiredVersion?: number; });
   }
 
 declare class MemberProgress {
@@ -1627,8 +1639,9 @@ declare class FoundRequest {
     public id: string;
     public number: Int64;
     public members: GroupMember[];
+    public order?: GroupOrder;
 
-      constructor(args?: { group: string; id: string; number: Int64; members: GroupMember[]; });
+      constructor(args?: { group: string; id: string; number: Int64; members: GroupMember[]; order?: GroupOrder; });
   }
 
 /**
@@ -1669,6 +1682,31 @@ declare class LogPlace {
   }
 
 /**
+ * The address that a member announced after a move.
+ */
+declare class MemberAddress {
+    public replica: string;
+    public host: string;
+    public port: number;
+    public moves: number;
+
+      constructor(args?: { replica: string; host: string; port: number; moves: number; });
+  }
+
+/**
+ * The state that members exchange periodically, with or without a leader.
+ */
+declare class MemberProbe {
+    public version: number;
+    public addresses: MemberAddress[];
+    public unreachable: Int64[];
+    public dialedHost?: string;
+    public dialedPort?: number;
+
+      constructor(args?: { version: number; addresses: MemberAddress[]; unreachable: Int64[]; dialedHost?: string; dialedPort?: number; });
+  }
+
+/**
  * Messages between members, in an encoding of their own: docs/protocol/groups.md says how versions of it meet.
  */
 declare class TellRequest {
@@ -1676,14 +1714,16 @@ declare class TellRequest {
     public sender: Int64;
     public receiver: Int64;
     public messages: Buffer;
+    public probe?: MemberProbe;
 
-      constructor(args?: { id: string; sender: Int64; receiver: Int64; messages: Buffer; });
+      constructor(args?: { id: string; sender: Int64; receiver: Int64; messages: Buffer; probe?: MemberProbe; });
   }
 
 declare class TellReply {
     public messages?: Buffer;
+    public probe?: MemberProbe;
 
-      constructor(args?: { messages?: Buffer; });
+      constructor(args?: { messages?: Buffer; probe?: MemberProbe; });
   }
 
 /**

@@ -133,6 +133,14 @@ ttypes.PostgresRole = {
   '4' : 'PREPARES',
   'PREPARES' : 4
 };
+ttypes.GroupOrder = {
+  '1' : 'RAFT',
+  'RAFT' : 1,
+  '2' : 'VR',
+  'VR' : 2,
+  '3' : 'PAXOS',
+  'PAXOS' : 3
+};
 ttypes.SqlKind = {
   '1' : 'READ',
   'READ' : 1,
@@ -13604,6 +13612,9 @@ const GroupState = module.exports.GroupState = class {
     this.postgres = null;
     this.lastEpoch = null;
     this.copying = null;
+    this.order = null;
+    this.version = null;
+    this.requiredVersion = null;
     if (args) {
       if (args.group !== undefined && args.group !== null) {
         this.group = args.group;
@@ -13651,6 +13662,15 @@ const GroupState = module.exports.GroupState = class {
       }
       if (args.copying !== undefined && args.copying !== null) {
         this.copying = Thrift.copyList(args.copying, [null]);
+      }
+      if (args.order !== undefined && args.order !== null) {
+        this.order = args.order;
+      }
+      if (args.version !== undefined && args.version !== null) {
+        this.version = args.version;
+      }
+      if (args.requiredVersion !== undefined && args.requiredVersion !== null) {
+        this.requiredVersion = args.requiredVersion;
       }
     }
   }
@@ -13783,6 +13803,27 @@ const GroupState = module.exports.GroupState = class {
           input.skip(ftype);
         }
         break;
+        case 14:
+        if (ftype == Thrift.Type.I32) {
+          this.order = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 15:
+        if (ftype == Thrift.Type.I32) {
+          this.version = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 16:
+        if (ftype == Thrift.Type.I32) {
+          this.requiredVersion = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -13878,6 +13919,21 @@ const GroupState = module.exports.GroupState = class {
         }
       }
       output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.order !== null && this.order !== undefined) {
+      output.writeFieldBegin('order', Thrift.Type.I32, 14);
+      output.writeI32(this.order);
+      output.writeFieldEnd();
+    }
+    if (this.version !== null && this.version !== undefined) {
+      output.writeFieldBegin('version', Thrift.Type.I32, 15);
+      output.writeI32(this.version);
+      output.writeFieldEnd();
+    }
+    if (this.requiredVersion !== null && this.requiredVersion !== undefined) {
+      output.writeFieldBegin('requiredVersion', Thrift.Type.I32, 16);
+      output.writeI32(this.requiredVersion);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -13977,6 +14033,7 @@ const FoundRequest = module.exports.FoundRequest = class {
     this.id = null;
     this.number = null;
     this.members = null;
+    this.order = null;
     if (args) {
       if (args.group !== undefined && args.group !== null) {
         this.group = args.group;
@@ -13997,6 +14054,9 @@ const FoundRequest = module.exports.FoundRequest = class {
         this.members = Thrift.copyList(args.members, [ttypes.GroupMember]);
       } else {
         throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field members is unset!');
+      }
+      if (args.order !== undefined && args.order !== null) {
+        this.order = args.order;
       }
     }
   }
@@ -14048,6 +14108,13 @@ const FoundRequest = module.exports.FoundRequest = class {
           input.skip(ftype);
         }
         break;
+        case 5:
+        if (ftype == Thrift.Type.I32) {
+          this.order = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -14084,6 +14151,11 @@ const FoundRequest = module.exports.FoundRequest = class {
         }
       }
       output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.order !== null && this.order !== undefined) {
+      output.writeFieldBegin('order', Thrift.Type.I32, 5);
+      output.writeI32(this.order);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -14393,12 +14465,268 @@ const LogPlace = module.exports.LogPlace = class {
   }
 
 };
+const MemberAddress = module.exports.MemberAddress = class {
+  constructor(args) {
+    this.replica = null;
+    this.host = null;
+    this.port = null;
+    this.moves = null;
+    if (args) {
+      if (args.replica !== undefined && args.replica !== null) {
+        this.replica = args.replica;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field replica is unset!');
+      }
+      if (args.host !== undefined && args.host !== null) {
+        this.host = args.host;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field host is unset!');
+      }
+      if (args.port !== undefined && args.port !== null) {
+        this.port = args.port;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field port is unset!');
+      }
+      if (args.moves !== undefined && args.moves !== null) {
+        this.moves = args.moves;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field moves is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRING) {
+          this.replica = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.STRING) {
+          this.host = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.I32) {
+          this.port = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.I32) {
+          this.moves = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('MemberAddress');
+    if (this.replica !== null && this.replica !== undefined) {
+      output.writeFieldBegin('replica', Thrift.Type.STRING, 1);
+      output.writeString(this.replica);
+      output.writeFieldEnd();
+    }
+    if (this.host !== null && this.host !== undefined) {
+      output.writeFieldBegin('host', Thrift.Type.STRING, 2);
+      output.writeString(this.host);
+      output.writeFieldEnd();
+    }
+    if (this.port !== null && this.port !== undefined) {
+      output.writeFieldBegin('port', Thrift.Type.I32, 3);
+      output.writeI32(this.port);
+      output.writeFieldEnd();
+    }
+    if (this.moves !== null && this.moves !== undefined) {
+      output.writeFieldBegin('moves', Thrift.Type.I32, 4);
+      output.writeI32(this.moves);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const MemberProbe = module.exports.MemberProbe = class {
+  constructor(args) {
+    this.version = null;
+    this.addresses = null;
+    this.unreachable = null;
+    this.dialedHost = null;
+    this.dialedPort = null;
+    if (args) {
+      if (args.version !== undefined && args.version !== null) {
+        this.version = args.version;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field version is unset!');
+      }
+      if (args.addresses !== undefined && args.addresses !== null) {
+        this.addresses = Thrift.copyList(args.addresses, [ttypes.MemberAddress]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field addresses is unset!');
+      }
+      if (args.unreachable !== undefined && args.unreachable !== null) {
+        this.unreachable = Thrift.copyList(args.unreachable, [null]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field unreachable is unset!');
+      }
+      if (args.dialedHost !== undefined && args.dialedHost !== null) {
+        this.dialedHost = args.dialedHost;
+      }
+      if (args.dialedPort !== undefined && args.dialedPort !== null) {
+        this.dialedPort = args.dialedPort;
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.I32) {
+          this.version = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.LIST) {
+          this.addresses = [];
+          const _rtmp3391 = input.readListBegin();
+          const _size390 = _rtmp3391.size || 0;
+          for (let _i392 = 0; _i392 < _size390; ++_i392) {
+            let elem393 = null;
+            elem393 = new ttypes.MemberAddress();
+            elem393.read(input);
+            this.addresses.push(elem393);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.LIST) {
+          this.unreachable = [];
+          const _rtmp3395 = input.readListBegin();
+          const _size394 = _rtmp3395.size || 0;
+          for (let _i396 = 0; _i396 < _size394; ++_i396) {
+            let elem397 = null;
+            elem397 = input.readI64();
+            this.unreachable.push(elem397);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.STRING) {
+          this.dialedHost = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 5:
+        if (ftype == Thrift.Type.I32) {
+          this.dialedPort = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('MemberProbe');
+    if (this.version !== null && this.version !== undefined) {
+      output.writeFieldBegin('version', Thrift.Type.I32, 1);
+      output.writeI32(this.version);
+      output.writeFieldEnd();
+    }
+    if (this.addresses !== null && this.addresses !== undefined) {
+      output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
+      output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
+      for (let iter398 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter398)) {
+          iter398 = this.addresses[iter398];
+          iter398.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.unreachable !== null && this.unreachable !== undefined) {
+      output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
+      output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
+      for (let iter399 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter399)) {
+          iter399 = this.unreachable[iter399];
+          output.writeI64(iter399);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.dialedHost !== null && this.dialedHost !== undefined) {
+      output.writeFieldBegin('dialedHost', Thrift.Type.STRING, 4);
+      output.writeString(this.dialedHost);
+      output.writeFieldEnd();
+    }
+    if (this.dialedPort !== null && this.dialedPort !== undefined) {
+      output.writeFieldBegin('dialedPort', Thrift.Type.I32, 5);
+      output.writeI32(this.dialedPort);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
 const TellRequest = module.exports.TellRequest = class {
   constructor(args) {
     this.id = null;
     this.sender = null;
     this.receiver = null;
     this.messages = null;
+    this.probe = null;
     if (args) {
       if (args.id !== undefined && args.id !== null) {
         this.id = args.id;
@@ -14419,6 +14747,9 @@ const TellRequest = module.exports.TellRequest = class {
         this.messages = args.messages;
       } else {
         throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field messages is unset!');
+      }
+      if (args.probe !== undefined && args.probe !== null) {
+        this.probe = new ttypes.MemberProbe(args.probe);
       }
     }
   }
@@ -14461,6 +14792,14 @@ const TellRequest = module.exports.TellRequest = class {
           input.skip(ftype);
         }
         break;
+        case 5:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.probe = new ttypes.MemberProbe();
+          this.probe.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -14492,6 +14831,11 @@ const TellRequest = module.exports.TellRequest = class {
       output.writeBinary(this.messages);
       output.writeFieldEnd();
     }
+    if (this.probe !== null && this.probe !== undefined) {
+      output.writeFieldBegin('probe', Thrift.Type.STRUCT, 5);
+      this.probe.write(output);
+      output.writeFieldEnd();
+    }
     output.writeFieldStop();
     output.writeStructEnd();
     return;
@@ -14501,9 +14845,13 @@ const TellRequest = module.exports.TellRequest = class {
 const TellReply = module.exports.TellReply = class {
   constructor(args) {
     this.messages = null;
+    this.probe = null;
     if (args) {
       if (args.messages !== undefined && args.messages !== null) {
         this.messages = args.messages;
+      }
+      if (args.probe !== undefined && args.probe !== null) {
+        this.probe = new ttypes.MemberProbe(args.probe);
       }
     }
   }
@@ -14525,9 +14873,14 @@ const TellReply = module.exports.TellReply = class {
           input.skip(ftype);
         }
         break;
-        case 0:
+        case 2:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.probe = new ttypes.MemberProbe();
+          this.probe.read(input);
+        } else {
           input.skip(ftype);
-          break;
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -14542,6 +14895,11 @@ const TellReply = module.exports.TellReply = class {
     if (this.messages !== null && this.messages !== undefined) {
       output.writeFieldBegin('messages', Thrift.Type.STRING, 1);
       output.writeBinary(this.messages);
+      output.writeFieldEnd();
+    }
+    if (this.probe !== null && this.probe !== undefined) {
+      output.writeFieldBegin('probe', Thrift.Type.STRUCT, 2);
+      this.probe.write(output);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -14934,13 +15292,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3391 = input.readListBegin();
-          const _size390 = _rtmp3391.size || 0;
-          for (let _i392 = 0; _i392 < _size390; ++_i392) {
-            let elem393 = null;
-            elem393 = new ttypes.SqlColumn();
-            elem393.read(input);
-            this.columns.push(elem393);
+          const _rtmp3401 = input.readListBegin();
+          const _size400 = _rtmp3401.size || 0;
+          for (let _i402 = 0; _i402 < _size400; ++_i402) {
+            let elem403 = null;
+            elem403 = new ttypes.SqlColumn();
+            elem403.read(input);
+            this.columns.push(elem403);
           }
           input.readListEnd();
         } else {
@@ -14950,21 +15308,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3395 = input.readListBegin();
-          const _size394 = _rtmp3395.size || 0;
-          for (let _i396 = 0; _i396 < _size394; ++_i396) {
-            let elem397 = null;
-            elem397 = [];
-            const _rtmp3399 = input.readListBegin();
-            const _size398 = _rtmp3399.size || 0;
-            for (let _i400 = 0; _i400 < _size398; ++_i400) {
-              let elem401 = null;
-              elem401 = new ttypes.SqlValue();
-              elem401.read(input);
-              elem397.push(elem401);
+          const _rtmp3405 = input.readListBegin();
+          const _size404 = _rtmp3405.size || 0;
+          for (let _i406 = 0; _i406 < _size404; ++_i406) {
+            let elem407 = null;
+            elem407 = [];
+            const _rtmp3409 = input.readListBegin();
+            const _size408 = _rtmp3409.size || 0;
+            for (let _i410 = 0; _i410 < _size408; ++_i410) {
+              let elem411 = null;
+              elem411 = new ttypes.SqlValue();
+              elem411.read(input);
+              elem407.push(elem411);
             }
             input.readListEnd();
-            this.rows.push(elem397);
+            this.rows.push(elem407);
           }
           input.readListEnd();
         } else {
@@ -15007,10 +15365,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter402 in this.columns) {
-        if (this.columns.hasOwnProperty(iter402)) {
-          iter402 = this.columns[iter402];
-          iter402.write(output);
+      for (let iter412 in this.columns) {
+        if (this.columns.hasOwnProperty(iter412)) {
+          iter412 = this.columns[iter412];
+          iter412.write(output);
         }
       }
       output.writeListEnd();
@@ -15019,14 +15377,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter403 in this.rows) {
-        if (this.rows.hasOwnProperty(iter403)) {
-          iter403 = this.rows[iter403];
-          output.writeListBegin(Thrift.Type.STRUCT, iter403.length);
-          for (let iter404 in iter403) {
-            if (iter403.hasOwnProperty(iter404)) {
-              iter404 = iter403[iter404];
-              iter404.write(output);
+      for (let iter413 in this.rows) {
+        if (this.rows.hasOwnProperty(iter413)) {
+          iter413 = this.rows[iter413];
+          output.writeListBegin(Thrift.Type.STRUCT, iter413.length);
+          for (let iter414 in iter413) {
+            if (iter413.hasOwnProperty(iter414)) {
+              iter414 = iter413[iter414];
+              iter414.write(output);
             }
           }
           output.writeListEnd();
@@ -15172,13 +15530,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3406 = input.readListBegin();
-          const _size405 = _rtmp3406.size || 0;
-          for (let _i407 = 0; _i407 < _size405; ++_i407) {
-            let elem408 = null;
-            elem408 = new ttypes.SqlParameter();
-            elem408.read(input);
-            this.parameters.push(elem408);
+          const _rtmp3416 = input.readListBegin();
+          const _size415 = _rtmp3416.size || 0;
+          for (let _i417 = 0; _i417 < _size415; ++_i417) {
+            let elem418 = null;
+            elem418 = new ttypes.SqlParameter();
+            elem418.read(input);
+            this.parameters.push(elem418);
           }
           input.readListEnd();
         } else {
@@ -15291,10 +15649,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter409 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter409)) {
-          iter409 = this.parameters[iter409];
-          iter409.write(output);
+      for (let iter419 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter419)) {
+          iter419 = this.parameters[iter419];
+          iter419.write(output);
         }
       }
       output.writeListEnd();
@@ -15818,13 +16176,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3411 = input.readListBegin();
-          const _size410 = _rtmp3411.size || 0;
-          for (let _i412 = 0; _i412 < _size410; ++_i412) {
-            let elem413 = null;
-            elem413 = new ttypes.SqlDatabaseState();
-            elem413.read(input);
-            this.databases.push(elem413);
+          const _rtmp3421 = input.readListBegin();
+          const _size420 = _rtmp3421.size || 0;
+          for (let _i422 = 0; _i422 < _size420; ++_i422) {
+            let elem423 = null;
+            elem423 = new ttypes.SqlDatabaseState();
+            elem423.read(input);
+            this.databases.push(elem423);
           }
           input.readListEnd();
         } else {
@@ -15848,10 +16206,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter414 in this.databases) {
-        if (this.databases.hasOwnProperty(iter414)) {
-          iter414 = this.databases[iter414];
-          iter414.write(output);
+      for (let iter424 in this.databases) {
+        if (this.databases.hasOwnProperty(iter424)) {
+          iter424 = this.databases[iter424];
+          iter424.write(output);
         }
       }
       output.writeListEnd();

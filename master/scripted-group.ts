@@ -1,4 +1,8 @@
-import { BaristaError } from '../src/base/errors.js';
+import { BaristaError, toBaristaError } from '../src/base/errors.js';
+import { fail, succeed } from '../src/base/outcome.js';
+import { Failover, UNTIMED } from '../src/base/retry/failover.js';
+import { isUnreachable } from '../src/base/retry/failures.js';
+import { GroupRetry, type MemberResponse } from '../src/base/retry/group-retry.js';
 import { isBehind, type Position } from '../src/consensus/entry.js';
 import type { AgreeRequest, GroupCallName, GroupCalls, GroupStatus, NodeReply } from '../src/group/calls.js';
 import type { ToldEvent } from '../src/group/events.js';
@@ -178,7 +182,7 @@ export class ScriptedGroup {
     } catch (thrown) {
       const code = thrown instanceof BaristaError ? thrown.code : null;
       if (code === 'ERR_NO_MAJORITY') return { kind: code };
-      if (code === 'ERR_CONN' || code === 'ERR_TIMEOUT') return { kind: 'ERR_CONN' };
+      if (code !== null && isUnreachable(code)) return { kind: 'ERR_CONN' };
       throw thrown;
     }
   }
@@ -316,27 +320,31 @@ export class ScriptedGroup {
     throw new BaristaError('ERR_GROUP', `server ${id} is no member of the group`, { advice });
   }
 
-  /** Asks the servers that a client is linked with, one after the other. */
-  async #askOneOf<Name extends GroupCallName>(
+  /** Runs one failover round over the servers that a client is linked with. The group has settled, so one suffices. */
+  async #askOneOf<Name extends 'agree' | 'readNode'>(
     client: string,
     lines: ReadonlyMap<string, ClientLine>,
     name: Name,
     request: GroupCalls[Name][0],
     onSilence: (server: string) => void = () => undefined,
   ): Promise<GroupCalls[Name][1]> {
-    let last: unknown = unlinked(client);
+    type Reply = GroupCalls[Name][1];
+    const retry = new GroupRetry<object, Reply>(name, request, { what: name });
+    const failover = new Failover<[string, ClientLine], MemberResponse<Reply>>((response) => retry.isEnough(response));
     const awake = new Set(this.#ground.awake().map(({ id }) => id));
-    for (const [id, line] of lines) {
-      try {
-        const timeoutMs = awake.has(id) ? this.#timeoutMs + STATE_MS : Math.min(REFUSED_MS, this.#timeoutMs);
-        return await this.#ask(line, name, request, timeoutMs);
-      } catch (thrown) {
-        if (!(thrown instanceof BaristaError) || !ELSEWHERE.includes(thrown.code)) throw thrown;
-        if (thrown.code === 'ERR_TIMEOUT') onSilence(id);
-        last = thrown;
-      }
+    let step = failover.round([...lines], UNTIMED);
+    while (step.kind === 'send') {
+      const [id, line] = step.to;
+      const timeoutMs = awake.has(id) ? this.#timeoutMs + STATE_MS : Math.min(REFUSED_MS, this.#timeoutMs);
+      const outcome = await this.#ask(line, name, request, timeoutMs).then(succeed, (thrown) =>
+        fail<Reply>(toBaristaError(thrown)),
+      );
+      if (!outcome.ok && outcome.error.code === 'ERR_TIMEOUT') onSilence(id);
+      step = failover.after(retry.received(outcome), UNTIMED);
     }
-    throw last;
+    if (step.kind !== 'reply') throw step.kind === 'fail' ? step.error : (failover.lastError ?? unlinked(client));
+    if ('refusal' in step.reply) throw step.reply.refusal;
+    return step.reply.reply;
   }
 
   #ask<Name extends GroupCallName>(
@@ -348,9 +356,6 @@ export class ScriptedGroup {
     return this.#world.answer<GroupCalls[Name][1]>((done) => line.call(name, request, timeoutMs, done));
   }
 }
-
-/** The errors of one server that another may not have. */
-const ELSEWHERE: readonly string[] = ['ERR_NO_MAJORITY', 'ERR_CONN', 'ERR_TIMEOUT', 'ERR_GROUP'];
 
 /** Makes the error for a request of a client that has no link. */
 export function unlinked(client: string): BaristaError {

@@ -305,6 +305,7 @@ export const REASONS = {
   'still-executing': '`ERR_SQL_BUSY`: the query was still executing when its time limit expired.',
   locked: '`ERR_SQL_BUSY`: a transaction of another process holds the write lock.',
   'locked-by-caller': '`ERR_SQL_BUSY`: a transaction of the calling process holds the write lock.',
+  'closed-by-caller': '`ERR_CLOSED`: the program closed its own client or replica.',
   'invalid-line': 'A line of an input file is invalid. The message starts with its number.',
   'line-too-long': '`ERR_SYNTAX`: a line of input exceeds the length limit.',
   'not-utf8': '`ERR_SYNTAX`: a line of input is not valid UTF-8.',

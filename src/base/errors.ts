@@ -86,6 +86,8 @@ const UNSENT = ['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'EHOSTUNREACH', 'ENETU
 /** True if a request was not sent at all. */
 export function isUnsent(error: BaristaError): boolean {
   for (let cause: unknown = error; cause instanceof Error; cause = cause.cause) {
+    // An established connection can fail with the same codes, after the request was sent.
+    if ('syscall' in cause && (cause.syscall === 'read' || cause.syscall === 'write')) return false;
     if ('code' in cause && UNSENT.some((code) => code === cause.code)) return true;
   }
   return false;

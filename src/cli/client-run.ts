@@ -10,7 +10,9 @@ import { BaristaError, toBaristaError } from '../base/errors.js';
 import { fileError } from '../base/file-error.js';
 import type { ClientId, ReplicaId } from '../base/ids.js';
 import { BATCH_BYTES_MAX, DEFAULT_LIMITS } from '../base/limits.js';
-import { assert, promised } from '../base/outcome.js';
+import { assert, fail, promised, succeed } from '../base/outcome.js';
+import { Failover, UNTIMED } from '../base/retry/failover.js';
+import { isUnreachable } from '../base/retry/failures.js';
 import type { LogReply, StabilizeReply, Status, StoreReply } from '../bayou/admin-messages.js';
 import type { BatchPart, WriteReply } from '../bayou/messages.js';
 import type { HoldsReply } from '../bayou/read-messages.js';
@@ -341,16 +343,18 @@ async function withReplica(
 
 /** Has the first replica that can be reached do the work. */
 async function withAny(request: ClientRequest, work: (replica: ReplicaConnection) => Promise<void>): Promise<number> {
-  for (const [place, address] of request.at.entries()) {
-    try {
-      return await withReplica({ ...request, at: [address] }, work);
-    } catch (thrown) {
-      const isLast = place === request.at.length - 1;
-      if (isLast || !(thrown instanceof BaristaError) || !['ERR_CONN', 'ERR_TIMEOUT'].includes(thrown.code))
-        throw thrown;
-    }
+  const failover = new Failover<Address, number>();
+  let step = failover.round(request.at, UNTIMED);
+  while (step.kind === 'send') {
+    const outcome = await withReplica({ ...request, at: [step.to] }, work).then(succeed, (thrown) => {
+      // Work that a replica has refused may be partly done, and is not repeated elsewhere.
+      if (thrown instanceof BaristaError && isUnreachable(thrown.code)) return fail<number>(thrown);
+      throw thrown;
+    });
+    step = failover.after(outcome, UNTIMED);
   }
-  return 0;
+  if (step.kind === 'reply') return step.reply;
+  throw failover.lastError;
 }
 
 async function withConnection<T>(

@@ -1,6 +1,7 @@
 import { quoted } from '../../master/format.js';
 import { DialError } from '../base/dial-error.js';
 import { type BaristaError, type ErrorCode, isUnsent } from '../base/errors.js';
+import { mayBeAccepted } from '../base/retry/failures.js';
 import type { ClientRequest, ClientTask } from './client-request.js';
 
 /*
@@ -9,9 +10,6 @@ import type { ClientRequest, ClientTask } from './client-request.js';
  */
 
 type Kind = ClientTask['kind'];
-
-/** Codes after which a request may have been served all the same. */
-const DOUBTFUL: readonly ErrorCode[] = ['ERR_CONN', 'ERR_TIMEOUT', 'ERR_CLOSED', 'ERR_STORAGE'];
 
 const WRITES: readonly Kind[] = [
   'put',
@@ -107,8 +105,7 @@ export function advisedAt(command: string, error: BaristaError): BaristaError {
 
 /** Adds advice to the failure of a command that speaks to replicas. */
 export function advisedFor({ task, at }: ClientRequest, error: BaristaError): BaristaError {
-  const advice =
-    OF_COMMANDS[task.kind]?.[error.code] ?? (DOUBTFUL.includes(error.code) ? doubt(task, at, error) : null);
+  const advice = OF_COMMANDS[task.kind]?.[error.code] ?? (mayBeAccepted(error.code) ? doubt(task, at, error) : null);
   return advice === null ? error : error.advised(advice);
 }
 

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatMember, quoted } from '../../master/format.js';
 import type { Address } from '../base/address.js';
-import { BaristaError, type ErrorCode, toBaristaError } from '../base/errors.js';
+import { BaristaError, toBaristaError } from '../base/errors.js';
 import { type Origin, type ReplicaId, replicaIdOf } from '../base/ids.js';
 import { promised } from '../base/outcome.js';
 import type { Status } from '../bayou/admin-messages.js';
@@ -11,6 +11,7 @@ import type { HoldsReply } from '../bayou/read-messages.js';
 import { HYBRID_TICKS_PER_MS, nameStamp, VersionVector } from '../bayou/write.js';
 import { type Comparison, compareReplicas } from '../client/comparison.js';
 import type { ReplicaConnection } from '../rpc/client.js';
+import { retrying } from '../session/retrying.js';
 import { formatAddress, stampFields } from './client-format.js';
 import type { ClientRequest } from './client-request.js';
 import { describeFailure } from './failure.js';
@@ -19,12 +20,8 @@ const EQUAL = 0;
 const DIFFERENT = 1;
 const UNKNOWN = 2;
 
-/** How often a call is made before the replica is given up, and the pause between two, in milliseconds. */
-const CALLS_MAX = 3;
-const CALL_AGAIN_MS = 1_000;
-
-/** The codes after which a call is made again. */
-const PASSING: readonly ErrorCode[] = ['ERR_CONN', 'ERR_TIMEOUT', 'ERR_OVERLOADED'];
+/** Limits the attempts of a call before its replica is left out. */
+const RETRIES = { attemptsMax: 3, pauseMs: 1_000 };
 
 interface Reached {
   readonly connection: ReplicaConnection;
@@ -167,14 +164,11 @@ async function digest(
   timeoutMs: number,
   where: string,
 ): Promise<DigestReply> {
-  for (let calls = 1; ; calls++) {
-    try {
-      return await promised<DigestReply>((done) => connection.digest(request, timeoutMs, done));
-    } catch (thrown) {
-      const error = toBaristaError(thrown);
-      if (!PASSING.includes(error.code) || calls === CALLS_MAX) throw error.told(`${where}: ${error.message}`);
-      await sleep(CALL_AGAIN_MS);
-    }
+  try {
+    return await retrying(() => promised<DigestReply>((done) => connection.digest(request, timeoutMs, done)), RETRIES);
+  } catch (thrown) {
+    const error = toBaristaError(thrown);
+    throw error.told(`${where}: ${error.message}`);
   }
 }
 

@@ -2,7 +2,8 @@ import { checkKey } from '../base/checks.js';
 import { BaristaError } from '../base/errors.js';
 import { compareIds, type ReplicaId } from '../base/ids.js';
 import { RETRY_WINDOW_MS_DEFAULT } from '../base/limits.js';
-import { type Done, fail, type Outcome, promised, succeed } from '../base/outcome.js';
+import { type Done, fail, promised, succeed } from '../base/outcome.js';
+import { type CallTime, Failover, type FailoverStep, UNTIMED } from '../base/retry/failover.js';
 import { partsOf, type Submission } from '../bayou/calls.js';
 import type { BatchPart, ReadReply, WriteReply } from '../bayou/messages.js';
 import type { ClientConnection } from '../bayou/ports.js';
@@ -13,7 +14,6 @@ import { checkOperation, type KvOperation, kvMachine } from '../machine/kv.js';
 import { checkParts } from '../machine/kv-batch.js';
 import { mayMisfit, misfitOf } from '../machine/misfits.js';
 import { startStopwatch } from '../session/arguments.js';
-import { courseAfter } from './next-replica.js';
 
 type Connection = ClientConnection<KvOperation, Uint8Array>;
 
@@ -140,8 +140,6 @@ export class Client {
   }
 
   #submit(request: Submission<KvOperation>, done: Done<WriteReply>): void {
-    const { retryWindowMs, startStopwatch: start } = this.#retryLimit;
-    const passedMs = start();
     this.#tryEach<WriteReply>(
       (connection, answer) => connection.write(request, this.#timeoutMs, answer),
       (outcome) => {
@@ -153,8 +151,7 @@ export class Client {
         }
         done(outcome);
       },
-      // After the retry window replicas may have forgotten the first attempt, and the write would count twice.
-      () => passedMs() >= retryWindowMs,
+      this.#retryLimit,
     );
   }
 
@@ -195,32 +192,29 @@ export class Client {
   #tryEach<T extends { readonly kind: string }>(
     call: (connection: Connection, answer: Done<T>) => void,
     done: Done<T>,
-    isTooLate: () => boolean = () => false,
+    limit?: RetryLimit,
   ): void {
-    const endpoints = [...this.#endpoints];
-    let lacking: T | null = null;
-    let lastError: BaristaError | null = null;
-    let refusal: BaristaError | null = null;
-    const tryNext = (at: number): void => {
-      const endpoint = endpoints[at];
-      if (endpoint === undefined || (lastError !== null && isTooLate())) {
-        return done(lacking === null ? fail(refusal ?? unreachable(lastError)) : succeed(lacking));
+    const failover = new Failover<Endpoint, T>(meetsSession, limit?.retryWindowMs);
+    const elapsedMs = limit?.startStopwatch();
+    const time = (): CallTime => (elapsedMs === undefined ? UNTIMED : { ...UNTIMED, elapsedMs: elapsedMs() });
+    const perform = (step: FailoverStep<Endpoint, T>): void => {
+      switch (step.kind) {
+        case 'send':
+          return call(step.to.connection, (outcome) => perform(failover.after(outcome, time())));
+        case 'reply':
+          return done(succeed(step.reply));
+        case 'fail':
+          return done(fail(step.error));
+        case 'exhausted':
+          return done(fail(failover.refusal ?? unreachable(failover.lastError)));
       }
-      call(endpoint.connection, (outcome: Outcome<T>) => {
-        if (outcome.ok && outcome.value.kind === 'missing') lacking = outcome.value;
-        else if (outcome.ok) return done(outcome);
-        else {
-          const course = courseAfter(outcome.error.code);
-          if (course === null) return done(outcome);
-          // A refusal tells the caller more than the failure to reach another replica.
-          if (course === 'unreached') lastError = outcome.error;
-          else refusal = outcome.error;
-        }
-        tryNext(at + 1);
-      });
     };
-    tryNext(0);
+    perform(failover.round([...this.#endpoints], time()));
   }
+}
+
+function meetsSession({ kind }: { readonly kind: string }): boolean {
+  return kind !== 'missing';
 }
 
 function unreachable(cause: BaristaError | null): BaristaError {

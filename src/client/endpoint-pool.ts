@@ -1,7 +1,10 @@
 import { type Address, nameAddress } from '../base/address.js';
 import { BaristaError, toBaristaError } from '../base/errors.js';
-import { givenNameOf, type ReplicaId, replicaIdOf } from '../base/ids.js';
-import { fail, promised, succeed } from '../base/outcome.js';
+import { type ReplicaId, replicaIdOf } from '../base/ids.js';
+import { fail, type Outcome, promised, succeed } from '../base/outcome.js';
+import { Backoff } from '../base/retry/backoff.js';
+import { courseAfter } from '../base/retry/failures.js';
+import { expiredError, lastErrorOf, Routing, type RoutingTime, waitMsFor } from '../base/retry/routing.js';
 import type { Status } from '../bayou/admin-messages.js';
 import type { ClusterTerms } from '../bayou/messages.js';
 import type { HoldsReply } from '../bayou/read-messages.js';
@@ -10,13 +13,9 @@ import { ReplicaConnection } from '../rpc/client.js';
 import type { SecureDialer } from '../rpc/secure-dialer.js';
 import { type Deadline, startStopwatch } from '../session/arguments.js';
 import { CALLS_MAX, WATCHES_MAX } from '../session/limits.js';
-import type { Ask, AskOptions, Pin, Route } from '../session/route.js';
+import type { Ask, AskOptions, Route } from '../session/route.js';
 import { tooManyCalls } from '../session/too-many-calls.js';
-import { AHEAD_MS_MAX, BACKOFF_MS, BACKOFF_MS_MAX, MEASURE_MS } from './limits.js';
-import { courseAfter } from './next-replica.js';
-
-/** The result of asking each replica once. */
-type Round<T> = { readonly reply: T } | { readonly error: BaristaError | null };
+import { AHEAD_MS_MAX, MEASURE_MS } from './limits.js';
 
 interface PoolOptions {
   readonly addresses: readonly Address[];
@@ -81,7 +80,7 @@ export class EndpointPool implements Route {
       // To wait is of no use where every replica refuses the caller.
       const [refusal] = this.endpoints.map(({ lastError }) => lastError);
       if (refusal != null && this.endpoints.every(({ lastError }) => lastError?.code === 'ERR_DENIED')) throw refusal;
-      await this.#pause('connect', deadline, null);
+      await this.#awaitOneOf(this.endpoints, 'connect', deadline);
     }
   }
 
@@ -90,7 +89,7 @@ export class EndpointPool implements Route {
     const mayAnswer = ({ id, lastError }: Endpoint): boolean =>
       id === null && (lastError === null || courseAfter(lastError.code) !== null);
     for (const endpoint of this.endpoints) {
-      while (mayAnswer(endpoint)) await this.#pause(what, deadline, endpoint.lastError, endpoint);
+      while (mayAnswer(endpoint)) await this.#awaitOneOf([endpoint], what, deadline);
     }
   }
 
@@ -103,16 +102,31 @@ export class EndpointPool implements Route {
       throw new BaristaError('ERR_OVERLOADED', `${most} watches of this client are under way`, { advice });
     }
     this.#underWay[kind] += 1;
-    // After the retry window replicas may have forgotten the first attempt, and the write would take effect twice.
-    const passedMs = startStopwatch();
-    const isTooLate = (): boolean => options.isWrite === true && passedMs() >= this.#retryWindowMs;
+    const { what, deadline, waitsMs = 0 } = options;
+    const elapsedMs = startStopwatch();
+    const time = (): RoutingTime => ({ nowMs: performance.now(), leftMs: deadline.leftMs, elapsedMs: elapsedMs() });
+    const routing = new Routing(this.endpoints, options, options.isWrite === true ? this.#retryWindowMs : undefined);
     try {
-      for (let error: BaristaError | null = null; ; ) {
-        const round: Round<T> = await this.#askEach(ask, options, isTooLate, error);
-        if ('reply' in round) return round.reply;
-        error = round.error;
-        if (isTooLate()) throw failed(options.what, options.deadline, error);
-        await this.#pause(options.what, options.deadline, error, options.pin?.to);
+      for (let step = routing.round(time()); ; ) {
+        if (step.kind === 'reply') return step.reply;
+        if (step.kind === 'fail') throw step.error;
+        if (this.#closed) throw closed();
+        if (step.kind === 'expired') throw expiredError(what, deadline.timeoutMs, step.cause);
+        if (step.kind === 'wait') {
+          await this.#sleep(what, deadline, step.ms);
+          step = routing.round(time());
+          continue;
+        }
+        const { connection } = step.to;
+        let outcome: Outcome<T>;
+        try {
+          // The deadline ends the call but not the connection, which is dropped after a silence as long as an attempt.
+          outcome = succeed(await deadline.run<T>(what, (done) => ask(connection, this.#attemptMs + waitsMs, done)));
+        } catch (thrown) {
+          if (this.#closed) throw closed();
+          outcome = fail(toBaristaError(thrown));
+        }
+        step = routing.after(outcome, time());
       }
     } finally {
       this.#underWay[kind] -= 1;
@@ -126,81 +140,16 @@ export class EndpointPool implements Route {
     this.#wake();
   }
 
-  /**
-   * Asks each replica that may be asked now: the one named `first`, then the nearest. Answers with the first reply that is
-   * enough, else with the last reply, else with the error.
-   */
-  async #askEach<T>(
-    ask: Ask<T>,
-    { what, deadline, waitsMs = 0, isEnough, pin, first = null }: AskOptions<T>,
-    isTooLate: () => boolean,
-    before: BaristaError | null,
-  ): Promise<Round<T>> {
-    let lacking: { readonly reply: T; readonly from: object } | null = null;
-    let unable: BaristaError | null = null;
-    let error = before;
-    for (const endpoint of this.#awake(first, pin?.works)) {
-      if (pin !== undefined && pin.to !== null && pin.to !== endpoint) continue;
-      if (this.#closed) throw closed();
-      if (deadline.leftMs <= 0 || (error !== null && isTooLate())) break;
-      try {
-        // The deadline ends the call but not the connection. The connection is given up after a silence as long as an
-        // attempt.
-        const silenceMs = this.#attemptMs + waitsMs;
-        const reply = await deadline.run<T>(what, (done) => ask(endpoint.connection, silenceMs, done));
-        endpoint.served();
-        if (isEnough?.(reply) !== false) {
-          if (pin !== undefined) pin.to = endpoint;
-          return { reply };
-        }
-        lacking = { reply, from: endpoint };
-      } catch (thrown) {
-        const failure = toBaristaError(thrown);
-        const course = courseAfter(failure.code);
-        if (course === null) throw failure;
-        if (course === 'unable') {
-          unable = failure;
-          continue;
-        }
-        if (this.#closed) throw closed();
-        // A timeout at the caller's own deadline says nothing about the replica, and must not hide an earlier reason.
-        if (failure.code === 'ERR_TIMEOUT' && deadline.leftMs <= 0) {
-          error ??= failure;
-          continue;
-        }
-        error = failure;
-        endpoint.failed(failure);
-      }
-    }
-    if (lacking === null && unable !== null) throw unable;
-    if (lacking !== null && pin !== undefined) pin.to = lacking.from;
-    return lacking ?? { error };
+  /** Waits until one of the endpoints may be available. Rejects if none can be before the deadline. */
+  async #awaitOneOf(endpoints: readonly Endpoint[], what: string, deadline: Deadline): Promise<void> {
+    const ms = waitMsFor(endpoints, performance.now(), deadline.leftMs);
+    if (ms === null)
+      throw expiredError(what, deadline.timeoutMs, lastErrorOf(endpoints) ?? lastErrorOf(this.endpoints));
+    await this.#sleep(what, deadline, ms);
   }
 
-  #awake(first: string | null, works: Pin['works']): readonly Endpoint[] {
-    const now = performance.now();
-    const distance = (endpoint: Endpoint): number => {
-      const { id, roundTripMs } = endpoint;
-      return endpoint === works || (first !== null && id !== null && givenNameOf(id) === first) ? -1 : roundTripMs;
-    };
-    return this.endpoints
-      .filter(({ id, asleepUntil }) => id !== null && asleepUntil <= now)
-      .sort((a, b) => distance(a) - distance(b));
-  }
-
-  /**
-   * Waits until a replica may be asked again. Rejects as soon as it is clear that none may before the deadline, with
-   * `error` or else the last error of any replica.
-   */
-  async #pause(what: string, deadline: Deadline, error: BaristaError | null, pinnedTo?: object | null): Promise<void> {
-    const candidates = this.endpoints.filter((endpoint) => pinnedTo == null || endpoint === pinnedTo);
-    const known = candidates.filter(({ id }) => id !== null);
-    const delayMs = Math.max(Math.min(...known.map(({ asleepUntil }) => asleepUntil)) - performance.now(), 1);
-    // A replica that has not yet said who it is may answer at any time.
-    const isInVain = known.length === candidates.length && delayMs >= deadline.leftMs;
-    const leftMs = deadline.leftMs - 1;
-    const inVain = (): BaristaError => failed(what, deadline, error ?? this.#latestError());
-    if (isInVain || leftMs <= 0) throw inVain();
+  /** Waits for `ms`, or until an endpoint has been probed. */
+  async #sleep(what: string, deadline: Deadline, ms: number): Promise<void> {
     const paused = deadline.run<void>(what, (done) => {
       if (this.#closed) return done(fail(closed()));
       const wake = (): void => {
@@ -209,21 +158,18 @@ export class EndpointPool implements Route {
         this.#sleepers.delete(wake);
         done(this.#closed ? fail(closed()) : succeed(undefined));
       };
-      const timer = setTimeout(wake, Math.min(delayMs, leftMs));
+      const timer = setTimeout(wake, ms);
       deadline.signal?.addEventListener('abort', wake);
       this.#sleepers.add(wake);
     });
     await paused.catch((thrown: BaristaError) => {
-      throw thrown.code === 'ERR_TIMEOUT' ? inVain() : thrown;
+      // At the deadline the caller reports the last failure of an endpoint instead.
+      if (thrown.code !== 'ERR_TIMEOUT') throw thrown;
     });
   }
 
   #wake(): void {
     for (const wake of [...this.#sleepers]) wake();
-  }
-
-  #latestError(): BaristaError | null {
-    return this.endpoints.findLast(({ lastError }) => lastError !== null)?.lastError ?? null;
   }
 
   #learn({ cluster, clock, retryWindowMs }: ClusterTerms): void {
@@ -236,14 +182,8 @@ export class EndpointPool implements Route {
   }
 }
 
-function failed(what: string, deadline: Deadline, cause: BaristaError | null): BaristaError {
-  const message = `${what}: no replica served it within ${deadline.timeoutMs} ms`;
-  if (cause === null) return new BaristaError('ERR_TIMEOUT', message);
-  return BaristaError.of(cause.code, `${message}: ${cause.message}`, { cause, reason: cause.reason });
-}
-
 function closed(): BaristaError {
-  return new BaristaError('ERR_CLOSED', 'the client was closed');
+  return new BaristaError('ERR_CLOSED', 'the client was closed', { reason: 'closed-by-caller' });
 }
 
 /**
@@ -259,15 +199,14 @@ const KEPT = 0.7;
 class Endpoint {
   readonly address: Address;
   readonly connection: ReplicaConnection;
+  /** Uses the clock of `performance.now()`. */
+  readonly backoff = new Backoff(Math.random);
   readonly #attemptMs: number;
   readonly #learn: (terms: ClusterTerms) => void;
   readonly #hear: (acceptTime: number) => void;
   readonly #onMeasured: () => void;
   #id: ReplicaId | null = null;
   #roundTripMs = Number.POSITIVE_INFINITY;
-  #failures = 0;
-  #asleepUntil = 0;
-  #lastError: BaristaError | null = null;
   #timer: NodeJS.Timeout | null = null;
   #closed = false;
 
@@ -307,12 +246,7 @@ class Endpoint {
 
   /** The error of the last request; null if that succeeded. */
   get lastError(): BaristaError | null {
-    return this.#lastError;
-  }
-
-  /** The time from which the replica may be asked again, on the clock of `performance.now()`. */
-  get asleepUntil(): number {
-    return this.#asleepUntil;
+    return this.backoff.lastError;
   }
 
   /**
@@ -323,34 +257,15 @@ class Endpoint {
     try {
       if (this.#id === null) await this.#identify();
       await this.#time();
-      this.served();
+      this.backoff.succeeded();
     } catch (thrown) {
-      this.failed(toBaristaError(thrown));
+      this.backoff.failed(toBaristaError(thrown), performance.now());
     }
     this.#onMeasured();
     if (this.#closed) return;
-    const delayMs = this.#failures > 0 ? this.#asleepUntil - performance.now() : MEASURE_MS * (0.5 + Math.random());
+    const delayMs =
+      this.lastError !== null ? this.backoff.untilMs - performance.now() : MEASURE_MS * (0.5 + Math.random());
     this.#timer = setTimeout(() => void this.measure(), Math.max(delayMs, 1)).unref();
-  }
-
-  /** Records that the replica answered. */
-  served(): void {
-    this.#failures = 0;
-    this.#asleepUntil = 0;
-    this.#lastError = null;
-  }
-
-  /**
-   * Records a failure. The replica is not asked for a random time that grows with each failure, so that many clients do
-   * not return at once.
-   */
-  failed(error: BaristaError): void {
-    this.#lastError = error;
-    // Calls that fail together, such as with their shared connection, count as one failure.
-    if (this.#asleepUntil > performance.now()) return;
-    const delayMs = Math.min(BACKOFF_MS * 2 ** this.#failures, BACKOFF_MS_MAX);
-    this.#failures += 1;
-    this.#asleepUntil = performance.now() + delayMs * (0.5 + Math.random() / 2);
   }
 
   close(): void {

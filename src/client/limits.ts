@@ -4,11 +4,6 @@ export const ATTEMPT_MS = 2_000;
 /** Milliseconds that `connect` looks for a replica that answers. */
 export const CONNECT_MS = 10_000;
 
-/** Milliseconds that a replica is not asked after a failure. The pause doubles with each failure in a row. */
-export const BACKOFF_MS = 50;
-/** The longest pause after failures, in milliseconds. */
-export const BACKOFF_MS_MAX = 5_000;
-
 /** Milliseconds between measurements of the round trip time. */
 export const MEASURE_MS = 10_000;
 

@@ -3,6 +3,7 @@ import { BaristaError, type ErrorCode } from '../base/errors.js';
 import { incarnationOf, type Origin, type ReplicaId } from '../base/ids.js';
 import { ORIGINS_MAX } from '../base/limits.js';
 import { type Done, fail, type Outcome, type Refused, succeed } from '../base/outcome.js';
+import { isUnreachable } from '../base/retry/failures.js';
 import type { Cancel, Clock, Timers } from '../base/time.js';
 import type { OneWay, Progress } from '../bayou/admin-messages.js';
 import type { DeferredPull, Drift, Integrated, News, PullBatch, PullRequest, Rejoin } from '../bayou/messages.js';
@@ -16,8 +17,6 @@ import { Notifier } from './notifier.js';
 import type { PullCounts } from './observation.js';
 import type { DriverSettings } from './settings.js';
 
-/** The errors with which a pull ends if nothing answers at the peer's address. */
-export const UNREACHED: ReadonlySet<ErrorCode> = new Set(['ERR_CONN', 'ERR_TIMEOUT']);
 /** Failures to pull that end within this time, in milliseconds, are not logged. */
 const TOLD_AFTER_MS = 2_000;
 /** A peer that pulled or pushed within this time, in milliseconds, counts as present. */
@@ -217,7 +216,7 @@ export class Link<Op> {
   /** The side that carries the writes of both; null if each side pulls, or if that is not known yet. */
   get oneWay(): OneWay | null {
     if (this.#outward !== null) return 'out';
-    const isUnreached = this.#lastError !== null && UNREACHED.has(this.#lastError);
+    const isUnreached = this.#lastError !== null && isUnreachable(this.#lastError);
     return isUnreached && this.#isRecent(this.#askedAt) && this.#isRecent(this.#broughtAt) ? 'in' : null;
   }
 
@@ -589,7 +588,7 @@ export class Link<Op> {
     // Nothing can be taken or given before the disk works again.
     if (error.code === 'ERR_STORAGE') this.#unusable = true;
     if (this.#detour === null) {
-      if (UNREACHED.has(error.code)) this.#pace.broke();
+      if (isUnreachable(error.code)) this.#pace.broke();
       this.#works = false;
       this.#lastError = error.code;
       if (this.oneWay !== 'in' && this.#failures.failed(this.#clock.now())) this.#steps.failing(this.peer, error);
@@ -619,7 +618,7 @@ export class Link<Op> {
 
 /** True if the peer itself answered. */
 function isAnswered(outcome: Outcome<unknown>): boolean {
-  return outcome.ok || !(UNREACHED.has(outcome.error.code) || outcome.error.code === 'ERR_CLOSED');
+  return outcome.ok || !(isUnreachable(outcome.error.code) || outcome.error.code === 'ERR_CLOSED');
 }
 
 /**
@@ -628,7 +627,7 @@ function isAnswered(outcome: Outcome<unknown>): boolean {
  */
 function isUseful<Op>({ follows }: AskedAhead<Op>, outcome: Outcome<PullBatch<Op>>): boolean {
   if (follows === null) return true;
-  return outcome.ok ? outcome.value.follows === follows : UNREACHED.has(outcome.error.code);
+  return outcome.ok ? outcome.value.follows === follows : isUnreachable(outcome.error.code);
 }
 
 /** The number of writes or snapshot entries. */

@@ -1,9 +1,10 @@
 import { adviceOf, type BaristaError, type ErrorCode } from '../base/errors.js';
 import { givenNameOf, type Origin, type ReplicaId, replicaIdOf } from '../base/ids.js';
 import type { Log } from '../base/log.js';
+import { isUnreachable } from '../base/retry/failures.js';
 import type { Clock } from '../base/time.js';
 import type { Replica } from '../bayou/replica.js';
-import { type Link, UNREACHED } from './link.js';
+import type { Link } from './link.js';
 import { awaitedLinks } from './observation.js';
 
 /** The largest number of writes that a notice counts. If there are more it says so. */
@@ -126,15 +127,15 @@ export class Notices {
   #unmetReason(unmet: readonly string[], failing?: Failing): string {
     const refusal = unmet
       .flatMap((peer) => this.#unmetBecause.get(peer) ?? [])
-      .find(({ code }) => !UNREACHED.has(code));
+      .find(({ code }) => !isUnreachable(code));
     if (refusal !== undefined) return `${refusal.message}. ${refusal.advice}`;
-    if (failing !== undefined && !UNREACHED.has(failing.lastError)) return failureReason(failing);
+    if (failing !== undefined && !isUnreachable(failing.lastError)) return failureReason(failing);
     return `${unmet.join(', ')} could never be reached. Check that the address is right`;
   }
 }
 
 function failureReason({ peer, lastError }: Failing): string {
-  if (UNREACHED.has(lastError)) {
+  if (isUnreachable(lastError)) {
     return `replica ${peer} cannot be reached. They are kept, and leave by themselves when it can be`;
   }
   return `the exchange with replica ${peer} fails with ${lastError}. ${adviceOf(lastError)}`;

@@ -1,5 +1,5 @@
 import type { Address } from '../base/address.js';
-import { BaristaError, type ErrorCode } from '../base/errors.js';
+import { BaristaError } from '../base/errors.js';
 import { type Done, fail } from '../base/outcome.js';
 import type { Principal } from '../base/principal.js';
 import type { MemberNumber, Part } from '../consensus/entry.js';
@@ -277,18 +277,6 @@ export type GroupService = {
     principal?: Principal,
   ) => void;
 };
-
-/**
- * The failures after which a request may still take effect: it may be on its way, also from the member that was asked to the
- * leader.
- */
-export const UNANSWERED: readonly ErrorCode[] = [
-  'ERR_CONN',
-  'ERR_TIMEOUT',
-  'ERR_CLOSED',
-  'ERR_NO_MAJORITY',
-  'ERR_OUTCOME',
-];
 
 /** The end of the message of a replica whose group has yet to be founded. Clients of release 0.1.0 match it. */
 export const UNFOUNDED = 'is not founded here yet';

@@ -1,7 +1,8 @@
 import { joined } from '../base/byte-codec.js';
-import { BaristaError, type ErrorCode } from '../base/errors.js';
+import { BaristaError } from '../base/errors.js';
 import { type Done, fail, type Outcome, succeed } from '../base/outcome.js';
 import type { Random } from '../base/random.js';
+import { isLeaderUnavailable, mayStillCommit } from '../base/retry/failures.js';
 import { RingMap } from '../base/ring-map.js';
 import type { Cancel, Clock, Timers } from '../base/time.js';
 import type { Entry, MemberEntry, MemberNumber, Members, Position, SnapshotHead } from '../consensus/entry.js';
@@ -13,7 +14,7 @@ import { type Answer, GroupState, type IndexedEvent } from '../machine/group-sta
 import type { Nodes } from '../machine/nodes.js';
 import { decodeSqlCommit, encodeSqlCommit, isSqlCommit, type SqlCommit } from '../machine/sql-commit.js';
 import type { SqlState } from '../machine/sql-state.js';
-import { type NodeReply, type NodeRequest, type SqlReply, type SqlRequest, UNANSWERED } from './calls.js';
+import type { NodeReply, NodeRequest, SqlReply, SqlRequest } from './calls.js';
 import { EventHistory, type Events, type WatchedNodes } from './events.js';
 import type { GroupDatabases, GroupPeers, GroupStorage, SqlAnswering } from './ports.js';
 import { RunningClock } from './running-clock.js';
@@ -59,9 +60,6 @@ const LEADER_MS = 2_000;
 
 /** The outcome of a try, of which there are many while a group has no leader: so it is made once. */
 const NO_LEADER = noLeader();
-
-/** The failures of a leader, or of the way to it, after which there may soon be another one. */
-const PASSING: readonly ErrorCode[] = ['ERR_NO_MAJORITY', 'ERR_CONN', 'ERR_TIMEOUT', 'ERR_CLOSED'];
 
 export interface GroupHostParts {
   readonly self: MemberNumber;
@@ -358,7 +356,7 @@ export class GroupHost {
       if (leads) return here(isAgain === request.isAgain ? request : { ...request, isAgain }, answered);
       this.#atLeader(answered, (leader) => {
         this.#parts.peers.sql(leader, { ...request, isAgain, budgetMs }, (outcome) => {
-          isUnderWay ||= !outcome.ok && UNANSWERED.includes(outcome.error.code);
+          isUnderWay ||= !outcome.ok && mayStillCommit(outcome.error.code);
           answered(outcome);
         });
         isAgain = true;
@@ -414,7 +412,7 @@ export class GroupHost {
       attempt(Math.max(Math.ceil(until - clock.now()), 1), (outcome) => {
         if (isAnswered) return;
         isAnswered = true;
-        if (outcome.ok || !PASSING.includes(outcome.error.code)) return done(outcome);
+        if (outcome.ok || !isLeaderUnavailable(outcome.error.code)) return done(outcome);
         if (this.#stopped !== null) return done(fail(this.#stopped));
         if (clock.now() + TRY_AGAIN_MS >= until) done(fail(noLeader(outcome.error)));
         else timers.after(TRY_AGAIN_MS, tryOnce);

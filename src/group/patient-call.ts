@@ -1,11 +1,8 @@
-import type { ErrorCode } from '../base/errors.js';
 import type { Done, Outcome } from '../base/outcome.js';
+import { courseAfter } from '../base/retry/failures.js';
 import type { Cancel, Timers } from '../base/time.js';
 import type { GroupCallName, GroupCalls } from './calls.js';
 import type { GroupConnection } from './ports.js';
-
-/** The failures of a call that reached nobody. Any other one was told by the replica. */
-const UNHEARD: readonly ErrorCode[] = ['ERR_CONN', 'ERR_TIMEOUT', 'ERR_CLOSED'];
 
 export interface PatientCallParts {
   readonly connection: GroupConnection;
@@ -36,7 +33,7 @@ export function callPatiently<Name extends GroupCallName>(
     done(outcome);
   };
   const heard: Done<never> = (outcome) => {
-    if (!outcome.ok && UNHEARD.includes(outcome.error.code)) end(outcome);
+    if (!outcome.ok && courseAfter(outcome.error.code) === 'unreached') end(outcome);
     else if (!isOver) lookLater();
   };
   const lookLater = (): void => {

@@ -98,5 +98,5 @@ export class LocalRoute implements Route {
 }
 
 function closed(): BaristaError {
-  return new BaristaError('ERR_CLOSED', 'the replica was closed');
+  return new BaristaError('ERR_CLOSED', 'the replica was closed', { reason: 'closed-by-caller' });
 }

@@ -1,4 +1,5 @@
 import type { Done } from '../base/outcome.js';
+import type { Pin, RoutingRules } from '../base/retry/routing.js';
 import type { BundleConnection, SessionConnection } from '../bayou/ports.js';
 import type { GroupCallName } from '../group/calls.js';
 import type { KvOperation } from '../machine/kv.js';
@@ -14,30 +15,19 @@ export type Connection = SessionConnection<KvOperation, Uint8Array> & BundleConn
 /** Sends one request to the given replica. Answers within `timeoutMs`. */
 export type Ask<T> = (connection: Connection, timeoutMs: number, done: Done<T>) => void;
 
-/** The replica that several requests must go to, as the route identifies it; null until one has answered. */
-export interface Pin {
-  to: object | null;
-  /** The replica to ask first while `to` is null, since it works on the request already. */
-  works?: object | null;
-}
+export type { Pin };
 
 /** Says how a route treats one request. */
-export interface AskOptions<T> {
+export interface AskOptions<T> extends RoutingRules<T> {
   /** The name of the request in messages, such as "get". */
   readonly what: string;
   readonly deadline: Deadline;
   /** Milliseconds that this request may take beyond others, since it waits at the replica. */
   readonly waitsMs?: number;
-  /** Sends all requests that share the pin to the replica that answers the first of them. */
-  readonly pin?: Pin | undefined;
-  /** The id of the replica to ask first, wherever it is; null or absent: the nearest one. */
-  readonly first?: string | null;
   /** True for a write. It is not sent again after the retry window of the cluster. */
   readonly isWrite?: boolean;
   /** True for a watch. Watches have a limit of their own, since they wait. */
   readonly isWatch?: boolean;
-  /** Returns false for an answer that another replica may improve on. Absent: the first answer is taken. */
-  readonly isEnough?: (reply: T) => boolean;
 }
 
 /**

@@ -195,9 +195,6 @@ export class Channel<Service> {
 const TIMEOUT = new BaristaError('ERR_TIMEOUT', 'no answer in time');
 const CLOSED = new BaristaError('ERR_CLOSED', 'the connection was closed');
 const BROKEN = new BaristaError('ERR_CONN', 'the connection broke');
-const REFUSED = new BaristaError('ERR_CONN', 'nobody listens there');
-
-/** True if no process can have received the call. */
-export function isNeverSent(error: BaristaError): boolean {
-  return error === REFUSED;
-}
+const REFUSED = new BaristaError('ERR_CONN', 'nobody listens there', {
+  cause: Object.assign(new Error('connection refused'), { code: 'ECONNREFUSED' }),
+});

@@ -1,6 +1,8 @@
 import { bytesOf } from '../base/byte-codec.js';
+import { isUnsent } from '../base/errors.js';
 import type { ClientId, ReplicaId } from '../base/ids.js';
 import type { Done, Outcome } from '../base/outcome.js';
+import { mayBeAccepted } from '../base/retry/failures.js';
 import type { Submission } from '../bayou/calls.js';
 import type { ReadReply, ReadRequest, WriteReply } from '../bayou/messages.js';
 import type { ClientConnection } from '../bayou/ports.js';
@@ -11,7 +13,6 @@ import type { ReadEvent, WriteEvent } from '../check/history.js';
 import { Client } from '../client/client.js';
 import type { KvOperation } from '../machine/kv.js';
 import { type Action, type GroupAction, isGroupAction, isSqlAction, type SqlAction } from './actions.js';
-import { isNeverSent } from './channel.js';
 import type { ExpiryCheck } from './expiry-check.js';
 import { GroupClient, type GroupClientParts } from './group/group-client.js';
 import { MemberCalls } from './group/member-calls.js';
@@ -26,17 +27,8 @@ const TIMEOUT_MS = 1_000;
 /** The most operations that wait. More are left out, since a person who waits does not go on asking. */
 const WAITING_MAX = 8;
 
-/** Error codes after which a write may have been accepted all the same. */
-const UNCERTAIN: ReadonlySet<string> = new Set(['ERR_CONN', 'ERR_TIMEOUT', 'ERR_CLOSED', 'ERR_STORAGE']);
-
-/** Error codes that a client may get, whatever the faults. */
-const EXPECTED: ReadonlySet<string> = new Set([
-  ...UNCERTAIN,
-  'ERR_OVERLOADED',
-  'ERR_CLOCK_DRIFT',
-  'ERR_BEHIND',
-  'ERR_COPIED',
-]);
+/** Error codes that a client may get, whatever the faults, besides those that leave a write in doubt. */
+const EXPECTED: ReadonlySet<string> = new Set(['ERR_OVERLOADED', 'ERR_CLOCK_DRIFT', 'ERR_BEHIND', 'ERR_COPIED']);
 
 type ClientAction = Exclude<Extract<Action, { readonly client: string }>, GroupAction | SqlAction>;
 type BatchAction = Extract<ClientAction, { readonly kind: 'batch' | 'batchFor' }>;
@@ -69,7 +61,7 @@ export class SimClient {
   /** Asks the group, beside the operations on the store; null if there is no group. */
   readonly group: GroupClient | null;
   readonly sql: SqlClient | null;
-  readonly #calls: MemberCalls;
+  readonly #calls: MemberCalls | null;
   readonly #waiting: ClientAction[] = [];
   #isBusy = false;
   #preferred: string | null = null;
@@ -102,10 +94,10 @@ export class SimClient {
       },
     });
     const { machines, group } = parts;
-    const calls = new MemberCalls(this.host, machines);
-    this.#calls = calls;
-    this.group = group === null ? null : new GroupClient({ host: this.host, calls, ...group });
-    this.sql = group === null ? null : new SqlClient({ host: this.host, calls, ...group });
+    const shared = group && { host: this.host, calls: new MemberCalls(this.host, machines, group.random), ...group };
+    this.#calls = shared?.calls ?? null;
+    this.group = shared && new GroupClient(shared);
+    this.sql = shared && new SqlClient(shared);
     network.recorder.history({ type: 'session', client: planned.id, guarantees: planned.guarantees });
   }
 
@@ -155,7 +147,7 @@ export class SimClient {
     if (action.kind === 'roam') {
       this.#preferred = action.replica;
       this.relink();
-      if (this.#parts.group !== null) this.#calls.roam(this.#parts.group.random);
+      this.#calls?.roam();
       return this.#next();
     }
     this.#isBusy = true;
@@ -272,7 +264,8 @@ export class SimClient {
     const { code, message } = outcome.error;
     recorder.code(code);
     this.refusal = code;
-    if (!EXPECTED.has(code)) recorder.failed(`client ${this.host.name} was told ${code}: ${message}`);
+    if (!EXPECTED.has(code) && !mayBeAccepted(code))
+      recorder.failed(`client ${this.host.name} was told ${code}: ${message}`);
     return { code, ...answered };
   }
 
@@ -295,7 +288,7 @@ export class SimClient {
     const note = <T>(done: Done<T>): Done<T> => {
       return (outcome) => {
         if (outcome.ok) this.#answeredBy = machine;
-        else if (UNCERTAIN.has(outcome.error.code) && !isNeverSent(outcome.error)) this.#isUncertain = true;
+        else if (mayBeAccepted(outcome.error.code) && !isUnsent(outcome.error)) this.#isUncertain = true;
         done(outcome);
       };
     };

@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { BaristaError, ERROR_CODES, type ErrorCode } from '../../src/base/errors.js';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../src/base/ids.js';
 import { type Done, fail, type Outcome, promised, succeed } from '../../src/base/outcome.js';
+import { courseAfter } from '../../src/base/retry/failures.js';
 import { isBatch, type Submission } from '../../src/bayou/calls.js';
 import type { ReadReply, ReadRequest, WriteReply } from '../../src/bayou/messages.js';
 import type { ClientConnection } from '../../src/bayou/ports.js';
@@ -10,7 +11,6 @@ import type { ReadManyReply, ReadManyRequest } from '../../src/bayou/read-messag
 import { Session } from '../../src/bayou/session.js';
 import { VersionVector } from '../../src/bayou/write.js';
 import { Client, type RetryLimit } from '../../src/client/client.js';
-import { courseAfter } from '../../src/client/next-replica.js';
 import type { KvOperation } from '../../src/machine/kv.js';
 
 const A: Origin = originOf('a' as ReplicaId, 1);

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { BaristaError } from '../../base/errors.js';
 import { type Done, promised } from '../../base/outcome.js';
+import { isUnreachable } from '../../base/retry/failures.js';
 import type { GroupService, GroupStatus, NodeReply } from '../../group/calls.js';
 import type { Answer } from '../../machine/group-state.js';
 import type { NodeChange, NodeFault } from '../../machine/nodes.js';
@@ -42,7 +43,7 @@ export class TreeClient {
       return await this.#answer(call);
     } catch (thrown) {
       if (!(thrown instanceof BaristaError)) throw thrown;
-      return errorOf(['ERR_CONN', 'ERR_TIMEOUT'].includes(thrown.code) ? 'QUORUM_NOT_REACHED' : 'STATUS_NOT_NORMAL');
+      return errorOf(isUnreachable(thrown.code) ? 'QUORUM_NOT_REACHED' : 'STATUS_NOT_NORMAL');
     }
   }
 

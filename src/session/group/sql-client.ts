@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import { BaristaError, type ErrorCode, toBaristaError } from '../../base/errors.js';
+import { isUnreachable } from '../../base/retry/failures.js';
 import type { SqlReply, SqlRequest } from '../../group/calls.js';
 import { databaseNameError } from '../../machine/database-name.js';
 import { firstWordOf, QUOTED } from '../../machine/split-sql.js';
@@ -431,7 +432,7 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
     const { timeoutMs = TIMEOUT_MS, signal } = options;
     const request = this.#requestFor(caller, transaction, asked);
     const { clientTime } = request;
-    const trace = { isSent: false };
+    const trace = { isUnknown: false };
     const ask = (sent: typeof request, deadline: Deadline): Promise<SqlReply> =>
       askMembers(this.#route, 'sql', sent, { what: call, deadline, first: this.#leader, trace });
     try {
@@ -443,8 +444,8 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
       const isUnknown =
         !['read', 'begin'].includes(kind) &&
         (transaction === 0 || kind === 'commit') &&
-        trace.isSent &&
-        isWithoutAnswer(thrown);
+        trace.isUnknown &&
+        toBaristaError(thrown).reason !== 'closed-by-caller';
       if (!isUnknown) {
         caller.times.end(clientTime);
         throw advised(thrown, transaction !== 0);
@@ -624,12 +625,6 @@ function advised(thrown: unknown, isWithin: boolean): unknown {
   return thrown.reason === 'locked-by-caller' ? thrown.advised(advice) : thrown;
 }
 
-/** True if the request may have taken effect, or may yet. */
-function isWithoutAnswer(thrown: unknown): boolean {
-  const { code } = toBaristaError(thrown);
-  return ['ERR_NO_MAJORITY', 'ERR_CONN', 'ERR_TIMEOUT', 'ERR_ABORTED', 'ERR_OUTCOME'].includes(code);
-}
-
 const NO_PARAMETERS = encodeParameters([]);
 
 function tooManyRows(call: string): BaristaError {
@@ -642,7 +637,7 @@ function tooManyRows(call: string): BaristaError {
 /** Says that the rest of an answer is lost with the member that had it. */
 function lost(thrown: unknown): never {
   const { code, message } = toBaristaError(thrown);
-  if (!['ERR_SNAPSHOT', 'ERR_CONN', 'ERR_TIMEOUT', 'ERR_GROUP', 'ERR_NO_MAJORITY'].includes(code)) throw thrown;
+  if (!isUnreachable(code) && !['ERR_SNAPSHOT', 'ERR_GROUP', 'ERR_NO_MAJORITY'].includes(code)) throw thrown;
   const advice = 'Read the rows again.';
   throw new BaristaError('ERR_SNAPSHOT', `the member that had the rest of the rows is gone: ${message}`, {
     cause: thrown,

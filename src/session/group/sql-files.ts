@@ -7,7 +7,6 @@ import { type Done, succeed } from '../../base/outcome.js';
 import type { SqlCopyPiece } from '../../group/calls.js';
 import type { Deadline } from '../arguments.js';
 import type { Pin, Route } from '../route.js';
-import { isUnfounded } from './group-caller.js';
 
 const PIECE_BYTES = 4 * 1024 * 1024;
 /** The time that a member has for a piece of a copy, in milliseconds. */
@@ -33,7 +32,7 @@ export async function copyDatabase(route: Route, database: string, path: string,
       throw isAbsent ? noDatabase(database) : newFileError('ERR_OUTPUT', thrown, path);
     });
     if (refusal === null) return;
-    if ((refusal.code === 'ERR_GROUP' && !isUnfounded(refusal)) || tries === TRIES_MAX) throw refusal;
+    if ((refusal.code === 'ERR_GROUP' && refusal.reason !== 'not-bootstrapped') || tries === TRIES_MAX) throw refusal;
     await deadline.run<void>('backup', (done) => setTimeout(done, PAUSE_MS, succeed(undefined)));
   }
 }

@@ -1,8 +1,8 @@
 import { anyTextOf, bytesOf } from '../../base/byte-codec.js';
-import type { Done } from '../../base/outcome.js';
+import type { BaristaError } from '../../base/errors.js';
 import type { Random } from '../../base/random.js';
 import type { GroupChangeEvent, GroupPart, GroupReadEvent, GroupSpace } from '../../check/group/events.js';
-import type { AgreeRequest, GroupCallName, GroupCalls, NodeReply } from '../../group/calls.js';
+import type { AgreeRequest, NodeReply } from '../../group/calls.js';
 import type { Answer } from '../../machine/group-state.js';
 import type { NodeChange } from '../../machine/nodes.js';
 import type { GroupAction } from '../actions.js';
@@ -10,14 +10,12 @@ import type { ReplicaHost } from '../replica-calls.js';
 import type { MemberCalls } from './member-calls.js';
 import type { GroupObserver } from './observer.js';
 
-/** Milliseconds that a member gets for an answer. */
-const BUDGET_MS = 2_000;
-/** Milliseconds beyond the budget until the client believes that the answer is lost. */
-const LOST_MS = 500;
+/** The time limit of a call, and that of a change that is abandoned early, in milliseconds. */
+const TIMEOUT_MS = 20_000;
+const SHORT_TIMEOUT_MS = 2_000;
+/** Milliseconds between two calls. */
 const PAUSE_MS = 100;
-/** A read that nobody answers ends after so many milliseconds. */
-const READ_MS = 20_000;
-/** One of so many changes is given up when the first member does not answer. Then nobody knows what became of it. */
+/** One of so many changes is abandoned after the short time limit. Its outcome is then unknown. */
 const GIVEN_UP_ONE_OF = 40;
 /** The most operations that wait. More are left out. */
 const WAITING_MAX = 8;
@@ -96,29 +94,29 @@ export class GroupClient {
     });
   }
 
-  /** Has the group carry out a command. It is sent again until there is an answer, or until the client gives up. */
+  /** Has the group carry out a command. Unless it is abandoned, the call is repeated until it succeeds, which checks liveness. */
   #agree(parts: readonly GroupPart[], action: AgreeRequest['action']): void {
-    const { host, observer, random } = this.#parts;
+    const { host, calls, observer, random } = this.#parts;
     this.#clientTime += 1;
     const clientTime = this.#clientTime;
     const begin = observer.now;
     const space = action.kind === 'change' ? action.space : 'tree';
     const givesUp = random.below(GIVEN_UP_ONE_OF) === 0;
-    const request = { client: this.#id, clientTime, answered: clientTime, action, budgetMs: BUDGET_MS };
+    const request = { client: this.#id, clientTime, answered: clientTime, action };
+    const options = { timeoutMs: givesUp ? SHORT_TIMEOUT_MS : TIMEOUT_MS, onFailure: this.#onFailure };
     const told = (answer: Partial<GroupChangeEvent>): void => {
       const event = { type: 'groupChange', client: request.client, space, begin, end: null, parts, outcome: 'unknown' };
       observer.change({ ...event, ...answer } as GroupChangeEvent);
       this.#end();
     };
     const attempt = (): void =>
-      this.#ask('agree', request, (outcome) => {
+      calls.ask('agree', request, options, (outcome) => {
         if (outcome.ok) {
           if (action.kind === 'open' && request.client === this.#id) this.#begin(action.timeoutMs, begin);
           told({ end: observer.now, ...answerOf(outcome.value) });
           if (action.kind === 'end') this.#becomeAnother();
           return;
         }
-        observer.failed(host.name, outcome.error);
         if (givesUp) return told({});
         host.process.after(PAUSE_MS, attempt);
       });
@@ -126,22 +124,15 @@ export class GroupClient {
   }
 
   #read(space: GroupSpace, path: string, at: 'current' | 'here', isList: boolean): void {
-    const { host, observer } = this.#parts;
+    const { host, calls, observer } = this.#parts;
     const begin = observer.now;
-    const request = { space, path, at, isAlone: !isList, budgetMs: BUDGET_MS };
+    const request = { space, path, at, isAlone: !isList };
     const event = { type: 'groupRead', client: host.name, space, path, at, begin } as const;
-    const attempt = (): void =>
-      this.#ask('readNode', request, (outcome) => {
-        if (outcome.ok) {
-          observer.read({ ...event, end: observer.now, ...shownBy(outcome.value, isList) });
-          return this.#end();
-        }
-        observer.failed(host.name, outcome.error);
-        if (observer.now - begin < READ_MS) return void host.process.after(PAUSE_MS, attempt);
-        observer.read({ ...event, end: observer.now, outcome: 'failed' });
-        this.#end();
-      });
-    attempt();
+    calls.ask('readNode', request, { timeoutMs: TIMEOUT_MS, onFailure: this.#onFailure }, (outcome) => {
+      const result = outcome.ok ? shownBy(outcome.value, isList) : ({ outcome: 'failed' } as const);
+      observer.read({ ...event, end: observer.now, ...result });
+      this.#end();
+    });
   }
 
   #becomeAnother(): void {
@@ -152,7 +143,7 @@ export class GroupClient {
 
   /** Keeps the session until it ends. It may end only after a whole time-out in which nobody was told of the client. */
   #begin(timeoutMs: number, openedAt: number): void {
-    const { host, observer } = this.#parts;
+    const { host, calls, observer } = this.#parts;
     const isFirst = this.#session === null;
     const session = { timeoutMs, keptAt: openedAt };
     this.#session = session;
@@ -161,7 +152,7 @@ export class GroupClient {
       const current = this.#session;
       if (current === null) return;
       const begin = observer.now;
-      this.#ask('keepSession', { client: this.#id, budgetMs: BUDGET_MS }, (outcome) => {
+      calls.ask('keepSession', { client: this.#id }, { timeoutMs: current.timeoutMs }, (outcome) => {
         if (this.#session === null) return;
         if (outcome.ok) this.#session.keptAt = Math.max(this.#session.keptAt, begin);
         else if (outcome.error.code === 'ERR_SESSION' && this.#session === current) {
@@ -178,29 +169,25 @@ export class GroupClient {
 
   /** Follows the changes of a node and all below it, from the present place on. */
   #watch(path: string, from: number | null): void {
-    const { host, observer } = this.#parts;
+    const { host, calls, observer } = this.#parts;
     const again = (after: number | null): void => {
       host.process.after(PAUSE_MS, () => this.#watch(path, after));
     };
     if (from === null) {
-      const request = { space: 'tree', path, at: 'current', isAlone: true, budgetMs: BUDGET_MS } as const;
-      return this.#ask('readNode', request, (outcome) => again(outcome.ok ? outcome.value.index : null));
+      const request = { space: 'tree', path, at: 'current', isAlone: true } as const;
+      return calls.ask('readNode', request, { timeoutMs: TIMEOUT_MS }, (outcome) =>
+        again(outcome.ok ? outcome.value.index : null),
+      );
     }
-    const request = { space: 'tree', path, isDeep: true, after: from, budgetMs: WATCH_MS } as const;
-    this.#ask('watchNodes', request, (outcome) => {
+    const request = { space: 'tree', path, isDeep: true, after: from } as const;
+    calls.ask('watchNodes', request, { timeoutMs: 2 * WATCH_MS, waitMs: WATCH_MS }, (outcome) => {
       if (!outcome.ok) return again(from);
       observer.watched(host.name, path, from, outcome.value);
       again(outcome.value.upTo);
     });
   }
 
-  #ask<Name extends GroupCallName>(
-    name: Name,
-    request: GroupCalls[Name][0] & { readonly budgetMs: number },
-    done: Done<GroupCalls[Name][1]>,
-  ): void {
-    this.#parts.calls.ask(name, request, LOST_MS, done);
-  }
+  readonly #onFailure = (error: BaristaError): void => this.#parts.observer.failed(this.#parts.host.name, error);
 }
 
 function answerOf({ index, result }: Answer): Partial<GroupChangeEvent> {

@@ -1,20 +1,16 @@
-import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
+import type { BaristaError } from '../../base/errors.js';
+import { type Outcome, succeed } from '../../base/outcome.js';
 import type { Random } from '../../base/random.js';
 import type { Append, ListRead, TransactionEvent } from '../../check/transactions/events.js';
-import { type SqlReply, type SqlRequest, UNANSWERED } from '../../group/calls.js';
+import type { SqlReply, SqlRequest } from '../../group/calls.js';
 import { decodeAnswer, encodeParameters, type SqlAnswer, type SqlValue } from '../../machine/sql-values.js';
 import type { SqlAction } from '../actions.js';
 import type { ReplicaHost } from '../replica-calls.js';
 import type { MemberCalls } from './member-calls.js';
 import type { GroupObserver } from './observer.js';
 
-/** Milliseconds that a member gets for an answer. */
-const BUDGET_MS = 2_000;
-/** Milliseconds beyond that until the client believes that the answer is lost. */
-const LOST_MS = 500;
-const PAUSE_MS = 100;
-/** Milliseconds within which a request is sent again and again, and those of a client with less patience. */
-const PATIENCE_MS = [60_000, 8_000];
+/** The time limits of calls, in milliseconds. Each call draws one. */
+const TIMEOUTS_MS = [60_000, 8_000];
 /** The most operations that wait. More are left out. */
 const WAITING_MAX = 4;
 
@@ -74,6 +70,8 @@ export class SqlClient {
   #items = 0;
   /** The index of the last answer. */
   #seen = 0;
+  /** The id of the leader, according to the last reply that named one. */
+  #leader: string | null = null;
 
   constructor(parts: SqlClientParts) {
     this.#parts = parts;
@@ -227,7 +225,7 @@ export class SqlClient {
     });
   }
 
-  /** Sends a request until it is answered. `isUnknown`: it may have taken effect, or may yet. */
+  /** Sends a request with the library's retry policy. `isUnknown`: it may have taken effect, or may yet. */
   #ask(
     { kind, text = '', at = 'current', values = [] }: Ask,
     done: (outcome: Outcome<Omit<SqlReply, 'answer'> & { readonly answer: SqlAnswer }>, isUnknown: boolean) => void,
@@ -239,9 +237,6 @@ export class SqlClient {
     const counting = caller ?? this.#caller;
     counting.time += 1;
     const clientTime = counting.time;
-    const until = observer.now + (PATIENCE_MS[random.below(2)] as number);
-    let isAgain = false;
-    let isUnderWay = false;
     const request = {
       database: DATABASE,
       kind,
@@ -255,28 +250,22 @@ export class SqlClient {
       after: this.#seen,
       foreignKeys: true,
       looseQuotes: false,
-      budgetMs: BUDGET_MS,
+      isAgain: false,
     } as const;
-    const answered: Done<SqlReply> = (outcome) => {
-      if (outcome.ok) {
-        const { index, answer } = outcome.value;
-        this.#seen = Math.max(this.#seen, index);
-        return done(succeed({ index, answer: decodeAnswer(answer, Number) }), false);
+    const options = {
+      timeoutMs: TIMEOUTS_MS[random.below(2)] as number,
+      onFailure: (error: BaristaError) => observer.failed(host.name, error),
+      ...(kind === 'read' ? { pin: { to: null } } : { first: this.#leader }),
+    };
+    calls.ask('sql', request, options, (outcome, isUnknown) => {
+      if (!outcome.ok) {
+        if (isUnknown && caller === undefined) this.#caller = this.#newCaller();
+        return done(outcome, isUnknown);
       }
-      const { code } = outcome.error;
-      isUnderWay ||= UNANSWERED.includes(code);
-      observer.failed(host.name, outcome.error);
-      const isOver = observer.now + BUDGET_MS + LOST_MS > until;
-      if (code !== 'ERR_TRANSACTION' && !isOver) return void host.process.after(PAUSE_MS, attempt);
-      // A request that a leader would not begin never does once its time is over.
-      const isUnknown = code !== 'ERR_TRANSACTION' && (code !== 'ERR_SQL_BUSY' || isUnderWay);
-      if (isUnknown && caller === undefined) this.#caller = this.#newCaller();
-      host.process.after(isOver ? Math.max(until - observer.now, 0) : 0, () => done(fail(outcome.error), isUnknown));
-    };
-    const attempt = (): void => {
-      calls.ask('sql', { ...request, isAgain }, LOST_MS, answered);
-      isAgain = true;
-    };
-    attempt();
+      const { index, answer, leader = this.#leader } = outcome.value;
+      this.#seen = Math.max(this.#seen, index);
+      this.#leader = leader;
+      done(succeed({ index, answer: decodeAnswer(answer, Number) }), false);
+    });
   }
 }

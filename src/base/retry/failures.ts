@@ -1,4 +1,6 @@
-import type { ErrorCode } from '../base/errors.js';
+import type { ErrorCode } from '../errors.js';
+
+/* The classification of error codes that every retry decision uses. */
 
 /**
  * Says what a client does after a replica failed to serve a request:
@@ -33,4 +35,29 @@ const COURSES: Partial<Record<ErrorCode, Course>> = {
 /** Returns null if asking another replica is of no use. */
 export function courseAfter(code: ErrorCode): Course | null {
   return COURSES[code] ?? null;
+}
+
+/** True if the peer did not respond: there is no connection, or the request timed out. */
+export function isUnreachable(code: ErrorCode): boolean {
+  return code === 'ERR_CONN' || code === 'ERR_TIMEOUT';
+}
+
+/** True if the same replica is likely to serve the same request shortly. */
+export function isTransient(code: ErrorCode): boolean {
+  return isUnreachable(code) || code === 'ERR_OVERLOADED';
+}
+
+/** True if a write to the store may have been accepted although it failed with this code. */
+export function mayBeAccepted(code: ErrorCode): boolean {
+  return courseAfter(code) === 'unreached' || code === 'ERR_STORAGE';
+}
+
+/** True if a member could not reach a leader with a quorum. It retries, since an election may be in progress. */
+export function isLeaderUnavailable(code: ErrorCode): boolean {
+  return courseAfter(code) === 'unreached' || code === 'ERR_NO_MAJORITY';
+}
+
+/** True if a request to a group may still commit: it may be in flight, also from a follower to the leader. */
+export function mayStillCommit(code: ErrorCode): boolean {
+  return isLeaderUnavailable(code) || code === 'ERR_OUTCOME';
 }

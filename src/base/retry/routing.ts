@@ -1,0 +1,114 @@
+import { BaristaError } from '../errors.js';
+import { givenNameOf, type ReplicaId } from '../ids.js';
+import type { Outcome } from '../outcome.js';
+import type { Backoff } from './backoff.js';
+import { type CallTime, Failover, type FailoverStep, isOwnTimeout } from './failover.js';
+import { courseAfter } from './failures.js';
+
+export interface RoutedEndpoint {
+  /** Null until the replica has identified itself. No request goes to it before that. */
+  readonly id: ReplicaId | null;
+  readonly roundTripMs: number;
+  readonly backoff: Backoff;
+}
+
+/** The endpoint that several requests must go to; null until one has replied. */
+export interface Pin {
+  to: object | null;
+  /** The endpoint to try first while `to` is null, because it is executing the request already. */
+  works?: object | null;
+}
+
+export interface RoutingRules<Reply> {
+  /** Sends all requests that share the pin to the replica that replies to the first of them. */
+  readonly pin?: Pin | undefined;
+  /** The id of the replica to try first; null or absent: the nearest one. */
+  readonly first?: string | null;
+  /** Returns false for a reply that another replica may improve on. Absent: the first reply is used. */
+  readonly isEnough?: (reply: Reply) => boolean;
+}
+
+export interface RoutingTime extends CallTime {
+  /** The monotonic clock, in milliseconds. */
+  readonly nowMs: number;
+}
+
+export type RoutingStep<Endpoint, Reply> =
+  | Exclude<FailoverStep<Endpoint, Reply>, { readonly kind: 'exhausted' }>
+  /** Call `round` after `ms`, or earlier if an endpoint becomes available. */
+  | { readonly kind: 'wait'; readonly ms: number }
+  /** No attempt can start in time. `expiredError` makes the error. */
+  | { readonly kind: 'expired'; readonly cause: BaristaError | null };
+
+/** Repeats failover rounds until a deadline: nearest endpoint first, skipping those in backoff. */
+export class Routing<Endpoint extends RoutedEndpoint, Reply> {
+  readonly #endpoints: readonly Endpoint[];
+  readonly #rules: RoutingRules<Reply>;
+  readonly #failover: Failover<Endpoint, Reply>;
+  #current: Endpoint | null = null;
+
+  constructor(endpoints: readonly Endpoint[], rules: RoutingRules<Reply>, retryWindowMs?: number) {
+    this.#endpoints = endpoints;
+    this.#rules = rules;
+    this.#failover = new Failover(rules.isEnough, retryWindowMs);
+  }
+
+  round(time: RoutingTime): RoutingStep<Endpoint, Reply> {
+    const { pin, first = null } = this.#rules;
+    const distance = (endpoint: Endpoint): number => {
+      const { id, roundTripMs } = endpoint;
+      return endpoint === pin?.works || (first !== null && id !== null && givenNameOf(id) === first) ? -1 : roundTripMs;
+    };
+    const available = this.#eligible()
+      .filter(({ id, backoff }) => id !== null && backoff.untilMs <= time.nowMs)
+      .sort((a, b) => distance(a) - distance(b));
+    return this.#step(this.#failover.round(available, time), time);
+  }
+
+  /** Takes the outcome of the last `send` step. */
+  after(outcome: Outcome<Reply>, time: RoutingTime): RoutingStep<Endpoint, Reply> {
+    const { backoff } = this.#current as Endpoint;
+    if (outcome.ok) backoff.succeeded();
+    else {
+      const course = courseAfter(outcome.error.code);
+      const isAtFault = course !== null && course !== 'unable' && !isOwnTimeout(outcome.error, time);
+      if (isAtFault) backoff.failed(outcome.error, time.nowMs);
+    }
+    return this.#step(this.#failover.after(outcome, time), time);
+  }
+
+  #step(step: FailoverStep<Endpoint, Reply>, time: RoutingTime): RoutingStep<Endpoint, Reply> {
+    const { pin } = this.#rules;
+    if (step.kind === 'send') this.#current = step.to;
+    if (step.kind === 'reply' && pin !== undefined) pin.to = step.from;
+    if (step.kind !== 'exhausted') return step;
+    const ms = this.#failover.isTooLate(time) ? null : waitMsFor(this.#eligible(), time.nowMs, time.leftMs);
+    if (ms !== null) return { kind: 'wait', ms };
+    return { kind: 'expired', cause: this.#failover.lastError ?? lastErrorOf(this.#endpoints) };
+  }
+
+  #eligible(): readonly Endpoint[] {
+    const pinned = this.#rules.pin?.to ?? null;
+    return pinned === null ? this.#endpoints : this.#endpoints.filter((endpoint) => endpoint === pinned);
+  }
+}
+
+/** Returns the milliseconds until one of the endpoints leaves backoff; null if none does before the deadline. */
+export function waitMsFor(endpoints: readonly RoutedEndpoint[], nowMs: number, leftMs: number): number | null {
+  const known = endpoints.filter(({ id }) => id !== null);
+  const delayMs = Math.max(Math.min(...known.map(({ backoff }) => backoff.untilMs)) - nowMs, 1);
+  // An unidentified replica may become available at any time.
+  const isFutile = known.length === endpoints.length && delayMs >= leftMs;
+  return isFutile || leftMs <= 1 ? null : Math.min(delayMs, leftMs - 1);
+}
+
+export function lastErrorOf(endpoints: readonly RoutedEndpoint[]): BaristaError | null {
+  return endpoints.findLast(({ backoff }) => backoff.lastError !== null)?.backoff.lastError ?? null;
+}
+
+/** Makes the error of a call that no replica served. It has the code of its cause. */
+export function expiredError(what: string, timeoutMs: number, cause: BaristaError | null): BaristaError {
+  const message = `${what}: no replica served it within ${timeoutMs} ms`;
+  if (cause === null) return new BaristaError('ERR_TIMEOUT', message);
+  return BaristaError.of(cause.code, `${message}: ${cause.message}`, { cause, reason: cause.reason });
+}

@@ -1,28 +1,23 @@
-import { gone } from './gone.js';
+import { Election } from 'barista/client';
+
+const PATH = '/leaders/nightly';
 
 /**
- * Waits until `name` is elected, and runs `work` then. If its program dies, another candidate follows it.
- *
- * `work` gets the `term`, which is higher for each later leader, and a `signal` that fires if the program could not reach
- * the group: then it must stop, since another one may lead.
+ * Runs `job` in one program at a time. If the leader dies, the next candidate takes over. `job` must stop when its
+ * `signal` fires; this program then campaigns again.
  */
-export async function lead(group, path, name, work) {
-  const session = await group.session();
-  try {
-    const { tree, signal } = session;
-    for (;;) {
-      const elected = await tree.create(path, name, { ephemeral: true }).catch((error) => {
-        if (error.fault !== 'exists') throw error;
-      });
-      if (elected !== undefined) return await work({ term: elected.index, signal });
-      await gone(tree, path);
+export async function runAsLeader(group, name, job) {
+  const election = new Election(group, PATH);
+  for (;;) {
+    try {
+      return await election.run(name, job);
+    } catch (error) {
+      if (error.code !== 'ERR_SESSION') throw error;
     }
-  } finally {
-    await session.close();
   }
 }
 
-/** Tells who leads; undefined if nobody does. */
-export async function leaderOf(group, path) {
-  return (await group.tree.get(path))?.value;
+/** Resolves to the name of the leader; to undefined if there is none. */
+export async function leaderOf(group) {
+  return (await new Election(group, PATH).leader())?.value;
 }

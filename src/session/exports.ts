@@ -20,6 +20,9 @@ export type {
   SetParts,
   Sets,
 } from './collection.js';
+export type { AcquireOptions, Lease } from './coordination/contender.js';
+export { Election, type ElectionOptions, type Leader } from './coordination/election.js';
+export { Lock, type LockOptions } from './coordination/lock.js';
 export type {
   CreateOptions,
   Group,

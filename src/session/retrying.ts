@@ -2,8 +2,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { toBaristaError } from '../base/errors.js';
 import { pauseAfter, type RepeatLimits } from '../base/retry/repeat.js';
 
-/** Repeats an idempotent request within the limits. Rejects with the error of the last attempt. */
-export async function retrying<T>(attempt: () => Promise<T>, limits: RepeatLimits): Promise<T> {
+/** Repeats an idempotent request within the limits. Rejects with the error of the last attempt, also once `signal` fires. */
+export async function retrying<T>(attempt: () => Promise<T>, limits: RepeatLimits, signal?: AbortSignal): Promise<T> {
   let failingSince: number | null = null;
   for (let attempts = 1; ; attempts++) {
     try {
@@ -12,7 +12,7 @@ export async function retrying<T>(attempt: () => Promise<T>, limits: RepeatLimit
       failingSince ??= performance.now();
       const pauseMs = pauseAfter(toBaristaError(thrown), attempts, performance.now() - failingSince, limits);
       if (pauseMs === null) throw thrown;
-      await sleep(pauseMs);
+      await sleep(pauseMs, undefined, { signal }).catch(() => Promise.reject(thrown));
     }
   }
 }

@@ -3,12 +3,12 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { type Client, connect } from 'barista/client';
 import { execa } from 'execa';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { lead, leaderOf } from '../../examples/groups/leader.js';
-import { withLock } from '../../examples/groups/lock.js';
+import { leaderOf, runAsLeader } from '../../examples/groups/leader.js';
+import { print } from '../../examples/groups/lock.js';
 import { followSettings } from '../../examples/groups/settings.js';
-import { type Client, connect } from '../../src/client/library.js';
 import { CLI } from '../barista.js';
 import { runHere } from '../cli/here.js';
 import { freePort } from '../ports.js';
@@ -63,16 +63,15 @@ afterAll(async () => {
 
 test('a lock has one holder at a time, each with a higher fence', async () => {
   const { group } = client;
-  await group.tree.create('/printer');
   const fences = [];
   let holders = 0;
-  const print = async ({ fence }) => {
+  const onPrint = async (_document, { token: fence }) => {
     expect(++holders).toBe(1);
     fences.push(fence);
     if (fences.length === 1) await withoutLeader(async () => void (await group.tree.get('/printer')));
     holders -= 1;
   };
-  await Promise.all([1, 2, 3].map(() => withLock(group, '/printer', print)));
+  await Promise.all([1, 2, 3].map(() => print(group, { print: onPrint }, 'a receipt')));
   expect(fences).toHaveLength(3);
   expect(fences).toEqual([...fences].sort((a, b) => a - b));
 });
@@ -80,16 +79,16 @@ test('a lock has one holder at a time, each with a higher fence', async () => {
 test('one candidate leads, and another one after it', async () => {
   const { group } = client;
   const terms = [];
-  const work = async ({ term }) => {
+  const work = async ({ token: term }) => {
     terms.push(term);
-    const leader = await leaderOf(group, '/nightly');
-    await withoutLeader(async () => expect(await leaderOf(group, '/nightly')).toBe(leader));
+    const leader = await leaderOf(group);
+    await withoutLeader(async () => expect(await leaderOf(group)).toBe(leader));
     return leader;
   };
-  const led = await Promise.all(['ana', 'ben'].map((name) => lead(group, '/nightly', name, work)));
+  const led = await Promise.all(['ana', 'ben'].map((name) => runAsLeader(group, name, work)));
   expect(led).toEqual(['ana', 'ben']);
   expect(new Set(terms).size).toBe(2);
-  expect(await leaderOf(group, '/nightly')).toBeUndefined();
+  expect(await leaderOf(group)).toBeUndefined();
 });
 
 test('services follow the settings', async () => {

@@ -60,9 +60,13 @@ class LiveSession implements GroupSession {
     }
     const session = new LiveSession(route, silenceMs);
     const action = { kind: 'open', timeoutMs: silenceMs } as const;
-    await session.#client.agree('session', action, new Deadline(timeoutMs, signal));
-    // The group counts from the moment at which it agreed, so the session is not older than this.
-    session.#silentMs = startStopwatch();
+    const deadline = new Deadline(timeoutMs, signal);
+    await session.#client.agree('session', action, deadline);
+    // The group may count from the first attempt. After a slow or retried one, a heartbeat restarts the count.
+    if (session.#silentMs() > silenceMs / SIGNS) {
+      session.#silentMs = startStopwatch();
+      await askMembers(route, 'keepSession', { client: session.id }, { what: 'session', deadline });
+    }
     session.#goOn();
     return session;
   }

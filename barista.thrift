@@ -1261,12 +1261,23 @@ struct BundleSignature {
   2: required binary signature
 }
 
+/** A chunk of a named section of a backup (docs/formats/backup.md). */
+struct SectionChunk {
+  1: required string name
+  /** The size of the whole section in bytes. */
+  2: required i64 length
+  3: required i64 offset
+  4: required binary bytes
+}
+
 /** Writes, in stamp order, that no part before it covers; or a part of the base store. */
 struct BundlePart {
   1: required PackedWrites writes
   2: optional StorePage store
   /** Set in the last part of a signed bundle, which has nothing else. */
   3: optional BundleSignature signature
+  /** Set in the parts of a backup that follow the writes, which have nothing else. */
+  4: optional SectionChunk chunk
 }
 
 /** The last block of a bundle: the claims and the knowledge of its maker when the last part was cut. */
@@ -1619,6 +1630,23 @@ struct GroupState {
   15: optional i32 version
   /** The version that a replica must read to join this group. Absent: 1. */
   16: optional i32 requiredVersion
+  /** Set if the replica is no member, and holds group data that was copied or restored. */
+  17: optional DormantState dormant
+}
+
+/** Group data that was copied, or restored from a backup. It serves nobody until `Group.resume`. */
+struct DormantState {
+  /** The group that the data came from, and the number that the member had there. */
+  1: required string id
+  2: required i64 number
+  /** True for a restored backup, false for a copy of a data directory. */
+  3: required bool isBackup
+  4: required list<GroupMember> members
+  /** The index and the epoch of the last entry of the log. */
+  5: required i64 last
+  6: required i64 lastEpoch
+  /** The highest epoch that the member has seen. */
+  7: required i64 epoch
 }
 
 struct MemberProgress {
@@ -1703,6 +1731,39 @@ struct TellReply {
   2: optional MemberProbe probe
 }
 
+/** Makes dormant data a member of a new group (docs/protocol/groups.md). */
+struct ResumeRequest {
+  /** The id of the group that the data came from. */
+  1: required string id
+  2: required string newId
+  /** Higher than every epoch that the resuming members have seen. */
+  3: required i64 epoch
+  /** The new members, for the replica with the most recent log. Empty for the others. */
+  4: required list<GroupMember> members
+  /** The log of a restored backup continues after this index. */
+  5: required i64 index
+}
+
+/** Requests a chunk of the group's data for a backup. */
+struct BackupRequest {
+  /** Absent: the snapshot of the tree and the keys. */
+  1: optional string database
+  /** The copy that the first request has begun; 0 to begin one. */
+  2: required i64 copy
+  3: required i64 offset
+}
+
+struct BackupChunk {
+  1: required i64 copy
+  /** The copy includes all log entries up to this index. */
+  2: required i64 index
+  /** The size of the whole copy in bytes; 0 for a database that does not exist. */
+  3: required i64 length
+  4: required binary bytes
+  /** For the snapshot: true if a quorum confirmed that it includes every acknowledged write. */
+  5: optional bool isConfirmed
+}
+
 service Group {
   GroupState state(1: EmptyMessage request) throws (1: Failure failure)
   EmptyMessage found(1: FoundRequest request) throws (1: Failure failure)
@@ -1715,6 +1776,8 @@ service Group {
   EmptyMessage goOnAlone(1: RescueRequest request) throws (1: Failure failure)
   /** Has a member give its part up for good, such as one whose group went on without it. */
   EmptyMessage leave(1: LeaveRequest request) throws (1: Failure failure)
+  EmptyMessage resume(1: ResumeRequest request) throws (1: Failure failure)
+  BackupChunk backup(1: BackupRequest request) throws (1: Failure failure)
 }
 
 /** A value as SQLite stores it. NULL has no field set. */

@@ -56,6 +56,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     'src/rpc',
     'src/session',
     'src/bundle',
+    'src/consensus',
     'src/group',
   ],
   'src/sim': [

@@ -71,6 +71,8 @@ const NEEDS_IN_GROUP: { readonly [Name in GroupCallName]: (request: RequestedInG
   handOver: () => [all('admin')],
   rescue: () => [all('admin')],
   leave: () => [all('admin')],
+  resume: () => [all('admin')],
+  backup: () => [all('replicate')],
   // The name of a database counts as a key.
   sql: ({ database, kind }) =>
     kind === 'read' || kind === 'release' ? [need('read', { key: database })] : both(database),

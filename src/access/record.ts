@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { textOf } from '../base/byte-codec.js';
+import { PERMISSION_KEYS } from '../base/principal.js';
 import type { KvOperation } from '../machine/kv.js';
 
 /*
@@ -36,7 +37,7 @@ export interface AccessRecord {
 export const NO_GRANTS: Grants = { read: [], write: [], replicate: [], admin: [] };
 
 /** The beginning of all reserved keys. */
-export const RESERVED = '\u0000access/';
+export const RESERVED: string = PERMISSION_KEYS;
 /** The most bytes of a record. */
 export const RECORD_BYTES_MAX = 65_536;
 const VERSION_DIGITS = 16;

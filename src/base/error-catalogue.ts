@@ -277,7 +277,7 @@ export const CATALOGUE = {
   ERR_COPIED: {
     when: 'The data directory is a copy, or was restored from a backup: what the replica wrote since would be forgotten, and its stamps given twice.',
     advice:
-      'Start it with --new-incarnation (openReplica: newIncarnation), which keeps its data. If the original is still in use, give this one another id too.',
+      'Start it with --new-incarnation (openReplica: newIncarnation), which keeps its data; a member of a group then needs barista group found or replace. If the original is still in use, give this one another id too.',
   },
   ERR_LOCKED: {
     when: 'Another process uses the data directory.',

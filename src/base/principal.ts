@@ -10,3 +10,6 @@ export type Principal =
   | { readonly kind: 'nobody' };
 
 export const ANYBODY: Principal = { kind: 'anybody' };
+
+/** The beginning of the keys of the store that hold permissions: `KIND/NAME/VERSION` follows. */
+export const PERMISSION_KEYS = '\u0000access/';

@@ -80,6 +80,18 @@ export interface BundlePart<Op> {
   readonly store: StorePage<Op> | null;
   /** In the last part of a signed bundle, which has nothing else. */
   readonly signature?: BundleSignature;
+  /** In the parts of a backup that follow the writes, which have nothing else. */
+  readonly chunk?: SectionChunk;
+}
+
+/** A chunk of a named section. Sections hold the data of a backup that is not in the store. */
+export interface SectionChunk {
+  readonly name: string;
+  /** The size of the whole section. */
+  readonly length: number;
+  /** 0 starts the section, and discards an unfinished one of the same name. */
+  readonly offset: number;
+  readonly bytes: Uint8Array;
 }
 
 export interface BundleSignature {

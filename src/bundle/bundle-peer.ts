@@ -107,7 +107,8 @@ export class BundlePeer implements PeerConnection<KvOperation> {
     this.#readPart((outcome) => {
       if (!outcome.ok) return done(outcome);
       const { part, next } = outcome.value;
-      if (part === null) return done(succeed(this.#batch(question, [], null, false)));
+      // No writes follow the sections of a backup.
+      if (part === null || part.chunk !== undefined) return done(succeed(this.#batch(question, [], null, false)));
       const batch = part.store === null ? this.#writesOf(question, part) : this.#pageOf(question, part.store);
       if (batch !== null) return done(succeed(batch));
       this.#pass(part, next);

@@ -1,6 +1,7 @@
 import { BaristaError } from '../base/errors.js';
 import { compareKeys } from '../base/ids.js';
-import { type Done, fail, succeed } from '../base/outcome.js';
+import { type Done, fail, promised, succeed } from '../base/outcome.js';
+import { PERMISSION_KEYS } from '../base/principal.js';
 import type { BundleEnd, BundleHead, BundlePart, BundleSignature } from '../bayou/bundle-messages.js';
 import { PROTOCOL_VERSION, type StorePage } from '../bayou/messages.js';
 import { areOneBatch, VersionVector } from '../bayou/write.js';
@@ -8,6 +9,7 @@ import type { KvOperation } from '../machine/kv.js';
 import { bundleEnd, bundleHead, bundlePart, decoded } from '../rpc/bundle-codec.js';
 import type { Codec } from '../rpc/schema.js';
 import { type BlockKind, type BundleBytes, damaged, type Place, readBlock, readStart } from './format.js';
+import { type Section, SectionIndex } from './section-index.js';
 
 export type Part = BundlePart<KvOperation>;
 
@@ -21,6 +23,10 @@ export interface Bundle {
   readonly firstPart: Place;
   /** Null if the bundle is not signed. The signature has yet to be checked. */
   readonly signed: Signed | null;
+  /** The number of users and replicas for which it has a record of permissions. */
+  readonly principals: number;
+  /** The sections of a backup, by name. */
+  readonly sections: ReadonlyMap<string, Section>;
 }
 
 /** A signature, with what it is about. */
@@ -68,6 +74,22 @@ export function readPart(
   });
 }
 
+/** Yields the bytes of a section, one chunk at a time. */
+export async function* readSection(
+  { bytes, head }: Bundle,
+  { name, length, first }: Section,
+): AsyncGenerator<Uint8Array> {
+  for (let [place, offset] = [first, 0]; offset < length; ) {
+    const { part, next } = await promised<{ readonly part: Part | null; readonly next: Place }>((done) =>
+      readPart(bytes, place, head.terms.protocol, done),
+    );
+    if (part?.chunk?.name !== name) throw damaged(place.at, 'it was changed while it was read');
+    yield part.chunk.bytes;
+    offset += part.chunk.bytes.length;
+    place = next;
+  }
+}
+
 function foreign(protocol: number): BaristaError {
   const message = `the bundle is of protocol ${protocol}, this version reads ${PROTOCOL_VERSION}`;
   return new BaristaError('ERR_VERSION_MISMATCH', message);
@@ -89,6 +111,8 @@ class Inspection {
   #upTo: string | null = null;
   #entries = 0;
   #hasWrites = false;
+  readonly #principals = new Set<string>();
+  readonly #sections = new SectionIndex();
   #signature: Omit<Signed, 'end'> | null = null;
 
   constructor(bytes: BundleBytes, head: BundleHead, firstPart: Place, done: Done<Bundle>) {
@@ -109,13 +133,19 @@ class Inspection {
     });
   }
 
-  #take(part: Part, { at }: Place): string | null {
+  #take(part: Part, place: Place): string | null {
     // The signature does not cover parts after it.
     if (this.#signature !== null) return 'a part stands behind the signature';
-    const { writes, store, signature } = part;
+    const { writes, store, signature, chunk } = part;
+    const hasStoreData = writes.length > 0 || store !== null;
     if (signature !== undefined) {
-      if (writes.length > 0 || store !== null) return 'a part has a signature, and more';
-      this.#signature = { signature, at };
+      if (hasStoreData || chunk !== undefined) return 'a part has a signature, and more';
+      this.#signature = { signature, at: place.at };
+    }
+    if (hasStoreData && (chunk !== undefined || !this.#sections.isEmpty)) return 'writes follow a section';
+    if (chunk !== undefined) return this.#sections.add(chunk, place);
+    for (const { key } of store?.entries ?? writes) {
+      if (key.startsWith(PERMISSION_KEYS)) this.#principals.add(key.slice(0, key.lastIndexOf('/')));
     }
     return store === null ? this.#takeWrites(part) : this.#takePage(part, store);
   }
@@ -156,12 +186,24 @@ class Inspection {
       if (wrong !== null) return this.#done(fail(damaged(place.at, wrong)));
       const signed = this.#signature === null ? null : { ...this.#signature, end: content };
       const [head, store, bytes, firstPart] = [this.#head, this.#store, this.#bytes, this.#firstPart];
-      this.#done(succeed({ head, end, store, bytes, firstPart, signed }));
+      this.#done(
+        succeed({
+          head,
+          end,
+          store,
+          bytes,
+          firstPart,
+          signed,
+          principals: this.#principals.size,
+          sections: this.#sections.complete,
+        }),
+      );
     });
   }
 
   #wrongEnd({ seen, entries }: BundleEnd): string | null {
     if (this.#upTo !== null) return 'the base store ends too early';
+    if (this.#sections.unfinished !== null) return this.#sections.unfinished;
     if (entries !== this.#entries) return `it holds ${this.#entries} entries, and says ${entries}`;
     return seen.dominates(this.#brought) ? null : 'it holds writes that its vector does not cover';
   }

@@ -1,7 +1,13 @@
-import { BaristaError } from '../base/errors.js';
+import { BaristaError, toBaristaError } from '../base/errors.js';
 import type { Origin } from '../base/ids.js';
 import { type Done, fail, type Outcome, succeed } from '../base/outcome.js';
-import type { BundlePart, BundleSignature, ExportReply, ExportRequest } from '../bayou/bundle-messages.js';
+import type {
+  BundlePart,
+  BundleSignature,
+  ExportReply,
+  ExportRequest,
+  SectionChunk,
+} from '../bayou/bundle-messages.js';
 import type { StoreCursor, StorePage } from '../bayou/messages.js';
 import type { BundleService } from '../bayou/ports.js';
 import { VersionVector } from '../bayou/write.js';
@@ -17,7 +23,10 @@ const PART_BYTES_MAX = 1024 * 1024;
 const BEGINNINGS_MAX = 8;
 
 /** Supplies the content of a bundle: a replica in this process, or one that is reached over a connection. */
-export type BundleSource = Pick<BundleService<KvOperation>, 'exportBatch'>;
+export interface BundleSource extends Pick<BundleService<KvOperation>, 'exportBatch'> {
+  /** Supplies the sections of a backup, which follow the writes. Absent: there are none. */
+  readonly sections?: AsyncIterator<SectionChunk, void> | undefined;
+}
 
 /** Receives the bytes of a bundle. */
 export interface BundleSink {
@@ -151,14 +160,24 @@ class Export {
         ...(edition === undefined ? {} : { edition }),
       };
       const end = encoded(bundleEnd, { ...made, ...optional });
-      this.#sign(end, () => {
-        this.#append('end', end, () => {
-          this.#done(succeed({ from: batch.from, seen, entries: this.#entries, bytes: this.#place.at }));
-        });
-      });
+      const finish = (): void =>
+        this.#done(succeed({ from: batch.from, seen, entries: this.#entries, bytes: this.#place.at }));
+      this.#appendSections(() => this.#sign(end, () => this.#append('end', end, finish)));
     };
     if (writes.length === 0 && store === null) return goOn();
     this.#append('part', encoded(bundlePart, { writes, store }), goOn);
+  }
+
+  #appendSections(next: () => void): void {
+    const { sections } = this.#source;
+    if (sections === undefined) return next();
+    sections.next().then(
+      ({ done, value: chunk }) => {
+        if (done === true) return next();
+        this.#append('part', encoded(bundlePart, { writes: [], store: null, chunk }), () => this.#appendSections(next));
+      },
+      (thrown: unknown) => this.#done(fail(toBaristaError(thrown))),
+    );
   }
 
   #sign(end: Buffer, next: () => void): void {

@@ -1,7 +1,7 @@
 import fs from 'node:fs';
-import type { BaristaError } from '../base/errors.js';
+import { type BaristaError, toBaristaError } from '../base/errors.js';
 import { fileError, newFileError } from '../base/file-error.js';
-import { type Done, fail, type Outcome, succeed } from '../base/outcome.js';
+import { type Done, fail, type Outcome, promised, succeed } from '../base/outcome.js';
 import type { VersionVector } from '../bayou/write.js';
 import type { Signer, SignerName } from '../tls/signer.js';
 import { type Bundle, openBundle } from './bundle.js';
@@ -21,8 +21,8 @@ export interface BundleWriting {
   readonly passphrase?: string | null;
   /** Signs it; null: it is not signed. */
   readonly signer?: Signer | null;
-  /** True to read it from end to end before it gets its name. */
-  readonly isChecked?: boolean;
+  /** Gets the bundle, read back from end to end, before the file gets its name. Absent: it is not read back. */
+  readonly check?: (bundle: CheckedBundle) => Promise<void>;
 }
 
 /** How a bundle is read. */
@@ -57,7 +57,7 @@ export function exportBundleTo(
   source: BundleSource,
   since: VersionVector,
   done: Done<Made>,
-  { passphrase = null, signer = null, isChecked = false }: BundleWriting = {},
+  { passphrase = null, signer = null, check }: BundleWriting = {},
 ): void {
   const failed = (thrown: Error): BaristaError => newFileError('ERR_OUTPUT', thrown, path);
   if (fs.statSync(path, { throwIfNoEntry: false })?.isDirectory() === true) {
@@ -86,8 +86,11 @@ export function exportBundleTo(
       if (!made.ok) return end(made);
       fs.fsync(file, (error) => {
         if (error !== null) return end(fail(failed(error)));
-        if (!isChecked) return end(made);
-        inspectBundleIn(unfinished, (bundle) => end(bundle.ok ? made : bundle), { passphrase });
+        if (check === undefined) return end(made);
+        readBundleIn(unfinished, { passphrase }, check).then(
+          () => end(made),
+          (thrown: unknown) => end(fail(toBaristaError(thrown))),
+        );
       });
     };
     const signing = signer === null ? null : new CertificateSigner(signer);
@@ -108,11 +111,38 @@ export function importBundleFrom(
   done: Done<CheckedBundle>,
   reading: BundleReading = {},
 ): void {
+  withTrustedBundle(path, reading, done, (bundle, end) =>
+    importBundle(target, bundle, (outcome) => end(outcome.ok ? succeed(bundle) : outcome)),
+  );
+}
+
+/** Checks the bundle in the file at `path` as for an import, and keeps the file open while `read` runs. */
+export function readBundleIn<T>(
+  path: string,
+  reading: BundleReading,
+  read: (bundle: CheckedBundle) => Promise<T>,
+): Promise<T> {
+  return promised((done) =>
+    withTrustedBundle<T>(path, reading, done, (bundle, end) =>
+      read(bundle).then(
+        (value) => end(succeed(value)),
+        (thrown: unknown) => end(fail(toBaristaError(thrown))),
+      ),
+    ),
+  );
+}
+
+/** Refuses a bundle that is not encrypted if a passphrase was given. */
+function withTrustedBundle<T>(
+  path: string,
+  reading: BundleReading,
+  done: Done<T>,
+  work: (bundle: CheckedBundle, end: Done<T>) => void,
+): void {
   withBundle(path, reading, done, (bundle, end, file) => {
-    const take = (): void => importBundle(target, bundle, (outcome) => end(outcome.ok ? succeed(bundle) : outcome));
-    if ((reading.passphrase ?? null) === null) return take();
+    if ((reading.passphrase ?? null) === null) return work(bundle, end);
     demandSealed(file, (outcome) =>
-      outcome.ok ? take() : end(fail(outcome.error.told(`${path}: ${outcome.error.message}`))),
+      outcome.ok ? work(bundle, end) : end(fail(outcome.error.told(`${path}: ${outcome.error.message}`))),
     );
   });
 }
@@ -125,16 +155,16 @@ export function inspectBundleIn(path: string, done: Done<CheckedBundle>, reading
   withBundle(path, reading, done, (bundle, end) => end(succeed(bundle)));
 }
 
-function withBundle(
+function withBundle<T>(
   path: string,
   reading: BundleReading,
-  done: Done<CheckedBundle>,
-  work: (bundle: CheckedBundle, end: (outcome: Outcome<CheckedBundle>) => void, file: BundleBytes) => void,
+  done: Done<T>,
+  work: (bundle: CheckedBundle, end: Done<T>, file: BundleBytes) => void,
 ): void {
   const failed = (thrown: Error): BaristaError => fileError('ERR_BUNDLE', thrown, 'read', path);
   fs.open(path, 'r', (error, descriptor) => {
     if (error !== null) return done(fail(failed(error)));
-    const end = (outcome: Outcome<CheckedBundle>): void => fs.close(descriptor, () => done(outcome));
+    const end: Done<T> = (outcome) => fs.close(descriptor, () => done(outcome));
     fs.fstat(descriptor, (error, stat) => {
       if (error !== null) return end(fail(failed(error)));
       if (!stat.isFile()) return end(fail(fileError('ERR_BUNDLE', null, 'read', path, 'EISDIR')));

@@ -1,6 +1,9 @@
 import { type Command, Option } from 'commander';
-import { addCommand, onAction, PRINTING_HELP, type Run } from './client-command.js';
+import { BaristaError } from '../base/errors.js';
+import { addCommand, onAction, PRINTING_HELP, type Run, runAt } from './client-command.js';
+import type { BundleReadingWords, BundleWritingWords } from './client-request.js';
 import { count, RepeatedOption } from './option-values.js';
+import { type TlsWords, tlsOf } from './tls-options.js';
 
 /** The default time limit. A part may have 1 MiB, and wait for a disk. */
 const TIMEOUT: readonly [number, string] = [30_000, '30s'];
@@ -58,40 +61,7 @@ Examples:
     writing,
   }));
 
-  const backup = addCommand(program, 'backup', 'one', TIMEOUT)
-    .summary('back up all that a replica holds')
-    .description('Writes all that a replica holds to a file, while it serves.')
-    .argument('<FILE|DIR>', 'the file; or a folder, where the backup gets a name with the replica and the time')
-    .addOption(
-      new Option('--keep <n>', 'in a folder: remove older backups of this replica, so that n are left').argParser(
-        count(1_000_000),
-      ),
-    )
-    .option('--encrypt <FILE>', 'encrypt it, as "barista export" does')
-    .option('--sign <FILE>', SIGN_HELP)
-    .addHelpText(
-      'after',
-      `
-The file gets its name when it is whole, on disk, and was read again without a fault. Until then an older file of that name stays. If the
-connection is lost, the command goes on when the replica answers again, for up to a minute. If it fails, run it again.
-
-A backup is a bundle: "barista restore" makes a data directory of it, and "barista import" gives its writes to a replica. Prints:
-  file PATH
-  from ID#INCARNATION     the replica
-  entries NUMBER          writes, and keys whose history was folded
-  bytes NUMBER            the size of the file
-  removed PATH            a line for each older backup that was removed
-${PRINTING_HELP}
-Examples:
-  barista backup monday.backup --at 127.0.0.1:7070
-  barista backup /media/backups --keep 14 --at 127.0.0.1:7070`,
-    );
-  onAction(backup, 'one', run, ([path = ''], { keep, ...writing }) => ({
-    kind: 'backup',
-    path,
-    keep: typeof keep === 'number' ? keep : null,
-    writing,
-  }));
+  addBackup(program, run);
 
   const take = addCommand(program, 'import', 'one', TIMEOUT)
     .summary('give a replica the writes of a bundle')
@@ -115,4 +85,75 @@ Examples:
   barista import /media/stick/all --signed-by user-ann --signed-ca certs/ca.crt --at 127.0.0.1:7071`,
     );
   onAction(take, 'one', run, ([path = ''], reading) => ({ kind: 'import', path, reading }));
+}
+
+interface BackupOptions extends TlsWords, BundleReadingWords, BundleWritingWords {
+  readonly keep?: number;
+  readonly storeOnly?: boolean;
+  readonly verify?: boolean;
+  readonly timeout: number;
+}
+
+function addBackup(program: Command, run: Run): void {
+  const backup = addCommand(program, 'backup', 'one', TIMEOUT)
+    .summary('back up a replica and its group, or verify a backup')
+    .description(
+      "Writes the store, the permissions, and the group's tree, keys and SQL databases to one file, while the replica serves.",
+    )
+    .argument('<FILE|DIR>', 'the file; or a folder, where the backup gets a name with the replica and the time')
+    .addOption(
+      new Option('--keep <n>', 'in a folder: remove older backups of this replica, so that n are left').argParser(
+        count(1_000_000),
+      ),
+    )
+    .option('--store-only', 'back up the store and its permissions, without the group')
+    .option('--encrypt <FILE>', 'encrypt it, as "barista export" does')
+    .option('--sign <FILE>', SIGN_HELP)
+    .addOption(
+      new Option('--verify', 'check an existing backup and print its contents; needs no replica').conflicts([
+        'keep',
+        'storeOnly',
+        'encrypt',
+        'sign',
+      ]),
+    )
+    .option('--decrypt <FILE>', 'with --verify: the file with the passphrase; - is standard input')
+    .addOption(signedByOption())
+    .option('--signed-ca <FILE>', SIGNED_CA_HELP)
+    .addHelpText(
+      'after',
+      `
+The file gets its name after it is on disk and was read back. Until then an older
+file of that name stays. If the connection is lost, the command retries for a
+minute. "barista restore" makes a data directory from the file. Prints:
+  file PATH
+  from ID#INCARNATION     the replica
+  entries NUMBER          writes, and keys whose history was compacted
+  bytes NUMBER            the size of the file
+  permissions NUMBER      users and replicas that have a record of permissions
+  group NAME              if the replica is a member, with the next three
+  tree-nodes NUMBER
+  group-keys NUMBER
+  database NAME BYTES     a line for each SQL database
+  omitted WHAT            a line for each kind of data that the backup lacks
+  removed PATH            a line for each older backup that was removed
+${PRINTING_HELP}
+Examples:
+  barista backup monday.backup --at 127.0.0.1:7070
+  barista backup /media/backups --keep 14 --at 127.0.0.1:7070
+  barista backup monday.backup --verify`,
+    );
+  backup.action(async () => {
+    const [path] = backup.processedArgs as [string];
+    const { keep = null, storeOnly = false, verify, timeout: timeoutMs, ...words } = backup.opts<BackupOptions>();
+    if (verify === true) {
+      const task = { kind: 'verify-backup', path, reading: words } as const;
+      return run({ at: [], timeoutMs, tls: tlsOf(words), goal: null, task });
+    }
+    if ([words.decrypt, words.signedBy, words.signedCa].some((word) => word !== undefined)) {
+      const advice = 'Add --verify to check an existing backup.';
+      throw new BaristaError('ERR_OPTION', '--decrypt, --signed-by and --signed-ca need --verify', { advice });
+    }
+    await runAt(backup, 'one', run, () => ({ kind: 'backup', path, keep, isStoreOnly: storeOnly, writing: words }));
+  });
 }

@@ -165,8 +165,11 @@ export type ClientTask =
       readonly kind: 'backup';
       readonly path: string;
       readonly keep: number | null;
+      readonly isStoreOnly: boolean;
       readonly writing: BundleWritingWords;
     }
+  /** Checks a backup, and connects to no replica. */
+  | { readonly kind: 'verify-backup'; readonly path: string; readonly reading: BundleReadingWords }
   /** Makes a data directory of a backup, and speaks to no replica. */
   | {
       readonly kind: 'restore-data';
@@ -174,6 +177,7 @@ export type ClientTask =
       readonly dataDir: string;
       /** The id of the replica; null: that of the one which made the backup. */
       readonly id: string | null;
+      readonly isStoreOnly: boolean;
       readonly reading: BundleReadingWords;
     };
 

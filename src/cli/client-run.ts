@@ -183,14 +183,19 @@ async function runTask(request: ClientRequest): Promise<number> {
       });
     }
     case 'backup': {
-      const { backUp } = await import('./backup-run.js');
+      const { backupLines } = await import('./backup-run.js');
       return withReplica(request, async (replica) => {
-        await showLines(await backUp(replica, timeoutMs, task));
+        await showLines(await backupLines(replica, timeoutMs, task));
       });
     }
+    case 'verify-backup': {
+      const { verifyLines } = await import('./backup-run.js');
+      await showLines(await verifyLines(task, request.tls));
+      return 0;
+    }
     case 'restore-data': {
-      const { restoreBackup } = await import('./backup-run.js');
-      await showLines(await restoreBackup(task, request.tls));
+      const { restoreLines } = await import('./backup-run.js');
+      await showLines(await restoreLines(task, request.tls));
       return 0;
     }
     case 'user': {

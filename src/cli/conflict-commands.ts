@@ -118,6 +118,7 @@ Examples:
       '--decrypt <FILE>',
       'with --data-dir: the file with the passphrase of an encrypted backup; - is standard input',
     )
+    .option('--store-only', 'with --data-dir: restore the store and its permissions, without the group')
     .addOption(signedByOption())
     .option('--signed-ca <FILE>', SIGNED_CA_HELP)
     .addHelpText(
@@ -126,12 +127,13 @@ Examples:
 A lost write: if it set a value it becomes a put, without its condition. If it changed a value it is made again, unless it still
 counts. If it has left the log the command ends with ERR_GONE. Prints nothing.
 
-A backup: the backup is checked from end to end first. Then a replica can be started with the directory and that id, and catches
-up with its peers. It is a new incarnation, so the one that was backed up must not run any more under the same id. Prints three lines:
+A backup: it is checked from end to end first. Then start a replica with the directory and that id. The replica that
+was backed up must no longer run under the same id. The group in the backup stays dormant until "barista group found"
+creates a new group from it. Prints:
   replica ID#INCARNATION
   cluster NAME
-  entries NUMBER          writes, and keys whose history was folded
-  signed-by NAME          with --signed-by: the signer
+  entries NUMBER          writes, and keys whose history was compacted
+and the contents, as "barista backup" does.
 ${SILENT_HELP}
 Examples:
   barista restore table-4 3546816153600000@till-7#1 --at 127.0.0.1:7070
@@ -139,16 +141,16 @@ Examples:
     );
   restore.action(async () => {
     const [word, stamp] = restore.processedArgs as [string, AcceptStamp | undefined];
-    const { dataDir, id, timeout: timeoutMs, ...reading } = restore.opts<RestoreOptions>();
+    const { dataDir, id, storeOnly, timeout: timeoutMs, ...reading } = restore.opts<RestoreOptions>();
     const { decrypt, signedBy, signedCa } = reading;
     if (dataDir !== undefined && stamp === undefined) {
-      const task = { path: word, dataDir, id: id ?? null, reading };
+      const task = { path: word, dataDir, id: id ?? null, isStoreOnly: storeOnly === true, reading };
       return run({ at: [], timeoutMs, tls: tlsOf(reading), goal: null, task: { kind: 'restore-data', ...task } });
     }
     const advice =
       'Type: barista restore KEY TIME@ID#INCARNATION; or for a backup: barista restore FILE --data-dir DIR';
     if (stamp === undefined) throw new BaristaError('ERR_OPTION', 'restore lacks its TIME@ID#INCARNATION', { advice });
-    if ([dataDir, id, decrypt, signedBy, signedCa].some((one) => one !== undefined)) {
+    if ([dataDir, id, storeOnly, decrypt, signedBy, signedCa].some((one) => one !== undefined)) {
       throw new BaristaError('ERR_OPTION', 'restore takes a stamp, or --data-dir, and not both', { advice });
     }
     await runAt(restore, 'nearest', run, () => ({ kind: 'restore', key: word, stamp }));
@@ -158,5 +160,6 @@ Examples:
 interface RestoreOptions extends TlsWords, BundleReadingWords {
   readonly dataDir?: string;
   readonly id?: string;
+  readonly storeOnly?: boolean;
   readonly timeout: number;
 }

@@ -11,6 +11,13 @@ export interface RescuePlan {
   readonly plan: readonly string[];
 }
 
+/** Presents a dormant copy as the member that it was copied from, so that a group can be rescued from it. */
+export function asFormerMember(status: GroupStatus): GroupStatus {
+  if (status.dormant === undefined || status.dormant.isBackup) return status;
+  const { id, number, members, last, lastEpoch } = status.dormant;
+  return { ...status, id, number, members, last, lastEpoch };
+}
+
 /** Plans a rescue from one member. Throws if the group needs none, or if another member is the better one. */
 export function rescuePlan(own: GroupStatus, { state, answers }: GroupReport): RescuePlan {
   const { group, id, number, members } = own;

@@ -8,14 +8,20 @@ import type { Status } from '../bayou/admin-messages.js';
 import { foundGroup } from '../client/found-group.js';
 import { isBehind } from '../consensus/entry.js';
 import type { OrderName } from '../consensus/order.js';
-import type { GroupCallName, GroupCalls, GroupMember, GroupStatus } from '../group/calls.js';
+import {
+  DORMANT_ADVICE,
+  type GroupCallName,
+  type GroupCalls,
+  type GroupMember,
+  type GroupStatus,
+} from '../group/calls.js';
 import { joinError } from '../group/joining.js';
 import { ReplicaConnection } from '../rpc/client.js';
 import { secureDialer } from '../rpc/secure-dialer.js';
 import { Deadline } from '../session/arguments.js';
 import type { ClientRequest, ClientTask } from './client-request.js';
 import { MemberFinder } from './group-members.js';
-import { rescuePlan } from './group-rescue.js';
+import { asFormerMember, rescuePlan } from './group-rescue.js';
 import { endOf, groupStatusJson, groupStatusLines } from './group-status.js';
 import { singleAddress } from './option-values.js';
 
@@ -153,7 +159,12 @@ export class GroupWork {
     const report = await this.#finder.report(own);
     const { plan, id } = rescuePlan(own, report);
     if (!isSure) return [...plan, 'Nothing was changed. To do it, type the same with --yes.'];
-    await this.#ask(address, 'rescue', { id, newId: randomUUID() });
+    const { dormant } = own;
+    if (dormant === undefined) await this.#ask(address, 'rescue', { id, newId: randomUUID() });
+    else {
+      const members = [await this.#memberAt(address, dormant.number, 'voter')];
+      await this.#ask(address, 'resume', { id, newId: randomUUID(), epoch: dormant.epoch + 1, members, index: 0 });
+    }
     const leader = await this.#leader();
     return [
       `group ${own.group} goes on from ${leader.replica} alone`,
@@ -164,7 +175,7 @@ export class GroupWork {
   /** Returns the state of the replica that holds most, of those that answer. */
   async #bestOfAll(): Promise<{ readonly address: Address; readonly own: GroupStatus }> {
     const answers = await Promise.allSettled(
-      this.#request.at.map(async (address) => ({ address, own: await this.#stateAt(address) })),
+      this.#request.at.map(async (address) => ({ address, own: asFormerMember(await this.#stateAt(address)) })),
     );
     const states = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
     const isWitness = ({ members, number }: GroupStatus): boolean =>
@@ -323,9 +334,10 @@ export class GroupWork {
     for (;;) {
       for (const address of this.#request.at) {
         try {
-          const { members, leader, group, id, number: asked } = await this.#promptStateAt(address);
+          const { members, leader, group, id, dormant, number: asked } = await this.#promptStateAt(address);
           if (id === null) {
-            const advice = 'Found it with all its replicas: barista group found.';
+            const advice =
+              dormant === undefined ? 'Found it with all its replicas: barista group found.' : DORMANT_ADVICE;
             throw new BaristaError('ERR_GROUP', `group ${group} is not founded at ${nameAddress(address)}`, { advice });
           }
           this.#isHeard = true;

@@ -1,6 +1,6 @@
 import { type Address, nameAddress } from '../base/address.js';
 import { isBehind, type Position } from '../consensus/entry.js';
-import type { GroupMember, GroupStatus, PostgresState } from '../group/calls.js';
+import { DORMANT_ADVICE, type GroupMember, type GroupStatus, type PostgresState } from '../group/calls.js';
 
 /** A flush that takes this many milliseconds is slow: after twice as many a leader resigns. */
 const SLOW_FLUSH_MS = 250;
@@ -44,7 +44,11 @@ interface GroupSummary {
 }
 
 export function groupStatusLines(report: GroupReport): readonly string[] {
-  const { group, id, applied, order } = report.state;
+  const { group, id, applied, order, dormant } = report.state;
+  if (dormant !== undefined) {
+    const origin = dormant.isBackup ? 'a backup' : 'a copied data directory';
+    return [`group ${group} has dormant data here, from ${origin}`, `notice  ${DORMANT_ADVICE}`];
+  }
   if (id === null) return [`group ${group} is not founded here yet: see barista group --help`];
   const { members, notices } = summaryOf(report);
   return [
@@ -71,6 +75,7 @@ export function groupStatusJson(report: GroupReport): unknown {
     order,
     leader: members.find(({ number }) => number === leader)?.replica ?? null,
     applied,
+    ...(report.state.dormant === undefined ? {} : { dormant: report.state.dormant.isBackup ? 'backup' : 'copy' }),
     waitsFor,
     members: members.map(({ replica, number, part, address, holds, behind, silentMs, trouble, copying }) => {
       const own = report.answers.get(number);

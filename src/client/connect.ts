@@ -65,7 +65,8 @@ export interface Client extends Sessions, Bundles, AsyncDisposable {
   readonly group: Group;
   /**
    * Founds a group of the replicas of the option `endpoints`, which were all started for one. Waits for those that are
-   * still starting. This is done once: rejects with ERR_GROUP if the group is founded already.
+   * still starting. This is done once: rejects with ERR_GROUP if the group is founded already. If replicas were restored
+   * from a backup or moved, the group resumes from their data.
    */
   foundGroup(options?: GroupCallOptions): Promise<void>;
   /** Ends the client. Calls in progress fail with ERR_CLOSED. No timer and no connection is left. */

@@ -8,6 +8,7 @@ import type { GroupCallName, GroupCalls, GroupMember, GroupStatus } from '../gro
 import { joinError } from '../group/joining.js';
 import type { ReplicaConnection } from '../rpc/client.js';
 import type { Deadline } from '../session/arguments.js';
+import { resumeGroup } from './resume-group.js';
 
 export interface ReachedReplica {
   readonly address: Address;
@@ -16,7 +17,8 @@ export interface ReachedReplica {
 
 /**
  * Founds a group of replicas that were started for it. Returns its name. If an earlier attempt ended half-way, this one
- * completes it. The group gets the order that a replica was started with, or else `orderDefault`.
+ * completes it. If replicas have dormant data, the group resumes from that.
+ * The group gets the order that a replica was started with, or else `orderDefault`.
  */
 export async function foundGroup(
   replicas: readonly ReachedReplica[],
@@ -44,10 +46,22 @@ export async function foundGroup(
   }
   const ids = [...new Set(states.map(({ id }) => id).filter((id) => id !== null))];
   const begun = states.filter(({ id }) => id !== null).length;
-  // A majority of founded members may have agreed on something already, which an empty one would outvote.
-  if (ids.length > 1 || begun > replicas.length / 2) {
+  const hasDormant = states.some(({ dormant }) => dormant !== undefined);
+  // Empty members would outvote a group that may have committed something: one with a majority, or with other members.
+  const isOther = ({ id, members: known, last = 0 }: GroupStatus): boolean =>
+    id !== null && (hasDormant || last > 0 || known.length !== replicas.length);
+  if (ids.length > 1 || begun > replicas.length / 2 || states.some(isOther)) {
     const message = `group ${group} is founded already`;
     throw new BaristaError('ERR_GROUP', message, { advice: 'Add a replica with barista group add, or replace one.' });
+  }
+  if (hasDormant) {
+    const founders = replicas.map((replica, i) => ({
+      ...replica,
+      replica: members[i]?.replica ?? '',
+      status: states[i] as GroupStatus,
+    }));
+    await resumeGroup(founders, deadline);
+    return group;
   }
   const order = states.find((state) => state.order !== undefined)?.order ?? orderDefault;
   for (const [i, state] of states.entries()) {

@@ -139,15 +139,20 @@ export class AddressBook {
     return new Set([...members.values()].map((member) => this.#parse(member).replica));
   }
 
-  #parse({ name }: MemberEntry): Located {
-    let located = this.#logged.get(name);
+  #parse(member: MemberEntry): Located {
+    let located = this.#logged.get(member.name);
     if (located === undefined) {
-      const [replica, host, port] = JSON.parse(name) as readonly [string, string, number];
-      located = { replica, address: { host, port } };
-      this.#logged.set(name, located);
+      located = parseMember(member);
+      this.#logged.set(member.name, located);
     }
     return located;
   }
+}
+
+/** Decodes the name of a member in the log. */
+export function parseMember({ name }: MemberEntry): Located {
+  const [replica, host, port] = JSON.parse(name) as readonly [string, string, number];
+  return { replica, address: { host, port } };
 }
 
 /** The members in the form of the log, where a name encodes the replica and its address. */

@@ -1,4 +1,4 @@
-import type { MemberEntry, MemberNumber } from '../consensus/entry.js';
+import type { MemberEntry, MemberNumber, Members } from '../consensus/entry.js';
 import type { GroupRecords } from '../consensus/member.js';
 
 /**
@@ -12,4 +12,9 @@ export function aloneWith(records: GroupRecords, self: MemberNumber, entry: Memb
   const members = new Map([[self, { ...entry, part: 'voter' as const }]]);
   const change = { index: index + 1, epoch, command: null, members };
   return { ...records, state: { epoch, supports: null }, entries: [...entries, change] };
+}
+
+/** The members after the last entry of the log. */
+export function membersIn({ snapshot, entries }: GroupRecords): Members {
+  return entries.findLast(({ members }) => members !== null)?.members ?? snapshot.members;
 }

@@ -93,6 +93,42 @@ export interface GroupStatus {
   readonly version?: number;
   /** The version that a replica must read to join this group; absent: 1. */
   readonly requiredVersion?: number;
+  /** Set if the replica is no member, and holds group data that was copied or restored. */
+  readonly dormant?: DormantState;
+}
+
+/** Describes group data that was copied, or restored from a backup. It serves nobody until it resumes. */
+export interface DormantState {
+  /** The group that the data came from, and the number that the member had there. */
+  readonly id: string;
+  readonly number: MemberNumber;
+  readonly isBackup: boolean;
+  readonly members: readonly GroupMember[];
+  /** The index and the epoch of the last entry of the log. */
+  readonly last: number;
+  readonly lastEpoch: number;
+  /** The highest epoch that the member has seen. */
+  readonly epoch: number;
+}
+
+/** Makes the dormant data of group `id` a member of the new group `newId`. `Resumption` describes the other fields. */
+export interface ResumeRequest {
+  readonly id: string;
+  readonly newId: string;
+  readonly epoch: number;
+  readonly members: readonly GroupMember[];
+  readonly index: number;
+}
+
+/** Requests a chunk of the group's data for a backup. */
+export interface BackupRequest extends Omit<SqlCopyRequest, 'database'> {
+  /** Null: the snapshot of the state machine. */
+  readonly database: string | null;
+}
+
+export interface BackupChunk extends SqlCopyPiece {
+  /** For the snapshot: true if a quorum confirmed that it includes every acknowledged write. */
+  readonly isConfirmed?: boolean;
 }
 
 /** Says, at the leader, how far another member is. */
@@ -262,6 +298,8 @@ export interface GroupCalls {
   readonly rescue: Call<RescueRequest, void>;
   /** Has a member of the group with this id give its part up for good. */
   readonly leave: Call<string, void>;
+  readonly resume: Call<ResumeRequest, void>;
+  readonly backup: Call<BackupRequest, BackupChunk>;
   readonly sql: Call<SqlRequest, SqlReply>;
   readonly copySql: Call<SqlCopyRequest, SqlCopyPiece>;
   readonly sqlDatabases: Call<SqlDatabasesRequest, readonly SqlDatabaseState[]>;
@@ -280,6 +318,10 @@ export type GroupService = {
 
 /** The end of the message of a replica whose group has yet to be founded. Clients of release 0.1.0 match it. */
 export const UNFOUNDED = 'is not founded here yet';
+
+export const DORMANT_ADVICE =
+  'If all members were moved or restored, resume the group from their data: barista group found --at HOST:PORT,HOST:PORT. ' +
+  'If the group is still running elsewhere, rejoin it: barista group replace ID --by HOST:PORT.';
 
 const refuse = (_: unknown, done: Done<never>): void =>
   done(
@@ -304,6 +346,8 @@ export const NO_GROUP: GroupService = {
   handOver: refuse,
   rescue: refuse,
   leave: refuse,
+  resume: refuse,
+  backup: refuse,
   sql: refuse,
   copySql: refuse,
   sqlDatabases: refuse,

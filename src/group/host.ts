@@ -190,6 +190,11 @@ export class GroupHost {
     return this.#state.nodes(space);
   }
 
+  /** Encodes the state machine as it is at this call, in short steps. */
+  encodeState(): Generator<void, Uint8Array, void> {
+    return this.#state.encode();
+  }
+
   /** All that the group remembers of its SQL databases, as this member has it. */
   get sql(): Pick<SqlState, 'answerTo' | 'databases'> {
     return this.#state.sql;

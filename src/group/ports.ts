@@ -45,6 +45,8 @@ export interface Identity {
   readonly order?: OrderName;
   /** Absent: the member has not learned anything about its peers beyond the log. */
   readonly contacts?: Contacts;
+  /** Set while the data is dormant, to its origin: a copy of a data directory, or a backup. */
+  readonly dormant?: 'copy' | 'backup';
 }
 
 /** The results of a member's probes that must survive a restart. */
@@ -66,12 +68,11 @@ export interface GroupDisk {
   identity(): Identity | null;
   /** Opens that log. */
   open(done: Done<{ readonly found: GroupRecords; readonly storage: GroupStorage }>): void;
-  /** Begins the log of a member, in place of any other. */
+  /** Begins the log of a member. Any other log is set aside. */
   begin(identity: Identity, records: GroupRecords, done: Done<GroupStorage>): void;
   /** Says anew whose log is here. */
   keep(identity: Identity, done: Done<void>): void;
-  remove(): void;
-  /** Puts the log away, where nothing but its owner looks for it. */
+  /** Moves the log and the databases to a place where the replica does not look for them, and logs that place. */
   setAside(): void;
 }
 

@@ -7,16 +7,21 @@ import { assert, type Done, fail, type Outcome, succeed } from '../base/outcome.
 import { ANYBODY, type Principal } from '../base/principal.js';
 import type { Random } from '../base/random.js';
 import type { Cancel, Clock, Timers } from '../base/time.js';
-import type { MemberEntry, MemberNumber, Members } from '../consensus/entry.js';
+import type { MemberEntry, MemberNumber } from '../consensus/entry.js';
 import type { GroupRecords } from '../consensus/member.js';
 import { ORDERS, type OrderName } from '../consensus/order.js';
 import { encodeCommand, GROUP_VERSION } from '../machine/group-codec.js';
 import type { Answer } from '../machine/group-state.js';
 import { pathError } from '../machine/nodes.js';
 import { membersOf } from './address-book.js';
-import { aloneWith } from './alone.js';
+import { aloneWith, membersIn } from './alone.js';
+import { BackupSource } from './backup-source.js';
 import {
   type AgreeRequest,
+  type BackupChunk,
+  type BackupRequest,
+  DORMANT_ADVICE,
+  type DormantState,
   type FoundRequest,
   type GroupMember,
   type GroupService,
@@ -25,6 +30,7 @@ import {
   type NodeRequest,
   type PostgresState,
   type RescueRequest,
+  type ResumeRequest,
   type SqlCopyPiece,
   type SqlCopyRequest,
   type SqlDatabaseState,
@@ -36,6 +42,7 @@ import {
   UNFOUNDED,
   type WatchNodesRequest,
 } from './calls.js';
+import { dormantStateOf, resumedIdentity, resumedRecords } from './dormant.js';
 import type { Events } from './events.js';
 import { GROUP_LIMITS, GroupHost, type GroupLimits } from './host.js';
 import { apart, MemberNetwork, TELL_MS } from './member-network.js';
@@ -95,6 +102,9 @@ export class ServedGroup implements GroupService {
   #cancelTry: Cancel = () => undefined;
   /** True while the log of a former membership is being set aside. */
   #isLeaving = false;
+  readonly #backups: BackupSource;
+  /** The copied or restored data on the disk; null if there is none. */
+  #dormant: { readonly identity: Identity; readonly state: DormantState } | null = null;
   /** The members that did not give a copy of a database when they were last asked. */
   readonly #withoutCopy = new Set<MemberNumber>();
 
@@ -102,6 +112,7 @@ export class ServedGroup implements GroupService {
     const wrong = checkId(parts.name);
     if (wrong !== null) throw wrong;
     this.#parts = parts;
+    this.#backups = new BackupSource(parts.timers, parts.databases);
   }
 
   /** The member at work; null while this replica is none. */
@@ -109,22 +120,68 @@ export class ServedGroup implements GroupService {
     return this.#host;
   }
 
-  /** Goes on as the member whose log is on the disk, if there is one. `isCopy`: that log is void. */
-  open(isCopy: boolean, done: Done<void>): void {
-    const { disk, name, log } = this.#parts;
+  /** Goes on as the member whose log is on the disk, if there is one. */
+  open(done: Done<void>): void {
+    const { disk, name } = this.#parts;
     const identity = disk?.identity() ?? null;
     if (disk === null || identity === null) return done(succeed(undefined));
-    if (isCopy) {
-      // A copy, or an earlier state, has forgotten what the member has promised to others.
-      disk.remove();
-      log.warn({ group: name }, `this copy is no member of group ${name} any more: barista group replace adds it anew`);
-      return done(succeed(undefined));
-    }
+    if (identity.dormant !== undefined) return this.#openDormant(identity, disk, done);
     if (identity.group !== name) {
       const message = `the data directory holds a member of group ${identity.group}, not ${name}`;
       return done(fail(new BaristaError('ERR_GROUP', message, { advice: `Start it with --group ${identity.group}.` })));
     }
     this.#openLog(identity, disk, done);
+  }
+
+  #openDormant(identity: Identity, disk: GroupDisk, done: Done<void>): void {
+    const { name, log } = this.#parts;
+    disk.open((opened) => {
+      if (!opened.ok) {
+        // The store can still be used, and the replica can join the group as a new member.
+        log.warn({ group: name }, `the dormant data of group ${name} cannot be opened: ${opened.error.message}`);
+        return done(succeed(undefined));
+      }
+      const { found, storage } = opened.value;
+      this.#dormant = { identity, state: dormantStateOf(identity, found) };
+      log.warn({ group: name }, `the data of group ${name} here is dormant. ${DORMANT_ADVICE}`);
+      storage.close(() => done(succeed(undefined)));
+    });
+  }
+
+  resume({ id, newId, epoch, members, index }: ResumeRequest, done: Done<void>): void {
+    const { disk, name, log } = this.#parts;
+    const dormant = this.#dormant;
+    if (this.#host !== null && this.#identity?.id === newId) return done(succeed(undefined));
+    if (disk === null || dormant === null || dormant.identity.id !== id || this.#identity !== null) {
+      const message = `this replica holds no dormant data of the group with the id ${id}`;
+      return done(fail(new BaristaError('ERR_GROUP', message, { advice: 'Run barista group status.' })));
+    }
+    const identity = resumedIdentity(dormant.identity, name, newId, this.#parts.order);
+    const mismatch = this.#orderMismatch(identity.order ?? 'raft');
+    if (mismatch !== null) return done(fail(mismatch));
+    // Keeps other calls from founding or resuming meanwhile.
+    this.#identity = identity;
+    const failed = (error: BaristaError): void => {
+      this.#identity = null;
+      done(fail(error));
+    };
+    disk.open((opened) => {
+      if (!opened.ok) return failed(opened.error);
+      const { found, storage } = opened.value;
+      const records = resumedRecords(dormant.identity, found, { epoch, members: membersOf(members), index });
+      const kept: Done<void> = (outcome) => {
+        if (!outcome.ok) return storage.close(() => failed(outcome.error));
+        this.#begin(identity, records, storage, true);
+        log.info({ group: name }, `group ${name} resumes from the data of this replica`);
+        done(outcome);
+      };
+      // The identity is written last, so that a crash leaves the data dormant.
+      storage.begin(records, (begun) => (begun.ok ? disk.keep(identity, kept) : kept(begun)));
+    });
+  }
+
+  backup(request: BackupRequest, done: Done<BackupChunk>): void {
+    this.#withData(done, (host, answered) => this.#backups.read(host, request, answered));
   }
 
   #openLog(identity: Identity, disk: GroupDisk, done: Done<void>): void {
@@ -156,6 +213,7 @@ export class ServedGroup implements GroupService {
     this.#parts.timers.after(wasLeader ? 100 : 0, () => {
       host?.stop();
       this.#network?.close();
+      this.#backups.close();
       this.#closeStorage(this.#storage, done);
     });
   }
@@ -204,6 +262,7 @@ export class ServedGroup implements GroupService {
   #begin(identity: Identity, found: GroupRecords, storage: GroupStorage, isJoining = false): void {
     const { disk, clock, timers, random, databases, locate, limits = GROUP_LIMITS } = this.#parts;
     this.#identity = identity;
+    this.#dormant = null;
     this.#storage = storage;
     this.#network?.close();
     const network = new MemberNetwork({
@@ -422,7 +481,9 @@ export class ServedGroup implements GroupService {
     if (this.#host !== null) return answer(this.#host);
     const message = `group ${this.#parts.name} ${UNFOUNDED}`;
     const advice =
-      'Found it once with all its replicas: client.foundGroup(), or barista group found --at HOST:PORT,HOST:PORT.';
+      this.#dormant === null
+        ? 'Found it once with all its replicas: client.foundGroup(), or barista group found --at HOST:PORT,HOST:PORT.'
+        : DORMANT_ADVICE;
     done(fail(new BaristaError('ERR_GROUP', message, { advice, reason: 'not-bootstrapped' })));
   }
 
@@ -510,6 +571,7 @@ export class ServedGroup implements GroupService {
         ...(copying.length === 0 ? {} : { copying }),
         ...(order === undefined ? {} : { order }),
         version: GROUP_VERSION,
+        ...(this.#dormant === null ? {} : { dormant: this.#dormant.state }),
       }),
     );
   }
@@ -605,9 +667,4 @@ const IN_MEMORY: GroupStorage = {
 function noData(): BaristaError {
   const advice = 'Ask another member: barista group status names them.';
   return new BaristaError('ERR_GROUP', 'this member is a witness, which holds no data', { advice });
-}
-
-/** The members after the last entry of the log. */
-function membersIn({ snapshot, entries }: GroupRecords): Members {
-  return entries.findLast(({ members }) => members !== null)?.members ?? snapshot.members;
 }

@@ -5,7 +5,7 @@ import type { GroupCalls, GroupService } from '../group/calls.js';
 type Answer = GroupCalls['agree'][1];
 
 /** The agreed key that holds the office. No key of a program begins so. */
-const KEY = '\u0000postgres/office';
+export const OFFICE_KEY = '\u0000postgres/office';
 const AGREE_MS = 5_000;
 
 /** A place in the write-ahead log of PostgreSQL, in bytes. */
@@ -52,7 +52,7 @@ export class OfficeKey {
 
   /** Calls `seen` at once with the office as this member has it; null if there is none yet. */
   read(seen: (office: SeenOffice | null) => void): void {
-    this.#group.readNode({ space: 'keys', path: KEY, at: 'here', isAlone: true, budgetMs: 0 }, (outcome) => {
+    this.#group.readNode({ space: 'keys', path: OFFICE_KEY, at: 'here', isAlone: true, budgetMs: 0 }, (outcome) => {
       const node = outcome.ok ? outcome.value.node : null;
       if (!outcome.ok || node === null) return seen(null);
       seen({ ...(JSON.parse(Buffer.from(node.value).toString()) as Office), version: node.version });
@@ -64,7 +64,7 @@ export class OfficeKey {
     const clientTime = ++this.#clientTime;
     const { version: _, ...value } = office as SeenOffice;
     const bytes = Buffer.from(JSON.stringify(value));
-    const change = { kind: 'put', path: KEY, value: bytes, version: before?.version ?? 0 } as const;
+    const change = { kind: 'put', path: OFFICE_KEY, value: bytes, version: before?.version ?? 0 } as const;
     const action = { kind: 'change', space: 'keys', changes: [change] } as const;
     const command = { client: this.#client, clientTime, answered: clientTime, action, budgetMs };
     const { result } = await promised<Answer>((done) => this.#group.agree(command, done));

@@ -9,6 +9,7 @@ import type {
   ExportRequest,
   ImportBatch,
   ImportReply,
+  SectionChunk,
 } from '../bayou/bundle-messages.js';
 import type { KvOperation } from '../machine/kv.js';
 import { failure } from './failure-codec.js';
@@ -28,10 +29,12 @@ import {
 import {
   value as binary,
   bool,
+  bytes,
   bytesMax,
   type Codec,
   count,
   elementsMax,
+  key,
   list,
   origin,
   structOf,
@@ -90,11 +93,24 @@ const bundleSignature: Codec<BundleSignature> = structOf<BundleSignature>('Bundl
   .required(2, 'signature', binary, (signature) => signature.signature)
   .build((certificates, signature) => ({ certificates, signature }));
 
+const sectionChunk: Codec<SectionChunk> = structOf<SectionChunk>('SectionChunk')
+  .required(1, 'name', key, (chunk) => chunk.name)
+  .required(2, 'length', time, (chunk) => chunk.length)
+  .required(3, 'offset', time, (chunk) => chunk.offset)
+  .required(4, 'bytes', bytes, (chunk) => chunk.bytes)
+  .build((name, length, offset, bytes) => ({ name, length, offset, bytes }));
+
 export const bundlePart: Codec<BundlePart<KvOperation>> = structOf<BundlePart<KvOperation>>('BundlePart')
   .required(1, 'writes', packedWrites, (part) => part.writes)
   .optional(2, 'store', storePage, (part) => part.store)
   .optional(3, 'signature', bundleSignature, (part) => part.signature ?? null)
-  .build((writes, store, signature) => ({ writes, store, ...(signature === null ? {} : { signature }) }));
+  .optional(4, 'chunk', sectionChunk, (part) => part.chunk ?? null)
+  .build((writes, store, signature, chunk) => ({
+    writes,
+    store,
+    ...(signature === null ? {} : { signature }),
+    ...(chunk === null ? {} : { chunk }),
+  }));
 
 export const bundleEnd: Codec<BundleEnd> = structOf<BundleEnd>('BundleEnd')
   .required(1, 'seen', versionVector, (end) => end.seen)

@@ -2,6 +2,7 @@ import type { Part } from '../consensus/entry.js';
 import type { OrderName } from '../consensus/order.js';
 import type {
   AgreeRequest,
+  DormantState,
   FoundRequest,
   GroupMember,
   GroupStatus,
@@ -12,6 +13,7 @@ import type {
   PostgresState,
   Probe,
   RescueRequest,
+  ResumeRequest,
   TellReply,
   TellRequest,
   WatchNodesRequest,
@@ -273,6 +275,24 @@ const postgresState: Codec<PostgresState> = structOf<PostgresState>('PostgresSta
     ...(bytes === null || ms === null ? {} : { behind: { bytes, ms } }),
   }));
 
+const dormantState: Codec<DormantState> = structOf<DormantState>('DormantState')
+  .required(1, 'id', clusterName, (state) => state.id)
+  .required(2, 'number', time, (state) => state.number)
+  .required(3, 'isBackup', bool, (state) => state.isBackup)
+  .required(4, 'members', list(groupMember), (state) => state.members)
+  .required(5, 'last', time, (state) => state.last)
+  .required(6, 'lastEpoch', time, (state) => state.lastEpoch)
+  .required(7, 'epoch', time, (state) => state.epoch)
+  .build((id, number, isBackup, members, last, lastEpoch, epoch) => ({
+    id,
+    number,
+    isBackup,
+    members,
+    last,
+    lastEpoch,
+    epoch,
+  }));
+
 export const groupState: Codec<GroupStatus> = structOf<GroupStatus>('GroupState')
   .required(1, 'group', clusterName, (state) => state.group)
   .optional(2, 'id', clusterName, (state) => state.id)
@@ -290,6 +310,7 @@ export const groupState: Codec<GroupStatus> = structOf<GroupStatus>('GroupState'
   .optional(14, 'order', order, (state) => state.order ?? null)
   .optional(15, 'version', count, (state) => state.version ?? null)
   .optional(16, 'requiredVersion', count, (state) => state.requiredVersion ?? null)
+  .optional(17, 'dormant', dormantState, (state) => state.dormant ?? null)
   .build(
     (
       group,
@@ -308,6 +329,7 @@ export const groupState: Codec<GroupStatus> = structOf<GroupStatus>('GroupState'
       order,
       version,
       requiredVersion,
+      dormant,
     ) => ({
       group,
       id,
@@ -325,6 +347,7 @@ export const groupState: Codec<GroupStatus> = structOf<GroupStatus>('GroupState'
       ...(order === null ? {} : { order }),
       ...(version === null ? {} : { version }),
       ...(requiredVersion === null ? {} : { requiredVersion }),
+      ...(dormant === null ? {} : { dormant }),
     }),
   );
 
@@ -348,6 +371,14 @@ export const rescueRequest: Codec<RescueRequest> = structOf<RescueRequest>('Resc
   .required(1, 'id', clusterName, (request) => request.id)
   .required(2, 'newId', clusterName, (request) => request.newId)
   .build((id, newId) => ({ id, newId }));
+
+export const resumeRequest: Codec<ResumeRequest> = structOf<ResumeRequest>('ResumeRequest')
+  .required(1, 'id', clusterName, (request) => request.id)
+  .required(2, 'newId', clusterName, (request) => request.newId)
+  .required(3, 'epoch', time, (request) => request.epoch)
+  .required(4, 'members', list(groupMember), (request) => request.members)
+  .required(5, 'index', time, (request) => request.index)
+  .build((id, newId, epoch, members, index) => ({ id, newId, epoch, members, index }));
 
 export const leaveRequest: Codec<string> = structOf<string>('LeaveRequest')
   .required(1, 'id', clusterName, (id) => id)

@@ -38,6 +38,7 @@ import {
   storeRequest,
   unlinkRequest,
 } from './admin-codec.js';
+import { backupChunk, backupRequest } from './backup-codec.js';
 import { exportReply, exportRequest, importBatch, importReply, importRequest } from './bundle-codec.js';
 import { conflictsReply, conflictsRequest } from './conflict-codec.js';
 import { failure } from './failure-codec.js';
@@ -54,6 +55,7 @@ import {
   nodeReply,
   nodeRequest,
   rescueRequest,
+  resumeRequest,
   sessionClient,
   sessionRequest,
   tellReply,
@@ -422,6 +424,8 @@ export const METHODS = {
   handOver: method('handOver', 'Group', 'handOver', handOverRequest, empty),
   rescue: method('rescue', 'Group', 'goOnAlone', rescueRequest, empty),
   leave: method('leave', 'Group', 'leave', leaveRequest, empty),
+  resume: method('resume', 'Group', 'resume', resumeRequest, empty),
+  backup: method('backup', 'Group', 'backup', backupRequest, backupChunk),
 } as const;
 
 /** The method for a call. Requests that older replicas know are sent in the form that they know. */

@@ -40,6 +40,8 @@ export interface DataOptions {
 export interface Data {
   readonly storage: FlushedStorage<KvOperation>;
   readonly links: LinkStore;
+  /** The incarnation that the data took when it was last opened with `newIncarnation`; absent if it never was. */
+  readonly reopenedAs?: number | undefined;
   /** The id that the data was opened under, or one that it took since. */
   id(): ReplicaId;
   incarnation(): number;
@@ -107,6 +109,7 @@ async function dataOnDisk(
   return {
     storage: directory.storage,
     links: linksFile(path),
+    reopenedAs: directory.reopenedAs,
     id: () => directory.id,
     incarnation: () => directory.incarnation,
     beginLife: (now) => directory.beginLife(now),

@@ -1,29 +1,36 @@
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { BaristaError, messageOf, toBaristaError } from '../base/errors.js';
+import type { Log } from '../base/log.js';
 import { type Done, fail, promised, succeed } from '../base/outcome.js';
 import type { GroupRecords } from '../consensus/member.js';
 import type { GroupDisk, GroupStorage, Identity } from '../group/ports.js';
 import { GroupLog } from '../storage/group-log.js';
+import { setAside } from '../storage/node/set-aside.js';
 
 /** The folder of a data directory that holds the log of the group. */
-const FOLDER = 'group';
-/** The folder of a member whose group went on without it. */
-const ASIDE = 'group-before';
+export const GROUP_FOLDER = 'group';
 /** The file in it that says which member the log belongs to. It is written last. */
 const MEMBER_FILE = 'member.json';
 const LOST = 'Move the folder away, and have the others add this replica anew: barista group replace.';
 
+interface StoredIdentity extends Identity {
+  readonly reopenedAs?: number;
+}
+
 /** Keeps the part that a replica takes in a group in its data directory. */
 export class FileGroupDisk implements GroupDisk {
   readonly #folder: string;
-  readonly #aside: string;
+  readonly #log: Log;
+  readonly #reopenedAs: number | undefined;
   #gone: BaristaError | null = null;
 
-  constructor(dataDir: string) {
-    this.#folder = join(dataDir, FOLDER);
-    this.#aside = join(dataDir, ASIDE);
+  /** `reopenedAs` is that of the data directory. */
+  constructor(dataDir: string, log: Log, reopenedAs?: number) {
+    this.#folder = join(dataDir, GROUP_FOLDER);
+    this.#log = log;
+    this.#reopenedAs = reopenedAs;
   }
 
   /** Ends the part in the group at the next write, since the data directory is no longer in its place. */
@@ -34,7 +41,9 @@ export class FileGroupDisk implements GroupDisk {
   identity(): Identity | null {
     const path = join(this.#folder, MEMBER_FILE);
     try {
-      return JSON.parse(readFileSync(path, 'utf8')) as Identity;
+      const { reopenedAs, ...identity } = JSON.parse(readFileSync(path, 'utf8')) as StoredIdentity;
+      // They differ if the directory was opened with --new-incarnation since the member wrote this file.
+      return reopenedAs === this.#reopenedAs ? identity : { dormant: 'copy', ...identity };
     } catch (thrown) {
       if (thrown instanceof Error && 'code' in thrown && thrown.code === 'ENOENT') return null;
       const message = `${path} cannot be read: ${messageOf(thrown)}`;
@@ -52,8 +61,8 @@ export class FileGroupDisk implements GroupDisk {
 
   begin(identity: Identity, records: GroupRecords, done: Done<GroupStorage>): void {
     answer(done, async () => {
-      this.remove();
-      mkdirSync(this.#folder, { recursive: true });
+      this.setAside();
+      mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
       const { log } = await this.#openLog();
       await promised<void>((begun) => log.begin(records, begun));
       await this.#write(identity);
@@ -65,18 +74,13 @@ export class FileGroupDisk implements GroupDisk {
     answer(done, () => this.#write(identity));
   }
 
-  remove(): void {
-    if (!existsSync(this.#folder)) return;
-    // The folder goes as a whole: a replica does not start with a log that is removed in part.
-    const removed = `${this.#folder}.removed`;
-    rmSync(removed, { recursive: true, force: true });
-    renameSync(this.#folder, removed);
-    rmSync(removed, { recursive: true, force: true });
-  }
-
   setAside(): void {
-    rmSync(this.#aside, { recursive: true, force: true });
-    renameSync(this.#folder, this.#aside);
+    if (!existsSync(this.#folder) || readdirSync(this.#folder).length === 0) return;
+    const path = setAside(this.#folder);
+    this.#log.warn(
+      { path },
+      `the previous group data of this replica was moved to ${path}: delete it when it is no longer needed`,
+    );
   }
 
   #guarded(log: GroupStorage): GroupStorage {
@@ -89,7 +93,7 @@ export class FileGroupDisk implements GroupDisk {
 
   async #write(identity: Identity): Promise<void> {
     const { replaceFile } = await import('../storage/node/replace-file.js');
-    replaceFile(join(this.#folder, MEMBER_FILE), `${JSON.stringify(identity)}\n`);
+    replaceFile(join(this.#folder, MEMBER_FILE), `${JSON.stringify({ ...identity, reopenedAs: this.#reopenedAs })}\n`);
   }
 
   async #openLog(): Promise<ReturnType<typeof GroupLog.open>> {

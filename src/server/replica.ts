@@ -186,13 +186,13 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
   // A script may found a group of the replicas that its master runs.
   const groupName = options.group ?? (options.hasMaster ? cluster : undefined);
   const databases = options.sql === true ? await openDatabases(options.dataDir, log) : undefined;
-  const groupDisk = options.dataDir === null ? null : new FileGroupDisk(options.dataDir);
   const locate: Locate = (peer, done) => {
     const own = options.advertised ?? listener?.address;
     if (own === undefined) done(fail(new BaristaError('ERR_CONN', 'the replica does not listen yet')));
     else if (peer === null) done(succeed(own));
     else reachedFrom(peer, own, done);
   };
+  const groupDisk = options.dataDir === null ? null : new FileGroupDisk(options.dataDir, log, data.reopenedAs);
   const group =
     groupName === undefined
       ? null
@@ -251,7 +251,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
       stalls = stallWatch;
       const open = { ...served(driver, stallWatch, () => keeper), status };
       const service = { ...(control?.guard(open) ?? open), arriving: () => driver.arriving() };
-      if (group !== null) await promised<void>((done) => group.open(options.newIncarnation, done));
+      if (group !== null) await promised<void>((done) => group.open(done));
       const answers = group === null ? NO_GROUP : (control?.guardGroup(group) ?? group);
       const serving = { host, port, service, group: answers, tls: certificates, log, metrics };
       const listening = await promised<Listener>((done) => listen(serving, done));

@@ -59,7 +59,7 @@ export function startReplica(host: ReplicaHost, spec: SimReplicaSpec): Driver {
     return driver;
   }
   const group = serveGroup(host, spec.group);
-  group.open(false, unwrap);
+  group.open(unwrap);
   host.serve({ ...withAnswers<KvOperation, Uint8Array>(driver, {}), group });
   return driver;
 }

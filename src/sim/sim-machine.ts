@@ -511,7 +511,8 @@ export class SimMachine {
       linkedAt: (replica) => driver.linkTo(replica as ReplicaId)?.address ?? null,
       log: { info: say, warn: say },
     });
-    group.open(isCopied, unwrap);
+    if (isCopied) this.#groupDisk.markAsCopy();
+    group.open(unwrap);
     return group;
   }
 

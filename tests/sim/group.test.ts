@@ -74,12 +74,14 @@ test('a data directory that was put back is no member any more', () => {
   const serve = (isCopy) => {
     host.start();
     const group = serveGroup(host, { name: 'g', disk, random: seededRandom(1) });
-    unwrap(world.answer((done) => group.open(isCopy, done)));
+    if (isCopy) disk.markAsCopy();
+    unwrap(world.answer((done) => group.open(done)));
     return group;
   };
   const members = [{ number: 1, part: 'voter', replica: 'a', address: host.address }];
   unwrap(world.answer((done) => serve(false).found({ group: 'g', id: 'x', number: 1, members }, done)));
   expect(serve(false).host?.self).toBe(1);
   expect(serve(true).host).toBeNull();
-  expect(disk.identity()).toBeNull();
+  expect(disk.identity()).toMatchObject({ id: 'x', dormant: 'copy' });
+  expect(serve(false).host).toBeNull();
 });

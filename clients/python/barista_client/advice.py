@@ -61,7 +61,7 @@ ADVICE: Mapping[str, str] = {
     "ERR_OUTPUT": "Write them to another place.",
     "ERR_STORAGE": "Make room on the disk of the replica, or mend it; the replica tries again by itself. A write that was refused may take effect all the same.",
     "ERR_CORRUPT": "`barista repair DIR` says what is damaged, and with --apply keeps what is before the damage; the replica then fetches from its peers what they hold.",
-    "ERR_COPIED": "Start it with --new-incarnation (openReplica: newIncarnation), which keeps its data. If the original is still in use, give this one another id too.",
+    "ERR_COPIED": "Start it with --new-incarnation (openReplica: newIncarnation), which keeps its data; a member of a group then needs barista group found or replace. If the original is still in use, give this one another id too.",
     "ERR_LOCKED": "Speak to the other process as a client (connect), end it, or choose another directory.",
     "ERR_BUNDLE": "Nothing was taken from it. Copy the bundle again, or export another.",
     "ERR_BUNDLE_GAP": "Nothing was taken from it. Import the bundles that came before it first, or export one without --since, which any replica can import.",

@@ -48,6 +48,12 @@ export class SimGroupDisk implements GroupDisk {
     this.#isDamaged = true;
   }
 
+  /** Does what `--new-incarnation` does to a real disk. */
+  markAsCopy(): void {
+    const identity = this.identity();
+    if (identity !== null) this.#write({ dormant: 'copy', ...identity });
+  }
+
   /** Leaves room for a few more entries of the log at most. Databases write more, so they have none. */
   fill(): void {
     const { databases, directory } = this;

@@ -102,6 +102,11 @@ export class DataDirectory<Op> {
     return this.#identity.incarnation;
   }
 
+  /** The incarnation that the directory took when it was last opened with `takeNew`. */
+  get reopenedAs(): number | undefined {
+    return this.#identity.reopenedAs;
+  }
+
   /** The incarnation that the directory was made with. */
   get founded(): number {
     return this.#identity.founded;
@@ -153,7 +158,13 @@ function ownIdentity(path: string, wanted: Identity, newIncarnation: number, tak
   checkIdentity(path, copied || isShared ? { ...stored, id: wanted.id } : stored, wanted);
   if (!takeNew) return stored;
   const incarnation = Math.max(newIncarnation, stored.incarnation + 1);
-  return writeIdentity(path, { ...withoutNamesake(stored), id: wanted.id, incarnation, mark: ownMark(path) });
+  return writeIdentity(path, {
+    ...withoutNamesake(stored),
+    id: wanted.id,
+    incarnation,
+    reopenedAs: incarnation,
+    mark: ownMark(path),
+  });
 }
 
 function withoutNamesake({ namesake: _, ...identity }: StoredIdentity): StoredIdentity {

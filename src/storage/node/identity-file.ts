@@ -69,6 +69,8 @@ export interface StoredIdentity extends Identity {
   /** The incarnation that the directory was made with. */
   readonly founded: number;
   readonly mark: Mark;
+  /** The incarnation that the directory took when it was last opened as a possible copy; absent if it never was. */
+  readonly reopenedAs?: number;
   /**
    * The id that the replica took because another machine was started under `id` too; absent while the replica uses
    * `id`.

@@ -133,6 +133,7 @@ import ImportBatch = ttypes.ImportBatch
 import ImportReply = ttypes.ImportReply
 import BundleHead = ttypes.BundleHead
 import BundleSignature = ttypes.BundleSignature
+import SectionChunk = ttypes.SectionChunk
 import BundlePart = ttypes.BundlePart
 import BundleEnd = ttypes.BundleEnd
 import DigestRequest = ttypes.DigestRequest
@@ -158,6 +159,7 @@ import WatchNodesReply = ttypes.WatchNodesReply
 import GroupMember = ttypes.GroupMember
 import PostgresState = ttypes.PostgresState
 import GroupState = ttypes.GroupState
+import DormantState = ttypes.DormantState
 import MemberProgress = ttypes.MemberProgress
 import FoundRequest = ttypes.FoundRequest
 import MembersRequest = ttypes.MembersRequest
@@ -169,6 +171,9 @@ import MemberAddress = ttypes.MemberAddress
 import MemberProbe = ttypes.MemberProbe
 import TellRequest = ttypes.TellRequest
 import TellReply = ttypes.TellReply
+import ResumeRequest = ttypes.ResumeRequest
+import BackupRequest = ttypes.BackupRequest
+import BackupChunk = ttypes.BackupChunk
 import SqlValue = ttypes.SqlValue
 import SqlParameter = ttypes.SqlParameter
 import SqlColumn = ttypes.SqlColumn
@@ -238,6 +243,14 @@ declare class Client {
      * Has a member give its part up for good, such as one whose group went on without it.
      */
     leave(request: LeaveRequest, callback?: (error: ttypes.Failure, response: EmptyMessage)=>void): void;
+
+    resume(request: ResumeRequest): Promise<EmptyMessage>;
+
+    resume(request: ResumeRequest, callback?: (error: ttypes.Failure, response: EmptyMessage)=>void): void;
+
+    backup(request: BackupRequest): Promise<BackupChunk>;
+
+    backup(request: BackupRequest, callback?: (error: ttypes.Failure, response: BackupChunk)=>void): void;
   }
 
 declare class Processor {
@@ -253,4 +266,6 @@ declare class Processor {
     process_handOver(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_goOnAlone(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_leave(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
+    process_resume(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
+    process_backup(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
 }

@@ -1356,14 +1356,27 @@ declare class BundleSignature {
   }
 
 /**
+ * A chunk of a named section of a backup (docs/formats/backup.md).
+ */
+declare class SectionChunk {
+    public name: string;
+    public length: Int64;
+    public offset: Int64;
+    public bytes: Buffer;
+
+      constructor(args?: { name: string; length: Int64; offset: Int64; bytes: Buffer; });
+  }
+
+/**
  * Writes, in stamp order, that no part before it covers; or a part of the base store.
  */
 declare class BundlePart {
     public writes: PackedWrites;
     public store?: StorePage;
     public signature?: BundleSignature;
+    public chunk?: SectionChunk;
 
-      constructor(args?: { writes: PackedWrites; store?: StorePage; signature?: BundleSignature; });
+      constructor(args?: { writes: PackedWrites; store?: StorePage; signature?: BundleSignature; chunk?: SectionChunk; });
   }
 
 /**
@@ -1619,8 +1632,24 @@ declare class GroupState {
     public order?: GroupOrder;
     public version?: number;
     public requiredVersion?: number;
+    public dormant?: DormantState;
 
-      constructor(args?: { group: string; id?: string; number?: Int64; leader?: Int64; members: GroupMember[]; applied: Int64; progress: MemberProgress[]; last?: Int64; fault?: string; flushMs?: number; postgres?: PostgresState; lastEpoch?: Int64; copying?: string[]; order?: GroupOrder; version?: number; requiredVersion?: number; });
+      constructor(args?: { group: string; id?: string; number?: Int64; leader?: Int64; members: GroupMember[]; applied: Int64; progress: MemberProgress[]; last?: Int64; fault?: string; flushMs?: number; postgres?: PostgresState; lastEpoch?: Int64; copying?: string[]; order?: GroupOrder; version?: number; requiredVersion?: number; dormant?: DormantState; });
+  }
+
+/**
+ * Group data that was copied, or restored from a backup. It serves nobody until `Group.resume`.
+ */
+declare class DormantState {
+    public id: string;
+    public number: Int64;
+    public isBackup: boolean;
+    public members: GroupMember[];
+    public last: Int64;
+    public lastEpoch: Int64;
+    public epoch: Int64;
+
+      constructor(args?: { id: string; number: Int64; isBackup: boolean; members: GroupMember[]; last: Int64; lastEpoch: Int64; epoch: Int64; });
   }
 
 declare class MemberProgress {
@@ -1724,6 +1753,40 @@ declare class TellReply {
     public probe?: MemberProbe;
 
       constructor(args?: { messages?: Buffer; probe?: MemberProbe; });
+  }
+
+/**
+ * Makes dormant data a member of a new group (docs/protocol/groups.md).
+ */
+declare class ResumeRequest {
+    public id: string;
+    public newId: string;
+    public epoch: Int64;
+    public members: GroupMember[];
+    public index: Int64;
+
+      constructor(args?: { id: string; newId: string; epoch: Int64; members: GroupMember[]; index: Int64; });
+  }
+
+/**
+ * Requests a chunk of the group's data for a backup.
+ */
+declare class BackupRequest {
+    public database?: string;
+    public copy: Int64;
+    public offset: Int64;
+
+      constructor(args?: { database?: string; copy: Int64; offset: Int64; });
+  }
+
+declare class BackupChunk {
+    public copy: Int64;
+    public index: Int64;
+    public length: Int64;
+    public bytes: Buffer;
+    public isConfirmed?: boolean;
+
+      constructor(args?: { copy: Int64; index: Int64; length: Int64; bytes: Buffer; isConfirmed?: boolean; });
   }
 
 /**

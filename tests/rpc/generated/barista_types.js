@@ -10960,11 +10960,117 @@ const BundleSignature = module.exports.BundleSignature = class {
   }
 
 };
+const SectionChunk = module.exports.SectionChunk = class {
+  constructor(args) {
+    this.name = null;
+    this.length = null;
+    this.offset = null;
+    this.bytes = null;
+    if (args) {
+      if (args.name !== undefined && args.name !== null) {
+        this.name = args.name;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field name is unset!');
+      }
+      if (args.length !== undefined && args.length !== null) {
+        this.length = args.length;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field length is unset!');
+      }
+      if (args.offset !== undefined && args.offset !== null) {
+        this.offset = args.offset;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field offset is unset!');
+      }
+      if (args.bytes !== undefined && args.bytes !== null) {
+        this.bytes = args.bytes;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field bytes is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRING) {
+          this.name = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I64) {
+          this.length = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.I64) {
+          this.offset = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.STRING) {
+          this.bytes = input.readBinary();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('SectionChunk');
+    if (this.name !== null && this.name !== undefined) {
+      output.writeFieldBegin('name', Thrift.Type.STRING, 1);
+      output.writeString(this.name);
+      output.writeFieldEnd();
+    }
+    if (this.length !== null && this.length !== undefined) {
+      output.writeFieldBegin('length', Thrift.Type.I64, 2);
+      output.writeI64(this.length);
+      output.writeFieldEnd();
+    }
+    if (this.offset !== null && this.offset !== undefined) {
+      output.writeFieldBegin('offset', Thrift.Type.I64, 3);
+      output.writeI64(this.offset);
+      output.writeFieldEnd();
+    }
+    if (this.bytes !== null && this.bytes !== undefined) {
+      output.writeFieldBegin('bytes', Thrift.Type.STRING, 4);
+      output.writeBinary(this.bytes);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
 const BundlePart = module.exports.BundlePart = class {
   constructor(args) {
     this.writes = null;
     this.store = null;
     this.signature = null;
+    this.chunk = null;
     if (args) {
       if (args.writes !== undefined && args.writes !== null) {
         this.writes = new ttypes.PackedWrites(args.writes);
@@ -10976,6 +11082,9 @@ const BundlePart = module.exports.BundlePart = class {
       }
       if (args.signature !== undefined && args.signature !== null) {
         this.signature = new ttypes.BundleSignature(args.signature);
+      }
+      if (args.chunk !== undefined && args.chunk !== null) {
+        this.chunk = new ttypes.SectionChunk(args.chunk);
       }
     }
   }
@@ -11014,6 +11123,14 @@ const BundlePart = module.exports.BundlePart = class {
           input.skip(ftype);
         }
         break;
+        case 4:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.chunk = new ttypes.SectionChunk();
+          this.chunk.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -11038,6 +11155,11 @@ const BundlePart = module.exports.BundlePart = class {
     if (this.signature !== null && this.signature !== undefined) {
       output.writeFieldBegin('signature', Thrift.Type.STRUCT, 3);
       this.signature.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.chunk !== null && this.chunk !== undefined) {
+      output.writeFieldBegin('chunk', Thrift.Type.STRUCT, 4);
+      this.chunk.write(output);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -13615,6 +13737,7 @@ const GroupState = module.exports.GroupState = class {
     this.order = null;
     this.version = null;
     this.requiredVersion = null;
+    this.dormant = null;
     if (args) {
       if (args.group !== undefined && args.group !== null) {
         this.group = args.group;
@@ -13671,6 +13794,9 @@ const GroupState = module.exports.GroupState = class {
       }
       if (args.requiredVersion !== undefined && args.requiredVersion !== null) {
         this.requiredVersion = args.requiredVersion;
+      }
+      if (args.dormant !== undefined && args.dormant !== null) {
+        this.dormant = new ttypes.DormantState(args.dormant);
       }
     }
   }
@@ -13824,6 +13950,14 @@ const GroupState = module.exports.GroupState = class {
           input.skip(ftype);
         }
         break;
+        case 17:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.dormant = new ttypes.DormantState();
+          this.dormant.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -13934,6 +14068,186 @@ const GroupState = module.exports.GroupState = class {
     if (this.requiredVersion !== null && this.requiredVersion !== undefined) {
       output.writeFieldBegin('requiredVersion', Thrift.Type.I32, 16);
       output.writeI32(this.requiredVersion);
+      output.writeFieldEnd();
+    }
+    if (this.dormant !== null && this.dormant !== undefined) {
+      output.writeFieldBegin('dormant', Thrift.Type.STRUCT, 17);
+      this.dormant.write(output);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const DormantState = module.exports.DormantState = class {
+  constructor(args) {
+    this.id = null;
+    this.number = null;
+    this.isBackup = null;
+    this.members = null;
+    this.last = null;
+    this.lastEpoch = null;
+    this.epoch = null;
+    if (args) {
+      if (args.id !== undefined && args.id !== null) {
+        this.id = args.id;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field id is unset!');
+      }
+      if (args.number !== undefined && args.number !== null) {
+        this.number = args.number;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field number is unset!');
+      }
+      if (args.isBackup !== undefined && args.isBackup !== null) {
+        this.isBackup = args.isBackup;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field isBackup is unset!');
+      }
+      if (args.members !== undefined && args.members !== null) {
+        this.members = Thrift.copyList(args.members, [ttypes.GroupMember]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field members is unset!');
+      }
+      if (args.last !== undefined && args.last !== null) {
+        this.last = args.last;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field last is unset!');
+      }
+      if (args.lastEpoch !== undefined && args.lastEpoch !== null) {
+        this.lastEpoch = args.lastEpoch;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field lastEpoch is unset!');
+      }
+      if (args.epoch !== undefined && args.epoch !== null) {
+        this.epoch = args.epoch;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field epoch is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRING) {
+          this.id = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I64) {
+          this.number = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.BOOL) {
+          this.isBackup = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.LIST) {
+          this.members = [];
+          const _rtmp3381 = input.readListBegin();
+          const _size380 = _rtmp3381.size || 0;
+          for (let _i382 = 0; _i382 < _size380; ++_i382) {
+            let elem383 = null;
+            elem383 = new ttypes.GroupMember();
+            elem383.read(input);
+            this.members.push(elem383);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 5:
+        if (ftype == Thrift.Type.I64) {
+          this.last = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 6:
+        if (ftype == Thrift.Type.I64) {
+          this.lastEpoch = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 7:
+        if (ftype == Thrift.Type.I64) {
+          this.epoch = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('DormantState');
+    if (this.id !== null && this.id !== undefined) {
+      output.writeFieldBegin('id', Thrift.Type.STRING, 1);
+      output.writeString(this.id);
+      output.writeFieldEnd();
+    }
+    if (this.number !== null && this.number !== undefined) {
+      output.writeFieldBegin('number', Thrift.Type.I64, 2);
+      output.writeI64(this.number);
+      output.writeFieldEnd();
+    }
+    if (this.isBackup !== null && this.isBackup !== undefined) {
+      output.writeFieldBegin('isBackup', Thrift.Type.BOOL, 3);
+      output.writeBool(this.isBackup);
+      output.writeFieldEnd();
+    }
+    if (this.members !== null && this.members !== undefined) {
+      output.writeFieldBegin('members', Thrift.Type.LIST, 4);
+      output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
+      for (let iter384 in this.members) {
+        if (this.members.hasOwnProperty(iter384)) {
+          iter384 = this.members[iter384];
+          iter384.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.last !== null && this.last !== undefined) {
+      output.writeFieldBegin('last', Thrift.Type.I64, 5);
+      output.writeI64(this.last);
+      output.writeFieldEnd();
+    }
+    if (this.lastEpoch !== null && this.lastEpoch !== undefined) {
+      output.writeFieldBegin('lastEpoch', Thrift.Type.I64, 6);
+      output.writeI64(this.lastEpoch);
+      output.writeFieldEnd();
+    }
+    if (this.epoch !== null && this.epoch !== undefined) {
+      output.writeFieldBegin('epoch', Thrift.Type.I64, 7);
+      output.writeI64(this.epoch);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -14095,13 +14409,13 @@ const FoundRequest = module.exports.FoundRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3381 = input.readListBegin();
-          const _size380 = _rtmp3381.size || 0;
-          for (let _i382 = 0; _i382 < _size380; ++_i382) {
-            let elem383 = null;
-            elem383 = new ttypes.GroupMember();
-            elem383.read(input);
-            this.members.push(elem383);
+          const _rtmp3386 = input.readListBegin();
+          const _size385 = _rtmp3386.size || 0;
+          for (let _i387 = 0; _i387 < _size385; ++_i387) {
+            let elem388 = null;
+            elem388 = new ttypes.GroupMember();
+            elem388.read(input);
+            this.members.push(elem388);
           }
           input.readListEnd();
         } else {
@@ -14144,10 +14458,10 @@ const FoundRequest = module.exports.FoundRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter384 in this.members) {
-        if (this.members.hasOwnProperty(iter384)) {
-          iter384 = this.members[iter384];
-          iter384.write(output);
+      for (let iter389 in this.members) {
+        if (this.members.hasOwnProperty(iter389)) {
+          iter389 = this.members[iter389];
+          iter389.write(output);
         }
       }
       output.writeListEnd();
@@ -14189,13 +14503,13 @@ const MembersRequest = module.exports.MembersRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3386 = input.readListBegin();
-          const _size385 = _rtmp3386.size || 0;
-          for (let _i387 = 0; _i387 < _size385; ++_i387) {
-            let elem388 = null;
-            elem388 = new ttypes.GroupMember();
-            elem388.read(input);
-            this.members.push(elem388);
+          const _rtmp3391 = input.readListBegin();
+          const _size390 = _rtmp3391.size || 0;
+          for (let _i392 = 0; _i392 < _size390; ++_i392) {
+            let elem393 = null;
+            elem393 = new ttypes.GroupMember();
+            elem393.read(input);
+            this.members.push(elem393);
           }
           input.readListEnd();
         } else {
@@ -14219,10 +14533,10 @@ const MembersRequest = module.exports.MembersRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter389 in this.members) {
-        if (this.members.hasOwnProperty(iter389)) {
-          iter389 = this.members[iter389];
-          iter389.write(output);
+      for (let iter394 in this.members) {
+        if (this.members.hasOwnProperty(iter394)) {
+          iter394 = this.members[iter394];
+          iter394.write(output);
         }
       }
       output.writeListEnd();
@@ -14622,13 +14936,13 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.addresses = [];
-          const _rtmp3391 = input.readListBegin();
-          const _size390 = _rtmp3391.size || 0;
-          for (let _i392 = 0; _i392 < _size390; ++_i392) {
-            let elem393 = null;
-            elem393 = new ttypes.MemberAddress();
-            elem393.read(input);
-            this.addresses.push(elem393);
+          const _rtmp3396 = input.readListBegin();
+          const _size395 = _rtmp3396.size || 0;
+          for (let _i397 = 0; _i397 < _size395; ++_i397) {
+            let elem398 = null;
+            elem398 = new ttypes.MemberAddress();
+            elem398.read(input);
+            this.addresses.push(elem398);
           }
           input.readListEnd();
         } else {
@@ -14638,12 +14952,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.unreachable = [];
-          const _rtmp3395 = input.readListBegin();
-          const _size394 = _rtmp3395.size || 0;
-          for (let _i396 = 0; _i396 < _size394; ++_i396) {
-            let elem397 = null;
-            elem397 = input.readI64();
-            this.unreachable.push(elem397);
+          const _rtmp3400 = input.readListBegin();
+          const _size399 = _rtmp3400.size || 0;
+          for (let _i401 = 0; _i401 < _size399; ++_i401) {
+            let elem402 = null;
+            elem402 = input.readI64();
+            this.unreachable.push(elem402);
           }
           input.readListEnd();
         } else {
@@ -14683,10 +14997,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.addresses !== null && this.addresses !== undefined) {
       output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
-      for (let iter398 in this.addresses) {
-        if (this.addresses.hasOwnProperty(iter398)) {
-          iter398 = this.addresses[iter398];
-          iter398.write(output);
+      for (let iter403 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter403)) {
+          iter403 = this.addresses[iter403];
+          iter403.write(output);
         }
       }
       output.writeListEnd();
@@ -14695,10 +15009,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.unreachable !== null && this.unreachable !== undefined) {
       output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
-      for (let iter399 in this.unreachable) {
-        if (this.unreachable.hasOwnProperty(iter399)) {
-          iter399 = this.unreachable[iter399];
-          output.writeI64(iter399);
+      for (let iter404 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter404)) {
+          iter404 = this.unreachable[iter404];
+          output.writeI64(iter404);
         }
       }
       output.writeListEnd();
@@ -14900,6 +15214,351 @@ const TellReply = module.exports.TellReply = class {
     if (this.probe !== null && this.probe !== undefined) {
       output.writeFieldBegin('probe', Thrift.Type.STRUCT, 2);
       this.probe.write(output);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const ResumeRequest = module.exports.ResumeRequest = class {
+  constructor(args) {
+    this.id = null;
+    this.newId = null;
+    this.epoch = null;
+    this.members = null;
+    this.index = null;
+    if (args) {
+      if (args.id !== undefined && args.id !== null) {
+        this.id = args.id;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field id is unset!');
+      }
+      if (args.newId !== undefined && args.newId !== null) {
+        this.newId = args.newId;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field newId is unset!');
+      }
+      if (args.epoch !== undefined && args.epoch !== null) {
+        this.epoch = args.epoch;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field epoch is unset!');
+      }
+      if (args.members !== undefined && args.members !== null) {
+        this.members = Thrift.copyList(args.members, [ttypes.GroupMember]);
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field members is unset!');
+      }
+      if (args.index !== undefined && args.index !== null) {
+        this.index = args.index;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field index is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRING) {
+          this.id = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.STRING) {
+          this.newId = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.I64) {
+          this.epoch = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.LIST) {
+          this.members = [];
+          const _rtmp3406 = input.readListBegin();
+          const _size405 = _rtmp3406.size || 0;
+          for (let _i407 = 0; _i407 < _size405; ++_i407) {
+            let elem408 = null;
+            elem408 = new ttypes.GroupMember();
+            elem408.read(input);
+            this.members.push(elem408);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 5:
+        if (ftype == Thrift.Type.I64) {
+          this.index = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('ResumeRequest');
+    if (this.id !== null && this.id !== undefined) {
+      output.writeFieldBegin('id', Thrift.Type.STRING, 1);
+      output.writeString(this.id);
+      output.writeFieldEnd();
+    }
+    if (this.newId !== null && this.newId !== undefined) {
+      output.writeFieldBegin('newId', Thrift.Type.STRING, 2);
+      output.writeString(this.newId);
+      output.writeFieldEnd();
+    }
+    if (this.epoch !== null && this.epoch !== undefined) {
+      output.writeFieldBegin('epoch', Thrift.Type.I64, 3);
+      output.writeI64(this.epoch);
+      output.writeFieldEnd();
+    }
+    if (this.members !== null && this.members !== undefined) {
+      output.writeFieldBegin('members', Thrift.Type.LIST, 4);
+      output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
+      for (let iter409 in this.members) {
+        if (this.members.hasOwnProperty(iter409)) {
+          iter409 = this.members[iter409];
+          iter409.write(output);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.index !== null && this.index !== undefined) {
+      output.writeFieldBegin('index', Thrift.Type.I64, 5);
+      output.writeI64(this.index);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const BackupRequest = module.exports.BackupRequest = class {
+  constructor(args) {
+    this.database = null;
+    this.copy = null;
+    this.offset = null;
+    if (args) {
+      if (args.database !== undefined && args.database !== null) {
+        this.database = args.database;
+      }
+      if (args.copy !== undefined && args.copy !== null) {
+        this.copy = args.copy;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field copy is unset!');
+      }
+      if (args.offset !== undefined && args.offset !== null) {
+        this.offset = args.offset;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field offset is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRING) {
+          this.database = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I64) {
+          this.copy = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.I64) {
+          this.offset = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('BackupRequest');
+    if (this.database !== null && this.database !== undefined) {
+      output.writeFieldBegin('database', Thrift.Type.STRING, 1);
+      output.writeString(this.database);
+      output.writeFieldEnd();
+    }
+    if (this.copy !== null && this.copy !== undefined) {
+      output.writeFieldBegin('copy', Thrift.Type.I64, 2);
+      output.writeI64(this.copy);
+      output.writeFieldEnd();
+    }
+    if (this.offset !== null && this.offset !== undefined) {
+      output.writeFieldBegin('offset', Thrift.Type.I64, 3);
+      output.writeI64(this.offset);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const BackupChunk = module.exports.BackupChunk = class {
+  constructor(args) {
+    this.copy = null;
+    this.index = null;
+    this.length = null;
+    this.bytes = null;
+    this.isConfirmed = null;
+    if (args) {
+      if (args.copy !== undefined && args.copy !== null) {
+        this.copy = args.copy;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field copy is unset!');
+      }
+      if (args.index !== undefined && args.index !== null) {
+        this.index = args.index;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field index is unset!');
+      }
+      if (args.length !== undefined && args.length !== null) {
+        this.length = args.length;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field length is unset!');
+      }
+      if (args.bytes !== undefined && args.bytes !== null) {
+        this.bytes = args.bytes;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field bytes is unset!');
+      }
+      if (args.isConfirmed !== undefined && args.isConfirmed !== null) {
+        this.isConfirmed = args.isConfirmed;
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.I64) {
+          this.copy = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I64) {
+          this.index = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.I64) {
+          this.length = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.STRING) {
+          this.bytes = input.readBinary();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 5:
+        if (ftype == Thrift.Type.BOOL) {
+          this.isConfirmed = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('BackupChunk');
+    if (this.copy !== null && this.copy !== undefined) {
+      output.writeFieldBegin('copy', Thrift.Type.I64, 1);
+      output.writeI64(this.copy);
+      output.writeFieldEnd();
+    }
+    if (this.index !== null && this.index !== undefined) {
+      output.writeFieldBegin('index', Thrift.Type.I64, 2);
+      output.writeI64(this.index);
+      output.writeFieldEnd();
+    }
+    if (this.length !== null && this.length !== undefined) {
+      output.writeFieldBegin('length', Thrift.Type.I64, 3);
+      output.writeI64(this.length);
+      output.writeFieldEnd();
+    }
+    if (this.bytes !== null && this.bytes !== undefined) {
+      output.writeFieldBegin('bytes', Thrift.Type.STRING, 4);
+      output.writeBinary(this.bytes);
+      output.writeFieldEnd();
+    }
+    if (this.isConfirmed !== null && this.isConfirmed !== undefined) {
+      output.writeFieldBegin('isConfirmed', Thrift.Type.BOOL, 5);
+      output.writeBool(this.isConfirmed);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -15292,13 +15951,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3401 = input.readListBegin();
-          const _size400 = _rtmp3401.size || 0;
-          for (let _i402 = 0; _i402 < _size400; ++_i402) {
-            let elem403 = null;
-            elem403 = new ttypes.SqlColumn();
-            elem403.read(input);
-            this.columns.push(elem403);
+          const _rtmp3411 = input.readListBegin();
+          const _size410 = _rtmp3411.size || 0;
+          for (let _i412 = 0; _i412 < _size410; ++_i412) {
+            let elem413 = null;
+            elem413 = new ttypes.SqlColumn();
+            elem413.read(input);
+            this.columns.push(elem413);
           }
           input.readListEnd();
         } else {
@@ -15308,21 +15967,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3405 = input.readListBegin();
-          const _size404 = _rtmp3405.size || 0;
-          for (let _i406 = 0; _i406 < _size404; ++_i406) {
-            let elem407 = null;
-            elem407 = [];
-            const _rtmp3409 = input.readListBegin();
-            const _size408 = _rtmp3409.size || 0;
-            for (let _i410 = 0; _i410 < _size408; ++_i410) {
-              let elem411 = null;
-              elem411 = new ttypes.SqlValue();
-              elem411.read(input);
-              elem407.push(elem411);
+          const _rtmp3415 = input.readListBegin();
+          const _size414 = _rtmp3415.size || 0;
+          for (let _i416 = 0; _i416 < _size414; ++_i416) {
+            let elem417 = null;
+            elem417 = [];
+            const _rtmp3419 = input.readListBegin();
+            const _size418 = _rtmp3419.size || 0;
+            for (let _i420 = 0; _i420 < _size418; ++_i420) {
+              let elem421 = null;
+              elem421 = new ttypes.SqlValue();
+              elem421.read(input);
+              elem417.push(elem421);
             }
             input.readListEnd();
-            this.rows.push(elem407);
+            this.rows.push(elem417);
           }
           input.readListEnd();
         } else {
@@ -15365,10 +16024,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter412 in this.columns) {
-        if (this.columns.hasOwnProperty(iter412)) {
-          iter412 = this.columns[iter412];
-          iter412.write(output);
+      for (let iter422 in this.columns) {
+        if (this.columns.hasOwnProperty(iter422)) {
+          iter422 = this.columns[iter422];
+          iter422.write(output);
         }
       }
       output.writeListEnd();
@@ -15377,14 +16036,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter413 in this.rows) {
-        if (this.rows.hasOwnProperty(iter413)) {
-          iter413 = this.rows[iter413];
-          output.writeListBegin(Thrift.Type.STRUCT, iter413.length);
-          for (let iter414 in iter413) {
-            if (iter413.hasOwnProperty(iter414)) {
-              iter414 = iter413[iter414];
-              iter414.write(output);
+      for (let iter423 in this.rows) {
+        if (this.rows.hasOwnProperty(iter423)) {
+          iter423 = this.rows[iter423];
+          output.writeListBegin(Thrift.Type.STRUCT, iter423.length);
+          for (let iter424 in iter423) {
+            if (iter423.hasOwnProperty(iter424)) {
+              iter424 = iter423[iter424];
+              iter424.write(output);
             }
           }
           output.writeListEnd();
@@ -15530,13 +16189,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3416 = input.readListBegin();
-          const _size415 = _rtmp3416.size || 0;
-          for (let _i417 = 0; _i417 < _size415; ++_i417) {
-            let elem418 = null;
-            elem418 = new ttypes.SqlParameter();
-            elem418.read(input);
-            this.parameters.push(elem418);
+          const _rtmp3426 = input.readListBegin();
+          const _size425 = _rtmp3426.size || 0;
+          for (let _i427 = 0; _i427 < _size425; ++_i427) {
+            let elem428 = null;
+            elem428 = new ttypes.SqlParameter();
+            elem428.read(input);
+            this.parameters.push(elem428);
           }
           input.readListEnd();
         } else {
@@ -15649,10 +16308,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter419 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter419)) {
-          iter419 = this.parameters[iter419];
-          iter419.write(output);
+      for (let iter429 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter429)) {
+          iter429 = this.parameters[iter429];
+          iter429.write(output);
         }
       }
       output.writeListEnd();
@@ -16176,13 +16835,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3421 = input.readListBegin();
-          const _size420 = _rtmp3421.size || 0;
-          for (let _i422 = 0; _i422 < _size420; ++_i422) {
-            let elem423 = null;
-            elem423 = new ttypes.SqlDatabaseState();
-            elem423.read(input);
-            this.databases.push(elem423);
+          const _rtmp3431 = input.readListBegin();
+          const _size430 = _rtmp3431.size || 0;
+          for (let _i432 = 0; _i432 < _size430; ++_i432) {
+            let elem433 = null;
+            elem433 = new ttypes.SqlDatabaseState();
+            elem433.read(input);
+            this.databases.push(elem433);
           }
           input.readListEnd();
         } else {
@@ -16206,10 +16865,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter424 in this.databases) {
-        if (this.databases.hasOwnProperty(iter424)) {
-          iter424 = this.databases[iter424];
-          iter424.write(output);
+      for (let iter434 in this.databases) {
+        if (this.databases.hasOwnProperty(iter434)) {
+          iter434 = this.databases[iter434];
+          iter434.write(output);
         }
       }
       output.writeListEnd();

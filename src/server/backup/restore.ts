@@ -1,29 +1,37 @@
 import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { checkId } from '../base/checks.js';
-import { BaristaError } from '../base/errors.js';
-import { fileError } from '../base/file-error.js';
-import { givenNameOf, incarnationOf, type Origin, originOf, type ReplicaId, replicaIdOf } from '../base/ids.js';
-import type { Log } from '../base/log.js';
-import { type Done, promised, succeed } from '../base/outcome.js';
-import type { PullBatch } from '../bayou/messages.js';
-import type { PeerConnection } from '../bayou/ports.js';
-import { type BundleReading, type CheckedBundle, importBundleFrom, inspectBundleIn } from '../bundle/file.js';
-import type { BundleTarget } from '../bundle/import.js';
-import type { KvOperation } from '../machine/kv.js';
-import { Procedures } from '../machine/procedures.js';
-import { makeDirectory } from '../storage/node/directory.js';
-import { lockDirectory } from '../storage/node/directory-lock.js';
-import type { SignerName } from '../tls/signer.js';
-import { RESTORING_FILE } from './data.js';
-import { startReplica } from './replica.js';
-import { systemClock } from './system.js';
+import { checkId } from '../../base/checks.js';
+import { BaristaError } from '../../base/errors.js';
+import { fileError } from '../../base/file-error.js';
+import { givenNameOf, incarnationOf, type Origin, originOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import type { Log } from '../../base/log.js';
+import { type Done, promised, succeed } from '../../base/outcome.js';
+import type { PullBatch } from '../../bayou/messages.js';
+import type { PeerConnection } from '../../bayou/ports.js';
+import { type BundleReading, type CheckedBundle, readBundleIn } from '../../bundle/file.js';
+import { type BundleTarget, importBundle } from '../../bundle/import.js';
+import type { KvOperation } from '../../machine/kv.js';
+import { Procedures } from '../../machine/procedures.js';
+import { makeDirectory, syncDirectory } from '../../storage/node/directory.js';
+import { lockDirectory } from '../../storage/node/directory-lock.js';
+import { RESTORING_FILE } from '../data.js';
+import { startReplica } from '../replica.js';
+import { systemClock } from '../system.js';
+import { type BackupContents, contentsOf, demandComplete } from './contents.js';
+import { restoreGroup } from './restore-group.js';
+import { readGroup } from './sections.js';
 
 /**
  * Stands for the maker of the backup while it is restored. The maker may be an earlier incarnation of the replica, from
  * which nothing would be taken. No replica can have this id.
  */
 const BACKUP: Origin = originOf('\u0000backup' as ReplicaId, 1);
+
+/** The names that a restore creates in the data directory. It removes no others. */
+const RESTORED = /^(?:log|table|group|mark|mark-link|(?:replica|links)\.json(?:\.new)?|lock(?:[.-][\d-]+(?:\.new)?)?)$/;
+
+/** The names that a file system or a desktop puts into a directory that is otherwise empty. */
+const IGNORED = /^(?:\..*|lost\+found|System Volume Information|\$RECYCLE\.BIN|Thumbs\.db|desktop\.ini)$/;
 
 export interface RestoreOptions {
   /** The bundle. */
@@ -33,44 +41,47 @@ export interface RestoreOptions {
   /** The id of the replica; null: that of the replica which made the backup. */
   readonly id: string | null;
   readonly reading: BundleReading;
+  /** True to leave the group of the backup out. */
+  readonly isStoreOnly: boolean;
   readonly log: Log;
-  /** Called for each part that was taken, with the number of writes and keys so far, and in all. */
-  readonly onProgress: (done: number, total: number) => void;
+  /** Called when the directory has been claimed, and `removeUnfinishedRestore` may clear it. */
+  readonly onBegin: () => void;
+  /** `what` is the unit of `done` and `total`. */
+  readonly onProgress: (done: number, total: number, what: string) => void;
 }
 
 export interface Restored {
   readonly origin: Origin;
-  readonly cluster: string;
-  /** The replica that made the backup. */
-  readonly from: Origin;
-  /** Writes, and keys whose history was folded. */
-  readonly entries: number;
-  /** The signer of the backup; null if no signature was demanded. */
-  readonly signer: SignerName | null;
+  readonly contents: BackupContents;
 }
 
 /**
  * Makes a data directory of a bundle. The replica in it is a new incarnation, higher than any that the bundle knows. It
  * has taken the writes of the bundle as a replica takes those of a peer, so it is a member like any other.
+ * The group of the backup is dormant until an operator founds a group with this replica.
  *
  * Until everything is durable, a file in the directory says that it is not whole, and no replica starts there. If it
  * fails, the directory is empty again.
  */
 export async function restoreData(options: RestoreOptions): Promise<Restored> {
-  const { path, dataDir, reading, log, onProgress } = options;
   if (options.id !== null) {
     const wrong = checkId(options.id);
     if (wrong !== null) throw wrong;
   }
-  const { head, end, signer } = await promised<CheckedBundle>((done) => inspectBundleIn(path, done, reading));
-  if (head.since.size > 0) {
-    const advice = 'Name a backup that has everything, as `barista backup` makes them.';
-    throw new BaristaError('ERR_BUNDLE_GAP', `${path} has only what was new since an earlier bundle`, { advice });
-  }
+  return readBundleIn(options.path, options.reading, (bundle) => restoreBundle(bundle, options));
+}
+
+async function restoreBundle(bundle: CheckedBundle, options: RestoreOptions): Promise<Restored> {
+  const { path, dataDir, log, onProgress } = options;
+  const { head, end } = bundle;
+  demandComplete(bundle, path);
+  const group = options.isStoreOnly ? null : await readGroup(bundle);
+  const contents = contentsOf(bundle, group);
   const id = options.id ?? givenNameOf(replicaIdOf(head.from));
   const known = [...end.seen.entries()].map(([origin]) => origin).filter((origin) => replicaIdOf(origin) === id);
   const incarnation = Math.max(systemClock.now(), ...known.map((origin) => incarnationOf(origin) + 1));
   begin(dataDir);
+  options.onBegin();
   try {
     const replica = await startReplica({
       ...head.terms,
@@ -94,32 +105,29 @@ export async function restoreData(options: RestoreOptions): Promise<Restored> {
       const { bundles } = replica.driver;
       const target: BundleTarget = {
         pullThrough: (offer, way, done) => {
-          const told = (taken: number): void => onProgress(taken, end.entries);
+          const told = (taken: number): void => onProgress(taken, end.entries, 'writes and keys');
           bundles.pullThrough({ ...offer, from: BACKUP }, new Renamed(way, told), done);
         },
       };
-      await promised<CheckedBundle>((done) => importBundleFrom(path, target, done, reading));
+      await promised<void>((done) => importBundle(target, bundle, done));
+      if (group !== null) await restoreGroup(bundle, group, dataDir);
     } finally {
       await new Promise<void>((resolve) => replica.close(resolve));
     }
     rmSync(join(dataDir, RESTORING_FILE));
+    syncDirectory(dataDir);
   } catch (thrown) {
-    empty(dataDir);
-    throw thrown;
+    removeUnfinishedRestore(dataDir);
+    throw thrown instanceof BaristaError ? thrown : fileError('ERR_STORAGE', thrown, 'restore to', dataDir);
   }
-  return {
-    origin: originOf(id as ReplicaId, incarnation),
-    cluster: head.terms.cluster,
-    from: head.from,
-    entries: end.entries,
-    signer,
-  };
+  return { origin: originOf(id as ReplicaId, incarnation), contents };
 }
 
-/** Removes what a restore that does not go on has left. The rest stays marked as unfinished if something cannot be removed. */
-export function empty(dataDir: string): void {
+/** Removes what an interrupted restore has written. If something cannot be removed, the directory stays marked as unfinished. */
+export function removeUnfinishedRestore(dataDir: string): void {
+  if (!existsSync(join(dataDir, RESTORING_FILE))) return;
   try {
-    const names = readdirSync(dataDir).filter((name) => name !== RESTORING_FILE);
+    const names = readdirSync(dataDir).filter((name) => RESTORED.test(name));
     for (const name of [...names, RESTORING_FILE]) rmSync(join(dataDir, name), { recursive: true, force: true });
   } catch {
     // The caller says why the restore does not go on. The next one begins here.
@@ -132,9 +140,9 @@ function begin(dataDir: string): void {
     if (existsSync(join(dataDir, RESTORING_FILE))) {
       // This fails if another process is at it.
       lockDirectory(dataDir).release();
-      empty(dataDir);
+      removeUnfinishedRestore(dataDir);
     }
-    const [found] = readdirSync(dataDir);
+    const found = readdirSync(dataDir).find((name) => !IGNORED.test(name));
     if (found !== undefined) {
       const what = existsSync(join(dataDir, 'replica.json'))
         ? 'has the data of a replica'

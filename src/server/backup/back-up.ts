@@ -1,0 +1,70 @@
+import { renameSync, statSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { BaristaError } from '../../base/errors.js';
+import { fileError } from '../../base/file-error.js';
+import { replicaIdOf } from '../../base/ids.js';
+import { assert, promised } from '../../base/outcome.js';
+import type { Status } from '../../bayou/admin-messages.js';
+import { VersionVector } from '../../bayou/write.js';
+import type { Made } from '../../bundle/export.js';
+import { type BundleWriting, type CheckedBundle, exportBundleTo } from '../../bundle/file.js';
+import type { ReplicaConnection } from '../../rpc/client.js';
+import { syncDirectory } from '../../storage/node/directory.js';
+import { type BackupContents, contentsOf } from './contents.js';
+import { nameOf, prefixOf, removeAbandoned, rotate } from './folder.js';
+import { ReplicaSource, type SourceOptions } from './replica-source.js';
+import { readGroup } from './sections.js';
+
+export interface BackupOptions extends SourceOptions {
+  /** The file to write, or an existing folder. */
+  readonly path: string;
+  /** The number of backups of the replica that stay in the folder; null: all. */
+  readonly keep: number | null;
+  readonly writing: BundleWriting;
+}
+
+export interface Backup {
+  readonly file: string;
+  readonly bytes: number;
+  /** As read back from the file. */
+  readonly contents: BackupContents;
+  /** Why the group of the replica is missing; null if it is not. */
+  readonly omission: string | null;
+  /** The older backups that were removed. */
+  readonly removed: readonly string[];
+}
+
+/** Backs up a running replica. Older backups are removed only after the new one is durable and was read back. */
+export async function backUp(replica: ReplicaConnection, options: BackupOptions): Promise<Backup> {
+  const { path, keep, writing, timeoutMs } = options;
+  const isFolder = statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
+  if (keep !== null && !isFolder) {
+    const advice = 'Name a folder that is there, or leave --keep out.';
+    throw new BaristaError('ERR_OPTION', `--keep needs a folder, and ${path} is none`, { advice });
+  }
+  const { origin, terms } = await promised<Status>((done) => replica.status(timeoutMs, done));
+  const prefix = prefixOf(terms.cluster, replicaIdOf(origin));
+  const time = new Date();
+  // In a folder the file counts as partial until it is known to be complete.
+  const written = isFolder ? join(path, nameOf(prefix, time, true)) : path;
+  removeAbandoned(dirname(written));
+  const source = new ReplicaSource(replica, options);
+  const checked: BackupContents[] = [];
+  const check = async (bundle: CheckedBundle): Promise<void> =>
+    void checked.push(contentsOf(bundle, await readGroup(bundle)));
+  const { bytes } = await promised<Made>((done) =>
+    exportBundleTo(written, source, new VersionVector(), done, { ...writing, check }),
+  );
+  const [contents] = checked;
+  assert(contents !== undefined, 'a backup is checked before it gets its name');
+  const { omission } = source;
+  const isPartial = omission !== null || contents.group?.isConfirmed === false;
+  const file = isFolder ? join(path, nameOf(prefix, time, isPartial)) : path;
+  try {
+    if (file !== written) renameSync(written, file);
+    syncDirectory(dirname(file));
+    return { file, bytes, contents, omission, removed: keep === null ? [] : rotate(file, prefix, keep) };
+  } catch (thrown) {
+    throw fileError('ERR_OUTPUT', thrown, 'update', dirname(file));
+  }
+}

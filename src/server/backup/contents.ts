@@ -1,0 +1,110 @@
+import { createWriteStream } from 'node:fs';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { BaristaError, messageOf } from '../../base/errors.js';
+import { fileError } from '../../base/file-error.js';
+import type { Origin } from '../../base/ids.js';
+import { type Bundle, readSection } from '../../bundle/bundle.js';
+import { type BundleReading, type CheckedBundle, readBundleIn } from '../../bundle/file.js';
+import type { Section } from '../../bundle/section-index.js';
+import { OFFICE_KEY } from '../../postgres/office.js';
+import type { SignerName } from '../../tls/signer.js';
+import { type BackedUpGroup, readGroup } from './sections.js';
+
+/** What a backup holds. */
+export interface BackupContents {
+  /** The replica that was backed up. */
+  readonly from: Origin;
+  readonly cluster: string;
+  /** Writes, and keys whose history was compacted. */
+  readonly entries: number;
+  /** The users and replicas that have a record of permissions. */
+  readonly principals: number;
+  readonly group: GroupContents | null;
+  /** Null if no signature was demanded. */
+  readonly signer: SignerName | null;
+}
+
+export interface GroupContents {
+  readonly name: string;
+  readonly isConfirmed: boolean;
+  /** The nodes of the tree, without its root. */
+  readonly nodes: number;
+  readonly keys: number;
+  /** The size of each database in bytes, by name. */
+  readonly databases: ReadonlyMap<string, number>;
+  /** True if the group runs PostgreSQL, whose data the backup does not hold. */
+  readonly hasPostgres: boolean;
+}
+
+export function contentsOf(
+  { head, end, principals, signer }: CheckedBundle,
+  group: BackedUpGroup | null,
+): BackupContents {
+  const store = { from: head.from, cluster: head.terms.cluster, entries: end.entries, principals, signer };
+  if (group === null) return { ...store, group };
+  const { name, isConfirmed, state } = group;
+  const hasPostgres = state.nodes('keys').get(OFFICE_KEY) !== null;
+  const nodes = state.nodes('tree').size - 1;
+  const keys = state.nodes('keys').size - Number(hasPostgres);
+  const databases = new Map([...group.databases].map(([database, { length }]) => [database, length]));
+  return { ...store, group: { name, isConfirmed, nodes, keys, databases, hasPostgres } };
+}
+
+/** Rejects a bundle that only continues an earlier one. */
+export function demandComplete({ head }: Bundle, path: string): void {
+  if (head.since.size === 0) return;
+  const advice = 'Name a backup that has everything, as `barista backup` makes them.';
+  throw new BaristaError('ERR_BUNDLE_GAP', `${path} has only what was new since an earlier bundle`, { advice });
+}
+
+/** Checks that a backup can be restored, including SQLite's integrity check of each database. */
+export function verifyBackup(path: string, reading: BundleReading): Promise<BackupContents> {
+  return readBundleIn(path, reading, async (bundle) => {
+    demandComplete(bundle, path);
+    const group = await readGroup(bundle);
+    for (const [name, section] of group?.databases ?? []) {
+      const damage = await checkDatabase(bundle, section);
+      if (damage === null) continue;
+      const advice = 'Back up another member. This backup still restores, with the database as it is.';
+      throw new BaristaError('ERR_CORRUPT', `database ${name} in ${path} is damaged: ${damage}`, { advice });
+    }
+    return contentsOf(bundle, group);
+  });
+}
+
+/** Writes a section to a new file that only its owner can read. */
+export async function extractSection(bundle: Bundle, section: Section, path: string): Promise<void> {
+  try {
+    await pipeline(readSection(bundle, section), createWriteStream(path, { flags: 'wx', mode: 0o600, flush: true }));
+  } catch (thrown) {
+    throw thrown instanceof BaristaError ? thrown : fileError('ERR_STORAGE', thrown, 'write', path);
+  }
+}
+
+/** Returns SQLite's first complaint about a database; null if it has none. */
+async function checkDatabase(bundle: Bundle, section: Section): Promise<string | null> {
+  const { DatabaseSync } = await import('@photostructure/sqlite');
+  const folder = await mkdtemp(join(tmpdir(), 'barista-verify-')).catch((thrown: unknown) => {
+    throw fileError('ERR_STORAGE', thrown, 'make a folder in', tmpdir());
+  });
+  try {
+    const path = join(folder, 'data.db');
+    await extractSection(bundle, section, path);
+    const db = new DatabaseSync(path);
+    try {
+      // Rows that violate a CHECK constraint are the application's data, not damage.
+      db.exec('pragma ignore_check_constraints = on');
+      const { integrity_check: result } = db.prepare('pragma integrity_check(1)').get() as { integrity_check: string };
+      return result === 'ok' ? null : result;
+    } catch (thrown) {
+      return messageOf(thrown);
+    } finally {
+      db.close();
+    }
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,51 @@
+import { readdirSync, rmSync, statSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+
+/* The names of backups in a folder, and their rotation. */
+
+/** The age from which the unfinished file of another process counts as abandoned, in milliseconds. */
+const ABANDONED_MS = 24 * 60 * 60_000;
+
+const STAMP = /^\d{8}T\d{6}Z(\.partial)?\.backup$/;
+
+/** Returns the beginning of the names of a replica's backups. */
+export function prefixOf(cluster: string, replica: string): string {
+  const escaped = (id: string): string => encodeURIComponent(id).replaceAll('%', '_');
+  return `${escaped(cluster)}-${escaped(replica)}-`;
+}
+
+/** A partial backup lacks the group of its replica, or may lack acknowledged writes of it. */
+export function nameOf(prefix: string, time: Date, isPartial: boolean): string {
+  return `${prefix}${time.toISOString().replaceAll(/[:-]|\.\d+/g, '')}${isPartial ? '.partial' : ''}.backup`;
+}
+
+/**
+ * Removes the oldest backups of a replica, so that `keep` remain, and returns their paths. Complete and partial backups
+ * are counted separately, so that partial ones never displace a complete one. `newest` stays even if the clock was set back.
+ */
+export function rotate(newest: string, prefix: string, keep: number): readonly string[] {
+  const [folder, own] = [dirname(newest), basename(newest)];
+  const kindOf = (name: string): string | null => {
+    const match = name.startsWith(prefix) ? STAMP.exec(name.slice(prefix.length)) : null;
+    return match === null ? null : (match[1] ?? '');
+  };
+  const others = readdirSync(folder).filter((name) => name !== own && kindOf(name) === kindOf(own));
+  const old = others.sort().slice(0, Math.max(others.length - (keep - 1), 0));
+  return old.map((name) => {
+    rmSync(join(folder, name));
+    return join(folder, name);
+  });
+}
+
+/** Removes the unfinished files of processes that were killed. */
+export function removeAbandoned(folder: string): void {
+  try {
+    for (const name of readdirSync(folder)) {
+      if (!/\.\d+\.unfinished$/.test(name)) continue;
+      const file = join(folder, name);
+      if (Date.now() - statSync(file).mtimeMs > ABANDONED_MS) rmSync(file, { force: true });
+    }
+  } catch {
+    // The backup itself reports what is wrong with the folder.
+  }
+}

@@ -1,0 +1,158 @@
+import { BaristaError, toBaristaError } from '../../base/errors.js';
+import { type Done, fail, promised, succeed } from '../../base/outcome.js';
+import { isTransient } from '../../base/retry/failures.js';
+import type { RepeatLimits } from '../../base/retry/repeat.js';
+import type { ExportReply, ExportRequest, SectionChunk } from '../../bayou/bundle-messages.js';
+import type { BundleSource } from '../../bundle/export.js';
+import type { BackupChunk, GroupStatus } from '../../group/calls.js';
+import type { KvOperation } from '../../machine/kv.js';
+import type { ReplicaConnection } from '../../rpc/client.js';
+import { retrying } from '../../session/retrying.js';
+import { DATABASE_SECTIONS, decodeState, type GroupManifest, MANIFEST_SECTION, STATE_SECTION } from './sections.js';
+
+/** A backup waits a minute for a replica that does not answer, or whose database is not open yet. */
+const RETRIES: RepeatLimits = {
+  pauseMs: 1_000,
+  withinMs: 60_000,
+  when: ({ code }) => isTransient(code) || code === 'ERR_NO_MAJORITY',
+};
+/** The most milliseconds that a member may take to prepare the copy of a database. */
+const PREPARE_MS = 600_000;
+/** How often the copy of a section starts again because the member lost it, as in a restart. */
+const RESTARTS_MAX = 3;
+
+export interface SourceOptions {
+  readonly timeoutMs: number;
+  /** True to leave the group out. */
+  readonly isStoreOnly: boolean;
+  /** `what` is the unit of `done` and `total`. */
+  readonly onProgress: (done: number, total: number, what: string) => void;
+}
+
+/** Reads the store and the group of a running replica for a backup, and continues after short interruptions. */
+export class ReplicaSource implements BundleSource {
+  readonly sections: AsyncIterator<SectionChunk, void> | undefined;
+  /** Why the group of the replica is not in the backup; null if it is, or if the replica has none. Set by `sections`. */
+  omission: string | null = null;
+  readonly #replica: ReplicaConnection;
+  readonly #options: SourceOptions;
+  #entries = 0;
+  #left = 0;
+
+  constructor(replica: ReplicaConnection, options: SourceOptions) {
+    this.#replica = replica;
+    this.#options = options;
+    this.sections = this.#groupSections();
+  }
+
+  exportBatch(request: ExportRequest, done: Done<ExportReply<KvOperation>>): void {
+    const isFirst = request.resume === null && request.store === null;
+    const call = (answered: Done<ExportReply<KvOperation>>): void =>
+      this.#replica.exportBatch(request, this.#options.timeoutMs, answered);
+    (isFirst ? promised(call) : retried(call)).then(
+      (reply) => {
+        this.#count(isFirst, reply);
+        done(succeed(reply));
+      },
+      (thrown: unknown) => done(fail(toBaristaError(thrown))),
+    );
+  }
+
+  #count(isFirst: boolean, { batch }: ExportReply<KvOperation>): void {
+    if (isFirst) this.#entries = 0;
+    this.#entries += batch.store?.entries.length ?? batch.writes.length;
+    // Only the first reply says how much is left.
+    if (batch.left !== null) this.#left = Math.max(this.#left, this.#entries + batch.left);
+    this.#options.onProgress(this.#entries, Math.max(this.#left, this.#entries), 'writes and keys');
+  }
+
+  async *#groupSections(): AsyncGenerator<SectionChunk, void> {
+    const status = await this.#groupStatus();
+    if (status === null) return;
+    this.omission = this.#options.isStoreOnly ? `group ${status.group}, because of --store-only` : omissionOf(status);
+    if (this.omission !== null || status.id === null) return;
+    try {
+      yield* this.#sectionsOf(status, status.id);
+    } catch (thrown) {
+      const error = toBaristaError(thrown);
+      if (error.code === 'ERR_UNKNOWN_METHOD') {
+        this.omission = `group ${status.group}, because the replica runs a version that cannot back it up`;
+        return;
+      }
+      const advice = `No backup was written. ${error.advice} --store-only backs up the store alone.`;
+      throw BaristaError.of(error.code, `group ${status.group} cannot be backed up: ${error.message}`, {
+        cause: error,
+        advice,
+      });
+    }
+  }
+
+  /** Null if the replica was not started for a group. */
+  async #groupStatus(): Promise<GroupStatus | null> {
+    try {
+      return await retried<GroupStatus>((done) =>
+        this.#replica.call('groupState', undefined, this.#options.timeoutMs, done as Done<never>),
+      );
+    } catch (thrown) {
+      if (['ERR_GROUP', 'ERR_UNKNOWN_METHOD'].includes(toBaristaError(thrown).code)) return null;
+      throw thrown;
+    }
+  }
+
+  async *#sectionsOf({ group: name, order = 'raft' }: GroupStatus, id: string): AsyncGenerator<SectionChunk, void> {
+    const chunks: Uint8Array[] = [];
+    let manifest: GroupManifest | null = null;
+    for await (const { offset, length, bytes, index, isConfirmed = false } of this.#copyOf(null)) {
+      if (offset === 0) chunks.length = 0;
+      chunks.push(bytes);
+      manifest = { name, id, order, index, isConfirmed };
+      yield { name: STATE_SECTION, length, offset, bytes };
+    }
+    for (const database of [...decodeState(Buffer.concat(chunks)).sql.databases().keys()].sort()) {
+      for await (const { offset, length, bytes } of this.#copyOf(database)) {
+        // An empty copy means that the database was dropped meanwhile.
+        if (length > 0) yield { name: `${DATABASE_SECTIONS}${database}`, length, offset, bytes };
+      }
+    }
+    const bytes = Buffer.from(JSON.stringify(manifest));
+    yield { name: MANIFEST_SECTION, length: bytes.length, offset: 0, bytes };
+  }
+
+  /** Yields the chunks of a database, or of the snapshot for null. Starts again at offset 0 if the member loses its copy. */
+  async *#copyOf(database: string | null): AsyncGenerator<BackupChunk & { readonly offset: number }, void> {
+    const { timeoutMs, onProgress } = this.#options;
+    for (let copy = 0, offset = 0, restarts = 0; ; ) {
+      const request = { database, copy, offset };
+      const waitMs = copy === 0 ? timeoutMs + PREPARE_MS : timeoutMs;
+      const chunk = await retried<BackupChunk>((done) =>
+        this.#replica.call('backup', request, waitMs, done as Done<never>),
+      ).catch((thrown: unknown) => {
+        if (toBaristaError(thrown).code !== 'ERR_SNAPSHOT' || ++restarts > RESTARTS_MAX) throw thrown;
+        return null;
+      });
+      if (chunk === null) {
+        [copy, offset] = [0, 0];
+        continue;
+      }
+      yield { offset, ...chunk };
+      [copy, offset] = [chunk.copy, offset + chunk.bytes.length];
+      onProgress(
+        offset,
+        chunk.length,
+        database === null ? 'bytes of the tree and keys' : `bytes of database ${database}`,
+      );
+      if (offset >= chunk.length) return;
+      if (chunk.bytes.length === 0) throw new BaristaError('ERR_PROTOCOL', 'the member sent an empty chunk');
+    }
+  }
+}
+
+function omissionOf({ group, id, number, members }: GroupStatus): string | null {
+  if (id === null) return `group ${group}, because the replica is not a member`;
+  const isWitness = members.find((member) => member.number === number)?.part === 'witness';
+  return isWitness ? `group ${group}, because the replica is a witness and holds none of its data` : null;
+}
+
+function retried<T>(call: (done: Done<T>) => void): Promise<T> {
+  return retrying(() => promised(call), RETRIES);
+}

@@ -1,0 +1,80 @@
+import { BaristaError } from '../../base/errors.js';
+import { printable } from '../../base/printable.js';
+import { type Bundle, readSection } from '../../bundle/bundle.js';
+import type { Section } from '../../bundle/section-index.js';
+import { ORDERS, type OrderName } from '../../consensus/order.js';
+import { databaseNameError } from '../../machine/database-name.js';
+import { GroupState } from '../../machine/group-state.js';
+import { SNAPSHOT_BYTES_MAX } from '../../storage/group-log.js';
+
+/* The sections in which a backup holds the data of a group. docs/formats/backup.md describes them. */
+
+export const MANIFEST_SECTION = 'group';
+export const STATE_SECTION = 'group/state';
+export const DATABASE_SECTIONS = 'group/sql/';
+
+const MANIFEST_BYTES_MAX = 64 * 1024;
+
+export interface GroupManifest {
+  readonly name: string;
+  readonly id: string;
+  readonly order: OrderName;
+  /** The state includes all log entries up to this index. */
+  readonly index: number;
+  /** False if no quorum was reachable, so that acknowledged writes may be missing. */
+  readonly isConfirmed: boolean;
+}
+
+/** The group in a backup. */
+export interface BackedUpGroup extends GroupManifest {
+  readonly state: GroupState;
+  /** By name of the database. Each section is an SQLite file. */
+  readonly databases: ReadonlyMap<string, Section>;
+}
+
+/** Decodes the group in a checked bundle; null if it has none. Rejects with ERR_BUNDLE if it has a section that cannot be used. */
+export async function readGroup(bundle: Bundle): Promise<BackedUpGroup | null> {
+  if (bundle.sections.size === 0) return null;
+  const databases = new Map<string, Section>();
+  for (const [name, section] of bundle.sections) {
+    if (name === MANIFEST_SECTION || name === STATE_SECTION) continue;
+    const database = name.slice(DATABASE_SECTIONS.length);
+    if (!name.startsWith(DATABASE_SECTIONS) || databaseNameError(database) !== null) throw unusable(name, 'is unknown');
+    databases.set(database, section);
+  }
+  const manifest = await decode(bundle, MANIFEST_SECTION, MANIFEST_BYTES_MAX, parseManifest);
+  const state = await decode(bundle, STATE_SECTION, SNAPSHOT_BYTES_MAX, decodeState);
+  return { ...manifest, state, databases };
+}
+
+export function decodeState(bytes: Uint8Array): GroupState {
+  const state = new GroupState();
+  state.restore(bytes);
+  return state;
+}
+
+function parseManifest(bytes: Buffer): GroupManifest {
+  const { name, id, order, index, isConfirmed } = JSON.parse(bytes.toString()) as GroupManifest;
+  const isValid = typeof name === 'string' && typeof id === 'string' && Number.isSafeInteger(index) && index >= 0;
+  if (!isValid || !Object.hasOwn(ORDERS, order)) throw new TypeError('a field is missing');
+  return { name, id, order, index, isConfirmed: isConfirmed === true };
+}
+
+async function decode<T>(bundle: Bundle, name: string, bytesMax: number, parse: (bytes: Buffer) => T): Promise<T> {
+  const section = bundle.sections.get(name);
+  if (section === undefined) throw unusable(name, 'is missing');
+  if (section.length > bytesMax) throw unusable(name, `has more than ${bytesMax} bytes`);
+  const chunks: Uint8Array[] = [];
+  for await (const chunk of readSection(bundle, section)) chunks.push(chunk);
+  try {
+    return parse(Buffer.concat(chunks));
+  } catch (thrown) {
+    throw unusable(name, 'cannot be decoded', thrown);
+  }
+}
+
+function unusable(section: string, what: string, cause?: unknown): BaristaError {
+  const advice =
+    'If a later version of Barista made the backup, use that version. --store-only restores the store alone.';
+  return new BaristaError('ERR_BUNDLE', `section ${printable(section)} of the backup ${what}`, { advice, cause });
+}

@@ -1,0 +1,67 @@
+import { expect } from 'vitest';
+
+/*
+ * Every kind of data that Barista keeps. The procedures of an operator are tested with all of them: a feature that
+ * stores a new kind adds it here. `write` stores a marker, and `read` returns the markers that one replica serves.
+ */
+
+const SLOW = { timeoutMs: 60_000 };
+
+const KINDS = {
+  store: {
+    write: async ({ client, ids }, marker) =>
+      (await client.session().put(`mark/${marker}`, marker)).replicated(ids.length, SLOW),
+    read: async ({ site, ids }) => (await site.must(['keys', 'mark/'], ids)).match(/(?<=mark\/).*/g) ?? [],
+  },
+  permissions: {
+    write: ({ site, ids }, marker) =>
+      site.must(['user', 'add', `mark-${marker}`, '--read', '--authority', site.certs], ids.slice(0, 1)),
+    read: async ({ site, ids }) => (await site.must(['user', 'list'], ids)).match(/(?<=mark-)\w+/g) ?? [],
+  },
+  tree: {
+    write: ({ client }, marker) => client.group.tree.put(`/${marker}`, marker, SLOW),
+    read: ({ client }) => client.group.tree.list('/', SLOW),
+  },
+  keys: {
+    write: ({ client }, marker) => client.group.keys.put(marker, marker, SLOW),
+    read: ({ client }) => client.group.keys.list('', SLOW),
+  },
+  'an SQL database': sqlKind('shop'),
+  'a second SQL database': sqlKind('Audit.2'),
+};
+
+function sqlKind(name) {
+  return {
+    write: ({ client }, marker) =>
+      client.group
+        .sql(name)
+        .exec(`create table if not exists marks(mark); insert into marks values ('${marker}')`, SLOW),
+    // With `here`, the member's own copy of the database answers.
+    read: async ({ client }) =>
+      (await client.group.sql(name).all('select mark from marks', [], { ...SLOW, read: 'here' })).map(
+        ({ mark }) => mark,
+      ),
+  };
+}
+
+/** Writes a marker as each kind of data, and waits until the replicas have it. */
+export async function writeAll(site, marker, ids = [...site.running.keys()]) {
+  await site.withClient(ids, async (client) => {
+    for (const { write } of Object.values(KINDS)) await write({ site, client, ids }, marker);
+  });
+  for (const id of ids) await expectMarkers(site, id, expect.arrayContaining([marker]));
+}
+
+/** Checks that each running replica serves exactly these markers as each kind of data. */
+export async function expectAll(site, markers) {
+  for (const id of site.running.keys()) await expectMarkers(site, id, markers.toSorted());
+}
+
+function expectMarkers(site, id, expected) {
+  return site.withClient([id], async (client) => {
+    for (const [kind, { read }] of Object.entries(KINDS)) {
+      const markers = async () => [...(await read({ site, client, ids: [id] }))].sort();
+      await expect.poll(markers, { timeout: 60_000, message: `${kind} at ${id}` }).toEqual(expected);
+    }
+  });
+}

@@ -1,0 +1,175 @@
+import { existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { execa } from 'execa';
+import { describe, expect, test } from 'vitest';
+import { releaseWithGroups } from '../earlier/released-groups.js';
+import { isLong, onlyShort } from '../length.js';
+import { expectAll, writeAll } from './kinds.js';
+import { IDS, Site } from './site.js';
+
+/* The procedures of docs/operating.md, each with every kind of data. */
+
+const AS_COPY = { words: ['--new-incarnation'] };
+
+async function filledSite(words = [], options = {}) {
+  const site = await new Site(words).begin(options);
+  await writeAll(site, 'one');
+  return site;
+}
+
+/** Checks that the site has these markers, takes new writes, and survives the loss of a member. */
+async function expectWorking(site, markers) {
+  await expectAll(site, markers);
+  await site.stop(['a'], 'SIGKILL');
+  await writeAll(site, 'last');
+  await site.start(['a']);
+  await expectAll(site, [...markers, 'last']);
+}
+
+async function backUpAndRestore(site) {
+  const file = join(site.folder, 'all.backup');
+  const contents =
+    /^permissions 2\ngroup shop\ntree-nodes 1\ngroup-keys 1\ndatabase Audit\.2 8192\ndatabase shop 8192\n/m;
+  expect(await site.must(['backup', file], ['b'])).toMatch(contents);
+  await writeAll(site, 'lost');
+  await site.lose(IDS);
+  expect(await site.must(['backup', file, '--verify'])).toMatch(contents);
+  expect(await site.must(['restore', file, '--data-dir', site.dataDir('a'), '--id', 'a'])).toMatch(contents);
+  await site.start(IDS);
+  await site.found(['c', 'a', 'b']);
+  await expectWorking(site, ['one']);
+}
+
+async function moveAll(site) {
+  await site.stop(IDS);
+  await site.move(IDS);
+  await site.start(IDS, AS_COPY);
+  await site.found(IDS);
+  await expectWorking(site, ['one']);
+  // The members kept their data, so none had to set it aside.
+  for (const id of IDS) expect(readdirSync(site.dataDir(id))).not.toContain('group-before');
+}
+
+onlyShort('one backup restores everything on empty machines', async () => backUpAndRestore(await filledSite()));
+
+onlyShort('all members move to other machines', async () => moveAll(await filledSite()));
+
+describe.runIf(isLong)('in the long run', () => {
+  test.each(['vr', 'paxos'])('a group with the order %s is restored and moved', async (order) => {
+    for (const procedure of [backUpAndRestore, moveAll]) {
+      const site = await filledSite(['--order', order]);
+      site.words = [];
+      await procedure(site);
+      expect(await site.must(['group', 'status'], IDS)).toContain(`order ${order}`);
+      await site.stop(IDS);
+    }
+  });
+
+  test('the same backup is restored on every machine', async () => {
+    const site = await filledSite();
+    const file = join(site.folder, 'all.backup');
+    await site.must(['backup', file], ['a']);
+    await site.lose(IDS);
+    for (const id of IDS) await site.must(['restore', file, '--data-dir', site.dataDir(id), '--id', id]);
+    await site.start(IDS);
+    await site.found(IDS);
+    await expectWorking(site, ['one']);
+  });
+
+  test('members are restored from snapshots of different ages', async () => {
+    const site = await filledSite();
+    await site.stop(['a', 'b']);
+    const putBack = [site.snapshot('a'), site.snapshot('b')];
+    await site.start(['a', 'b']);
+    await writeAll(site, 'two');
+    await site.stop(IDS);
+    for (const put of putBack) put();
+    await site.start(IDS, AS_COPY);
+    await site.found(IDS);
+    await expectWorking(site, ['one', 'two']);
+  });
+
+  test('one member moves while the others run, and its old data is set aside', async () => {
+    const site = await filledSite();
+    await site.stop(['c']);
+    await site.move(['c']);
+    await writeAll(site, 'two');
+    await site.start(['c'], AS_COPY);
+    for (const words of [['found'], ['rescue', '--yes']]) {
+      expect(await site.run(['group', ...words], ['c'])).toMatchObject({ error: expect.stringContaining('ERR_GROUP') });
+    }
+    await site.must(['group', 'replace', 'c', '--by', site.at('c')], ['a', 'b']);
+    const aside = join(site.dataDir('c'), 'group-before');
+    expect(site.running.get('c').log).toContain(aside);
+    expect(existsSync(join(aside, 'sql/shop'))).toBe(true);
+    await expectWorking(site, ['one', 'two']);
+  });
+
+  test('a lost member is replaced, also by a machine that was restored from a backup', async () => {
+    const site = await filledSite();
+    const file = join(site.folder, 'all.backup');
+    await site.must(['backup', file], ['a']);
+    await site.lose(['b']);
+    await writeAll(site, 'two');
+    await site.must(['restore', file, '--data-dir', site.dataDir('b'), '--id', 'b']);
+    await site.start(['b']);
+    expect(await site.run(['group', 'found'], IDS)).toMatchObject({ error: expect.stringContaining('ERR_GROUP') });
+    await site.must(['group', 'replace', 'b', '--by', site.at('b')], ['a', 'c']);
+    await expectWorking(site, ['one', 'two']);
+  });
+
+  test.each([
+    ['the member that is left', false],
+    ['a copy of one member', true],
+  ])('a group is rescued from %s', async (_, isCopy) => {
+    const site = await filledSite();
+    await site.lose(['b', 'c']);
+    if (isCopy) {
+      await site.stop(['a']);
+      await site.move(['a']);
+      await site.start(['a'], AS_COPY);
+    }
+    const rescue = async () => (await site.run(['group', 'rescue', '--yes'], ['a'])).error;
+    await expect.poll(rescue, { timeout: 60_000 }).toBe('');
+    await site.start(['b', 'c']);
+    for (const id of ['b', 'c']) await site.admitted(id);
+    // Two empty replicas would outvote the one that has the data.
+    expect(await site.run(['group', 'found'], IDS)).toMatchObject({ error: expect.stringContaining('ERR_GROUP') });
+    for (const id of ['b', 'c']) await site.must(['group', 'add', site.at(id)], ['a']);
+    await expectWorking(site, ['one']);
+  });
+
+  test('members of the first release with groups are upgraded one at a time', async () => {
+    const program = releaseWithGroups();
+    const site = await filledSite([], { program });
+    const file = join(site.folder, 'old.backup');
+    expect(await site.must(['backup', file], ['a'])).toMatch(/^omitted group shop/m);
+    const markers = ['one'];
+    for (const id of IDS) {
+      await site.stop([id]);
+      await site.start([id]);
+      await writeAll(site, `after${id}`);
+      markers.push(`after${id}`);
+    }
+    await expectWorking(site, markers);
+  });
+
+  test('data directories of that release are moved and upgraded in one step', async () => {
+    await moveAll(await filledSite([], { program: releaseWithGroups() }));
+  });
+
+  test('backups of that release restore, and that release imports a new backup', async () => {
+    const program = releaseWithGroups();
+    const site = await filledSite();
+    const [old, current] = ['old', 'current'].map((name) => join(site.folder, name));
+    const released = (...words) =>
+      execa(process.execPath, [program, ...words, '--at', site.at('a'), '--tls-cert', site.certOf('user-root')]);
+    await released('backup', old);
+    await site.must(['backup', current], ['b']);
+    expect((await released('import', current)).stdout).toMatch(/^from b#/);
+    await site.lose(IDS);
+    expect(await site.must(['restore', old, '--data-dir', site.dataDir('a')])).not.toContain('group');
+    await site.start(['a']);
+    expect(await site.must(['get', 'mark/one'], ['a'])).toBe('one\n');
+  });
+});

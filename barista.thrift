@@ -1810,6 +1810,34 @@ struct SqlRefusal {
   4: required i32 offset
 }
 
+enum SqlSessionStatus {
+  /** The connection has only its counters. */
+  PLAIN = 1
+  /** It has temporary objects, attached databases or changed settings. All calls, also queries, must go to it as RUN or SCRIPT. */
+  STATEFUL = 2
+  /** It is gone, and the statement was not executed. */
+  LOST = 3
+}
+
+struct SqlSessionState {
+  1: required SqlSessionStatus status
+  2: required i64 lastInsertRowid
+}
+
+/** Asks for a private connection at the leader, which keeps its state between calls. An empty SCRIPT closes it. */
+struct SqlSessionCall {
+  1: required string id
+  /** Numbers the calls of the session. A request that is sent again has the same number. */
+  2: required i64 sequence
+  /** The value of last_insert_rowid(), in decimal, for a connection that is opened for this call. */
+  3: required string lastInsertRowid
+  /**
+   * Present if the call must fail when the connection is gone. It replaces the text of the request, which is then a
+   * statement that fails, so that a member without sessions executes nothing.
+   */
+  4: optional string text
+}
+
 struct SqlAnswer {
   1: required list<SqlColumn> columns
   2: required list<list<SqlValue>> rows
@@ -1817,6 +1845,8 @@ struct SqlAnswer {
   3: required i64 changes
   4: required i64 lastInsertRowid
   5: optional SqlRefusal refusal
+  /** Present after a call of a session that leaves no transaction open. */
+  6: optional SqlSessionState session
 }
 
 enum SqlKind {
@@ -1879,10 +1909,12 @@ struct SqlRequest {
   /** True if the request was sent before, and nobody answered. Then the group remembers the answer also if nothing changed. */
   14: optional bool again
   /**
-   * For READ, and for RUN in a transaction: the number of the wanted piece of a long answer, from 0. The others come from the
+   * For READ, and for RUN in a transaction or session: the number of the wanted piece of a long answer, from 0. The others come from the
    * member that gave the first one, for the same client time. Absent: an answer of more than 15 MiB is refused.
    */
   15: optional i64 piece
+  /** For RUN, SCRIPT and BEGINNING. Absent: the call executes on a connection that keeps nothing. */
+  16: optional SqlSessionCall session
 }
 
 struct SqlReply {

@@ -57,3 +57,10 @@ export class PlainDatabase {
     };
   }
 }
+
+/** Returns the method `pieces` of a database whose rows come from `query`. */
+export function inOnePiece(query) {
+  return async function* (...args) {
+    yield await query(...args);
+  };
+}

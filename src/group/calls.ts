@@ -7,6 +7,7 @@ import type { OrderName } from '../consensus/order.js';
 import type { Action, Space } from '../machine/group-codec.js';
 import type { Answer } from '../machine/group-state.js';
 import type { Node } from '../machine/nodes.js';
+import type { SqlSessionCall } from '../machine/sql-values.js';
 import type { Events, WatchedNodes } from './events.js';
 
 /** A command of a client to the group, to be done within `budgetMs`. */
@@ -236,6 +237,8 @@ export interface SqlRequest {
   readonly isAgain: boolean;
   /** The number of the wanted piece of a long answer, from 0; absent: the answer is one piece, or it is refused. */
   readonly piece?: number;
+  /** Absent: the call executes on a connection that keeps nothing for the next one. */
+  readonly session?: SqlSessionCall;
   readonly budgetMs: number;
 }
 

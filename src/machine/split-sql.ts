@@ -11,8 +11,8 @@ export interface SqlPart {
 /** Texts and BLOBs, and all that could be taken for one. */
 export const QUOTED = /--.*|\/\*[\s\S]*?\*\/|"[^"]*"|`[^`]*`|\[[^\]]*\]|x'[\da-f]*'|'[^']*(?:''[^']*)*'/gi;
 
-/** Spaces, or a comment. One that is not closed goes up to the end of the text. */
-const BLANK = /[ \t\r\n\f]+|--[^\n]*|\/\*[\s\S]*?(?:\*\/|$)/y;
+/** Spaces, byte-order marks, or a comment. One that is not closed goes up to the end of the text. */
+const BLANK = /[ \t\r\n\f\ufeff]+|--[^\n]*|\/\*[\s\S]*?(?:\*\/|$)/y;
 /** All at which a statement may end, or within which a semicolon is none. */
 const STOP = /[;'"`[]|--|\/\*/g;
 const CLOSING: Readonly<Record<string, string>> = { '[': ']', '--': '\n', '/*': '*/' };
@@ -22,14 +22,18 @@ const WORD = /[a-z_]\w*/iy;
 
 /** Cuts a text into its statements, where SQLite sees their ends: a trigger ends with the `;` behind its `end`. */
 export function splitSql(text: string): readonly SqlPart[] {
-  const parts: SqlPart[] = [];
+  return [...statementsOf(text)];
+}
+
+/** Yields the same statements one at a time. */
+export function* statementsOf(text: string): Generator<SqlPart, undefined> {
   for (let from = beginningBehind(text, 0); from < text.length; ) {
     const end = endOfStatement(text, from);
-    parts.push({ text: text.slice(from, end ?? undefined), offset: from, isComplete: end !== null });
+    yield { text: text.slice(from, end ?? undefined), offset: from, isComplete: end !== null };
     if (end === null) break;
     from = beginningBehind(text, end);
   }
-  return parts;
+  return undefined;
 }
 
 /** Returns the first word of the first statement of a text, in capitals; empty if it begins with something else. */

@@ -42,12 +42,39 @@ export const UNENDED: SqlFailure = logicError(
 /** The message for a query that exceeds its time limit. Clients of release 0.1.0 match it. */
 export const TAKES_LONGER = 'the statement takes longer than it may';
 
+/** The failure of a call that needs the state of a session which the leader does not have. */
+export const SESSION_LOST: SqlFailure = logicError(
+  'the connection to the database was reset, so its temporary tables, pragmas and counters are gone; the statement was not executed',
+);
+
+/** Asks for a private connection at the leader, which keeps its state from one call to the next. */
+export interface SqlSessionCall {
+  readonly id: string;
+  /** Numbers the calls of the session. A request that is sent again has the same number. */
+  readonly sequence: number;
+  /** True if the call must fail when the leader does not have the connection. Otherwise the leader opens one. */
+  readonly needsState: boolean;
+  /** The value of `last_insert_rowid()` in a connection that is opened for this call. */
+  readonly lastInsertRowid: bigint;
+}
+
+/** The state of a session after a call. */
+export interface SqlSessionState {
+  /** True if the connection has temporary objects, attached databases or changed settings. */
+  readonly hasState: boolean;
+  readonly lastInsertRowid: bigint;
+}
+
 export interface SqlAnswer {
   readonly changes: number;
   readonly lastInsertRowid: number | bigint;
   readonly columns: readonly SqlColumn[];
   readonly rows: readonly (readonly SqlValue[])[];
   readonly failure: SqlFailure | null;
+  /** Present after a call of a session that leaves no transaction open. Null if the session is gone. */
+  readonly session?: SqlSessionState | null;
+  /** Present instead of `rows` if these are decoded on demand. It yields at least one slice. */
+  readonly slices?: Iterable<SqlAnswer['rows']>;
 }
 
 export function encodeParameters(params: SqlParams): Uint8Array {
@@ -194,6 +221,37 @@ export function encodeFailure({ message, errcode, errstr, offset }: SqlFailure):
   return writer.take();
 }
 
+/** Adds the state of a session to an answer; null says that the session is gone. */
+export function withSessionState(answer: Uint8Array, state: SqlSessionState | null): Uint8Array {
+  const writer = WRITER.begin();
+  writer.field(ThriftType.struct, 6);
+  writer.field(ThriftType.i32, 1);
+  writer.i32(state === null ? SESSION_STATES.lost : state.hasState ? SESSION_STATES.stateful : SESSION_STATES.plain);
+  writer.field(ThriftType.i64, 2);
+  writer.i64(state?.lastInsertRowid ?? 0n);
+  writer.stop();
+  writer.stop();
+  const field = writer.take();
+  const whole = new Uint8Array(answer.length - 1 + field.length);
+  whole.set(answer);
+  whole.set(field, answer.length - 1);
+  return whole;
+}
+
+/** The values of SqlSessionStatus in barista.thrift. */
+const SESSION_STATES = { plain: 1, stateful: 2, lost: 3 } as const;
+
+function readSessionState(reader: ThriftReader): SqlSessionState | null {
+  let [status, lastInsertRowid] = [0, 0n];
+  reader.fields((id) => {
+    if (id === 1) status = reader.i32();
+    else if (id === 2) lastInsertRowid = BigInt(reader.i64());
+    else return false;
+    return true;
+  });
+  return status === SESSION_STATES.lost ? null : { hasState: status === SESSION_STATES.stateful, lastInsertRowid };
+}
+
 /** The code of SQLite with which a statement has failed; 0 if it has not. */
 export function errcodeOf(answer: Uint8Array): number {
   // A failure stands where an answer without columns and rows ends.
@@ -201,23 +259,49 @@ export function errcodeOf(answer: Uint8Array): number {
   return mayFail ? (decodeAnswer(answer, Number).failure?.errcode ?? 0) : 0;
 }
 
-/** Reads an answer. `integer` makes the value for an integer. */
-export function decodeAnswer(bytes: Uint8Array, integer: (value: number | bigint) => SqlValue): SqlAnswer {
+/** Reads an answer. `integer` makes the value for an integer. With `isSliced` the rows are decoded on demand. */
+export function decodeAnswer(
+  bytes: Uint8Array,
+  integer: (value: number | bigint) => SqlValue,
+  isSliced = false,
+): SqlAnswer {
   const reader = new ThriftReader(bytes);
   let [changes, lastInsertRowid] = [0, 0 as number | bigint];
   let columns: readonly SqlColumn[] = [];
   let rows: readonly (readonly SqlValue[])[] = [];
   let failure: SqlFailure | null = null;
+  let optional: Pick<SqlAnswer, 'session' | 'slices'> | null = null;
   reader.fields((id) => {
     if (id === 1) columns = listOf(reader, () => readColumn(reader));
-    else if (id === 2) rows = listOf(reader, () => listOf(reader, () => readValue(reader, integer)));
+    else if (id === 2 && isSliced) {
+      optional = { slices: slicesOf(reader.fork(), integer) };
+      return false;
+    } else if (id === 2) rows = listOf(reader, () => listOf(reader, () => readValue(reader, integer)));
     else if (id === 3) changes = Number(reader.i64());
     else if (id === 4) lastInsertRowid = reader.i64();
     else if (id === 5) failure = readFailure(reader);
+    else if (id === 6) optional = { session: readSessionState(reader), ...optional };
     else return false;
     return true;
   });
-  return { changes, lastInsertRowid, columns, rows, failure };
+  const answer = { changes, lastInsertRowid, columns, rows, failure };
+  return optional === null ? answer : Object.assign(answer, optional);
+}
+
+/** The number of values at which a slice of rows ends. Decoded rows take several times the memory of encoded ones. */
+const SLICE_VALUES = 32 * 1024;
+
+function* slicesOf(reader: ThriftReader, integer: (value: number | bigint) => SqlValue): Generator<SqlAnswer['rows']> {
+  let left = reader.list();
+  do {
+    const rows: (readonly SqlValue[])[] = [];
+    for (let values = 0; left > 0 && values < SLICE_VALUES; left--) {
+      const row = listOf(reader, () => readValue(reader, integer));
+      values += row.length;
+      rows.push(row);
+    }
+    yield rows;
+  } while (left > 0);
 }
 
 function writeValue(writer: ThriftWriter, value: SqlValue): void {

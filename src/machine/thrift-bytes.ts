@@ -128,6 +128,11 @@ export class ThriftReader {
     this.#bytes = bytes;
   }
 
+  /** Returns another reader at the same position. */
+  fork(): ThriftReader {
+    return new ThriftReader(this.#bytes.subarray(this.#at));
+  }
+
   /** Reads the fields of a struct: `read` reads the one with an id, or returns false if it does not know it. */
   fields(read: (id: number) => boolean): void {
     for (let type = this.#byte(); type !== STOP; type = this.#byte()) {

@@ -6,6 +6,7 @@ import type {
   SqlReply,
   SqlRequest,
 } from '../group/calls.js';
+import type { SqlSessionCall } from '../machine/sql-values.js';
 import {
   bool,
   bytes,
@@ -95,12 +96,24 @@ const sqlRefusal = structOf<unknown>('SqlRefusal')
   .required(4, 'offset', small, any)
   .build(any);
 
+const sessionStatus = enumeration<'plain' | 'stateful' | 'lost'>('SqlSessionStatus', {
+  plain: ['PLAIN', 1],
+  stateful: ['STATEFUL', 2],
+  lost: ['LOST', 3],
+});
+
+const sqlSessionState = structOf<unknown>('SqlSessionState')
+  .required(1, 'status', sessionStatus as Codec<unknown>, any)
+  .required(2, 'lastInsertRowid', integer, any)
+  .build(any);
+
 const sqlAnswer = structOf<unknown>('SqlAnswer')
   .required(1, 'columns', list(sqlColumn), any as () => readonly unknown[])
   .required(2, 'rows', list(list(sqlValue)), any as () => readonly (readonly unknown[])[])
   .required(3, 'changes', integer, any)
   .required(4, 'lastInsertRowid', integer, any)
   .optional(5, 'refusal', sqlRefusal, any)
+  .optional(6, 'session', sqlSessionState, any)
   .build(any);
 
 const kind: Codec<SqlRequest['kind']> = enumeration<SqlRequest['kind']>('SqlKind', {
@@ -124,10 +137,30 @@ const readAt: Codec<SqlRequest['at']> = enumeration<SqlRequest['at']>('SqlReadAt
   here: ['HERE', 3],
 });
 
+/** The text that a member without sessions sees in a call that needs the state of one. It fails with this table name. */
+const NEEDS_SESSIONS =
+  'select * from "temporary tables and pragmas outside a transaction need Barista 0.2 on every member"';
+
+interface SessionOnWire {
+  readonly session: SqlSessionCall;
+  readonly text: string;
+}
+
+const sqlSessionCall = structOf<SessionOnWire>('SqlSessionCall')
+  .required(1, 'id', clientId as Codec<string>, ({ session }) => session.id)
+  .required(2, 'sequence', time, ({ session }) => session.sequence)
+  .required(3, 'lastInsertRowid', text, ({ session }) => `${session.lastInsertRowid}`)
+  .optional(4, 'text', text, (call) => (call.session.needsState ? call.text : null))
+  .build((id, sequence, rowid, text) => {
+    if (!/^-?\d{1,19}$/.test(rowid)) throw malformed('a rowid that is not an integer');
+    const lastInsertRowid = BigInt.asIntN(64, BigInt(rowid));
+    return { session: { id, sequence, lastInsertRowid, needsState: text !== null }, text: text ?? '' };
+  });
+
 export const sqlRequest: Codec<SqlRequest> = structOf<SqlRequest>('SqlRequest')
   .required(1, 'database', key, (request) => request.database)
   .required(2, 'kind', kind, (request) => request.kind)
-  .required(3, 'text', text, (request) => request.text)
+  .required(3, 'text', text, (request) => (request.session?.needsState === true ? NEEDS_SESSIONS : request.text))
   .required(4, 'parameters', asBytes(list(sqlParameter)), (request) => request.parameters)
   .required(5, 'client', clientId as Codec<string>, (request) => request.client)
   .required(6, 'clientTime', time, (request) => request.clientTime)
@@ -140,12 +173,13 @@ export const sqlRequest: Codec<SqlRequest> = structOf<SqlRequest>('SqlRequest')
   .optional(13, 'looseQuotes', bool, (request) => (request.looseQuotes ? true : null))
   .optional(14, 'again', bool, (request) => (request.isAgain ? true : null))
   .optional(15, 'piece', time, (request) => request.piece ?? null)
+  .optional(16, 'session', sqlSessionCall, ({ session, text }) => (session === undefined ? null : { session, text }))
   .build((database, kind, text, parameters, client, clientTime, answered, ...rest) => {
-    const [transaction, budgetMs, at, after, foreignKeys, looseQuotes, again, piece] = rest;
+    const [transaction, budgetMs, at, after, foreignKeys, looseQuotes, again, piece, call] = rest;
     return {
       database,
       kind,
-      text,
+      text: call?.session.needsState === true ? call.text : text,
       parameters,
       client,
       clientTime,
@@ -158,6 +192,7 @@ export const sqlRequest: Codec<SqlRequest> = structOf<SqlRequest>('SqlRequest')
       looseQuotes: looseQuotes ?? false,
       isAgain: again ?? false,
       ...(piece === null ? {} : { piece }),
+      ...(call === null ? {} : { session: call.session }),
     };
   });
 

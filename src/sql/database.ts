@@ -3,12 +3,14 @@ import { DatabaseSync, type DatabaseSyncInstance } from '@photostructure/sqlite'
 import { encodeAnswer, encodeFailure, logicError, NO_ANSWER, NO_COUNTS } from '../machine/sql-values.js';
 import { type FileLock, lockFile } from '../storage/node/file-lock.js';
 import { writeWhole } from '../storage/node/write-whole.js';
-import { Connection, type TakePiece } from './connection.js';
+import type { Connection, TakePiece } from './connection.js';
 import { type FileNote, lengthenFile, readNote, writeNote } from './file-note.js';
 import type { ConnectionOptions, Order, Report, Statement } from './messages.js';
 import { PART_BYTES, putChanges, replaceAll, takeChanges } from './page-changes.js';
 import { type FlushFile, hideFirstPage, PAGE_BYTES, PAGES_AT, PageFile } from './page-file.js';
 import { PieceFile } from './piece-file.js';
+import { LOST, type Session, SessionConnections } from './session-connections.js';
+import { SharedConnections } from './shared-connections.js';
 import { digestTables } from './table-digests.js';
 
 /** The answer to an order that was carried out, and to one that was not. */
@@ -44,7 +46,8 @@ export class Database {
   /** Holds the lock of a writer while commits of others are put, and keeps SQLite's log from being closed. */
   readonly #keeper: DatabaseSyncInstance;
   readonly #file: PageFile;
-  readonly #connections = new Map<string, Connection>();
+  readonly #shared: SharedConnections;
+  readonly #sessions: SessionConnections;
   #note: FileNote;
   /** True if the file may have pages of entries that are yet to be put. */
   readonly #isTorn: boolean;
@@ -56,6 +59,8 @@ export class Database {
   /** True if the last commit was made elsewhere. */
   #follows = false;
   #transaction: Connection | null = null;
+  /** The session that has the open transaction; null if a shared connection has it. */
+  #session: Session | null = null;
   /** The length of the file that is to replace the database with the next commit; 0 if there is none. */
   #replacement = 0;
   /** The changes with which it did. */
@@ -72,6 +77,8 @@ export class Database {
     this.#path = path;
     this.#lock = lock;
     this.#options = options;
+    this.#shared = new SharedConnections(path, false);
+    this.#sessions = new SessionConnections(path);
     this.#note = readNote(path);
     this.#isTorn = this.#note.reached > this.#note.flushed;
     for (const name of ['wal', 'shm']) rmSync(`${path}-${name}`, { force: true });
@@ -79,7 +86,9 @@ export class Database {
     if (this.#note.flushed === 0) rmSync(path, { force: true });
     lengthenFile(path);
     const first = this.#isTorn && this.#note.flushed > 0 ? hideFirstPage(path, this.#note.pages) : null;
-    this.#keeper = new DatabaseSync(path);
+    this.#keeper = new DatabaseSync(path, { defensive: false });
+    // A client can commit a malformed schema. Checkpoints must still work.
+    this.#keeper.exec('pragma writable_schema = on');
     this.#keeper.exec('pragma journal_mode = wal; pragma wal_autocheckpoint = 0; pragma synchronous = off');
     // SQLite makes its files with the first transaction.
     this.#keeper.exec('begin immediate; commit');
@@ -98,6 +107,7 @@ export class Database {
       commits,
       isTransaction: this.#transaction?.isTransaction === true,
       isLogLong: backlog >= this.#options.logFrames,
+      hasSessionState: this.#sessions.hasState,
     };
   }
 
@@ -149,7 +159,8 @@ export class Database {
 
   /** Closes the files, for a program that goes on. SQLite then brings all into the database file, agreed or not. */
   close(): void {
-    for (const connection of this.#connections.values()) connection.close();
+    this.#shared.close();
+    this.#sessions.close();
     this.#keeper.close();
     this.#file.close();
     if (this.#lock !== 'unknown') this.#lock.release();
@@ -177,10 +188,7 @@ export class Database {
       case 'run':
         return this.#run(order);
       case 'begin':
-        this.#file.abandon();
-        this.#transaction = this.#connectionFor(order);
-        this.#transaction.own('begin immediate');
-        return NO_ANSWER;
+        return this.#begin(order);
       case 'commit':
       case 'rollback':
         return this.#end(order.kind);
@@ -196,19 +204,31 @@ export class Database {
     }
   }
 
+  #begin(order: Run): Uint8Array {
+    this.#file.abandon();
+    const session = order.session === undefined ? undefined : this.#sessions.acquire(order, order.session);
+    if (session === null) return LOST;
+    const connection = session?.connection ?? this.#shared.acquire(order, null);
+    // A session may have set `query_only`, under which a transaction can only read.
+    if (session === undefined || connection.tryOwn('begin immediate') !== null)
+      connection.own(session === undefined ? 'begin immediate' : 'begin');
+    this.#transaction = connection;
+    this.#session = session ?? null;
+    return NO_ANSWER;
+  }
+
   #run(statement: Statement, take?: TakePiece): Uint8Array {
+    const { session } = statement;
     const transaction = this.#transaction;
     if (transaction === null) {
       // A leader that ended in the middle of a commit has left a part of it.
       this.#file.abandon();
-      const connection = this.#connectionFor(statement);
-      const answer = connection.run(statement, take);
-      connection.renew();
-      return answer;
+      return session === undefined ? this.#shared.run(statement, take) : this.#sessions.run(statement, session, take);
     }
+    if (session?.needsState === true && session.id !== this.#session?.id) return LOST;
     // A conflict with `or rollback` ends the transaction, and what comes next must not take effect alone.
     if (!transaction.isTransaction) return encodeFailure(OVER);
-    return transaction.runWithin(statement, take);
+    return transaction.run(statement, 'transaction', take);
   }
 
   #end(how: 'commit' | 'rollback'): Uint8Array {
@@ -219,9 +239,18 @@ export class Database {
     const failure = isOver ? null : transaction.tryOwn(how);
     // SQLite leaves the transaction open, so that its client can mend what is wrong.
     if (failure !== null) return encodeFailure(failure);
-    transaction.renew();
+    transaction.publishSchemaEdit(how === 'commit' && !isOver);
+    return this.#release(transaction, isOver && how === 'commit' ? encodeFailure(OVER) : NO_ANSWER);
+  }
+
+  /** Frees the connection of a transaction that has ended. Returns the answer, with the state of its session. */
+  #release(transaction: Connection, answer: Uint8Array): Uint8Array {
+    const session = this.#session;
     this.#transaction = null;
-    return isOver && how === 'commit' ? encodeFailure(OVER) : NO_ANSWER;
+    this.#session = null;
+    if (session !== null) return this.#sessions.release(session, answer);
+    this.#shared.release(transaction);
+    return answer;
   }
 
   #digest(): Uint8Array {
@@ -250,8 +279,7 @@ export class Database {
   /** Ends a transaction that has brought another database. */
   #replace(transaction: Connection, how: 'commit' | 'rollback'): Uint8Array {
     if (transaction.isTransaction) transaction.own('rollback');
-    transaction.renew();
-    this.#transaction = null;
+    this.#release(transaction, NO_ANSWER);
     this.#replacement = 0;
     if (how === 'commit') {
       const { parts, pages } = replaceAll(this.#file, this.#replacementPath, this.#options.partBytes);
@@ -287,14 +315,15 @@ export class Database {
   /** Carries out statements of several clients in one transaction, which costs much less. */
   #runTogether(runs: readonly Run[], done: { readonly id: number; readonly answer: Uint8Array }[]): void {
     this.#file.abandon();
-    const connection = this.#connectionFor(runs[0] as Run);
-    connection.own('begin immediate');
+    const connection = this.#shared.acquire(runs[0] as Run, runs[0] as Run);
+    if (connection.allowsSharing) connection.own('begin immediate');
     const answers: Uint8Array[] = [];
     for (const run of runs) {
       if (!connection.isTransaction) break;
-      answers.push(connection.runWithin(run));
+      if (answers.length > 0) connection.resetCounters(run);
+      answers.push(connection.run(run, 'transaction'));
     }
-    // A conflict may have ended the transaction of all, or a foreign key that is checked at its end may be broken.
+    // A conflict may have ended the transaction of all.
     const isWhole = answers.length === runs.length && connection.isTransaction && connection.tryOwn('commit') === null;
     if (!isWhole && connection.isTransaction) connection.own('rollback');
     for (const [i, run] of runs.entries()) {
@@ -303,6 +332,8 @@ export class Database {
   }
 
   #put(orders: readonly Put[], done: { readonly id: number; readonly answer: Uint8Array }[]): void {
+    // Another member has led meanwhile, and the clients of these sessions may have continued there.
+    if (this.#transaction === null) this.#sessions.close();
     let count: number | null = null;
     const publish = (): void => {
       if (count === null) return;
@@ -325,21 +356,12 @@ export class Database {
     }
     publish();
   }
-
-  #connectionFor({ foreignKeys, looseQuotes }: ConnectionOptions): Connection {
-    const key = `${foreignKeys} ${looseQuotes}`;
-    const known = this.#connections.get(key);
-    if (known !== undefined) return known;
-    const connection = new Connection(this.#path, { foreignKeys, looseQuotes }, false);
-    this.#connections.set(key, connection);
-    return connection;
-  }
 }
 
 const OVER = logicError('the transaction was rolled back');
 
 function isSharing(order: Order): order is Run {
-  return order.kind === 'run' && !order.isScript && SHARING.test(order.text);
+  return order.kind === 'run' && !order.isScript && order.session === undefined && SHARING.test(order.text);
 }
 
 function isAlike(a: ConnectionOptions, b: ConnectionOptions): boolean {

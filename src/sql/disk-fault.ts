@@ -1,4 +1,4 @@
-import { messageOf } from '../base/errors.js';
+import { failureOf } from './sqlite-failure.js';
 
 /** The status of a process that ends since its disk is full or broken. */
 export const DISK_STATUS = 74;
@@ -10,15 +10,6 @@ const CODES: readonly unknown[] = ['ENOSPC', 'EDQUOT', 'EIO', 'EROFS'];
 /** SQLite's codes for one. */
 const SQLITE_IOERR = 10;
 export const SQLITE_FULL = 13;
-const TEXTS: ReadonlyMap<string, number> = new Map([
-  ['disk I/O error', SQLITE_IOERR],
-  ['database or disk is full', SQLITE_FULL],
-]);
-
-/** Returns SQLite's code for an error whose text alone is known, as where rows were asked for; 1 for one that is not of the disk. */
-export function codeOfText(text: string): number {
-  return TEXTS.get(text) ?? 1;
-}
 
 /** True if an error of SQLite, by its code, tells of a full or broken disk. */
 export function isDiskCode(errcode: number): boolean {
@@ -27,9 +18,5 @@ export function isDiskCode(errcode: number): boolean {
 
 /** True for an error of the system, or of SQLite, that tells of a full or broken disk. */
 export function isOfDisk(thrown: unknown): boolean {
-  const { code, errcode = codeOfText(messageOf(thrown)) } = thrown as {
-    readonly code?: unknown;
-    readonly errcode?: number;
-  };
-  return CODES.includes(code) || isDiskCode(errcode);
+  return CODES.includes((thrown as { readonly code?: unknown }).code) || isDiskCode(failureOf(thrown).errcode);
 }

@@ -19,6 +19,17 @@ export function readNote(path: string): FileNote {
   return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as FileNote) : NEW;
 }
 
+/** True if a database has a note that can be read. */
+export function hasNote(path: string): boolean {
+  try {
+    const note = readNote(path);
+    return note !== NEW && [note.flushed, note.pages, note.reached].every(Number.isSafeInteger);
+  } catch (thrown) {
+    // An error of the disk says nothing about the note, and the database process reports it.
+    return !(thrown instanceof SyntaxError || thrown instanceof TypeError);
+  }
+}
+
 export function writeNote(path: string, note: FileNote): void {
   replaceFile(`${path}-note`, `${JSON.stringify(note)}\n`);
 }

@@ -1,7 +1,11 @@
 import { ByteReader, ByteWriter } from '../base/byte-codec.js';
 import { readList } from '../machine/group-codec.js';
+import type { SqlSessionCall } from '../machine/sql-values.js';
 
 /* The messages between a member and the process that has a database open. Each is a frame: 4 bytes of length, and its data. */
+
+/** The path that stands for a database which does not exist. It reads as an empty one. */
+export const ABSENT_PATH = ':memory:';
 
 /** How a connection treats the statements of a request. */
 export interface ConnectionOptions {
@@ -17,6 +21,8 @@ export interface Statement extends ConnectionOptions {
   readonly parameters: Uint8Array;
   /** The file that takes the pieces of a long answer; absent: a long answer is refused. */
   readonly pieces?: string | undefined;
+  /** Absent: the statement executes on a shared connection. */
+  readonly session?: SqlSessionCall | undefined;
 }
 
 export type Order =
@@ -58,6 +64,8 @@ export interface Report {
   readonly isTransaction: boolean;
   /** True if SQLite's own log has grown so long that a checkpoint is due. */
   readonly isLogLong?: boolean;
+  /** True if a session has state that would be lost with the process. */
+  readonly hasSessionState?: boolean;
 }
 
 const KINDS: readonly Order['kind'][] = [
@@ -99,12 +107,32 @@ function writeOrder(writer: ByteWriter, order: Order): void {
     writer.text(order.pieces ?? '');
     writer.text(order.text);
     writer.bytes(order.parameters);
+    writeSession(writer, order.session);
   } else if (order.kind === 'put') {
     writer.number(Number(order.isFirst) + 2 * Number(order.isLast));
     writer.bytes(order.changes);
   } else if (order.kind === 'replace') writer.bytes(order.bytes);
   else if (order.kind === 'checkpoint') writer.number(order.index);
   else if (order.kind === 'copy') writer.text(order.path);
+}
+
+function writeSession(writer: ByteWriter, session: SqlSessionCall | undefined): void {
+  writer.number(session === undefined ? 0 : 1 + Number(session.needsState));
+  if (session === undefined) return;
+  writer.text(session.id);
+  writer.number(session.sequence);
+  writer.text(`${session.lastInsertRowid}`);
+}
+
+function readSession(reader: ByteReader): SqlSessionCall | undefined {
+  const mode = reader.number();
+  if (mode === 0) return undefined;
+  return {
+    id: reader.newText(),
+    sequence: reader.number(),
+    needsState: mode === 2,
+    lastInsertRowid: BigInt(reader.newText()),
+  };
 }
 
 /** Decodes the orders of a frame, which share its memory. */
@@ -131,6 +159,7 @@ function readOrder(reader: ByteReader): Order {
         pieces: reader.text() || undefined,
         text: reader.text(),
         parameters: reader.view(),
+        session: readSession(reader),
       };
     }
     case 'put': {
@@ -157,8 +186,8 @@ export function encodeReport(report: Report): readonly Uint8Array[] {
 
 /** Writes a report with the last part of its changes. */
 function writePart(writer: ByteWriter, report: Report, isWhole: boolean): void {
-  const { done, changes, commits, isTransaction, isLogLong = false } = report;
-  writer.number(Number(isWhole) + 2 * Number(isTransaction) + 4 * Number(isLogLong));
+  const { done, changes, commits, isTransaction, isLogLong = false, hasSessionState = false } = report;
+  writer.number(Number(isWhole) + 2 * Number(isTransaction) + 4 * Number(isLogLong) + 8 * Number(hasSessionState));
   writer.number(commits);
   writer.number(done.length);
   for (const { id, answer, isPart = false } of done) {
@@ -188,6 +217,7 @@ export function decodeReport(bytes: Uint8Array): ReportPart {
     isWhole: (flags & 1) !== 0,
     isTransaction: (flags & 2) !== 0,
     isLogLong: (flags & 4) !== 0,
+    hasSessionState: (flags & 8) !== 0,
   };
 }
 

@@ -34,7 +34,10 @@ export class SqlProcess implements RunningDatabase {
     const program = fileURLToPath(import.meta.url.endsWith('.ts') ? BUILT_PROGRAM : PROGRAM);
     // Node would parse these certificates first, and the process uses none.
     const env = { ...process.env, NODE_EXTRA_CA_CERTS: undefined };
-    this.#child = spawn(process.execPath, [program, path, part], { env, stdio: ['pipe', 'pipe', 'inherit'] });
+    this.#child = spawn(process.execPath, ['--expose-gc', program, path, part], {
+      env,
+      stdio: ['pipe', 'pipe', 'inherit'],
+    });
     this.#child.stdout?.on('data', reportsTo(onReport));
     // An order to a process that has ended is lost, and `onEnd` tells.
     this.#child.stdin?.on('error', () => undefined);

@@ -6,7 +6,7 @@ import { encodeFailure } from '../machine/sql-values.js';
 import { Database, type DatabaseOptions } from './database.js';
 import { DatabaseReader, READER_OPENED } from './database-reader.js';
 import { DISK_FAILS, SQLITE_FULL } from './disk-fault.js';
-import { decodeOrders, encodeOrders, encodeReport, Frames, type Order, type Report } from './messages.js';
+import { ABSENT_PATH, decodeOrders, encodeOrders, encodeReport, Frames, type Order, type Report } from './messages.js';
 import { carryOut, openedReport } from './orders.js';
 import { type ProcessEvents, type RunningDatabase, reportsTo } from './process-handle.js';
 
@@ -73,7 +73,7 @@ export class SimulatedProcess implements RunningDatabase {
   #begin(): void {
     const { path, part, options } = this.#parts;
     // The folder is another one after each end, and SQLite must not find the files of the next process.
-    const real = join(realpathSync(dirname(path)), basename(path));
+    const real = path === ABSENT_PATH ? path : join(realpathSync(dirname(path)), basename(path));
     if (part === 'reader') {
       this.#open = new DatabaseReader(real);
       this.#report(READER_OPENED);

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { BaristaError } from '../../src/base/errors.js';
 import { SILENT_LOG } from '../../src/base/log.js';
 import { listenToResqlite } from '../../src/gateways/resqlite/listener.js';
-import { PlainDatabase } from '../plain-database.js';
+import { inOnePiece, PlainDatabase } from '../plain-database.js';
 import { slowLink } from '../rpc/slow-link.js';
 import { Caller, field, framed } from './caller.js';
 
@@ -55,7 +55,7 @@ test('an error that is not from SQLite has its advice, if a client of ReSqlite c
   const fail = async () => {
     throw errors.shift();
   };
-  const database = { exec: fail, query: fail };
+  const database = { exec: fail, pieces: inOnePiece(fail) };
   const { address, close } = await listenToResqlite({ host: '127.0.0.1', port: 0 }, database, SILENT_LOG);
   onTestFinished(close);
   const other = new Caller(address.port);
@@ -112,7 +112,7 @@ test('a statement ends when nobody waits for it any longer', async () => {
       waiting.set(text.trim(), signal);
       signal.addEventListener('abort', () => reject(new BaristaError('ERR_ABORTED', 'the caller aborted')));
     });
-  const slow = { query: (text, _params, options) => carryOut(text, options), exec: carryOut };
+  const slow = { pieces: inOnePiece((text, _params, options) => carryOut(text, options)), exec: carryOut };
   const { address, close } = await listenToResqlite({ host: '127.0.0.1', port: 0 }, slow, SILENT_LOG);
   const { session } = new Caller(address.port);
   const [given] = [field(2, 'select 1'), field(1, 'delete from t'), field(2, 'select 2')].map((request) => {
@@ -169,4 +169,27 @@ test('what is no such call gets an error, and the connection goes on', async () 
   const stranger = createConnection(listener.address.port, '127.0.0.1').on('error', () => undefined);
   stranger.write('GET / HTTP/1.1\r\n\r\n');
   await new Promise((resolve) => stranger.resume().once('close', resolve));
+});
+
+test('rows are printed as they arrive, and an answer that is too large is refused before all are read', async () => {
+  let [read, isEnded] = [0, false];
+  const database = {
+    async *pieces() {
+      try {
+        for (; ; read++) yield { columns: [{ name: 'v', type: null }], rows: [[new Uint8Array(1024 * 1024)]] };
+      } finally {
+        isEnded = true;
+      }
+    },
+  };
+  const { address, close } = await listenToResqlite({ host: '127.0.0.1', port: 0 }, database, SILENT_LOG);
+  onTestFinished(close);
+  const other = new Caller(address.port);
+  // A refused answer frees its memory: together they exceed the limit for all answers.
+  for (let i = 0; i < 5; i++) {
+    read = 0;
+    expect((await other.query('select v from endless')).slice(0, 2)).toBe('\x08\x0a');
+    expect([read, isEnded]).toEqual([63, true]);
+  }
+  other.close();
 });

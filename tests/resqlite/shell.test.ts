@@ -13,7 +13,7 @@ import { listenToResqlite } from '../../src/gateways/resqlite/listener.js';
 import { serveGrpc } from '../../src/gateways/resqlite/server.js';
 import { CLI } from '../barista.js';
 import { runHere } from '../cli/here.js';
-import { PlainDatabase } from '../plain-database.js';
+import { inOnePiece, PlainDatabase } from '../plain-database.js';
 import { slowLink } from '../rpc/slow-link.js';
 import { field } from './caller.js';
 
@@ -105,7 +105,7 @@ test('the input may be as other systems write it, and text that would be spoilt 
 
 test('Ctrl-C ends the prompt, also while a statement is carried out', async () => {
   const asked = [];
-  const slow = { query: (statement) => new Promise(() => void asked.push(statement)) };
+  const slow = { pieces: inOnePiece((statement) => new Promise(() => void asked.push(statement))) };
   const { address, close } = await listenToResqlite({ host: '127.0.0.1', port: 0 }, slow, SILENT_LOG);
   const [input, output] = [new PassThrough(), new PassThrough()].map((stream) =>
     Object.assign(stream, { isTTY: true }),
@@ -249,7 +249,7 @@ test('a statement may take as long as it likes, unless its server is silent', as
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
   onTestFinished(() => void vi.useRealTimers());
   let asked = 0;
-  const slow = { query: () => new Promise(() => void asked++) };
+  const slow = { pieces: inOnePiece(() => new Promise(() => void asked++)) };
   const { address, close } = await listenToResqlite({ host: '127.0.0.1', port: 0 }, slow, SILENT_LOG);
   const link = await slowLink(address, { bytesPerMs: 1_000 });
   let said = null;

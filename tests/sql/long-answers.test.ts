@@ -65,6 +65,15 @@ test('a change whose rows are too many for an answer changes nothing', async () 
   });
 });
 
+test('the rows of a change are decoded a slice at a time', async () => {
+  await db.exec('create table numbers(n)', PATIENT);
+  const insert = `with recursive n(i) as (select 1 union all select i + 1 from n where i < 70000)
+    insert into numbers select i from n returning n`;
+  const lengths = [];
+  for await (const { rows } of db.pieces(insert, [], PATIENT)) lengths.push(rows.length);
+  expect(lengths).toEqual([32_768, 32_768, 4_464]);
+});
+
 test('rows that are read one after the other are those of one state, and others change the table meanwhile', async () => {
   const rows = [];
   for await (const row of db.each(ALL, [], PATIENT)) {

@@ -50,7 +50,7 @@ test('a member passes reads on to the leader until it has the whole database', (
   const databases = new MemberDatabases(folder, false, SILENT_LOG, system);
   databases.restore(new Map(), 0);
   const host = { atLeader: () => asked.push('the leader'), confirm: () => asked.push('itself') };
-  databases.serve({ ...host, sql: { databases: () => new Map() }, applied: 0 });
+  databases.serve({ ...host, sql: { databases: () => new Map([['shop', 1]]) }, applied: 0 });
   const read = { database: 'shop', kind: 'read', at: 'current', budgetMs: 1_000 };
   databases.sql(read, () => undefined);
   opened();

@@ -14,8 +14,9 @@ const MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
 /** Answers ReSqlite's clients from a database of a group. */
 export async function listenToResqlite(at: Address, database: SqlDatabase, log: Log): Promise<CallListener> {
   const reflection = reflectionOf([RAFT]);
+  const memory = { bytes: 0 };
   const serve = () => {
-    const commands = new Commands(database);
+    const commands = new Commands(database, memory);
     return {
       methods: new Map<string, Method>([
         ...reflection,

@@ -18,12 +18,21 @@ const TIME = /^(\d{4}-\d\d-\d\d)(?:[ T](\d\d?)(:\d\d)(:\d\d)?(?:\.(\d+))?([+-]\d
 /** Returns a line for each row. The integers must be read as `bigint`, which tells them from reals. */
 export function printRows({ columns, rows }: Pick<SqlResult, 'columns' | 'rows'>): Buffer {
   const types = columns.map(({ type }) => type?.toLowerCase() ?? '');
-  const parts: (string | Uint8Array)[] = [];
+  const parts: Uint8Array[] = [];
+  let text = '';
   for (const row of rows) {
-    for (const [at, value] of row.entries()) parts.push(at === 0 ? '' : ' | ', print(value, types[at] ?? ''));
-    parts.push('\n');
+    for (const [at, value] of row.entries()) {
+      const printed = print(value, types[at] ?? '');
+      if (at > 0) text += ' | ';
+      if (typeof printed === 'string') text += printed;
+      else {
+        parts.push(Buffer.from(text), printed);
+        text = '';
+      }
+    }
+    text += '\n';
   }
-  return Buffer.concat(parts.map((part) => (typeof part === 'string' ? Buffer.from(part) : part)));
+  return Buffer.concat([...parts, Buffer.from(text)]);
 }
 
 function print(value: SqlValue, type: string): string | Uint8Array {

@@ -1,13 +1,13 @@
-import { closeSync, fsyncSync, openSync, renameSync, rmSync } from 'node:fs';
+import { closeSync, fstatSync, fsyncSync, openSync, readSync, renameSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { BaristaError, toBaristaError } from '../../base/errors.js';
+import { BaristaError, messageOf, toBaristaError } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
 import type { Cancel } from '../../base/time.js';
 import type { SqlCopyPiece, SqlCopyRequest } from '../../group/calls.js';
 import type { DatabaseHost } from '../../group/ports.js';
 import { type FileNote, writeNote } from '../../sql/file-note.js';
-import { PAGE_BYTES } from '../../sql/page-file.js';
+import { PAGE_BYTES, PAGES_AT } from '../../sql/page-file.js';
 import { freeBytes } from '../../storage/node/free-bytes.js';
 import { removeLeftover } from '../../storage/node/remove-leftover.js';
 import { writeWhole } from '../../storage/node/write-whole.js';
@@ -72,15 +72,33 @@ function hasRoomFor(path: string, bytes: number): boolean {
   return freeBytes(dirname(path)) >= bytes + ROOM_BYTES;
 }
 
-/** Puts a copy into the place of a database that no process has open. False if the disk refuses. */
-function takeCopy(copy: string, path: string, note: FileNote): boolean {
+/** True if a file has the header of an SQLite database, and the number of pages that this header names. */
+function isComplete(path: string): boolean {
+  const header = Buffer.alloc(PAGES_AT + 4);
+  const file = openSync(path, 'r');
   try {
+    readSync(file, header, 0, header.length, 0);
+    const isSqlite = header.toString('latin1').startsWith('SQLite format 3\0');
+    return isSqlite && header.readUInt32BE(PAGES_AT) * PAGE_BYTES === fstatSync(file).size;
+  } finally {
+    closeSync(file);
+  }
+}
+
+/**
+ * Puts a copy into the place of a database that no process has open, after `keepOld` has had the chance to move the old file.
+ * Returns the reason if the copy is incomplete or the disk refuses, and otherwise null.
+ */
+function takeCopy(copy: string, path: string, note: FileNote, keepOld: () => void): string | null {
+  try {
+    if (note.pages > 0 && !isComplete(copy)) return 'it is not a complete SQLite file';
+    keepOld();
     for (const name of ['-wal', '-shm', '-note']) rmSync(`${path}${name}`, { force: true });
     renameSync(copy, path);
     writeNote(path, note);
-    return true;
-  } catch {
-    return false;
+    return null;
+  } catch (thrown) {
+    return messageOf(thrown);
   }
 }
 
@@ -90,6 +108,7 @@ export interface CopyTakingParts {
   readonly host: DatabaseHost;
   readonly log: Log;
   readonly system: DatabaseSystem;
+  readonly setAside: (why: string) => void;
 }
 
 /** Replaces the database of a member by a copy of another member's, which goes on serving. */
@@ -100,6 +119,7 @@ export class CopyTaking {
   #isUnderWay = false;
   /** The length of a copy for which the disk had no room; 0 if it had. */
   #needed = 0;
+  #isDamaged = false;
   #isLeader = false;
   #isClosed = false;
   #cancelGivingWay: Cancel = () => undefined;
@@ -118,6 +138,7 @@ export class CopyTaking {
   begin(why: string, isDamaged = false): void {
     if (this.#isUnderWay) return;
     this.#isUnderWay = true;
+    this.#isDamaged = isDamaged;
     const { name, log } = this.#parts;
     const fields = isDamaged ? { database: name, code: 'ERR_CORRUPT' } : { database: name };
     log.warn(fields, `this member takes a copy of database ${name} from another one: ${why}`);
@@ -137,7 +158,7 @@ export class CopyTaking {
   }
 
   #tryOnce(): void {
-    const { name, path, host, log, system } = this.#parts;
+    const { name, path, host, log, system, setAside } = this.#parts;
     const tryAgain = (): void => void system.timers.after(PAUSE_MS, () => this.#tryOnce());
     if (this.#isClosed) return;
     if (this.#needed > 0 && !hasRoomFor(path, this.#needed)) return tryAgain();
@@ -147,13 +168,20 @@ export class CopyTaking {
       if (this.#isClosed) return;
       const { index, length } = outcome.ok ? outcome.value : { index: 0, length: 0 };
       const note = { flushed: index, pages: length / PAGE_BYTES, reached: index };
+      // A file that only lags behind the copy has nothing that the copy lacks.
+      const keepOld = (): void => {
+        if (this.#isDamaged) setAside('it differs from the database of the group');
+        else if (this.#writer.reached > index) setAside('it is newer than the copy that replaces it');
+      };
       // Another member may lack as much.
-      const isTaken = outcome.ok && index >= this.#writer.expected && takeCopy(`${path}-new`, path, note);
+      const isRecent = outcome.ok && index >= this.#writer.expected;
+      const refusal = isRecent ? takeCopy(`${path}-new`, path, note, keepOld) : null;
+      if (refusal !== null) log.warn({ database: name }, `a copy of database ${name} cannot be used: ${refusal}`);
       if (!outcome.ok && outcome.error instanceof NoRoom) {
         this.#needed = outcome.error.bytes;
         log.warn({ database: name, code: outcome.error.code }, `database ${name} waits: ${outcome.error.message}`);
       }
-      if (!isTaken) return tryAgain();
+      if (!isRecent || refusal !== null) return tryAgain();
       log.info({ database: name, index }, `this member has a copy of database ${name}`);
       this.#isUnderWay = false;
       this.#writer.goOn();

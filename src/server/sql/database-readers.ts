@@ -39,6 +39,11 @@ export class DatabaseReaders {
     this.#mustWait = mustWait;
   }
 
+  /** True if no statement executes or waits. */
+  get isIdle(): boolean {
+    return this.#waiting.length === 0 && [...this.#readers].every(({ read }) => read === null);
+  }
+
   /** Carries out a statement that changes nothing. Returns a function that ends it, whatever it does. */
   read(statement: Statement, done: ReadDone): () => void {
     const read = { statement, done };

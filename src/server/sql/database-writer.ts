@@ -109,6 +109,16 @@ export class DatabaseWriter {
     return this.#entries.findLast(({ commit }) => commit.isLast)?.index ?? this.#flushed;
   }
 
+  /** True if the database has no entry, not even a part of a commit, and the process has no order. */
+  get isBlank(): boolean {
+    return this.#entries.length === 0 && this.#flushed === 0 && this.#expected === 0 && this.#pending.size === 0;
+  }
+
+  /** The index up to which the file may have pages. */
+  get reached(): number {
+    return Math.max(this.#flushed, this.#reached);
+  }
+
   /** The last entry that the database must have at least. */
   get expected(): number {
     return this.#expected;

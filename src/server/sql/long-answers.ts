@@ -51,6 +51,10 @@ export class LongAnswers {
     removeLeftovers(`${path}-answer-`);
   }
 
+  get isEmpty(): boolean {
+    return this.#answers.size === 0;
+  }
+
   has(request: Named): boolean {
     return this.#answers.size > 0 && this.#answers.has(keyOf(request));
   }

@@ -15,13 +15,13 @@ import {
   errcodeOf,
   logicError,
   NO_ANSWER,
-  TAKES_LONGER,
 } from '../../machine/sql-values.js';
 import { DISK_FAILS, isDiskCode } from '../../sql/disk-fault.js';
-import type { Report, Statement } from '../../sql/messages.js';
+import type { Report } from '../../sql/messages.js';
 import { CopyTaking } from './copy-taking.js';
 import { DatabaseChecks } from './database-checks.js';
 import { DatabaseReaders } from './database-readers.js';
+import { answerPiece, diskFails, startRead, statementOf, tooLong } from './database-reads.js';
 import { DatabaseWriter, type NewOrder } from './database-writer.js';
 import { type Begun, JoinedCalls } from './joined-calls.js';
 import { LongAnswers } from './long-answers.js';
@@ -31,6 +31,10 @@ import type { DatabaseSystem } from './system.js';
 
 /** A transaction whose client says nothing for this long is rolled back, in milliseconds. */
 const TRANSACTION_SILENCE_MS = 10_000;
+/** A database that has nothing but the state of a session is closed after this time without a request, in milliseconds. */
+const SESSION_IDLE_MS = 3_600_000;
+/** The time that a session's query may continue after its client has stopped reading, in milliseconds. */
+const ABANDONED_QUERY_MS = 2_000;
 const NO_OTHER = 'the member that leads is full or broken, and no other one leads yet';
 /** How often a checkpoint is tried for which reads wait, in milliseconds. */
 const LOOK_MS = 1_000;
@@ -63,6 +67,8 @@ export interface MemberDatabaseParts {
   readonly system: DatabaseSystem;
   /** The last entry that changed the database before the log of this member begins; 0 if there is none. */
   readonly expected: number;
+  /** Moves the database file out of its folder, and logs the reason and the new path. */
+  readonly setAside: (why: string) => void;
 }
 
 /**
@@ -100,10 +106,14 @@ export class MemberDatabase {
   readonly #checks: DatabaseChecks;
   #cancelCheck: Cancel = () => undefined;
   #checkedAt = 0;
+  /** The time of the last request or report. */
+  #usedAt: number;
+  #hasSessionState = false;
 
   constructor(parts: MemberDatabaseParts) {
     this.#parts = parts;
     const { system } = parts;
+    this.#usedAt = system.clock.now();
     this.#calls = new JoinedCalls(system.timers);
     this.#readers = new DatabaseReaders(parts.path, system, () => this.#isStarved());
     this.#proposals = new Proposals(parts.name, parts.host, {
@@ -137,6 +147,14 @@ export class MemberDatabase {
   /** False while it takes a copy from another member, or its process is about to begin. */
   get isWhole(): boolean {
     return this.#writer.isWhole;
+  }
+
+  /** True if the database has no data and no work, and no request has come for `idleMs`. Closing it then loses nothing. */
+  isUnused(idleMs: number): boolean {
+    const isWaiting = this.#transaction !== null || this.#queue.length > 0 || this.#restDue.length > 0;
+    const isWorking = !this.#proposals.isEmpty || !this.#readers.isIdle || !this.#answers.isEmpty || this.isCopying;
+    const isIdle = this.#now - this.#usedAt >= (this.#hasSessionState ? SESSION_IDLE_MS : idleMs);
+    return this.#writer.isBlank && isIdle && !isWaiting && !isWorking;
   }
 
   get isCopying(): boolean {
@@ -240,42 +258,18 @@ export class MemberDatabase {
 
   /** Answers with a piece of a long answer that is here. Returns false for another request. */
   answerPiece(request: SqlRequest, done: Done<SqlReply>): boolean {
-    if (request.kind === 'release') {
-      this.#answers.release(request);
-      done(succeed({ index: 0, answer: NO_ANSWER }));
-      return true;
-    }
-    const { piece = 0, budgetMs } = request;
-    if (piece === 0 && !this.#answers.has(request)) return false;
-    this.#answers.answer(request, piece, budgetMs, done);
-    return true;
+    return answerPiece(this.#answers, request, done);
   }
 
   /** Carries out a statement that changes nothing, on what this member has. */
   read(request: SqlRequest, done: Done<SqlReply>): void {
     if (this.answerPiece(request, done)) return;
-    const pieces = request.piece === undefined ? undefined : this.#answers.newFile();
     this.#calls.join(request, request.budgetMs, done, (answered) => {
       let end = (): void => undefined;
-      let isLong = false;
-      const { host } = this.#parts;
-      const index = host.applied;
+      const index = this.#parts.host.applied;
       this.#writer.whenAt(index, () => {
-        end = this.#readers.read(statementOf(request, pieces), (answer, commits, isPart) => {
-          if (answer === null) {
-            this.#answers.release(request);
-            return answered(fail(begunAnew()));
-          }
-          // A client may have left before the process hears of it.
-          if (isLong) return this.#answers.grow(request, !isPart);
-          // Another member may have room.
-          if (!isPart && isDiskCode(errcodeOf(answer)))
-            return answered(fail(diskFails('this member is full or broken')));
-          isLong = isPart;
-          const reply =
-            pieces !== undefined && isPart
-              ? this.#answers.begin(request, pieces, index, end)
-              : succeed({ index, answer });
+        end = startRead(request, index, { readers: this.#readers, answers: this.#answers }, (reply, commits) => {
+          if (!reply.ok) return answered(reply);
           // At the leader it may have seen changes that the group has not agreed on.
           this.#whenAgreed(commits, (agreed) => answered(agreed.ok ? reply : agreed));
         });
@@ -293,6 +287,7 @@ export class MemberDatabase {
   /** Carries out a request as the leader. */
   write(request: SqlRequest, done: Done<SqlReply>): void {
     const { transaction } = request;
+    this.#usedAt = this.#now;
     const remembered = this.#remembered(request);
     if (remembered !== null) return done(remembered);
     if (this.answerPiece(request, done)) return;
@@ -367,7 +362,8 @@ export class MemberDatabase {
     if (kind === 'drop') return this.#drop(request, done);
     if (isCommitAgain(request) && !this.#isOpen(request)) return this.#settle(request, done);
     if (kind === 'begin') this.#open({ client, clientTime, since: this.#now, heard: this.#now, answered: 0 });
-    const pieces = request.piece === undefined || request.transaction === 0 ? undefined : this.#answers.newFile();
+    const isPrivate = request.transaction !== 0 || request.session !== undefined;
+    const pieces = request.piece !== undefined && isPrivate ? this.#answers.newFile() : undefined;
     let isLong = false;
     const id = this.#writer.order(orderFor(request, pieces), (answer, report, isPart) => {
       if (!isPart) this.#running.take(id);
@@ -378,9 +374,12 @@ export class MemberDatabase {
       if (isLong) return this.#answers.grow(request, !isPart);
       if (isPart && pieces !== undefined) {
         isLong = true;
-        // To end the statement would end its transaction.
-        return done(this.#answers.begin(request, pieces, 0, () => undefined));
+        const first = this.#answers.begin(request, pieces, 0, () => this.#cancelQuery(id, request));
+        if (request.transaction !== 0) return done(first);
+        return this.#whenCurrent(report.commits, request.budgetMs, (current) => done(current.ok ? first : current));
       }
+      // The session of the transaction is gone.
+      if (kind === 'begin' && !report.isTransaction) this.#close();
       // The others may have room. The request has had no effect here.
       if (request.transaction === 0 && isDiskCode(errcodeOf(answer)) && host.handOver())
         return done(fail(diskFails(NO_OTHER)));
@@ -397,6 +396,14 @@ export class MemberDatabase {
       else this.#whenCurrent(report.commits, request.budgetMs, reply);
     });
     this.#running.add(id, request);
+  }
+
+  /** Stops a session's query whose rows nobody wants. In a transaction it continues, since the transaction would end too. */
+  #cancelQuery(id: number, { transaction }: SqlRequest): void {
+    if (transaction !== 0) return;
+    this.#parts.system.timers.after(ABANDONED_QUERY_MS, () => {
+      if (this.#running.get(id) !== undefined) this.#writer.restart();
+    });
   }
 
   /**
@@ -455,7 +462,9 @@ export class MemberDatabase {
     this.#proposals.whenAgreed(commits, done);
   }
 
-  #reported({ done, changes, commits }: Report): void {
+  #reported({ done, changes, commits, hasSessionState = false }: Report): void {
+    this.#hasSessionState = hasSessionState;
+    this.#usedAt = this.#now;
     this.#endedWith = '';
     const before = this.#told;
     this.#told = commits;
@@ -530,6 +539,7 @@ export class MemberDatabase {
       log.warn({ database: name }, `the process of database ${name} ended with ${why}`);
     }
     this.#endedWith = why;
+    this.#hasSessionState = false;
     if (why === DISK_FAILS) host.handOver();
     this.#readers.restart();
     this.#told = 0;
@@ -557,20 +567,6 @@ function orderFor(request: SqlRequest, pieces: string | undefined): NewOrder {
   if (kind !== 'replace') return statementOf(request, pieces);
   const [bytes] = decodeParameters(parameters).list;
   return { kind, bytes: bytes instanceof Uint8Array ? bytes : new Uint8Array() };
-}
-
-function statementOf(request: SqlRequest, pieces: string | undefined): Statement & { readonly kind: 'begin' | 'run' } {
-  const { kind, text, parameters, foreignKeys, looseQuotes } = request;
-  const isScript = kind === 'script';
-  return { kind: kind === 'begin' ? kind : 'run', isScript, text, parameters, foreignKeys, looseQuotes, pieces };
-}
-
-function tooLong(): BaristaError {
-  return new BaristaError('ERR_SQL_BUSY', TAKES_LONGER, { reason: 'still-executing' });
-}
-
-function diskFails(what: string): BaristaError {
-  return new BaristaError('ERR_NO_MAJORITY', `the disk of ${what}`);
 }
 
 function notDone(): BaristaError {

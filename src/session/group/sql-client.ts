@@ -4,7 +4,7 @@ import { BaristaError, type ErrorCode, toBaristaError } from '../../base/errors.
 import { isUnreachable } from '../../base/retry/failures.js';
 import type { SqlReply, SqlRequest } from '../../group/calls.js';
 import { databaseNameError } from '../../machine/database-name.js';
-import { firstWordOf, QUOTED } from '../../machine/split-sql.js';
+import { firstWordOf } from '../../machine/split-sql.js';
 import {
   decodeAnswer,
   encodeParameters,
@@ -35,6 +35,7 @@ import type {
 import { SqlConnection } from './sql-connection.js';
 import { SqlError, SqlOutcomeError } from './sql-error.js';
 import { copyDatabase, piecesOf } from './sql-files.js';
+import { counterIn, SESSION, type SessionOptions } from './sql-session.js';
 import { Turns } from './turns.js';
 
 /**
@@ -52,8 +53,8 @@ const READ_ONLY = 8;
 /** The first words of statements that mostly change nothing. If one does, it is sent again to the leader. */
 const READING = ['SELECT', 'VALUES', 'EXPLAIN', 'WITH', 'PRAGMA'];
 
-/** Functions that tell of the statements before, on the same connection. Outside of a transaction that is anybody's. */
-const OF_CONNECTION = /\b(?:last_insert_rowid|changes|total_changes)\s*\(\s*\)/i;
+/** Words without which a statement that begins with `with` changes nothing. */
+const CHANGING = /\b(?:insert|update|delete|replace)\b/i;
 
 /** The most bytes of SQL and parameters. A larger value would fit into a message, but not into an answer. */
 const REQUEST_BYTES_MAX = 15 * 1024 * 1024;
@@ -93,7 +94,9 @@ interface Asked {
   readonly kind: SqlRequest['kind'];
   readonly text?: string;
   readonly params?: SqlParams | undefined;
-  readonly options: SqlReadOptions;
+  readonly options: SqlReadOptions & SessionOptions;
+  /** True to decode the rows on demand. */
+  readonly isSliced?: boolean;
 }
 
 /** The calls that a database and a transaction have in common. */
@@ -249,7 +252,7 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
       await connection.exec(text, options.signal);
       if (connection.isInTransaction) throw new SqlError(UNENDED);
     } finally {
-      await connection.close();
+      await connection.end();
     }
   }
 
@@ -342,14 +345,25 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
     checkParams(asked.params);
     checkOptions(options, READ, asked.call);
     checkNewness('read', options.read ?? 'current');
-    if (typeof asked.text === 'string' && READING.includes(firstWordOf(asked.text))) {
+    const text = typeof asked.text === 'string' ? asked.text : '';
+    const word = firstWordOf(text);
+    if (asked.options[SESSION]?.isNeededBy(text) === true) {
+      const isQuery = READING.includes(word) && word !== 'PRAGMA' && (word !== 'WITH' || !CHANGING.test(text));
+      const atLeader = { ...asked, kind: 'run', options: { ...asked.options, read: 'leader' } } as const;
+      if (isQuery) return yield* this.piecesOf(this.#callerNow(), 0, atLeader);
+    } else if (READING.includes(word)) {
       try {
         return yield* this.piecesOf(this.#callerNow(), 0, { ...asked, kind: 'read' });
       } catch (thrown) {
         if (!(thrown instanceof SqlError) || (thrown.errcode & 0xff) !== READ_ONLY) throw thrown;
       }
     }
-    yield { ...(await this.ask({ ...asked, kind: 'run' })), bytes: 0 };
+    const answer = await this.ask({
+      ...asked,
+      kind: 'run',
+      isSliced: asked.call === 'pieces' || asked.call === 'each',
+    });
+    for (const rows of answer.slices ?? [answer.rows]) yield { ...answer, rows, bytes: 0 };
     return undefined;
   }
 
@@ -389,7 +403,8 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
     if ('text' in asked && typeof asked.text !== 'string') {
       throw new BaristaError('ERR_OPTION', `SQL is a text, not ${kindName(asked.text)}`);
     }
-    if (transaction === 0 && kind !== 'script') refuseOfConnection(text);
+    const session = kind === 'run' || kind === 'script' || kind === 'begin' ? options[SESSION] : undefined;
+    if (transaction === 0 && kind !== 'script' && session === undefined) refuseOfConnection(text);
     const parameters = encodeParameters(params ?? []);
     const bytes = parameters.length + Buffer.byteLength(text);
     if (bytes > REQUEST_BYTES_MAX) {
@@ -398,7 +413,7 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
         advice: 'Store a large value in several rows, and carry out a long text in parts.',
       });
     }
-    return {
+    const request: SqlRequest = {
       database: this.name,
       kind,
       text,
@@ -415,13 +430,15 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
       // Each try has a budget of its own. To add a field later would take longer than all else here.
       budgetMs: 0,
     };
+    return session === undefined ? request : { session: session.nextCall(text, transaction !== 0), ...request };
   }
 
-  #read({ index, answer: bytes, leader }: SqlReply, { call, options }: Asked): SqlAnswer {
+  #read({ index, answer: bytes, leader }: SqlReply, { call, options, isSliced }: Asked): SqlAnswer {
     this.#seen = Math.max(this.#seen, index);
     this.#leader = leader ?? this.#leader;
     // Rows that nobody asks for may have any integers.
-    const answer = decodeAnswer(bytes, options.bigints === true || call === 'run' ? BigInt : numberOf);
+    const answer = decodeAnswer(bytes, options.bigints === true || call === 'run' ? BigInt : numberOf, isSliced);
+    if (answer.session !== undefined) options[SESSION]?.update(answer.session);
     if (answer.failure !== null) throw new SqlError(answer.failure);
     return answer;
   }
@@ -454,7 +471,8 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
       if (caller === this.#caller) this.#caller = newCaller();
       throw new SqlOutcomeError(toBaristaError(thrown), async (next = {}) => {
         const deadline = new Deadline(next.timeoutMs ?? TIMEOUT_MS, next.signal);
-        const { failure: _, ...result } = this.#read(await ask({ ...request, isAgain: true }, deadline), asked);
+        const reply = await ask({ ...request, isAgain: true }, deadline);
+        const { failure: _, session: __, ...result } = this.#read(reply, { ...asked, isSliced: false });
         return result;
       });
     }
@@ -464,7 +482,7 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
 class OpenTransaction extends SqlCaller<SqlOptions> implements SqlTransaction {
   readonly #database: SqlClient;
   readonly #caller: Caller;
-  readonly #options: SqlOptions;
+  readonly #options: SessionOptions;
   readonly #begun: number;
   readonly #sign: NodeJS.Timeout;
   protected readonly turns = new Turns(CALLS_WITHIN);
@@ -500,7 +518,9 @@ class OpenTransaction extends SqlCaller<SqlOptions> implements SqlTransaction {
     if (this.#isOver) return;
     this.#end();
     // Without an answer the transaction ends all the same, by the silence of its client.
-    await this.#send({ call: 'rollback', kind: 'rollback', options: {} }).catch(() => undefined);
+    const session = this.#options[SESSION];
+    const options = session === undefined ? {} : { [SESSION]: session };
+    await this.#send({ call: 'rollback', kind: 'rollback', options }).catch(() => undefined);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -603,9 +623,8 @@ function isStorable(value: unknown): boolean {
 }
 
 function refuseOfConnection(text: string): void {
-  if (!OF_CONNECTION.test(text) || firstWordOf(text) === 'CREATE') return;
-  const [name] = OF_CONNECTION.exec(text.replace(QUOTED, "''")) ?? [];
-  if (name === undefined) return;
+  const name = counterIn(text);
+  if (name === null) return;
   throw new SqlError(logicError(`${name} tells only of statements of its own transaction: begin one for both`));
 }
 

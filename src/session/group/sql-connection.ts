@@ -1,20 +1,25 @@
 import { BaristaError } from '../../base/errors.js';
-import { QUOTED, splitSql } from '../../machine/split-sql.js';
+import { QUOTED, statementsOf } from '../../machine/split-sql.js';
 import { logicError, type SqlValue } from '../../machine/sql-values.js';
 import { TIMEOUT_MS, TIMEOUT_MS_MAX } from '../limits.js';
 import type { SqlDatabase, SqlOptions, SqlResult, SqlTransaction } from './sql.js';
 import { SqlError, SqlOutcomeError } from './sql-error.js';
+import { SESSION, type SessionOptions, SqlSession } from './sql-session.js';
 
 /** The statements that a connection may have to carry out itself. */
 const OWN = /^(?:begin|commit|end|rollback|savepoint|release|pragma)\b/i;
-const FOREIGN_KEYS = /^pragma\s+(?:main\s*\.\s*)?foreign_keys\s*(?:[=(]\s*['"]?(\w+)['"]?\s*\)?\s*)?;?$/i;
-const SAVEPOINT = /^(?:savepoint|release(?:\s+savepoint)?)\s+(.+?)\s*;?$/is;
+const FOREIGN_KEYS = /^pragma\s+(?:\w+\s*\.\s*)?foreign_keys\s*(?:[=(]\s*\+?(\w+)\s*\)?\s*)?;?\s*$/i;
+/** Comments, and the characters that quote a name or value. */
+const DECORATION = /--.*|\/\*[\s\S]*?\*\/|['"`[\]]/g;
+const SAVEPOINT = /^(?:savepoint|(?:release|rollback\b.*?\bto)(?:\s+savepoint)?)\s+(.+?)\s*;?\s*$/is;
 const NOTHING: SqlResult = { changes: 0, lastInsertRowid: 0n, columns: [], rows: [] };
 
 /** The length from which on the values in a statement are sent as parameters, which are shorter, in characters. */
 const LARGE = 1024 * 1024;
 /** The length from which on statements that stand together are sent, in characters. */
 const SLICE = 2 * LARGE;
+/** The time that the leader has to close the connection, in milliseconds. */
+const END_MS = 1_000;
 /** The calls of the library that errors name, whose user has typed a statement. */
 const NAMED = /\b(?:pieces|query|exec|begin|commit)(?:: | (?=took ))/;
 
@@ -33,24 +38,25 @@ interface Begun {
 }
 
 /**
- * Carries out one statement after the other, as a connection of SQLite does: `begin`, `savepoint` and
- * `pragma foreign_keys` hold for the statements that follow.
+ * Executes one statement after the other, as a connection of SQLite does: transactions, pragmas, temporary objects and
+ * `last_insert_rowid()` hold for the statements that follow.
  */
 export class SqlConnection {
   readonly #database: SqlDatabase;
-  readonly #options: SqlOptions;
+  readonly #options: SessionOptions;
+  readonly #session = new SqlSession();
   readonly #timeoutMs: number;
   #foreignKeys: boolean;
   #transaction: SqlTransaction | null = null;
-  /** The savepoint that began the transaction. Its release commits. */
-  #outermost: string | null = null;
+  /** The open savepoints of a transaction that a savepoint began. Releasing the first one commits. */
+  #savepoints: string[] = [];
   /** Ends the statement that is carried out. */
   #ending = new AbortController();
 
   /** Integers come as `bigint`. */
   constructor(database: SqlDatabase, { foreignKeys = true, looseQuotes = false, timeoutMs }: ConnectionOptions) {
     this.#database = database;
-    this.#options = { looseQuotes, bigints: true };
+    this.#options = { looseQuotes, bigints: true, [SESSION]: this.#session };
     this.#timeoutMs = timeoutMs ?? TIMEOUT_MS;
     this.#foreignKeys = foreignKeys;
   }
@@ -72,8 +78,8 @@ export class SqlConnection {
   }
 
   /** Carries out one statement, and yields its answer in pieces, however many rows it has. */
-  async *pieces(statement: string): AsyncGenerator<SqlResult, undefined> {
-    const done = OWN.test(statement) ? await this.#own(statement) : null;
+  async *pieces(statement: string, signal?: AbortSignal): AsyncGenerator<SqlResult, undefined> {
+    const done = OWN.test(statement) ? await this.#own(statement, signal) : null;
     if (done !== null) {
       yield done;
       return undefined;
@@ -83,15 +89,17 @@ export class SqlConnection {
       const pieces = target.pieces(text, params, options);
       const { value } = await pieces.next();
       return { first: value ?? NOTHING, rest: pieces };
-    });
+    }, signal);
     // A change whose outcome was asked for again has no rest.
     if (!('rest' in begun)) yield begun;
     else {
-      yield begun.first;
       try {
+        yield begun.first;
         yield* begun.rest;
       } catch (thrown) {
         throw codeOf(thrown) === 'ERR_ABORTED' ? interrupted(thrown, 'There are more rows.') : thrown;
+      } finally {
+        await begun.rest.return(undefined);
       }
     }
     return undefined;
@@ -100,7 +108,7 @@ export class SqlConnection {
   /** Carries out a text of any number of statements, up to the first that fails. An SqlError has its offset. */
   async exec(text: string, signal?: AbortSignal): Promise<void> {
     let from = 0;
-    for (const { text: statement, offset } of splitSql(text)) {
+    for (const { text: statement, offset } of statementsOf(text)) {
       const end = offset + statement.length;
       if (!OWN.test(statement) && statement.length < LARGE) {
         if (end - from < SLICE) continue;
@@ -118,8 +126,16 @@ export class SqlConnection {
   async close(): Promise<void> {
     const transaction = this.#transaction;
     this.#transaction = null;
-    this.#outermost = null;
+    this.#savepoints = [];
     await transaction?.rollback();
+  }
+
+  /** Rolls back an open transaction, and frees the temporary objects at the leader. */
+  async end(): Promise<void> {
+    await this.close();
+    if (!this.#session.hasState) return;
+    // If this fails, the leader closes the connection when it needs the room.
+    await this.#database.exec('', { ...this.#options, timeoutMs: END_MS }).catch(() => undefined);
   }
 
   async #execSlice(text: string, from: number, to: number, signal?: AbortSignal): Promise<void> {
@@ -227,7 +243,9 @@ export class SqlConnection {
 
   /** Carries out a statement about the connection. Returns null for one that the database must carry out. */
   async #own(statement: string, signal?: AbortSignal): Promise<SqlResult | null> {
-    const name = SAVEPOINT.exec(statement)?.[1]?.toLowerCase() ?? null;
+    const bare = statement.replace(DECORATION, ' ');
+    const name = SAVEPOINT.exec(bare)?.[1]?.toLowerCase() ?? null;
+    const at = name === null ? -1 : this.#savepoints.lastIndexOf(name);
     switch (/^\w+/.exec(statement)?.[0].toLowerCase()) {
       case 'begin':
         if (this.#transaction !== null) throw refusal('cannot start a transaction within a transaction');
@@ -238,21 +256,26 @@ export class SqlConnection {
         await this.#commit(signal);
         return NOTHING;
       case 'rollback':
-        if (/\bto\b/i.test(statement)) return null;
+        if (name !== null) {
+          if (at >= 0) this.#savepoints.length = at + 1;
+          return null;
+        }
         if (this.#transaction === null) throw refusal('cannot rollback - no transaction is active');
         await this.close();
         return NOTHING;
       case 'savepoint':
-        if (this.#transaction !== null) return null;
-        await this.#begin();
-        this.#outermost = name;
+        if (name === null) return null;
+        if (this.#transaction === null) await this.#begin();
+        else if (this.#savepoints.length === 0) return null;
+        this.#savepoints.push(name);
         return null;
       case 'release':
-        if (this.#outermost === null || this.#outermost !== name) return null;
+        if (at > 0) this.#savepoints.length = at;
+        if (at !== 0) return null;
         await this.#commit(signal);
         return NOTHING;
       default:
-        return this.#pragma(statement);
+        return this.#pragma(bare);
     }
   }
 

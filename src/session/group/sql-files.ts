@@ -68,7 +68,8 @@ async function copyOnce(
       if ('refusal' in answer) return answer.refusal;
       const { piece } = answer;
       if (piece.length === 0) throw noDatabase(database);
-      await file.write(piece.bytes, 0, piece.bytes.length, offset);
+      // Unlike `write`, this fails on a full disk instead of writing a part.
+      await file.appendFile(piece.bytes);
       ({ copy, length } = piece);
       offset += piece.bytes.length;
     }

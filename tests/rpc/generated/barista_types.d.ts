@@ -145,6 +145,12 @@ declare enum GroupOrder {
   PAXOS = 3,
 }
 
+declare enum SqlSessionStatus {
+  PLAIN = 1,
+  STATEFUL = 2,
+  LOST = 3,
+}
+
 declare enum SqlKind {
   READ = 1,
   RUN = 2,
@@ -1830,14 +1836,34 @@ declare class SqlRefusal {
       constructor(args?: { message: string; code: number; description: string; offset: number; });
   }
 
+declare class SqlSessionState {
+    public status: SqlSessionStatus;
+    public lastInsertRowid: Int64;
+
+      constructor(args?: { status: SqlSessionStatus; lastInsertRowid: Int64; });
+  }
+
+/**
+ * Asks for a private connection at the leader, which keeps its state between calls. An empty SCRIPT closes it.
+ */
+declare class SqlSessionCall {
+    public id: string;
+    public sequence: Int64;
+    public lastInsertRowid: string;
+    public text?: string;
+
+      constructor(args?: { id: string; sequence: Int64; lastInsertRowid: string; text?: string; });
+  }
+
 declare class SqlAnswer {
     public columns: SqlColumn[];
     public rows: SqlValue[][];
     public changes: Int64;
     public lastInsertRowid: Int64;
     public refusal?: SqlRefusal;
+    public session?: SqlSessionState;
 
-      constructor(args?: { columns: SqlColumn[]; rows: SqlValue[][]; changes: Int64; lastInsertRowid: Int64; refusal?: SqlRefusal; });
+      constructor(args?: { columns: SqlColumn[]; rows: SqlValue[][]; changes: Int64; lastInsertRowid: Int64; refusal?: SqlRefusal; session?: SqlSessionState; });
   }
 
 /**
@@ -1860,8 +1886,9 @@ declare class SqlRequest {
     public looseQuotes?: boolean;
     public again?: boolean;
     public piece?: Int64;
+    public session?: SqlSessionCall;
 
-      constructor(args?: { database: string; kind: SqlKind; text: string; parameters: SqlParameter[]; client: string; clientTime: Int64; answered: Int64; transaction?: Int64; budgetMs: number; at?: SqlReadAt; after?: Int64; foreignKeys?: boolean; looseQuotes?: boolean; again?: boolean; piece?: Int64; });
+      constructor(args?: { database: string; kind: SqlKind; text: string; parameters: SqlParameter[]; client: string; clientTime: Int64; answered: Int64; transaction?: Int64; budgetMs: number; at?: SqlReadAt; after?: Int64; foreignKeys?: boolean; looseQuotes?: boolean; again?: boolean; piece?: Int64; session?: SqlSessionCall; });
   }
 
 declare class SqlReply {

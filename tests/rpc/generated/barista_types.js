@@ -141,6 +141,14 @@ ttypes.GroupOrder = {
   '3' : 'PAXOS',
   'PAXOS' : 3
 };
+ttypes.SqlSessionStatus = {
+  '1' : 'PLAIN',
+  'PLAIN' : 1,
+  '2' : 'STATEFUL',
+  'STATEFUL' : 2,
+  '3' : 'LOST',
+  'LOST' : 3
+};
 ttypes.SqlKind = {
   '1' : 'READ',
   'READ' : 1,
@@ -15904,6 +15912,178 @@ const SqlRefusal = module.exports.SqlRefusal = class {
   }
 
 };
+const SqlSessionState = module.exports.SqlSessionState = class {
+  constructor(args) {
+    this.status = null;
+    this.lastInsertRowid = null;
+    if (args) {
+      if (args.status !== undefined && args.status !== null) {
+        this.status = args.status;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field status is unset!');
+      }
+      if (args.lastInsertRowid !== undefined && args.lastInsertRowid !== null) {
+        this.lastInsertRowid = args.lastInsertRowid;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field lastInsertRowid is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.I32) {
+          this.status = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I64) {
+          this.lastInsertRowid = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('SqlSessionState');
+    if (this.status !== null && this.status !== undefined) {
+      output.writeFieldBegin('status', Thrift.Type.I32, 1);
+      output.writeI32(this.status);
+      output.writeFieldEnd();
+    }
+    if (this.lastInsertRowid !== null && this.lastInsertRowid !== undefined) {
+      output.writeFieldBegin('lastInsertRowid', Thrift.Type.I64, 2);
+      output.writeI64(this.lastInsertRowid);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const SqlSessionCall = module.exports.SqlSessionCall = class {
+  constructor(args) {
+    this.id = null;
+    this.sequence = null;
+    this.lastInsertRowid = null;
+    this.text = null;
+    if (args) {
+      if (args.id !== undefined && args.id !== null) {
+        this.id = args.id;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field id is unset!');
+      }
+      if (args.sequence !== undefined && args.sequence !== null) {
+        this.sequence = args.sequence;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field sequence is unset!');
+      }
+      if (args.lastInsertRowid !== undefined && args.lastInsertRowid !== null) {
+        this.lastInsertRowid = args.lastInsertRowid;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field lastInsertRowid is unset!');
+      }
+      if (args.text !== undefined && args.text !== null) {
+        this.text = args.text;
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRING) {
+          this.id = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I64) {
+          this.sequence = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.STRING) {
+          this.lastInsertRowid = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.STRING) {
+          this.text = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('SqlSessionCall');
+    if (this.id !== null && this.id !== undefined) {
+      output.writeFieldBegin('id', Thrift.Type.STRING, 1);
+      output.writeString(this.id);
+      output.writeFieldEnd();
+    }
+    if (this.sequence !== null && this.sequence !== undefined) {
+      output.writeFieldBegin('sequence', Thrift.Type.I64, 2);
+      output.writeI64(this.sequence);
+      output.writeFieldEnd();
+    }
+    if (this.lastInsertRowid !== null && this.lastInsertRowid !== undefined) {
+      output.writeFieldBegin('lastInsertRowid', Thrift.Type.STRING, 3);
+      output.writeString(this.lastInsertRowid);
+      output.writeFieldEnd();
+    }
+    if (this.text !== null && this.text !== undefined) {
+      output.writeFieldBegin('text', Thrift.Type.STRING, 4);
+      output.writeString(this.text);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
 const SqlAnswer = module.exports.SqlAnswer = class {
   constructor(args) {
     this.columns = null;
@@ -15911,6 +16091,7 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     this.changes = null;
     this.lastInsertRowid = null;
     this.refusal = null;
+    this.session = null;
     if (args) {
       if (args.columns !== undefined && args.columns !== null) {
         this.columns = Thrift.copyList(args.columns, [ttypes.SqlColumn]);
@@ -15934,6 +16115,9 @@ const SqlAnswer = module.exports.SqlAnswer = class {
       }
       if (args.refusal !== undefined && args.refusal !== null) {
         this.refusal = new ttypes.SqlRefusal(args.refusal);
+      }
+      if (args.session !== undefined && args.session !== null) {
+        this.session = new ttypes.SqlSessionState(args.session);
       }
     }
   }
@@ -16010,6 +16194,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
           input.skip(ftype);
         }
         break;
+        case 6:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.session = new ttypes.SqlSessionState();
+          this.session.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -16067,6 +16259,11 @@ const SqlAnswer = module.exports.SqlAnswer = class {
       this.refusal.write(output);
       output.writeFieldEnd();
     }
+    if (this.session !== null && this.session !== undefined) {
+      output.writeFieldBegin('session', Thrift.Type.STRUCT, 6);
+      this.session.write(output);
+      output.writeFieldEnd();
+    }
     output.writeFieldStop();
     output.writeStructEnd();
     return;
@@ -16090,6 +16287,7 @@ const SqlRequest = module.exports.SqlRequest = class {
     this.looseQuotes = null;
     this.again = null;
     this.piece = null;
+    this.session = null;
     if (args) {
       if (args.database !== undefined && args.database !== null) {
         this.database = args.database;
@@ -16151,6 +16349,9 @@ const SqlRequest = module.exports.SqlRequest = class {
       }
       if (args.piece !== undefined && args.piece !== null) {
         this.piece = args.piece;
+      }
+      if (args.session !== undefined && args.session !== null) {
+        this.session = new ttypes.SqlSessionCall(args.session);
       }
     }
   }
@@ -16279,6 +16480,14 @@ const SqlRequest = module.exports.SqlRequest = class {
           input.skip(ftype);
         }
         break;
+        case 16:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.session = new ttypes.SqlSessionCall();
+          this.session.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -16370,6 +16579,11 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.piece !== null && this.piece !== undefined) {
       output.writeFieldBegin('piece', Thrift.Type.I64, 15);
       output.writeI64(this.piece);
+      output.writeFieldEnd();
+    }
+    if (this.session !== null && this.session !== undefined) {
+      output.writeFieldBegin('session', Thrift.Type.STRUCT, 16);
+      this.session.write(output);
       output.writeFieldEnd();
     }
     output.writeFieldStop();

@@ -31,7 +31,8 @@ export function entryText(
 const FORMULA = /^'*[=+\-@\t\r]/;
 const NUMBER = /^[+-]?\d+([.,]\d+)?$/;
 
-function asText(field: string): string {
+/** Marks a field as text if a spreadsheet would calculate it. */
+export function asText(field: string): string {
   return FORMULA.test(field) && !NUMBER.test(field) ? `'${field}` : field;
 }
 

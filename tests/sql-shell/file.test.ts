@@ -164,3 +164,45 @@ test('settings and transactions go on from statement to statement', async () => 
   await expect(load('commit;')).rejects.toThrow('cannot commit - no transaction is active');
   await expect(load('begin; begin;')).rejects.toThrow('cannot start a transaction within a transaction');
 });
+
+test('a dump restores every kind of virtual table, and definitions that are broken or end in a comment', async () => {
+  await load(`
+    create table Docs(id integer primary key, body); insert into docs values (4, 'two teas'), (5, 'not indexed');
+    create virtual table words using fts5vocab(notes, row);
+    create virtual table notes using fts5(title, body); insert into notes values ('a', 'tea'), ('tea', 'b');
+    insert into notes(notes, rank) values ('rank', 'bm25(9.0, 1.0)');
+    create virtual table outer_text using fts5(body, content = docs, content_rowid = id);
+    insert into outer_text(rowid, body) values (4, 'two teas');
+    create virtual table "using old" using FTS4(body, languageid=lang); insert into "using old"(body, lang) values ('thé', 2);
+    create virtual table terms using fts4aux("using old");
+    create virtual table tokens using fts3tokenize(simple);
+    create virtual table pages using dbstat;
+    create virtual table boxes using rtree(id, x0, x1, +label); insert into boxes values (3, 1.5, 2.5, 'box');
+    create virtual table shapes using geopoly(label); insert into shapes values ('[[0,0],[1,0],[0,1],[0,0]]', 'corner');
+    create trigger spelled after delete on DOCS begin select 1; end;
+    create view noted as select 1 as one -- a comment
+    ;
+    create table gone(v); create view broken as select * from gone; drop table gone;`);
+  const other = new ShellOn(new PlainDatabase());
+  await load(await load('.dump'), other);
+  for (const query of [
+    'select * from words',
+    "select title, rank from notes('tea') order by rank",
+    "select rowid from outer_text('teas OR indexed')",
+    'select body, lang from "using old"',
+    'select * from boxes',
+    'select label, geopoly_area(_shape) from shapes',
+    'select type, name from sqlite_schema order by 1, 2',
+    '.tables',
+  ]) {
+    expect(await load(query, other), query).toBe(await load(query));
+  }
+});
+
+test('only the release of the outermost savepoint commits', async () => {
+  await load(
+    'create table t(v); savepoint "a"; insert into t values (1); savepoint a; release a; rollback to a; release A',
+  );
+  expect(shell.shell.isInTransaction).toBe(false);
+  expect(await load('select count(*) as n from t')).toBe('n\n0\n');
+});

@@ -104,3 +104,45 @@ test('a transaction that is open goes on behind a file that cannot be imported',
   await on.shell.enter('commit');
   expect(await on.load('select id from t')).toBe('id\n1\n3\n');
 });
+
+const PRICES = 'create table t(name text, price real);';
+
+test.each([
+  ['2,50', '2.5'],
+  ['-0,125', '-0.125'],
+  ['1.234,56', '1234.56'],
+  ['1,234.56', '1234.56'],
+  ['1.234.567', '1234567.0'],
+  ['1\u202f234,5', '1234.5'],
+  ['1\u2019234.50', '1234.5'],
+  ['12,34,567.5', '1234567.5'],
+  ['\u22123,5E+02', '-350.0'],
+  [' 2.5 ', '2.5'],
+])('a numeric column reads %s as a number, and a text column keeps it', async (field, number) => {
+  expect(await imported(`name;price\n"${field}";"${field}"\n`, PRICES)).toBe(`name|price\n${field}|${number}\n`);
+  expect(on.notes).toBe('');
+});
+
+test('an ambiguous number follows the other values of the file, or the option', async () => {
+  expect(await imported('a;1.234\nb;1,234\nc;2,50\n', PRICES)).toBe('name|price\na|1234.0\nb|1.234\nc|2.5\n');
+  await expect(imported('name;price\na;1,234\n', 'delete from t;')).rejects.toMatchObject({ code: 'ERR_SYNTAX' });
+  const price = (mark) =>
+    on.load(`.import --decimal ${mark} orders.csv t\n.mode list\n.headers off\ndelete from t returning price`);
+  expect([await price('comma'), await price('point')]).toEqual(['1.234\n', '1234.0\n']);
+  await expect(price('colon')).rejects.toMatchObject({ code: 'ERR_OPTION' });
+  await expect(imported('a;1.234\nb;2,5\nc;2.5\n')).rejects.toMatchObject({ code: 'ERR_SYNTAX' });
+});
+
+test('text in a numeric column is stored with a warning, unless the column is for dates', async () => {
+  const table = 'create table t(day date, price decimal(8, 2));';
+  expect(await imported('day;price\n1.2.2024;2,50 €\n2024-02-02;\n', table)).toBe(
+    'day|price\n1.2.2024|2,50 €\n2024-02-02|\n',
+  );
+  expect(on.notes.split('\n')).toEqual([expect.stringContaining('price'), '']);
+});
+
+test('a text that a spreadsheet would calculate is printed as text, and imported as it was', async () => {
+  const csv = await on.load(`select '=1+1' as "@sum", -2.5e30 as n, '-7' as digits, '''+1' as marked`);
+  expect(csv).toBe(`'@sum,n,digits,marked\n'=1+1,-2.5e+30,-7,''+1\n`);
+  expect(await imported(csv)).toBe(`@sum|n|digits|marked\n=1+1|-2.5e+30|-7|'+1\n`);
+});

@@ -16,10 +16,10 @@ export class ShellOn {
   notes = '';
   #printed = '';
 
-  constructor(database, files = {}, width = null) {
+  constructor(database, files = {}, width = null, timeoutMs = 1_000) {
     this.shell = new SqlShell({
       database,
-      timeoutMs: 1_000,
+      timeoutMs,
       mode: 'csv',
       screen: { width },
       print: async (text) => {

@@ -17,7 +17,11 @@ const LIST = [
   { name: '.tables', words: '[LIKE]', does: "the tables and views, like 'order%'" },
   { name: '.schema', words: '[TABLE]', does: 'the statements that made them' },
   { name: '.indexes', words: '[TABLE]', does: 'the names of the indexes' },
-  { name: '.import', words: 'FILE TABLE', does: 'add the rows of a CSV file; --skip N leaves out lines' },
+  {
+    name: '.import',
+    words: 'FILE TABLE',
+    does: `add the rows of a CSV file; --skip N leaves out lines,\n${' '.repeat(WIDTH + 2)}--decimal comma|point says how numbers are written`,
+  },
   { name: '.read', words: 'FILE', does: 'carry out the statements of a file' },
   { name: '.mode', words: 'MODE', does: `how rows are printed:\n${' '.repeat(WIDTH + 2)}${MODES.join(', ')}` },
   { name: '.headers', words: 'on|off', does: 'print the names of the columns' },

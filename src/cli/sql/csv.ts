@@ -13,6 +13,7 @@ export interface CsvRow {
   /** The line at which it begins. */
   readonly line: number;
   readonly fields: readonly string[];
+  readonly separator: string;
 }
 
 export interface CsvOptions {
@@ -53,7 +54,8 @@ export async function* csvRows(
     if (record.some((field) => field.startsWith('"') && !raw.includes(`"${field.replaceAll('"', '""')}"`)))
       throw unclosed(line);
     // Spreadsheets write empty rows.
-    if (raw.includes('"') || record.some((field) => field.trim() !== '')) rows.push({ line, fields: record });
+    if (raw.includes('"') || record.some((field) => field.trim() !== ''))
+      rows.push({ line, fields: record, separator: delimiter });
     return null;
   };
   const parser = parse({

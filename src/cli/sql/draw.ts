@@ -1,5 +1,6 @@
 import { printable } from '../../base/printable.js';
 import type { SqlResult, SqlValue } from '../../client/library.js';
+import { asText } from '../entry-text.js';
 import { printableLines } from '../printable-lines.js';
 import type { Form } from './modes.js';
 import { finiteReal, literalOf, nameInSql } from './schema.js';
@@ -184,10 +185,14 @@ function* csvLines({ columns, rows }: Rows, { form, screen, isFirst }: Context):
   const field = (text: string): string =>
     /["\r\n]|^$|^\s|\s$/.test(text) || text.includes(separator) ? `"${text.replaceAll('"', '""')}"` : text;
   const lineOf = (fields: readonly string[]): string => safe(`${fields.join(separator)}\n`, screen);
-  if (isFirst && form.headers !== false) yield lineOf(columns.map(({ name }) => field(name)));
+  if (isFirst && form.headers !== false) yield lineOf(columns.map(({ name }) => field(asText(name))));
   // NULL is an empty field, and an empty text a quoted one.
   for (const row of rows)
-    yield lineOf(row.map((value) => (value === null ? (form.nullText ?? '') : field(textOf(value)))));
+    yield lineOf(
+      row.map((value) =>
+        value === null ? (form.nullText ?? '') : field(typeof value === 'string' ? asText(value) : textOf(value)),
+      ),
+    );
 }
 
 /** Prints values as they are, for programs that cut lines. */

@@ -1,74 +1,109 @@
 import { BaristaError } from '../../base/errors.js';
-import type { SqlValue } from '../../client/library.js';
-import { literalOf, nameInSql, type Query, SHADOWS, type Table, tablesOf } from './schema.js';
+import { splitSql } from '../../client/library.js';
+import { literalOf, nameInSql, type Query, type Table, tableNamed, tableNamesOf } from './schema.js';
 
 /** The rows that are read together. */
 const PAGE = 500;
 const ROWIDS = ['rowid', '_rowid_', 'oid'];
-/** The option of a full-text index that does not keep the texts, so that its rows have none to print. */
-const CONTENTLESS = /\bcontent\s*=\s*(?:''|"")/i;
+/** The name of the module in the definition of a virtual table. */
+const MODULE =
+  /^create\s+virtual\s+table\s+(?:"(?:[^"]|"")*"|'(?:[^']|'')*'|`[^`]*`|\[[^\]]*\]|\S+)\s*using\s*["'`[]?(\w+)/i;
+/** Modules whose tables only show other data, and store nothing. */
+const DERIVED = ['fts5vocab', 'fts4aux', 'fts3tokenize', 'dbstat'];
+/** Modules whose tables are rebuilt by inserting their rows. */
+const REBUILT = ['fts3', 'fts4', 'fts5', 'rtree', 'rtree_i32', 'geopoly'];
+/** Options of a full-text index with which its visible rows are not all that it stores. */
+const NOT_IN_ROWS = /\b(?:content|languageid|locale)\s*=/i;
+
+/** A row of `sqlite_schema`. */
+interface Definition {
+  readonly type: string;
+  /** The table or view that it belongs to. */
+  readonly table: string;
+  readonly sql: string;
+}
 
 /** Yields the statements that make the tables anew, in the form of sqlite3's dumps; of all tables if `like` is null. */
 export async function* dumpLines(query: Query, like: RegExp | null): AsyncGenerator<string, undefined> {
-  const tables = (await tablesOf(query)).filter(({ name }) => like === null || like.test(name));
-  if (like !== null && tables.length === 0) {
+  const names = (await tableNamesOf(query)).filter((name) => like === null || like.test(name));
+  if (like !== null && names.length === 0) {
     throw new BaristaError('ERR_OPTION', 'there is no such table', { advice: 'Type: .tables' });
   }
-  const { rows: made } = await query(
-    `select type, tbl_name, sql from sqlite_schema where sql is not null order by type <> 'table', rowid`,
-  );
-  const isWanted = (name: SqlValue | undefined): boolean => tables.some((table) => table.name === name);
+  const { rows } = await query(`select type, tbl_name, sql from sqlite_schema where sql is not null order by rowid`);
+  const definitions = rows.map(([type, table, sql]) => ({ type: `${type}`, table: `${table}`, sql: `${sql}` }));
+  // A trigger records the name of its table as it was typed.
+  const lower = new Set(names.map((name) => name.toLowerCase()));
+  const wanted = definitions.filter(({ table }) => lower.has(table.toLowerCase()));
   yield 'PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n';
-  for (const [type, name, sql] of made) {
-    const table = tables.find((one) => one.name === name);
-    if (type !== 'table' || table === undefined) continue;
-    if (table.type === 'virtual' && CONTENTLESS.test(`${sql}`)) {
-      yield* contentlessIndex(query, table.name, `${sql}`, made);
-      continue;
-    }
-    yield `${sql};\n`;
-    yield* rowsOf(query, table);
-  }
+  for (const definition of wanted) if (definition.type === 'table') yield* tableLines(query, definition, definitions);
   if (like === null) yield* ownTables(query);
-  for (const [type, name, sql] of made) if (type !== 'table' && isWanted(name)) yield `${sql};\n`;
+  for (const { type, sql } of wanted) if (type !== 'table') yield terminated(sql);
   yield 'COMMIT;\n';
   return undefined;
 }
 
-/** Yields a full-text index as sqlite3 does: its entry in the schema, and the tables in which it is kept. */
-async function* contentlessIndex(
+async function* tableLines(
   query: Query,
-  name: string,
-  sql: string,
-  made: readonly (readonly SqlValue[])[],
+  { table, sql }: Definition,
+  all: readonly Definition[],
 ): AsyncGenerator<string> {
+  const isVirtual = /^create\s+virtual\b/i.test(sql);
+  const module = MODULE.exec(sql)?.[1]?.toLowerCase() ?? '';
+  if (DERIVED.includes(module)) return yield terminated(sql);
+  if (isVirtual && (!REBUILT.includes(module) || NOT_IN_ROWS.test(sql)))
+    return yield* storageOf(query, table, sql, all);
+  yield terminated(sql);
+  if (module === 'fts5') yield* fullTextOptions(query, table);
+  yield* rowsOf(query, table, isVirtual);
+}
+
+/**
+ * Yields a virtual table as sqlite3 does: its entry in the schema, and the shadow tables that store it. Those of a module that
+ * is not built in count as ordinary tables.
+ */
+async function* storageOf(query: Query, name: string, sql: string, all: readonly Definition[]): AsyncGenerator<string> {
   const entry = ['table', name, name, 0n, sql].map(literalOf).join(',');
   yield `PRAGMA writable_schema=ON;\nINSERT INTO sqlite_schema(type,name,tbl_name,rootpage,sql) VALUES(${entry});\n`;
-  for (const table of await tablesOf(query, SHADOWS)) {
-    if (table.name.slice(0, table.name.lastIndexOf('_')) !== name) continue;
-    const [, , create] = made.find(([type, of]) => type === 'table' && of === table.name) ?? [];
-    yield `${create};\n`;
-    yield* rowsOf(query, table);
+  const { rows } = await query(`select name from pragma_table_list where type = 'shadow'`);
+  for (const { type, table, sql: create } of all) {
+    const isOwn = type === 'table' && table.slice(0, table.lastIndexOf('_')) === name;
+    if (!isOwn || !rows.some(([shadow]) => shadow === table)) continue;
+    yield terminated(create);
+    yield* rowsOf(query, table, false);
   }
   // The schema is read again, with the entry.
   yield 'PRAGMA writable_schema=RESET;\n';
 }
 
+/** Yields the options of an FTS5 table that were set after its creation, such as `rank`. */
+async function* fullTextOptions(query: Query, name: string): AsyncGenerator<string> {
+  const { rows } = await query(`select k, v from ${nameInSql(`${name}_config`)} where k <> 'version'`);
+  const target = nameInSql(name);
+  for (const row of rows) yield `INSERT INTO ${target}(${target}, rank) VALUES(${row.map(literalOf).join(',')});\n`;
+}
+
+/** Adds the semicolon to a definition. That of a view or index may end in a comment. */
+function terminated(sql: string): string {
+  const ending = [';', '\n;', '*/;'].find((end) => splitSql(`${sql}${end}`)[0]?.isComplete === true);
+  return `${sql}${ending ?? ';'}\n`;
+}
+
 /** Yields the rows of a table, ordered by the key by which each page goes on behind the last. */
-async function* rowsOf(query: Query, { name, type, isKeyed, columns }: Table): AsyncGenerator<string> {
+async function* rowsOf(query: Query, name: string, isVirtual: boolean): AsyncGenerator<string> {
+  const { isKeyed, columns } = (await tableNamed(query, name)) as Table;
   const names = columns.map((column) => column.name);
   const rowid = ROWIDS.find((word) => !names.some((column) => column.toLowerCase() === word)) ?? 'rowid';
   const keys = isKeyed ? columns.filter(({ key }) => key > 0).sort((a, b) => a.key - b.key) : [{ name: rowid, key: 1 }];
   const key = keys.map((column) => nameInSql(column.name)).join(', ');
   const target = nameInSql(name);
   // The rowid of a virtual table is a key that others may refer to.
-  const into = type === 'virtual' ? `${target}(${[rowid, ...names].map(nameInSql).join(', ')})` : target;
+  const into = isVirtual ? `${target}(${[rowid, ...names].map(nameInSql).join(', ')})` : target;
   for (let after = ''; ; ) {
     const { rows } = await query(
       `select ${key}, ${names.map(nameInSql).join(', ')} from ${target} ${after} order by ${key} limit ${PAGE}`,
     );
     const lines = rows.map((row) => {
-      const values = type === 'virtual' ? row : row.slice(keys.length);
+      const values = isVirtual ? row : row.slice(keys.length);
       return `INSERT INTO ${into} VALUES(${values.map(literalOf).join(',')});\n`;
     });
     yield lines.join('');

@@ -1,23 +1,32 @@
 import { BaristaError } from '../../base/errors.js';
 import { formatCount } from '../client-format.js';
 import { badLine } from '../entry.js';
+import { fromText } from '../entry-text.js';
 import { type CsvRow, csvRows } from './csv.js';
+import { type DecimalMark, isNumericType, NumberReader } from './numbers.js';
 import type { TextPart } from './parts.js';
-import { literalOf, nameInSql, type Query, tablesOf } from './schema.js';
+import { literalOf, nameInSql, type Query, tableNamed } from './schema.js';
 
 export interface ImportOptions {
   readonly table: string;
   readonly separator: string | null;
   readonly skip: number;
+  /** Null: the values of the file show it. */
+  readonly decimal: DecimalMark | null;
 }
 
 /** The savepoint in which a file is imported: a transaction of its own, or a part of one that is open. */
 export const SAVEPOINT = 'barista_import';
 
+/** The characters of rows that are read ahead to find the decimal mark. */
+const LOOKAHEAD_MAX = 4 * 1024 * 1024;
+
 /** Makes statements of the rows of a CSV file. */
 export class CsvImport {
   readonly #query: Query;
   readonly #options: ImportOptions;
+  readonly #numbers: NumberReader;
+  #isCommaSeparated = true;
   #rows = 0;
   #shortRows = 0;
   #firstShort = 0;
@@ -29,14 +38,17 @@ export class CsvImport {
   constructor(query: Query, options: ImportOptions) {
     this.#query = query;
     this.#options = options;
+    this.#numbers = new NumberReader(options.decimal);
   }
 
   /** Yields the statements, each with the line of its row. */
   async *parts(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<readonly TextPart[], undefined> {
     const { table: name, separator, skip } = this.#options;
-    const table = (await tablesOf(this.#query)).find((one) => one.name.toLowerCase() === name.toLowerCase());
+    const table = await tableNamed(this.#query, name);
     const existing = table?.columns.map((column) => column.name) ?? null;
     let into: Target | null = null;
+    let held: CsvRow[] = [];
+    let heldLength = 0;
     yield [partOf(`SAVEPOINT ${SAVEPOINT};`, 1)];
     for await (const rows of csvRows(chunks, { separator, skip, columns: existing?.length ?? null })) {
       const [first, ...others] = rows;
@@ -52,11 +64,25 @@ export class CsvImport {
         }
         if (header !== null) data = others;
         const words = header === null ? '' : `(${header.map(nameInSql).join(',')})`;
-        into = { text: `INSERT INTO ${nameInSql(name)}${words} VALUES`, count: (header ?? existing ?? []).length };
+        const numeric = (header ?? existing ?? []).map((column) =>
+          isNumericType(table?.columns.find((one) => one.name === column)?.type ?? '') ? column : null,
+        );
+        into = { text: `INSERT INTO ${nameInSql(name)}${words} VALUES`, numeric };
+        this.#isCommaSeparated = first.separator === ',';
       }
-      for (const row of data) parts.push(this.#insert(row, into));
+      for (const { fields } of data)
+        for (const [at, column] of into.numeric.entries()) if (column !== null) this.#numbers.observe(fields[at] ?? '');
+      for (const row of data) held.push(row);
+      // A later row may show what a number like 1,234 means.
+      if (this.#numbers.isUndecided) heldLength += data.reduce((sum, { fields }) => sum + fields.join().length, 0);
+      if (!this.#numbers.isUndecided || heldLength > LOOKAHEAD_MAX) {
+        for (const row of held) parts.push(this.#insert(row, into));
+        held = [];
+      }
       yield parts;
     }
+    const target = into;
+    if (target !== null) yield held.map((row) => this.#insert(row, target));
     if (into === null && existing === null) {
       const advice = 'A new table needs a first line with the names of its columns.';
       throw new BaristaError('ERR_SYNTAX', 'the file is empty', { advice });
@@ -74,9 +100,10 @@ export class CsvImport {
 
   /** Says what may not be as it was meant; empty if nothing. */
   get warning(): string {
-    if (this.#shortRows === 0) return this.#doubt;
+    const doubts = `${this.#doubt}${this.#numbers.warning(!this.#isCommaSeparated)}`;
+    if (this.#shortRows === 0) return doubts;
     const rows = this.#shortRows === 1 ? 'A row has' : `${formatCount(this.#shortRows)} rows have`;
-    return `${this.#doubt}${rows} fewer values than columns, and NULL in the others: line ${this.#firstShort}${this.#shortRows === 1 ? '' : ' is the first'}\n`;
+    return `${doubts}${rows} fewer values than columns, and NULL in the others: line ${this.#firstShort}${this.#shortRows === 1 ? '' : ' is the first'}\n`;
   }
 
   /** Returns the columns that the first line names; null if it is a row. */
@@ -90,7 +117,8 @@ export class CsvImport {
     return null;
   }
 
-  #insert({ line, fields }: CsvRow, { text, count }: Target): TextPart {
+  #insert({ line, fields }: CsvRow, { text, numeric }: Target): TextPart {
+    const count = numeric.length;
     if (fields.slice(count).some((field) => field !== '')) {
       const what = `it has ${fields.length} values for ${count} ${count === 1 ? 'column' : 'columns'}`;
       const advice = 'Put a value that has the separator in quotes; leave out lines above the header with --skip N.';
@@ -98,7 +126,11 @@ export class CsvImport {
     }
     if (fields.length < count && this.#shortRows++ === 0) this.#firstShort = line;
     this.#rows++;
-    const values = Array.from({ length: count }, (_, at) => literalOf(fields[at] ?? null));
+    const values = numeric.map((column, at) => {
+      const field = fields[at];
+      if (field === undefined) return literalOf(null);
+      return literalOf(column === null ? fromText(field) : this.#numbers.read(field, column, line));
+    });
     return partOf(`${text}(${values.join(',')});`, line);
   }
 }
@@ -106,8 +138,8 @@ export class CsvImport {
 interface Target {
   /** The beginning of the statements. */
   readonly text: string;
-  /** The number of values. */
-  readonly count: number;
+  /** For each value, the name of its column if that is numeric, and otherwise null. */
+  readonly numeric: readonly (string | null)[];
 }
 
 function partOf(text: string, line: number): TextPart {
@@ -116,7 +148,7 @@ function partOf(text: string, line: number): TextPart {
 
 /** Names the columns of a new table as sqlite3 does: those that have one name get their places too. */
 function newColumns(fields: readonly string[]): readonly string[] {
-  const names = fields.map((field) => field.trim());
+  const names = fields.map((field) => fromText(field).trim());
   // Spreadsheets end lines with separators behind which nothing stands.
   while (names.length > 1 && names.at(-1) === '') names.pop();
   const lower = names.map((name) => name.toLowerCase());
@@ -128,7 +160,7 @@ function newColumns(fields: readonly string[]): readonly string[] {
 
 /** Returns the columns that the first line names, with null for a name that the table lacks. */
 function columnsNamed(fields: readonly string[], columns: readonly string[]): readonly (string | null)[] {
-  const names = fields.map((field) => field.trim().toLowerCase());
+  const names = fields.map((field) => fromText(field).trim().toLowerCase());
   while (names.length > 1 && names.at(-1) === '') names.pop();
   return names.map((name, at) => {
     const isFirst = names.indexOf(name) === at;

@@ -61,7 +61,7 @@ export async function runSql(
       throw new BaristaError('ERR_TRANSACTION', 'the text ends within a transaction', { advice });
     }
   } finally {
-    await shell.close().catch(() => undefined);
+    await shell.end().catch(() => undefined);
   }
 }
 

@@ -5,7 +5,6 @@ export type Query = (statement: string) => Promise<Pick<SqlResult, 'columns' | '
 
 export interface Table {
   readonly name: string;
-  readonly type: 'table' | 'virtual' | 'view' | 'shadow';
   /** True if the rows have no rowid. */
   readonly isKeyed: boolean;
   readonly columns: readonly Column[];
@@ -13,6 +12,8 @@ export interface Table {
 
 export interface Column {
   readonly name: string;
+  /** The declared type; empty if there is none. */
+  readonly type: string;
   /** The place in the primary key, from 1; 0 for others. */
   readonly key: number;
 }
@@ -21,25 +22,42 @@ export interface Column {
 const OWN = `from pragma_table_list as list where list.schema = 'main' and list.type <> 'shadow'
   and list.name not like 'sqlite\\_%' escape '\\'`;
 
-/** The tables in which virtual tables keep their content. */
-export const SHADOWS = `from pragma_table_list as list where list.schema = 'main' and list.type = 'shadow'`;
+/** The same with the temporary tables of the connection. */
+const VISIBLE = OWN.replace(`list.schema = 'main'`, `list.schema in ('main', 'temp')`);
+
+/** Returns the names of the tables and views. It works also if one of them is broken, such as a view of a dropped table. */
+export async function tableNamesOf(query: Query): Promise<readonly string[]> {
+  const { rows } = await query(
+    `select iif(list.schema = 'temp', 'temp.', '') || list.name as name ${VISIBLE} order by 1`,
+  );
+  return rows.map(([name]) => `${name}`);
+}
 
 /** Returns the tables and views, by their names, with the columns that can be written. */
-export async function tablesOf(query: Query, from = OWN): Promise<readonly Table[]> {
+export function tablesOf(query: Query): Promise<readonly Table[]> {
+  return tablesFrom(query, OWN);
+}
+
+/** Returns the table or view that a name means in a statement, which may be a temporary one; null if there is none. */
+export async function tableNamed(query: Query, name: string): Promise<Table | null> {
+  const first = `select * from pragma_table_list(${literalOf(name)}) order by schema <> 'temp' limit 1`;
+  const [table = null] = await tablesFrom(query, `from (${first}) as list where true`);
+  return table;
+}
+
+async function tablesFrom(query: Query, from: string): Promise<readonly Table[]> {
+  const joined = from.replace(
+    ' as list where',
+    () => ' as list, pragma_table_xinfo(list.name, list.schema) as info where',
+  );
   const { rows } = await query(
-    `select list.name, list.type, list.wr, info.name, info.pk ${from.replace(' where', ', pragma_table_xinfo(list.name) as info where')}
-     and info.hidden = 0 order by list.name, info.cid`,
+    `select list.name, list.wr, info.name, info.pk, info.type ${joined} and info.hidden = 0 order by list.name, info.cid`,
   );
   const tables = new Map<string, Table & { readonly columns: Column[] }>();
-  for (const [name, type, isKeyed, column, key] of rows) {
-    const table = tables.get(`${name}`) ?? {
-      name: `${name}`,
-      type: type as Table['type'],
-      isKeyed: isKeyed === 1n,
-      columns: [],
-    };
+  for (const [name, isKeyed, column, key, type] of rows) {
+    const table = tables.get(`${name}`) ?? { name: `${name}`, isKeyed: isKeyed === 1n, columns: [] };
     tables.set(table.name, table);
-    table.columns.push({ name: `${column}`, key: Number(key) });
+    table.columns.push({ name: `${column}`, type: `${type}`, key: Number(key) });
   }
   return [...tables.values()];
 }

@@ -11,8 +11,9 @@ import { importCsv, runText, type Source } from './file.js';
 import { KeptTransaction } from './kept-transaction.js';
 import { onCopy } from './local-copy.js';
 import { type Form, formOf, type Mode, modeNamed } from './modes.js';
+import type { DecimalMark } from './numbers.js';
 import { Output } from './output.js';
-import { indexesOf, type Query, schemaOf, tablesOf } from './schema.js';
+import { indexesOf, type Query, schemaOf, tableNamesOf } from './schema.js';
 
 export interface ShellOptions {
   readonly group: Pick<Group, 'sql' | 'databases'>;
@@ -31,6 +32,7 @@ export interface ShellOptions {
 
 /** The options of `.import`, which may stand before the words and behind them. */
 const SKIP = /(?<!\S)--?skip\s+(\d+)(?!\S)/;
+const DECIMAL = /(?<!\S)--?decimal[\s=]+(\S+)/;
 const CSV = /(?<!\S)--?csv(?!\S)/;
 
 /** Carries out statements and commands, and prints what they answer. */
@@ -119,13 +121,18 @@ export class SqlShell {
     return this.#connection.close();
   }
 
+  /** Does the same, and frees the temporary objects. */
+  end(): Promise<void> {
+    return this.#connection.end();
+  }
+
   async #carryOut(name: Exclude<CommandName, '.quit' | '.exit'>, word: string): Promise<void> {
     const { database, group, timeoutMs, open } = this.#options;
     const { signal } = this.#ending;
     switch (name) {
       case '.tables': {
         const like = word === '' ? /./ : likeness(word);
-        const names = (await tablesOf(this.query)).map((table) => table.name).filter((one) => like.test(one));
+        const names = (await tableNamesOf(this.query)).filter((one) => like.test(one));
         return this.#print(names.map((one) => `${printable(one)}\n`).join(''));
       }
       case '.schema':
@@ -205,7 +212,7 @@ export class SqlShell {
   async #import(words: string): Promise<void> {
     const { open, note, screen } = this.#options;
     const skip = Number(SKIP.exec(words)?.[1] ?? 0);
-    const rest = words.replace(SKIP, '').replace(CSV, '').trim();
+    const rest = words.replace(SKIP, '').replace(DECIMAL, '').replace(CSV, '').trim();
     // The last word is the table, since names of files have spaces more often.
     const [, path, table] = /^(-|[^-].*)\s+("[^"]+"|'[^']+'|[^\s'"]+)$/.exec(rest) ?? [];
     if (path === undefined || table === undefined) throw lacking('.import', 'FILE TABLE');
@@ -214,6 +221,7 @@ export class SqlShell {
       table: unquoted(table),
       separator,
       skip,
+      decimal: decimalMarkOf(DECIMAL.exec(words)?.[1]),
     });
     if (screen.width !== null) note(rows.outcome);
     note(rows.warning);
@@ -258,6 +266,15 @@ function given(command: string, word: string, what: string): string {
 /** Returns the file that a command names. A tilde is the home folder, as in other shells. */
 function pathIn(command: string, word: string): string {
   return given(command, word, 'FILE').replace(/^~(?=\/)/, homedir);
+}
+
+function decimalMarkOf(word: string | undefined): DecimalMark | null {
+  if (word === undefined) return null;
+  if (['comma', ','].includes(unquoted(word))) return ',';
+  if (['point', 'dot', '.'].includes(unquoted(word))) return '.';
+  throw new BaristaError('ERR_OPTION', `--decimal takes comma or point, not ${word}`, {
+    advice: 'Type: .import --decimal comma FILE TABLE',
+  });
 }
 
 function isOn(command: string, word: string): boolean {

@@ -25,7 +25,7 @@ export async function restoreGroup(bundle: Bundle, group: BackedUpGroup, dataDir
     new FileGroupDisk(dataDir, SILENT_LOG).begin(identity, records, done),
   );
   await promised<void>((done) => storage.close(done));
-  const folders = new DatabaseFolders(join(dataDir, GROUP_FOLDER, 'sql'));
+  const folders = new DatabaseFolders(join(dataDir, GROUP_FOLDER, 'sql'), SILENT_LOG);
   for (const [database, section] of databases) {
     const path = folders.fileOf(database);
     await extractSection(bundle, section, path);

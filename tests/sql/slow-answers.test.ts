@@ -103,6 +103,21 @@ test('a request that is sent again while the group has yet to agree counts once'
   expect((await write(request('select count(*) from t'))).rows).toEqual([[1]]);
 });
 
+test('a delayed statement of a transaction is not executed once its client has moved on', async () => {
+  await agreed(request('create table t(v)'));
+  const begin = request('', { kind: 'begin' });
+  await write(begin);
+  const transaction = begin.clientTime;
+  const delayed = request('insert into t values (1)', { transaction });
+  const count = (more) => write(request('select count(*) from t', { transaction, ...more }));
+  await count({ answered: delayed.clientTime + 1 });
+  await expect(write(delayed)).rejects.toMatchObject({ code: 'ERR_OUTCOME' });
+  // The retried commit of another client says nothing about this transaction.
+  const other = { client: 'ben', kind: 'commit', transaction: 1, isAgain: true, answered: 1e6, budgetMs: 50 };
+  await write(request('', other)).catch(() => undefined);
+  expect((await count()).rows).toEqual([[0]]);
+});
+
 test('a commit that is sent again finds the first one', async () => {
   await agreed(request('create table t(v)'));
   const begin = request('', { kind: 'begin' });

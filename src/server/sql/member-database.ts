@@ -294,7 +294,11 @@ export class MemberDatabase {
     // A commit is under way for some time after the transaction has ended here.
     const isKnown = transaction === 0 || this.#isOpen(request) || this.#calls.has(request) || isCommitAgain(request);
     if (!isKnown) return done(fail(noTransaction()));
-    if (this.#transaction !== null && transaction !== 0) {
+    if (this.#transaction !== null && this.#isOpen(request)) {
+      // A delayed duplicate of a statement that the client has finished with. Its result may have been discarded.
+      if (request.clientTime < this.#transaction.answered) {
+        return done(fail(new BaristaError('ERR_OUTCOME', 'the client no longer waits for this statement')));
+      }
       this.#transaction.heard = this.#now;
       this.#transaction.answered = Math.max(this.#transaction.answered, request.answered);
     }

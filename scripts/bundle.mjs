@@ -32,8 +32,16 @@ if (isDue) {
     logLevel: 'warning',
   };
   const split = { ...options, chunkNames: '[name]-[hash]', splitting: true };
-  // What programs import: both parts share their classes.
-  await build({ ...split, entryPoints: { library: 'src/server/library.ts', client: 'src/client/library.ts' } });
+  // What programs import: all parts share their classes.
+  await build({
+    ...split,
+    entryPoints: {
+      library: 'src/server/library.ts',
+      client: 'src/client/library.ts',
+      kysely: 'src/orm/kysely.ts',
+      drizzle: 'src/orm/drizzle.ts',
+    },
+  });
   // Programs, which find each other by their names in this folder.
   await build({
     ...split,

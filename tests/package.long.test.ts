@@ -13,6 +13,7 @@ import { npmEnvironment } from './npm-environment.js';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 const TIMEOUT_MS = 180_000;
+const ORMS = ['kysely', 'drizzle-orm'];
 
 async function run(cwd: string, program: string, ...args: readonly string[]): Promise<string> {
   try {
@@ -81,6 +82,24 @@ describe('the package', () => {
     );
     await run(project, process.execPath, join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', project);
 
+    // The ORMs are optional: nothing above needed them.
+    expect(readdirSync(join(project, 'node_modules')).filter((name) => ORMS.includes(name))).toEqual([]);
+    const orms = ORMS.map((name) => {
+      const { version } = JSON.parse(readFileSync(join(ROOT, 'node_modules', name, 'package.json'), 'utf8'));
+      return `${name}@${version}`;
+    });
+    await run(project, 'npm', 'install', '--no-audit', '--no-fund', '--prefer-offline', '--loglevel=error', ...orms);
+    const page = readPage('orms');
+    writeFileSync(join(project, 'orms.js'), page.program);
+    expect((await run(project, process.execPath, 'orms.js')).trimEnd().split('\n')).toEqual(page.prints);
+    writeFileSync(join(project, 'orms.ts'), USING_ORMS);
+    // Drizzle's own declarations refer to the drivers of other databases.
+    writeFileSync(
+      join(project, 'tsconfig.json'),
+      JSON.stringify({ compilerOptions: { ...compilerOptions, skipLibCheck: true }, files: ['orms.ts'] }),
+    );
+    await run(project, process.execPath, join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', project);
+
     const bin = join(project, 'node_modules/.bin/barista');
     expect(await run(project, bin, '--version')).toContain(
       JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')).version,
@@ -91,7 +110,7 @@ describe('the package', () => {
 /** What only the types see, on Node 20. */
 const USING = `
 import { type AcceptedWrite, binary, json, openReplica, type Session } from 'barista';
-import { connect } from 'barista/client';
+import { connect, Election, type Lease, Lock } from 'barista/client';
 
 async function work(session: Session): Promise<AcceptedWrite | null> {
   const write = await session.put('k', 'v', { timeoutMs: 100, signal: AbortSignal.timeout(100) });
@@ -144,6 +163,40 @@ await session.collection('name/').put('1', count);
 // @ts-expect-error: a type needs a codec
 session.collection<Order>('order/');
 for await (const { key, value } of orders.scan()) members.includes(key + value.drink);
+
+await using lease: Lease = await new Lock(client.group, '/locks/printer').acquire({ timeoutMs: 100 });
+await client.group.tree.batch([lease.guard]);
+const election = new Election(client.group, '/leader', { codec: json<Order>() });
+(await election.leader())?.value.drink.trim();
+// @ts-expect-error: not an order
+await election.campaign('tea');
+`;
+
+const USING_ORMS = `
+import { connect } from 'barista/client';
+import { type BaristaDatabase, drizzle, migrate, stream } from 'barista/drizzle';
+import { BaristaDialect } from 'barista/kysely';
+import { integer, sqliteTable, text } from 'drizzle-orm/sqlite-core';
+import { Kysely } from 'kysely';
+
+const database = (await connect({ endpoints: ['127.0.0.1:7070'] })).group.sql('shop');
+const kysely = new Kysely<{ orders: { what: string } }>({ dialect: new BaristaDialect({ database, read: 'here' }) });
+(await kysely.selectFrom('orders').selectAll().executeTakeFirstOrThrow()).what.trim();
+// @ts-expect-error: a database is no file name
+new BaristaDialect({ database: 'shop.db' });
+
+const orders = sqliteTable('orders', { id: integer().primaryKey(), what: text().notNull() });
+const db: BaristaDatabase<{ orders: typeof orders }> = drizzle(database, { schema: { orders }, timeoutMs: 100 });
+await migrate(db, { migrationsFolder: 'drizzle' });
+const { changes } = await db.transaction(async (tx) => await tx.insert(orders).values({ what: 'tea' }));
+const [, rows] = await db.batch([db.delete(orders), db.query.orders.findMany()]);
+rows[changes]?.what.trim();
+for await (const { what } of stream(db.query.orders.findMany())) what.trim();
+for await (const row of stream(db.select({ id: orders.id }).from(orders).limit(1))) {
+  row.id.toFixed();
+  // @ts-expect-error: it was not selected
+  row.what;
+}
 `;
 
 /** A file of the package and all that it imports, and they in turn; what is not of the package by its name. */

@@ -26,6 +26,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   'src/gateways/barista-sql': ['src/base', 'src/rpc'],
   'src/gateways/resqlite': ['src/base', 'src/machine', 'src/rpc', 'src/session'],
   'src/session': ['src/base', 'src/bayou', 'src/machine', 'src/group'],
+  'src/orm': ['src/base', 'src/machine', 'src/session'],
   'src/bundle': ['src/base', 'src/bayou', 'src/machine', 'src/rpc', 'src/session', 'src/tls'],
   'src/sql': ['src/base', 'src/machine', 'src/storage'],
   'src/server': [

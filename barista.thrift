@@ -1387,6 +1387,16 @@ struct WriteNode {
   3: optional i64 version
 }
 
+/** Puts a key that the group removes after a time. A later write replaces or clears the time to live. */
+struct ExpiringKey {
+  1: required string path
+  2: required binary value
+  /** As in WriteNode. */
+  3: optional i64 version
+  /** The time to live in milliseconds, at least 1. The key never expires earlier. */
+  4: required i64 ttlMs
+}
+
 struct RemoveNode {
   1: required string path
   2: optional i64 version
@@ -1406,6 +1416,8 @@ union NodeChange {
   3: WriteNode put
   4: RemoveNode remove
   5: CheckNode check
+  /** Only in the space KEYS, and only after all members were upgraded to 0.2.0 (else ERR_GROUP or ERR_PROTOCOL). */
+  6: ExpiringKey putExpiring
 }
 
 /** All changes take effect, or none does. */
@@ -1494,6 +1506,22 @@ struct NodeRequest {
   4: required i32 budgetMs
   /** Leaves out the names of the children. */
   5: optional bool alone
+  /** Lists only the names after this one. Members before 0.2.0 ignore this field and the next two. */
+  6: optional string after
+  /** The most names in the reply, which may have fewer. Absent: all names, or ERR_FRAME_TOO_LARGE. */
+  7: optional i32 limit
+  /** Also returns the listed nodes. */
+  8: optional bool withValues
+}
+
+/** A listed node. The fields are those of NodeReply. */
+struct ListedNode {
+  1: required binary value
+  2: required i64 version
+  3: required i64 created
+  4: required i64 changed
+  5: optional string session
+  6: optional i64 ttlMs
 }
 
 struct NodeReply {
@@ -1509,6 +1537,12 @@ struct NodeReply {
   6: optional string session
   /** The names of its children, ascending; with the space KEYS, the keys that begin with the path. */
   7: required list<string> children
+  /** The remaining time to live in milliseconds. Absent: the node does not expire. */
+  8: optional i64 ttlMs
+  /** True if more names follow: send the last child as `after`. */
+  9: optional bool more
+  /** With `withValues`: one for each child. */
+  10: optional list<ListedNode> nodes
 }
 
 struct WatchNodesRequest {
@@ -1520,6 +1554,11 @@ struct WatchNodesRequest {
   4: required i64 after
   /** Milliseconds to wait for the first change. */
   5: required i32 budgetMs
+  /**
+   * The `skip` of the last reply, or 0: allows replies that end within the events of one log entry. Absent: an entry whose
+   * events do not fit one reply is reported as `missed`.
+   */
+  6: optional i32 skip
 }
 
 struct NodeEvent {
@@ -1535,6 +1574,8 @@ struct WatchNodesReply {
   2: required i64 upTo
   /** The member no longer has all changes after that place: read the nodes, and go on from `upTo`. */
   3: required bool missed
+  /** Set if the reply ends within the entry after `upTo`. Send it with the next request. */
+  4: optional i32 skip
 }
 
 service Tree {

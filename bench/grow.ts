@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, connect } from '../src/client/library.js';
+import { besideNodes, putBesideSessions, putBesideWatches } from './grow-group.js';
 import { KEY_BYTES } from './load.js';
 import { type Row, report } from './measure.js';
 import { bytesOnDisk, freshPath } from './scratch.js';
@@ -188,4 +189,11 @@ for (const valueBytes of [100, 1_000, 4_096, 10_000, 100_000]) {
   const measure = `disk for each byte, values of ${valueBytes} B, while written twice and at the end`;
   rows.push({ measure, barista: most.toFixed(2), beside: atEnd.toFixed(2), ratio: (most / atEnd).toFixed(2) });
 }
+
+row('group: a put beside 0 and 1,000 idle watches', await putBesideWatches(0), await putBesideWatches(1_000), 'µs');
+row('group: a put beside 0 and 20,000 sessions', await putBesideSessions(0), await putBesideSessions(20_000), 'µs');
+const [sparse, dense] = [await besideNodes(10_000), await besideNodes(100_000)];
+row('group: keys.list of one key beside 10,000 and 100,000 others', sparse.keys, dense.keys, 'µs');
+row('  a page of 10 of as many children', sparse.children, dense.children, 'µs');
+row('  a session with one node, from open to close', sparse.session, dense.session, 'µs');
 report('grow', rows);

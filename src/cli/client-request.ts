@@ -43,6 +43,15 @@ export interface TreeTask {
   readonly json: boolean;
 }
 
+/** Reads or changes the keys of a group. `path` is a key or a prefix. */
+export interface GroupKeysTask extends Pick<TreeTask, 'path' | 'value' | 'version' | 'isHere' | 'json'> {
+  readonly kind: 'group-keys';
+  readonly deed: 'put' | 'get' | 'list' | 'delete' | 'watch';
+  /** Null: the key does not expire. */
+  readonly ttlMs: number | null;
+  readonly hasValues: boolean;
+}
+
 /** Carries out SQL. */
 export interface SqlTask {
   readonly kind: 'sql';
@@ -129,6 +138,7 @@ export type ClientTask =
       readonly json: boolean;
     }
   | TreeTask
+  | GroupKeysTask
   | SqlTask
   | { readonly kind: 'store'; readonly json: boolean }
   | { readonly kind: 'log' }

@@ -139,6 +139,11 @@ async function runTask(request: ClientRequest): Promise<number> {
       for await (const output of treeOutput(request, task, valueFrom)) await show(output);
       return 0;
     }
+    case 'group-keys': {
+      const { groupKeysOutput } = await import('./group-keys-run.js');
+      for await (const output of groupKeysOutput(request, task, valueFrom)) await show(output);
+      return 0;
+    }
     case 'sql': {
       const { runSql } = await import('./sql/run.js');
       await runSql(request, task, show);

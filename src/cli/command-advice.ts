@@ -119,9 +119,9 @@ function doubt(task: ClientTask, at: ClientRequest['at'], error: BaristaError): 
       : 'start a replica there.';
     return `Nothing was done. Check the address, or ${start}`;
   }
-  if (task.kind === 'tree') {
-    const change = ['create', 'set', 'remove'].includes(task.deed);
-    const look = `The change may stand all the same: look with \`barista tree get ${quoted(task.path)}\`.`;
+  if (task.kind === 'tree' || task.kind === 'group-keys') {
+    const change = ['create', 'set', 'remove', 'put', 'delete'].includes(task.deed);
+    const look = `The change may stand all the same: look with \`barista ${task.kind} get ${quoted(task.path)}\`.`;
     return `\`barista group status\` says whom the group waits for.${change ? ` ${look}` : ''}`;
   }
   const first =

@@ -5,6 +5,7 @@ import { BaristaError } from '../base/errors.js';
 import { addCommand, onAction, PRINTING_HELP, type Run } from './client-command.js';
 import type { TreeTask } from './client-request.js';
 import { refuseIdleOptions } from './deeds.js';
+import { addGroupKeysCommand } from './group-keys-command.js';
 import { count, oneOf, singleAddress } from './option-values.js';
 
 const GROUP_DEEDS = ['found', 'status', 'add', 'remove', 'replace', 'lead', 'rescue'] as const;
@@ -53,7 +54,7 @@ Examples:
   barista tree set /config/color blue --if-version 1 --at 127.0.0.1:7070
   barista tree create /jobs/backup --while './backup.sh' --at 127.0.0.1:7070`;
 
-/** Adds the commands for groups, and for the tree that a group holds. */
+/** Adds the commands for groups, and for the tree and the keys that a group holds. */
 export function addGroupCommands(program: Command, run: Run): void {
   const group = addCommand(program, 'group', 'each', [30_000, '30s'])
     .summary('begin a group, and change its members')
@@ -140,4 +141,6 @@ export function addGroupCommands(program: Command, run: Run): void {
       json: options['json'] === true,
     };
   });
+
+  addGroupKeysCommand(program, run);
 }

@@ -52,12 +52,12 @@ function eventLine({ version, path }: GroupEvent<Uint8Array>): string {
   return `${version} ${path}`;
 }
 
-function eventJson({ path, value, version, index }: GroupEvent<Uint8Array>): string {
+export function eventJson({ path, value, version, index }: GroupEvent<Uint8Array>): string {
   return JSON.stringify({ path, value: value === undefined ? null : jsonValue(value), version, index });
 }
 
-function jsonOf({ path, value, version, created, changed, session }: GroupNode<Uint8Array>): unknown {
-  return { path, value: jsonValue(value), version, created, changed, session };
+export function jsonOf({ path, value, version, created, changed, session, ttlMs }: GroupNode<Uint8Array>): unknown {
+  return { path, value: jsonValue(value), version, created, changed, session, ttlMs };
 }
 
 function jsonValue(value: Uint8Array): unknown {

@@ -445,7 +445,7 @@ export class Member {
 
   #extend(entries: readonly Entry[]): void {
     this.#log.append(entries);
-    this.#entries.push(...entries);
+    for (const entry of entries) this.#entries.push(entry);
   }
 
   /** Takes entries that stand behind a position which is in the log. */
@@ -480,7 +480,7 @@ export class Member {
   #follow(epoch: number, leader: MemberNumber | null): void {
     if (epoch > this.epoch) this.#enter({ epoch, supports: null });
     if (this.isLeader) {
-      this.#lostReads.push(...this.#newReads, ...this.#waitingReads.flatMap(({ reads }) => reads));
+      this.#lostReads = [...this.#lostReads, ...this.#newReads, ...this.#waitingReads.flatMap(({ reads }) => reads)];
       this.#newReads = [];
       this.#waitingReads = [];
       this.#followers = null;
@@ -756,7 +756,7 @@ export class Member {
       const { round, index, reads } = next;
       if (!this.#isMajority((number) => followers.roundOf(number) >= round)) return;
       this.#waitingReads.shift();
-      this.#reads.push(...reads.map((read) => ({ read, index })));
+      for (const read of reads) this.#reads.push({ read, index });
     }
   }
 

@@ -4,7 +4,7 @@ import { type Done, fail } from '../base/outcome.js';
 import type { Principal } from '../base/principal.js';
 import type { MemberNumber, Part } from '../consensus/entry.js';
 import type { OrderName } from '../consensus/order.js';
-import type { Action, Space } from '../machine/group-codec.js';
+import type { ClientAction, Space } from '../machine/group-codec.js';
 import type { Answer } from '../machine/group-state.js';
 import type { Node } from '../machine/nodes.js';
 import type { SqlSessionCall } from '../machine/sql-values.js';
@@ -15,9 +15,12 @@ export interface AgreeRequest {
   readonly client: string;
   readonly clientTime: number;
   readonly answered: number;
-  readonly action: Action;
+  readonly action: ClientAction;
   readonly budgetMs: number;
 }
+
+/** The most names in one reply. */
+export const NAMES_MAX = 1_000_000;
 
 export interface NodeRequest {
   readonly space: Space;
@@ -29,18 +32,36 @@ export interface NodeRequest {
   readonly at: 'current' | 'leader' | 'here';
   /** True to leave out the children, which take time to name. */
   readonly isAlone?: boolean;
+  /** Lists only the names after this one. */
+  readonly after?: string;
+  /** The most names in the reply, which may have fewer. Absent: all names, or an error if they do not fit one reply. */
+  readonly limit?: number;
+  /** True to get the listed nodes too. */
+  readonly hasValues?: boolean;
   readonly budgetMs: number;
+}
+
+/** A node as a client reads it. */
+export interface ReadNode extends Node {
+  /** The remaining time to live in milliseconds; absent: the node does not expire. */
+  readonly ttlMs?: number;
 }
 
 export interface NodeReply {
   /** The index up to which the answer holds. A watch may go on from there. */
   readonly index: number;
-  readonly node: Node | null;
+  readonly node: ReadNode | null;
   readonly children: readonly string[];
+  /** True if more names follow the last child. */
+  readonly hasMore?: boolean;
+  /** With `hasValues`, one node for each child. A member of version 1 leaves it out, and ignores `after` and `limit`. */
+  readonly nodes?: readonly ReadNode[];
 }
 
 export interface WatchNodesRequest extends WatchedNodes {
   readonly after: number;
+  /** The `skip` of the last reply, or 0. Absent: the client cannot resume within an entry. */
+  readonly skip?: number;
   readonly budgetMs: number;
 }
 

@@ -9,15 +9,19 @@ import type { Entry, MemberEntry, MemberNumber, Members, Position, SnapshotHead 
 import { type GroupRecords, MEMBER_LIMITS, Member, type MemberLimits } from '../consensus/member.js';
 import type { Message, Piece } from '../consensus/message.js';
 import { type Order, RAFT } from '../consensus/order.js';
-import { encodeCommand, type Space } from '../machine/group-codec.js';
+import { GROUP_VERSION, type Space, versionOfCommand } from '../machine/group-codec.js';
 import { type Answer, GroupState, type IndexedEvent } from '../machine/group-state.js';
-import type { Nodes } from '../machine/nodes.js';
+import type { ReadableNodes } from '../machine/nodes.js';
 import { decodeSqlCommit, encodeSqlCommit, isSqlCommit, type SqlCommit } from '../machine/sql-commit.js';
 import type { SqlState } from '../machine/sql-state.js';
 import type { NodeReply, NodeRequest, SqlReply, SqlRequest } from './calls.js';
-import { EventHistory, type Events, type WatchedNodes } from './events.js';
+import type { Events, WatchedNodes } from './events.js';
+import { KeyExpiry } from './key-expiry.js';
+import { readNodes } from './node-reads.js';
 import type { GroupDatabases, GroupPeers, GroupStorage, SqlAnswering } from './ports.js';
 import { RunningClock } from './running-clock.js';
+import { SessionTimers } from './session-timers.js';
+import { WatchRegistry } from './watch-registry.js';
 
 export interface GroupLimits extends MemberLimits {
   /** The log is cut once this many entries, or bytes of commands, stand behind the last snapshot. */
@@ -25,7 +29,7 @@ export interface GroupLimits extends MemberLimits {
   readonly bytesKept: number;
   /** The most bytes of a piece of a snapshot. */
   readonly pieceBytes: number;
-  /** The most commands and reads that wait for the group at one member. */
+  /** The most commands that wait for the group at one member. */
   readonly waitingMax: number;
   /** The milliseconds after which a member that prepares a copy of a database must show that it is there. */
   readonly silenceMs: number;
@@ -39,6 +43,9 @@ export const GROUP_LIMITS: GroupLimits = {
   waitingMax: 10_000,
   silenceMs: 5_000,
 };
+
+/** Reads are cheaper than commands, so this many times as many may wait. */
+const READS_PER_COMMAND = 10;
 
 /** About what an entry takes beside its command. */
 const ENTRY_BYTES = 100;
@@ -94,8 +101,12 @@ export class GroupHost {
   readonly #parts: Omit<GroupHostParts, 'found'>;
   readonly #limits: GroupLimits;
   readonly #member: Member;
-  readonly #state = new GroupState();
-  #events: EventHistory;
+  readonly #state: GroupState = new GroupState((client) => this.#sessions.update(client, this.#parts.clock.now()));
+  readonly #sessions = new SessionTimers(() => this.#state.sessions());
+  readonly #expiry = new KeyExpiry(this.#state);
+  readonly #watches: WatchRegistry;
+  /** The highest version of the commands that this member's log has held. */
+  #logVersion = 1;
   #applied: number;
   /** The snapshot that other members are brought. */
   #snapshot: Pick<GroupRecords, 'snapshot' | 'data'>;
@@ -123,9 +134,6 @@ export class GroupHost {
   #lacksData = false;
   /** Commands that the leader carries out for clients of this member. */
   #passedOn = 0;
-  #watching: { readonly after: number; readonly watched: WatchedNodes; readonly done: Done<Events> }[] = [];
-  /** For a leader: when each session was last heard. */
-  #heard = new Map<string, { readonly at: number; readonly opened: number; readonly isEnding: boolean }>();
   #wasLeader = false;
   /** When each flush under way began. */
   readonly #flushing: number[] = [];
@@ -146,7 +154,8 @@ export class GroupHost {
     this.#appliedEpoch = found.snapshot.epoch;
     this.#restore(found.snapshot, found.data);
     parts.databases?.restore(this.#state.sql.databases(), this.#applied);
-    this.#events = new EventHistory(this.#applied);
+    this.#watches = new WatchRegistry(this.#applied, clock);
+    this.#noteVersions(found.entries);
     this.#member = new Member({ self, order, random, limits, ...found, applied: this.#applied, now: clock.now() });
     this.#tick();
   }
@@ -186,13 +195,24 @@ export class GroupHost {
   }
 
   /** The nodes as this member has them. `confirm` tells when they are current. */
-  nodes(space: Space): Pick<Nodes, 'get' | 'list' | 'entries' | 'size'> {
+  nodes(space: Space): ReadableNodes {
     return this.#state.nodes(space);
   }
 
   /** Encodes the state machine as it is at this call, in short steps. */
   encodeState(): Generator<void, Uint8Array, void> {
     return this.#state.encode();
+  }
+
+  /** Reads from this member's state. */
+  read(request: NodeRequest): Outcome<NodeReply> {
+    const clock = this.#expiry.clockAt(this.#parts.clock.now());
+    return readNodes(this.nodes(request.space), request, this.#applied, clock);
+  }
+
+  /** The version that a member must read to receive this member's log and snapshot. */
+  get requiredVersion(): number {
+    return Math.max(this.#logVersion, this.#state.version);
   }
 
   /** All that the group remembers of its SQL databases, as this member has it. */
@@ -234,7 +254,7 @@ export class GroupHost {
     this.#giveUp(error);
     for (const [read] of this.#reads.entries()) this.#readDone(read, null);
     for (const { done } of this.#waiting.splice(0)) done(fail(error));
-    for (const { done } of this.#watching.splice(0)) done(fail(error));
+    this.#watches.close(error);
   }
 
   /**
@@ -252,7 +272,7 @@ export class GroupHost {
   /** Takes messages of another member. */
   told(from: MemberNumber, messages: readonly Message[]): void {
     this.#step((now) => {
-      this.#member.isWaiting = this.#passedOn + this.#waiting.length + this.#watching.length > 0;
+      this.#member.isWaiting = this.#passedOn + this.#waiting.length > 0 || this.#watches.hasWaiters;
       for (const message of messages) this.#member.receive(from, message, now);
     });
   }
@@ -298,31 +318,17 @@ export class GroupHost {
       // A leader that was deposed and has not heard of it may take for open what the next one has ended.
       this.#confirmHere((confirmed) => {
         if (!confirmed.ok) return answered(confirmed);
-        const session = this.#state.sessions().get(client);
-        if (session === undefined) {
+        if (!this.#state.hasSession(client)) {
           return answered(fail(new BaristaError('ERR_SESSION', 'the group has ended the session')));
         }
-        const heard = this.#heard.get(client);
-        // The entry that ends it is on its way.
-        if (heard?.opened === session.opened && heard.isEnding) return answered(fail(NO_LEADER));
-        this.#heard.set(client, { at: this.#parts.clock.now(), opened: session.opened, isEnding: false });
-        answered(succeed(undefined));
+        answered(this.#sessions.keep(client, this.#parts.clock.now()) ? succeed(undefined) : fail(NO_LEADER));
       });
     });
   }
 
   /** Answers with the events after an index, once there are some. Returns a function that ends the watch. */
-  watch(after: number, watched: WatchedNodes, done: Done<Events>): Cancel {
-    const events = this.#events.after(after, watched);
-    if (events !== null) {
-      done(succeed(events));
-      return () => undefined;
-    }
-    const watch = { after, watched, done };
-    this.#watching.push(watch);
-    return () => {
-      this.#watching = this.#watching.filter((other) => other !== watch);
-    };
+  watch(after: number, watched: WatchedNodes, done: Done<Events>, skip?: number): Cancel {
+    return this.#watches.watch(after, skip, watched, done);
   }
 
   /** Changes the members. Null if this member does not lead, or another change is under way. */
@@ -369,10 +375,10 @@ export class GroupHost {
     });
   }
 
-  /** Has the leader answer a read: this member with `here`, or another one. */
-  readAtLeader(request: NodeRequest, here: () => NodeReply, done: Done<NodeReply>): void {
+  /** Has the leader answer a read: this member, or another one. */
+  readAtLeader(request: NodeRequest, done: Done<NodeReply>): void {
     this.#tryAgain(request.budgetMs, done, (leftMs, answered) => {
-      if (this.#member.isSettled) return answered(succeed(here()));
+      if (this.#member.isSettled) return answered(this.read(request));
       const budgetMs = Math.min(leftMs, LEADER_MS);
       this.#atLeader(answered, (leader) => this.#parts.peers.read(leader, { ...request, budgetMs }, answered));
     });
@@ -382,7 +388,24 @@ export class GroupHost {
     if (this.#proposed.size >= this.#limits.waitingMax) {
       return done(fail(new BaristaError('ERR_OVERLOADED', `${this.#proposed.size} commands wait for the group`)));
     }
-    this.#put(command, done);
+    if (versionOfCommand(command) === 1) return this.#put(command, done);
+    // The group clock is known only after all entries of earlier leaders are applied.
+    if (this.#ledIn !== this.#member.epoch) return done(fail(NO_LEADER));
+    if (!this.#mayUpgrade()) return done(fail(notUpgraded()));
+    this.#put(this.#expiry.stamp(command, this.#parts.clock.now()), done);
+  }
+
+  /** True if commands of the newest version may enter the log. */
+  #mayUpgrade(): boolean {
+    const reads = (number: MemberNumber): boolean =>
+      number === this.self || (this.#parts.peers.versionOf(number) ?? 1) >= GROUP_VERSION;
+    return this.#state.version === GROUP_VERSION || [...this.members.keys()].every(reads);
+  }
+
+  #noteVersions(entries: readonly Entry[]): void {
+    for (const { command } of entries) {
+      if (command !== null) this.#logVersion = Math.max(this.#logVersion, versionOfCommand(command));
+    }
   }
 
   #put(command: Uint8Array, done: Done<Answer>): void {
@@ -394,6 +417,9 @@ export class GroupHost {
   }
 
   #confirmHere(done: Done<number>): void {
+    if (this.#reads.size >= READS_PER_COMMAND * this.#limits.waitingMax) {
+      return done(fail(new BaristaError('ERR_OVERLOADED', `${this.#reads.size} reads wait for the group`)));
+    }
     this.#step(() => {
       const read = ++this.#readNumber;
       if (this.#member.read(read)) this.#reads.add(read, done);
@@ -441,8 +467,9 @@ export class GroupHost {
     this.#cancelTick = this.#parts.timers.after(this.#limits.heartbeatMs / 2, () => this.#tick());
     this.#step((now) => {
       this.#member.tick(now);
-      this.#endSilentSessions(now);
+      this.#proposeTimeouts(now);
     });
+    this.#watches.sweep();
     this.#endVainWaits();
   }
 
@@ -464,6 +491,7 @@ export class GroupHost {
     this.#isWorking = true;
     for (let batch = this.#member.take(); batch !== null && this.#stopped === null; batch = this.#member.take()) {
       const { number, send, answers, pieces, agreed, reads, lostReads } = batch;
+      this.#noteVersions(batch.entries);
       this.#tell(send);
       for (const piece of pieces) this.#takePiece(piece);
       const { state } = this.#member;
@@ -487,7 +515,6 @@ export class GroupHost {
     this.#isWorking = false;
     this.#tellWhoLeads();
     if (this.#wasLeader && !this.#member.isLeader) this.#giveUp(NO_LEADER);
-    if (!this.#wasLeader && this.#member.isLeader) this.#heard = new Map();
     this.#wasLeader = this.#member.isLeader;
     this.#compact();
   }
@@ -498,6 +525,8 @@ export class GroupHost {
     const ledIn = isLeader && this.#appliedEpoch === epoch ? epoch : null;
     if (ledIn === this.#ledIn) return;
     this.#ledIn = ledIn;
+    if (ledIn !== null) this.#sessions.restart(this.#parts.clock.now());
+    this.#expiry.settle();
     this.#parts.databases?.lead(ledIn);
   }
 
@@ -533,17 +562,24 @@ export class GroupHost {
         ? this.#applySql(index, epoch, command)
         : this.#state.apply(index, command);
       events = changed;
+      if (this.#state.version > 1 && versionOfCommand(command) > 1) this.#appliedTimestamp(epoch);
       const proposed = this.#proposed.take(index);
       proposed?.done(proposed.epoch === epoch ? succeed(answer) : fail(NO_LEADER));
     }
-    this.#events.applied(index, events);
-    if (events.length > 0) this.#tellWatches();
+    this.#watches.applied(index, events);
+  }
+
+  #appliedTimestamp(epoch: number): void {
+    this.#expiry.settle();
+    if (!this.#member.isLeader || epoch !== this.#member.epoch) this.#expiry.synchronize(this.#parts.clock.now());
   }
 
   #applySql(index: number, epoch: number, command: Uint8Array): ReturnType<GroupState['apply']> {
-    const commit = decodeSqlCommit(command);
-    this.#state.sql.apply(index, commit);
-    this.#parts.databases?.apply(index, epoch, commit);
+    const commit = tryDecodeSqlCommit(command);
+    if (commit !== null) {
+      this.#state.sql.apply(index, commit);
+      this.#parts.databases?.apply(index, epoch, commit);
+    }
     return { index, result: { kind: 'changed', nodes: [] }, events: [] };
   }
 
@@ -563,15 +599,6 @@ export class GroupHost {
     for (const { done } of vain) done(fail(NO_LEADER));
   }
 
-  #tellWatches(): void {
-    for (const watch of [...this.#watching]) {
-      const events = this.#events.after(watch.after, watch.watched);
-      if (events === null) continue;
-      this.#watching = this.#watching.filter((other) => other !== watch);
-      watch.done(succeed(events));
-    }
-  }
-
   /** Answers all that wait for this member as the leader. Their commands may yet take effect, and count once. */
   #giveUp(error: BaristaError): void {
     const proposed = this.#proposed.entries();
@@ -579,20 +606,13 @@ export class GroupHost {
     for (const [, { done }] of proposed) done(fail(error));
   }
 
-  #endSilentSessions(now: number): void {
-    if (!this.#member.isSettled) return;
-    const sessions = this.#state.sessions();
-    for (const client of this.#heard.keys()) if (!sessions.has(client)) this.#heard.delete(client);
-    for (const [client, { timeoutMs, opened }] of sessions) {
-      // A new leader gives each session a full time-out, and so does a client that opens its session again.
-      const heard = this.#heard.get(client);
-      if (heard?.opened !== opened) this.#heard.set(client, { at: now, opened, isEnding: false });
-      else if (!heard.isEnding && now - heard.at > timeoutMs) {
-        const end = encodeCommand({ client, clientTime: 0, answered: opened, action: { kind: 'end' } });
-        const isEnding = this.#member.propose(end) !== null;
-        this.#heard.set(client, { ...heard, isEnding });
-      }
-    }
+  /** Proposes the entries that close timed-out sessions and remove expired keys. */
+  #proposeTimeouts(now: number): void {
+    if (this.#ledIn !== this.#member.epoch || !this.#member.takesCommands) return;
+    for (const end of this.#sessions.takeCommands(now)) this.#member.propose(end);
+    // An `expire` command also switches the state to version 2, whose limits stop its growth.
+    const expire = this.#expiry.takeCommand(now, this.#state.needsUpgrade && this.#mayUpgrade());
+    if (expire !== null) this.#member.propose(expire);
   }
 
   #tell(envelopes: readonly { readonly to: MemberNumber; readonly message: Message }[]): void {
@@ -606,7 +626,7 @@ export class GroupHost {
     }
     for (const [to, messages] of byMember) {
       const member = this.members.get(to) ?? this.#member.membersBefore.get(to) ?? this.#founders.get(to);
-      this.#parts.peers.tell(to, member ?? null, messages);
+      this.#parts.peers.tell(to, member ?? null, messages, this.requiredVersion);
     }
   }
 
@@ -621,6 +641,9 @@ export class GroupHost {
   #restore({ index }: SnapshotHead, data: Uint8Array): void {
     this.#lacksData = index > 0 && data.length === 0;
     if (data.length > 0) this.#state.restore(data);
+    const now = this.#parts.clock.now();
+    this.#sessions.restart(now);
+    this.#expiry.synchronize(now);
   }
 
   /** Takes a piece of a snapshot. With the last one the machine goes on from there. */
@@ -633,11 +656,10 @@ export class GroupHost {
     this.#restore(snapshot, data);
     this.#parts.databases?.restore(this.#state.sql.databases(), snapshot.index);
     this.#snapshot = { snapshot, data };
-    this.#events = new EventHistory(snapshot.index);
     this.#bytesSince = 0;
     this.#encoding = null;
     this.#apply({ ...snapshot, command: null, members: null });
-    this.#tellWatches();
+    this.#watches.restart(snapshot.index);
   }
 
   /** Begins a snapshot once there is about as much behind the last one as it holds, so that its cost is a part of theirs. */
@@ -695,4 +717,18 @@ export class GroupHost {
 
 function noLeader(cause?: BaristaError): BaristaError {
   return new BaristaError('ERR_NO_MAJORITY', 'the group has no leader in reach', { cause });
+}
+
+function notUpgraded(): BaristaError {
+  const message = 'expiring keys need Barista 0.2.0 or later on every member, and not all have reported that';
+  return new BaristaError('ERR_GROUP', message, { advice: 'Nothing was changed. Upgrade and start all members.' });
+}
+
+/** Returns null for a malformed commit, which every member skips. */
+function tryDecodeSqlCommit(command: Uint8Array): SqlCommit | null {
+  try {
+    return decodeSqlCommit(command);
+  } catch {
+    return null;
+  }
 }

@@ -9,6 +9,7 @@ import { decodeCommand, GROUP_VERSION } from '../machine/group-codec.js';
 import type { Answer } from '../machine/group-state.js';
 import { type AddressBook, isSameAddress } from './address-book.js';
 import type {
+  AgreeRequest,
   GroupCallName,
   GroupCalls,
   NodeReply,
@@ -97,7 +98,7 @@ export class MemberNetwork implements GroupPeers {
   }
 
   agree(leader: MemberEntry, command: Uint8Array, budgetMs: number, done: Done<Answer>): void {
-    this.call('agree', leader, { ...decodeCommand(command), budgetMs }, budgetMs, done);
+    this.call('agree', leader, { ...decodeCommand(command), budgetMs } as AgreeRequest, budgetMs, done);
   }
 
   confirm(leader: MemberEntry, budgetMs: number, done: Done<number>): void {

@@ -10,10 +10,11 @@ import type { Cancel, Clock, Timers } from '../base/time.js';
 import type { MemberEntry, MemberNumber } from '../consensus/entry.js';
 import type { GroupRecords } from '../consensus/member.js';
 import { ORDERS, type OrderName } from '../consensus/order.js';
-import { encodeCommand, GROUP_VERSION } from '../machine/group-codec.js';
+import { GROUP_VERSION } from '../machine/group-codec.js';
 import type { Answer } from '../machine/group-state.js';
 import { pathError } from '../machine/nodes.js';
 import { membersOf } from './address-book.js';
+import { admit } from './admission.js';
 import { aloneWith, membersIn } from './alone.js';
 import { BackupSource } from './backup-source.js';
 import {
@@ -496,14 +497,9 @@ export class ServedGroup implements GroupService {
   }
 
   agree({ budgetMs, ...command }: AgreeRequest, done: Done<Answer>): void {
-    const { action } = command;
-    if (action.kind === 'change' && action.space === 'tree') {
-      for (const { path } of action.changes) {
-        const wrong = pathError(path);
-        if (wrong !== null) return done(fail(wrong));
-      }
-    }
-    this.#withHost(done, (host) => host.agree(encodeCommand(command), budgetMs, done));
+    const admitted = admit(command);
+    if (!admitted.ok) return done(admitted);
+    this.#withHost(done, (host) => host.agree(admitted.value, budgetMs, done));
   }
 
   keepSession({ client, budgetMs }: { readonly client: string; readonly budgetMs: number }, done: Done<void>): void {
@@ -511,21 +507,17 @@ export class ServedGroup implements GroupService {
   }
 
   readNode(request: NodeRequest, done: Done<NodeReply>): void {
-    const { space, path, at, isAlone, budgetMs } = request;
+    const { space, path, at, budgetMs } = request;
     const wrong = space === 'tree' && path !== '/' ? pathError(path) : null;
     if (wrong !== null) return done(fail(wrong));
     this.#withData(done, (host, answered) => {
-      const read = (): NodeReply => {
-        const children = isAlone === true ? [] : host.nodes(space).list(path);
-        return { index: host.applied, node: host.nodes(space).get(path), children };
-      };
-      if (at === 'here') answered(succeed(read()));
-      else if (at === 'leader') host.readAtLeader(request, read, answered);
-      else host.confirm(budgetMs, (outcome) => answered(outcome.ok ? succeed(read()) : outcome));
+      if (at === 'here') answered(host.read(request));
+      else if (at === 'leader') host.readAtLeader(request, answered);
+      else host.confirm(budgetMs, (outcome) => answered(outcome.ok ? host.read(request) : outcome));
     });
   }
 
-  watchNodes({ after, budgetMs, ...watched }: WatchNodesRequest, done: Done<Events>): void {
+  watchNodes({ after, skip, budgetMs, ...watched }: WatchNodesRequest, done: Done<Events>): void {
     this.#withData(done, (host, answered) => {
       // A watch that has something to tell answers before `watch` returns.
       let end = (): void => undefined;
@@ -533,10 +525,15 @@ export class ServedGroup implements GroupService {
         end();
         answered(succeed({ kind: 'events', events: [], upTo: Math.max(after, host.applied) }));
       });
-      end = host.watch(after, watched, (outcome) => {
-        cancel();
-        answered(outcome);
-      });
+      end = host.watch(
+        after,
+        watched,
+        (outcome) => {
+          cancel();
+          answered(outcome);
+        },
+        skip,
+      );
     });
   }
 
@@ -572,6 +569,7 @@ export class ServedGroup implements GroupService {
         ...(order === undefined ? {} : { order }),
         version: GROUP_VERSION,
         ...(this.#dormant === null ? {} : { dormant: this.#dormant.state }),
+        ...(host === null || host.requiredVersion === 1 ? {} : { requiredVersion: host.requiredVersion }),
       }),
     );
   }

@@ -18,14 +18,21 @@ export interface ClientCommand {
 }
 
 export type Action =
-  | { readonly kind: 'change'; readonly space: Space; readonly changes: readonly NodeChange[] }
+  /** If a change has a time to live, the leader sets `now` to the group clock. */
+  | { readonly kind: 'change'; readonly space: Space; readonly changes: readonly NodeChange[]; readonly now?: number }
   /** Begins the client's session, or gives it another time-out. */
   | { readonly kind: 'open'; readonly timeoutMs: number }
   /** Ends the session of `client`, which said so, or was silent for as long as its time-out. */
-  | { readonly kind: 'end' };
+  | { readonly kind: 'end' }
+  /** Advances the group clock, and removes the keys that have expired. Only a leader proposes it. */
+  | { readonly kind: 'expire'; readonly now: number };
+
+/** The actions that a client may request. */
+export type ClientAction = Exclude<Action, { readonly kind: 'expire' }>;
 
 const SPACES: readonly Space[] = ['tree', 'keys'];
-const ACTIONS = ['change', 'open', 'end'] as const;
+/** The actions from `timed change` on need version 2. */
+const ACTIONS = ['change', 'open', 'end', 'timed change', 'expire'] as const;
 const CHANGES = ['create', 'set', 'put', 'remove', 'check'] as const;
 const FAULTS: readonly NodeFault[] = [
   'exists',
@@ -47,12 +54,14 @@ export function encodeCommand({ client, clientTime, answered, action }: ClientCo
   writer.text(client);
   writer.number(clientTime);
   writer.number(answered);
-  writer.number(ACTIONS.indexOf(action.kind));
+  const isTimed = action.kind === 'change' && action.changes.some((change) => 'ttlMs' in change);
+  writer.number(ACTIONS.indexOf(isTimed ? 'timed change' : action.kind));
+  if (isTimed || action.kind === 'expire') writer.number(action.now ?? 0);
   if (action.kind === 'open') writer.number(action.timeoutMs);
   if (action.kind === 'change') {
     writer.number(SPACES.indexOf(action.space));
     writer.number(action.changes.length);
-    for (const change of action.changes) writeChange(writer, change);
+    for (const change of action.changes) writeChange(writer, change, isTimed);
   }
   return writer.cut();
 }
@@ -63,23 +72,43 @@ export function decodeCommand(bytes: Uint8Array): ClientCommand {
   return { client, clientTime, answered, action: readAction(reader) };
 }
 
+/** The version that a member must read to apply a client's or leader's command. A malformed one is skipped by any. */
+export function versionOfCommand(bytes: Uint8Array): number {
+  // A witness has empty commands, and an SQL commit begins with 0.
+  if ((bytes[0] ?? 0) === 0) return 1;
+  try {
+    const reader = new ByteReader(bytes);
+    reader.skipText();
+    reader.number();
+    reader.number();
+    return reader.number() >= ACTIONS.indexOf('timed change') ? 2 : 1;
+  } catch {
+    return 1;
+  }
+}
+
 function readAction(reader: ByteReader): Action {
   const kind = oneOf(ACTIONS, reader.number());
   if (kind === 'end') return { kind };
   if (kind === 'open') return { kind, timeoutMs: reader.number() };
+  if (kind === 'expire') return { kind, now: reader.number() };
+  const now = kind === 'timed change' ? reader.number() : null;
   const space = oneOf(SPACES, reader.number());
-  return { kind, space, changes: readList(reader, () => readChange(reader)) };
+  const changes = readList(reader, () => readChange(reader, now !== null));
+  return now === null ? { kind: 'change', space, changes } : { kind: 'change', space, changes, now };
 }
 
-function writeChange(writer: ByteWriter, change: NodeChange): void {
+function writeChange(writer: ByteWriter, change: NodeChange, isTimed: boolean): void {
   writer.number(CHANGES.indexOf(change.kind));
   writer.text(change.path);
   if (change.kind === 'create') writer.number(Number(change.isEphemeral) + 2 * Number(change.isNumbered));
-  else writer.number(change.version === null ? 0 : change.version + 1);
+  // No node reaches either version, and 2^53 could not be read back.
+  else writer.number(change.version === null ? 0 : Math.min(change.version + 1, Number.MAX_SAFE_INTEGER));
   if ('value' in change) writer.bytes(change.value);
+  if (isTimed && change.kind === 'put') writer.number(change.ttlMs ?? 0);
 }
 
-function readChange(reader: ByteReader): NodeChange {
+function readChange(reader: ByteReader, isTimed: boolean): NodeChange {
   const kind = oneOf(CHANGES, reader.number());
   const path = reader.newText();
   const number = reader.number();
@@ -89,7 +118,9 @@ function readChange(reader: ByteReader): NodeChange {
   const version = number === 0 ? null : number - 1;
   if (kind === 'remove') return { kind, path, version };
   if (kind === 'check') return { kind, path, version: version ?? 0 };
-  return { kind, path, version, value: reader.bytes() };
+  const value = reader.bytes();
+  const ttlMs = isTimed && kind === 'put' ? reader.number() : 0;
+  return ttlMs === 0 ? { kind, path, version, value } : { kind: 'put', path, version, value, ttlMs };
 }
 
 export function writeChanged(writer: ByteWriter, result: Changed): void {
@@ -115,18 +146,21 @@ export function readChanged(reader: ByteReader): Changed {
   return { kind: 'fault', fault: oneOf(FAULTS, code - 1), at: reader.number(), version: reader.number() };
 }
 
-export function writeNode(writer: ByteWriter, path: string, node: Node): void {
+export function writeNode(writer: ByteWriter, path: string, node: Node, format: number): void {
   writer.text(path);
   writer.bytes(node.value);
   for (const number of [node.version, node.created, node.changed, node.numbered]) writer.number(number);
   writer.text(node.session ?? '');
+  if (format > 1) writer.number(node.expires ?? 0);
 }
 
-export function readNode(reader: ByteReader): readonly [string, Node] {
+export function readNode(reader: ByteReader, format: number): readonly [string, Node] {
   const [path, value] = [reader.newText(), reader.bytes()];
   const [version, created, changed, numbered] = [reader.number(), reader.number(), reader.number(), reader.number()];
   const session = reader.text();
-  return [path, { value, version, created, changed, numbered, session: session === '' ? null : session }];
+  const node = { value, version, created, changed, session: session === '' ? null : session, numbered };
+  const expires = format > 1 ? reader.number() : 0;
+  return [path, expires === 0 ? node : { expires, ...node }];
 }
 
 export function readList<T>(reader: ByteReader, read: () => T): T[] {

@@ -3,6 +3,7 @@ import { ClientAnswers } from './client-answers.js';
 import {
   type ClientCommand,
   decodeCommand,
+  GROUP_VERSION,
   readChanged,
   readList,
   readNode,
@@ -10,7 +11,7 @@ import {
   writeChanged,
   writeNode,
 } from './group-codec.js';
-import { type Changed, type Node, type NodeEvent, Nodes } from './nodes.js';
+import { type Changed, type Node, type NodeEvent, Nodes, type ReadableNodes } from './nodes.js';
 import { SqlState } from './sql-state.js';
 
 /** The most clients whose last answers are remembered. The one that was heard longest ago goes first. */
@@ -18,6 +19,26 @@ const CLIENTS_MAX = 100_000;
 
 /** The most answers that are remembered for one client. A client has as many commands under way at most. */
 const ANSWERS_MAX = 1_024;
+
+/** The limits that apply from version 2 on. They are part of the state machine, so all members must have the same. */
+export interface StateLimits {
+  /** The most nodes of the tree, and the most keys. */
+  readonly nodesMax: number;
+  readonly sessionsMax: number;
+  /** The most bytes of remembered answers. Beyond it the answers of the least recent clients are forgotten. */
+  readonly answerBytesMax: number;
+}
+
+const STATE_LIMITS: StateLimits = { nodesMax: 2_000_000, sessionsMax: 65_536, answerBytesMax: 64 * 1024 * 1024 };
+
+/** The estimated memory of an answer, and of each path in it, without the text. */
+const ANSWER_BYTES = 64;
+/** The most keys that one entry expires. */
+const EXPIRED_MAX = 1_000;
+/** The longest session timeout that the wire carries, in milliseconds. */
+const TIMEOUT_MS_MAX = 0x7fff_ffff;
+/** Starts a snapshot of version 2 or later. It is not a valid number, so a member of version 1 cannot misread it. */
+const SNAPSHOT_MARK = new Uint8Array(8).fill(0xff);
 
 /** The answer to a command, with the index of the log entry that carried it out. */
 export interface Answer {
@@ -50,6 +71,7 @@ const NODES_A_STEP = 2_000;
 
 const DONE: Changed = { kind: 'changed', nodes: [] };
 const FORGOTTEN: Changed = { kind: 'fault', fault: 'forgotten', at: 0, version: 0 };
+const FULL: Changed = { kind: 'fault', fault: 'full', at: 0, version: 0 };
 
 /**
  * All that a group holds: the tree, the agreed keys, the sessions, and the answers that a client may ask for again. It
@@ -65,9 +87,38 @@ export class GroupState {
   #sessions = new Map<string, OpenSession>();
   /** Change it only by `apply`. */
   readonly sql = new SqlState();
+  readonly #limits: StateLimits;
+  readonly #onSession: (client: string) => void;
+  #version = 1;
+  #clock = 0;
+  #answerBytes = 0;
+
+  /** `onSession` is called after an entry has opened or closed the session of a client. */
+  constructor(onSession: (client: string) => void = () => undefined, limits = STATE_LIMITS) {
+    this.#onSession = onSession;
+    this.#limits = limits;
+  }
+
+  /** The version of the rules and of the snapshot format. The first command of version 2 raises it for good. */
+  get version(): number {
+    return this.#version;
+  }
+
+  /** The group clock in milliseconds: the latest timestamp that a leader has logged. */
+  get clock(): number {
+    return this.#clock;
+  }
+
+  /** True if the state has reached a limit that version 1 does not enforce. */
+  get needsUpgrade(): boolean {
+    const { nodesMax, sessionsMax, answerBytesMax } = this.#limits;
+    const nodes = Math.max(this.#spaces.tree.size, this.#spaces.keys.size);
+    const isAtLimit = nodes >= nodesMax || this.#sessions.size >= sessionsMax || this.#answerBytes > answerBytesMax;
+    return this.#version === 1 && isAtLimit;
+  }
 
   /** The nodes of a space. Change them only through `apply`. */
-  nodes(space: Space): Pick<Nodes, 'get' | 'list' | 'entries' | 'size'> {
+  nodes(space: Space): ReadableNodes {
     return this.#spaces[space];
   }
 
@@ -80,26 +131,33 @@ export class GroupState {
     return this.#sessions;
   }
 
-  /** Carries out a command, unless it was carried out before: then the answer is the first one. */
+  /** Carries out a command, unless it was carried out before: then the answer is the first one. Never throws. */
   apply(index: number, bytes: Uint8Array): Answer & { readonly events: readonly IndexedEvent[] } {
-    const command = decodeCommand(bytes);
+    const command = tryDecode(bytes);
+    // Every member skips a malformed entry. Throwing would crash each of them, again at every restart.
+    if (command === null) return { index, result: FORGOTTEN, events: [] };
     const { client, clientTime, answered, action } = command;
+    if ('now' in action) this.#advance(action.now);
+    if (action.kind === 'expire') {
+      const expired = this.#spaces.keys.expire(this.#clock, EXPIRED_MAX);
+      return { index, result: DONE, events: indexed(expired, 'keys', index) };
+    }
     if (action.kind === 'end') {
       // A leader names the entry that opened the session which was silent. The client may have opened it again since.
       const isOther = clientTime === 0 && answered > 0 && this.#sessions.get(client)?.opened !== answered;
       return { index, result: DONE, events: isOther ? [] : this.#end(client, index) };
     }
     const known = this.#heard(client);
-    known.answers.forgetBelow(answered);
+    known.answers.forgetBelow(answered, this.#release);
     known.answered = Math.max(known.answered, answered - 1);
     const before = known.answers.get(clientTime);
     if (before !== undefined) return { ...before, events: [] };
     if (clientTime <= known.answered) return { index, result: FORGOTTEN, events: [] };
     const { result, events } = this.#carryOut(command, index);
     known.answers.add(clientTime, { index, result });
-    if (known.answers.size > ANSWERS_MAX) {
-      known.answered = Math.max(known.answered, known.answers.forgetFirst().clientTime);
-    }
+    this.#answerBytes += bytesOf(result);
+    if (known.answers.size > ANSWERS_MAX) this.#forgetFirst(known);
+    if (this.#version > 1 && this.#answerBytes > this.#limits.answerBytesMax) this.#trimAnswers();
     return { index, result, events };
   }
 
@@ -118,7 +176,7 @@ export class GroupState {
     const clients = new ByteWriter();
     this.#writeClients(clients);
     this.sql.write(clients);
-    return encodeAll(spaces, clients.take());
+    return encodeAll(spaces, clients.take(), this.#version, this.#clock);
   }
 
   #writeClients(writer: ByteWriter): void {
@@ -139,13 +197,19 @@ export class GroupState {
   }
 
   restore(bytes: Uint8Array): void {
-    const reader = new ByteReader(bytes);
+    const isMarked = SNAPSHOT_MARK.every((byte, at) => bytes[at] === byte);
+    const reader = new ByteReader(bytes.subarray(isMarked ? SNAPSHOT_MARK.length : 0));
+    const version = isMarked ? reader.number() : 1;
+    if (version > GROUP_VERSION) throw new RangeError(`a snapshot of group version ${version}: upgrade this member`);
+    this.#clock = isMarked ? reader.number() : 0;
     const read = (isTree: boolean): Nodes =>
       new Nodes(
         isTree,
-        readList(reader, () => readNode(reader)),
+        readList(reader, () => readNode(reader, version)),
       );
     this.#spaces = { tree: read(true), keys: read(false) };
+    this.#setVersion(version);
+    this.#answerBytes = 0;
     this.#sessions = new Map();
     this.#heardLast = '';
     this.#clients = new Map(
@@ -156,7 +220,9 @@ export class GroupState {
         const answers = new ClientAnswers<Answer>();
         for (let left = reader.number(); left > 0; left--) {
           const [clientTime, index] = [reader.number(), reader.number()];
-          answers.add(clientTime, { index, result: readChanged(reader) });
+          const result = readChanged(reader);
+          answers.add(clientTime, { index, result });
+          this.#answerBytes += bytesOf(result);
         }
         return [name, { answered, answers }] as const;
       }),
@@ -169,18 +235,55 @@ export class GroupState {
     index: number,
   ): { readonly result: Changed; readonly events: readonly IndexedEvent[] } {
     if (action.kind !== 'change') {
-      if (action.kind === 'open') this.#sessions.set(client, { timeoutMs: action.timeoutMs, opened: index });
-      return { result: DONE, events: [] };
+      return { result: action.kind === 'open' ? this.#open(client, action.timeoutMs, index) : DONE, events: [] };
     }
     const { space, changes } = action;
     const session = this.hasSession(client) ? client : null;
-    const { result, events } = this.#spaces[space].change(changes, session, index);
-    return { result, events: events.map(({ path, version }) => ({ path, version, space, index })) };
+    const { result, events } = this.#spaces[space].change(changes, session, index, this.#clock);
+    return { result, events: indexed(events, space, index) };
+  }
+
+  #open(client: string, timeoutMs: number, index: number): Changed {
+    if (this.#version > 1 && this.#sessions.size >= this.#limits.sessionsMax && !this.hasSession(client)) return FULL;
+    this.#sessions.set(client, { timeoutMs: Math.min(timeoutMs, TIMEOUT_MS_MAX), opened: index });
+    this.#onSession(client);
+    return DONE;
   }
 
   #end(client: string, index: number): readonly IndexedEvent[] {
-    this.#sessions.delete(client);
-    return this.#spaces.tree.end(client).map(({ path, version }) => ({ path, version, space: 'tree', index }));
+    if (this.#sessions.delete(client)) this.#onSession(client);
+    return indexed(this.#spaces.tree.end(client), 'tree', index);
+  }
+
+  #advance(now: number): void {
+    this.#clock = Math.max(this.#clock, now);
+    if (this.#version === 1) this.#setVersion(2);
+  }
+
+  #setVersion(version: number): void {
+    this.#version = version;
+    const countMax = version === 1 ? Number.POSITIVE_INFINITY : this.#limits.nodesMax;
+    for (const nodes of Object.values(this.#spaces)) nodes.countMax = countMax;
+  }
+
+  readonly #release = ({ result }: Answer): void => {
+    this.#answerBytes -= bytesOf(result);
+  };
+
+  /** Forgets a client's oldest answer. A retry of that command then fails with `forgotten`, and is not applied again. */
+  #forgetFirst(client: Client): void {
+    const { clientTime, answer } = client.answers.forgetFirst();
+    client.answered = Math.max(client.answered, clientTime);
+    this.#release(answer);
+  }
+
+  /** Frees a quarter of the limit, so that the scan of the clients is rare. */
+  #trimAnswers(): void {
+    const target = 0.75 * this.#limits.answerBytesMax;
+    for (const client of this.#clients.values()) {
+      while (client.answers.size > 0 && this.#answerBytes > target) this.#forgetFirst(client);
+      if (this.#answerBytes <= target) return;
+    }
   }
 
   #heard(name: string): Client {
@@ -191,13 +294,33 @@ export class GroupState {
     this.#clients.delete(name);
     this.#clients.set(name, client);
     if (this.#clients.size <= CLIENTS_MAX) return client;
-    for (const other of this.#clients.keys()) {
+    for (const [other, { answers }] of this.#clients) {
       if (this.#sessions.has(other)) continue;
+      for (const [, answer] of answers.entries()) this.#release(answer);
       this.#clients.delete(other);
       break;
     }
     return client;
   }
+}
+
+function tryDecode(bytes: Uint8Array): ClientCommand | null {
+  try {
+    const command = decodeCommand(bytes);
+    return command.client === '' ? null : command;
+  } catch {
+    return null;
+  }
+}
+
+function indexed(events: readonly NodeEvent[], space: Space, index: number): readonly IndexedEvent[] {
+  return events.map(({ path, version }) => ({ path, version, space, index }));
+}
+
+function bytesOf(result: Changed): number {
+  let bytes = ANSWER_BYTES;
+  if (result.kind === 'changed') for (const { path } of result.nodes) bytes += ANSWER_BYTES + path.length;
+  return bytes;
 }
 
 /** Nodes of a space: those at the same place belong together. */
@@ -206,12 +329,22 @@ interface AllNodes {
   readonly nodes: readonly Node[];
 }
 
-function* encodeAll(spaces: readonly AllNodes[], clients: Uint8Array): Generator<void, Uint8Array, void> {
+function* encodeAll(
+  spaces: readonly AllNodes[],
+  clients: Uint8Array,
+  version: number,
+  clock: number,
+): Generator<void, Uint8Array, void> {
   const writer = new ByteWriter();
+  if (version > 1) {
+    writer.raw(SNAPSHOT_MARK);
+    writer.number(version);
+    writer.number(clock);
+  }
   for (const { paths, nodes } of spaces) {
     writer.number(paths.length);
     for (const [at, path] of paths.entries()) {
-      writeNode(writer, path, nodes[at] as Node);
+      writeNode(writer, path, nodes[at] as Node, version);
       if (at % NODES_A_STEP === NODES_A_STEP - 1) yield;
     }
   }

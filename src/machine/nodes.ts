@@ -1,5 +1,7 @@
 import { BaristaError } from '../base/errors.js';
+import { SortedMap } from '../base/maps.js';
 import { assert } from '../base/outcome.js';
+import { byCodeUnits, Deadlines } from './deadlines.js';
 
 /*
  * The values that a group agrees on, each with a version. In a tree the name of a node is a path, and its parent must be
@@ -19,6 +21,8 @@ export interface Node {
   readonly session: string | null;
   /** How many numbered children were ever created here. */
   readonly numbered: number;
+  /** The time on the group clock at which the node expires; absent: never. */
+  readonly expires?: number;
 }
 
 /**
@@ -34,8 +38,14 @@ export type NodeChange =
       readonly isNumbered: boolean;
     }
   | { readonly kind: 'set'; readonly path: string; readonly value: Uint8Array; readonly version: number | null }
-  /** Sets the value, and creates the node if it is absent. */
-  | { readonly kind: 'put'; readonly path: string; readonly value: Uint8Array; readonly version: number | null }
+  /** Sets the value and the time to live, and creates the node if it is absent. */
+  | {
+      readonly kind: 'put';
+      readonly path: string;
+      readonly value: Uint8Array;
+      readonly version: number | null;
+      readonly ttlMs?: number;
+    }
   | { readonly kind: 'remove'; readonly path: string; readonly version: number | null }
   | { readonly kind: 'check'; readonly path: string; readonly version: number };
 
@@ -67,7 +77,7 @@ export interface NodeEvent {
 export const NODES_BYTES_MAX = 48 * 1024 * 1024;
 
 /** As many digits as the largest count of numbered nodes has, so that they sort by number. */
-const NUMBER_DIGITS = 10;
+export const NUMBER_DIGITS = 10;
 
 const ROOT: Node = { value: new Uint8Array(), version: 1, created: 0, changed: 0, session: null, numbered: 0 };
 
@@ -82,13 +92,19 @@ class Fault {
   }
 }
 
+/** The methods that do not change the nodes. */
+export type ReadableNodes = Pick<Nodes, 'get' | 'list' | 'names' | 'entries' | 'size' | 'nextExpiry'>;
+
 export class Nodes {
+  /** The most nodes; creating another fails with `full`. */
+  countMax = Number.POSITIVE_INFINITY;
   readonly #isTree: boolean;
   readonly #bytesMax: number;
   #bytes = 0;
   readonly #nodes = new Map<string, Node>();
-  /** By path, the names of the children. */
-  readonly #children = new Map<string, Set<string>>();
+  /** All names in order: keys as they are, and nodes of a tree as `PARENT//NAME`, so that siblings are adjacent. */
+  readonly #sorted = new SortedMap<string, null>(byCodeUnits);
+  readonly #deadlines = new Deadlines();
   /** By session, the nodes that end with it. */
   readonly #ephemeral = new Map<string, Set<string>>();
   /** The nodes as they were before the changes under way; null for absent ones. */
@@ -105,6 +121,11 @@ export class Nodes {
     return this.#nodes.size;
   }
 
+  /** The time on the group clock at which the next node expires; undefined if none does. */
+  get nextExpiry(): number | undefined {
+    return this.#deadlines.next;
+  }
+
   get(path: string): Node | null {
     return this.#nodes.get(path) ?? null;
   }
@@ -114,8 +135,19 @@ export class Nodes {
    * paths that begin with this one, and are longer.
    */
   list(path: string): readonly string[] {
-    if (!this.#isTree) return [...this.#nodes.keys()].filter((key) => key !== path && key.startsWith(path)).sort();
-    return [...(this.#children.get(path) ?? [])].sort();
+    return [...this.names(path)];
+  }
+
+  /** Iterates over the names of `list` that come after a name. */
+  *names(path: string, after = ''): Generator<string, undefined> {
+    const prefix = this.#isTree ? `${path}//` : path;
+    const start = this.#isTree ? prefix + after : after > prefix ? after : prefix;
+    const cursor = this.#sorted.cursor(start);
+    for (let key = cursor.key(); key?.startsWith(prefix) === true; key = cursor.key()) {
+      yield this.#isTree ? key.slice(prefix.length) : key;
+      cursor.take();
+    }
+    return undefined;
   }
 
   /** All nodes as they are now, in the order in which they were created. */
@@ -128,17 +160,18 @@ export class Nodes {
     return [...this.#nodes].sort(([a], [b]) => (a < b ? -1 : 1));
   }
 
-  /** Makes all changes, or none. `session` is that of the client, if it has one, and `index` that of the log entry. */
+  /** Makes all changes, or none. `session` is that of the client, if it has one, `index` that of the log entry, and `now` the group clock. */
   change(
     changes: readonly NodeChange[],
     session: string | null,
     index: number,
+    now = 0,
   ): { readonly result: Changed; readonly events: readonly NodeEvent[] } {
     this.#before = new Map();
     const nodes: { path: string; version: number }[] = [];
     for (const [at, change] of changes.entries()) {
       try {
-        nodes.push(this.#make(change, session, index));
+        nodes.push(this.#make(change, session, index, now));
       } catch (thrown) {
         if (!(thrown instanceof Fault)) throw thrown;
         for (const [path, node] of [...this.#before].reverse()) this.#write(path, node);
@@ -155,6 +188,13 @@ export class Nodes {
     return this.#events();
   }
 
+  /** Removes up to `limit` nodes that have expired by `now`, earliest first. */
+  expire(now: number, limit: number): readonly NodeEvent[] {
+    this.#before = new Map();
+    for (const path of this.#deadlines.due(now, limit)) this.#put(path, null);
+    return this.#events();
+  }
+
   #events(): readonly NodeEvent[] {
     const events: NodeEvent[] = [];
     for (const [path, before] of this.#before) {
@@ -165,29 +205,33 @@ export class Nodes {
     return events;
   }
 
-  #make(change: NodeChange, session: string | null, index: number): { path: string; version: number } {
+  #make(change: NodeChange, session: string | null, index: number, now: number): { path: string; version: number } {
     const { path } = change;
     const there = this.#nodes.get(path) ?? null;
     const version = there?.version ?? 0;
     switch (change.kind) {
       case 'create':
         return this.#create(change, session, index);
-      case 'put':
+      case 'put': {
         if (change.version !== null && change.version !== version) throw new Fault('version', version);
-        if (there === null) {
-          return this.#create({ ...change, kind: 'create', isEphemeral: false, isNumbered: false }, session, index);
+        if (there !== null) this.#put(path, updated(there, change.value, index));
+        else this.#create({ ...change, kind: 'create', isEphemeral: false, isNumbered: false }, session, index);
+        if (change.ttlMs !== undefined && !this.#isTree) {
+          const expires = Math.min(now + change.ttlMs, Number.MAX_SAFE_INTEGER);
+          this.#put(path, { expires, ...(this.#nodes.get(path) as Node) });
         }
-        this.#put(path, { ...there, value: change.value, version: version + 1, changed: index });
         return { path, version: version + 1 };
+      }
       case 'set':
         if (there === null) throw new Fault('absent', 0);
         if (change.version !== null && change.version !== version) throw new Fault('version', version);
-        this.#put(path, { ...there, value: change.value, version: version + 1, changed: index });
+        this.#put(path, updated(there, change.value, index));
         return { path, version: version + 1 };
       case 'remove':
         if (there === null) throw new Fault('absent', 0);
         if (change.version !== null && change.version !== version) throw new Fault('version', version);
-        if ((this.#children.get(path)?.size ?? 0) > 0) throw new Fault('has children', version);
+        if (this.#isTree && (path === '/' || this.names(path).next().done !== true))
+          throw new Fault('has children', version);
         this.#put(path, null);
         return { path, version: 0 };
       case 'check':
@@ -205,7 +249,8 @@ export class Nodes {
     if (isEphemeral && session === null) throw new Fault('no session', 0);
     let { path } = change;
     if (this.#isTree) {
-      const above = parentOf(path);
+      if (wrongPath(isNumbered ? `${path}0` : path) !== null) throw new Fault('no parent', 0);
+      const above = parentOf(isNumbered ? `${path}0` : path);
       const parent = this.#nodes.get(above);
       if (parent === undefined) throw new Fault('no parent', 0);
       if (parent.session !== null) throw new Fault('parent is ephemeral', parent.version);
@@ -216,6 +261,7 @@ export class Nodes {
     }
     const there = this.#nodes.get(path);
     if (there !== undefined) throw new Fault('exists', there.version);
+    if (this.#nodes.size >= this.countMax) throw new Fault('full', 0);
     const owner = isEphemeral ? session : null;
     this.#put(path, { value, version: 1, created: index, changed: index, session: owner, numbered: 0 });
     return { path, version: 1 };
@@ -237,11 +283,18 @@ export class Nodes {
     if (node !== null) this.#bytes += path.length + node.value.length;
     if (node === null) this.#nodes.delete(path);
     else this.#nodes.set(path, node);
-    if (!this.#isTree || path === '/') return;
-    const name = path.slice(path.lastIndexOf('/') + 1);
-    if (node === null) forget(this.#children, parentOf(path), name);
-    else note(this.#children, parentOf(path), name);
+    if (before?.expires !== undefined) this.#deadlines.delete(path);
+    if (node?.expires !== undefined) this.#deadlines.set(path, node.expires);
+    if ((before === undefined) === (node === null) || (this.#isTree && path === '/')) return;
+    const key = this.#isTree ? `${parentOf(path)}//${path.slice(path.lastIndexOf('/') + 1)}` : path;
+    if (node === null) this.#sorted.delete(key);
+    else this.#sorted.set(key, null);
   }
+}
+
+/** A node with a new value. A write without a time to live makes it permanent. */
+function updated({ version, created, session, numbered }: Node, value: Uint8Array, index: number): Node {
+  return { value, version: version + 1, created, changed: index, session, numbered };
 }
 
 /** The path of the node above. */

@@ -12,17 +12,18 @@ import type {
   NodeRequest,
   PostgresState,
   Probe,
+  ReadNode,
   RescueRequest,
   ResumeRequest,
   TellReply,
   TellRequest,
   WatchNodesRequest,
 } from '../group/calls.js';
+import { NAMES_MAX } from '../group/calls.js';
 import type { Events, ToldEvent } from '../group/events.js';
 import type { Space } from '../machine/group-codec.js';
 import type { Answer } from '../machine/group-state.js';
 import type { Changed, NodeChange, NodeFault } from '../machine/nodes.js';
-import { NAMES_MAX } from './limits.js';
 import {
   bool,
   bytes,
@@ -39,6 +40,7 @@ import {
   mapped,
   milliseconds,
   port,
+  bytesMax as positive,
   replicaId,
   structOf,
   time,
@@ -107,6 +109,15 @@ function writeNode<Kind extends 'set' | 'put'>(kind: Kind): Codec<Of<Kind>> {
     .build((path, value, version) => ({ kind, path, value, version })) as Codec<Of<Kind>>;
 }
 
+type Expiring = Of<'put'> & { readonly ttlMs: number };
+
+const expiringKey: Codec<Expiring> = structOf<Expiring>('ExpiringKey')
+  .required(1, 'path', key, (change) => change.path)
+  .required(2, 'value', value, (change) => change.value)
+  .optional(3, 'version', time, (change) => change.version)
+  .required(4, 'ttlMs', time, (change) => change.ttlMs)
+  .build((path, value, version, ttlMs) => ({ kind: 'put', path, value, version, ttlMs }));
+
 const removeNode: Codec<Of<'remove'>> = structOf<Of<'remove'>>('RemoveNode')
   .required(1, 'path', key, (change) => change.path)
   .optional(2, 'version', time, (change) => change.version)
@@ -120,9 +131,11 @@ const checkNode: Codec<Of<'check'>> = structOf<Of<'check'>>('CheckNode')
 const nodeChange: Codec<NodeChange> = unionOf<NodeChange>('NodeChange')
   .arm(1, 'create', createNode, (change) => change.kind === 'create')
   .arm(2, 'update', writeNode('set'), (change) => change.kind === 'set')
-  .arm(3, 'put', writeNode('put'), (change) => change.kind === 'put')
+  .arm(3, 'put', writeNode('put'), (change): change is Of<'put'> => change.kind === 'put' && change.ttlMs === undefined)
   .arm(4, 'remove', removeNode, (change) => change.kind === 'remove')
   .arm(5, 'check', checkNode, (change) => change.kind === 'check')
+  // An arm, not a field of WriteNode: a member that does not know it must reject the change, not store the key for good.
+  .arm(6, 'putExpiring', expiringKey, (change): change is Expiring => change.kind === 'put')
   .build();
 
 type AgreeOn<Kind extends AgreeRequest['action']['kind']> = AgreeRequest & {
@@ -203,7 +216,40 @@ export const nodeRequest: Codec<NodeRequest> = structOf<NodeRequest>('NodeReques
   .required(3, 'at', readAt, (request) => request.at)
   .required(4, 'budgetMs', milliseconds, (request) => request.budgetMs)
   .optional(5, 'alone', bool, (request) => (request.isAlone === true ? true : null))
-  .build((space, path, at, budgetMs, isAlone) => ({ space, path, at, budgetMs, isAlone: isAlone === true }));
+  .optional(6, 'after', keyPrefix, (request) => request.after ?? null)
+  .optional(7, 'limit', positive, (request) => request.limit ?? null)
+  .optional(8, 'withValues', bool, (request) => (request.hasValues === true ? true : null))
+  .build((space, path, at, budgetMs, isAlone, after, limit, hasValues) => ({
+    space,
+    path,
+    at,
+    budgetMs,
+    isAlone: isAlone === true,
+    ...(after === null ? {} : { after }),
+    ...(limit === null ? {} : { limit }),
+    ...(hasValues === true ? { hasValues } : {}),
+  }));
+
+function nodeOf(
+  value: Uint8Array,
+  version: number,
+  created: number,
+  changed: number,
+  session: string | null,
+  ttlMs: number | null,
+): ReadNode {
+  const node = { value, version, created, changed, session, numbered: 0 };
+  return ttlMs === null ? node : { ttlMs, ...node };
+}
+
+const listedNode: Codec<ReadNode> = structOf<ReadNode>('ListedNode')
+  .required(1, 'value', value, (node) => node.value)
+  .required(2, 'version', time, (node) => node.version)
+  .required(3, 'created', time, (node) => node.created)
+  .required(4, 'changed', time, (node) => node.changed)
+  .optional(5, 'session', clientId as Codec<string>, (node) => node.session)
+  .optional(6, 'ttlMs', time, (node) => node.ttlMs ?? null)
+  .build(nodeOf);
 
 export const nodeReply: Codec<NodeReply> = structOf<NodeReply>('NodeReply')
   .required(1, 'index', time, (reply) => reply.index)
@@ -213,10 +259,16 @@ export const nodeReply: Codec<NodeReply> = structOf<NodeReply>('NodeReply')
   .required(5, 'changed', time, (reply) => reply.node?.changed ?? 0)
   .optional(6, 'session', clientId as Codec<string>, (reply) => reply.node?.session ?? null)
   .required(7, 'children', list(key, NAMES_MAX), (reply) => reply.children)
-  .build((index, value, version, created, changed, session, children) => {
-    const node = value === null ? null : { value, version, created, changed, session, numbered: 0 };
-    return { index, node, children };
-  });
+  .optional(8, 'ttlMs', time, (reply) => reply.node?.ttlMs ?? null)
+  .optional(9, 'more', bool, (reply) => (reply.hasMore === true ? true : null))
+  .optional(10, 'nodes', list(listedNode), (reply) => reply.nodes ?? null)
+  .build((index, value, version, created, changed, session, children, ttlMs, hasMore, nodes) => ({
+    index,
+    node: value === null ? null : nodeOf(value, version, created, changed, session, ttlMs),
+    children,
+    ...(hasMore === true ? { hasMore } : {}),
+    ...(nodes === null ? {} : { nodes }),
+  }));
 
 export const watchNodesRequest: Codec<WatchNodesRequest> = structOf<WatchNodesRequest>('WatchNodesRequest')
   .required(1, 'space', space, (request) => request.space)
@@ -224,7 +276,15 @@ export const watchNodesRequest: Codec<WatchNodesRequest> = structOf<WatchNodesRe
   .required(3, 'deep', bool, (request) => request.isDeep)
   .required(4, 'after', time, (request) => request.after)
   .required(5, 'budgetMs', milliseconds, (request) => request.budgetMs)
-  .build((space, path, isDeep, after, budgetMs) => ({ space, path, isDeep, after, budgetMs }));
+  .optional(6, 'skip', count, (request) => request.skip ?? null)
+  .build((space, path, isDeep, after, budgetMs, skip) => ({
+    space,
+    path,
+    isDeep,
+    after,
+    budgetMs,
+    ...(skip === null ? {} : { skip }),
+  }));
 
 const nodeEvent: Codec<ToldEvent> = structOf<ToldEvent>('NodeEvent')
   .required(1, 'path', key, (event) => event.path)
@@ -236,7 +296,10 @@ export const watchNodesReply: Codec<Events> = structOf<Events>('WatchNodesReply'
   .required(1, 'events', list(nodeEvent), (reply) => (reply.kind === 'events' ? reply.events : []))
   .required(2, 'upTo', time, (reply) => reply.upTo)
   .required(3, 'missed', bool, (reply) => reply.kind === 'missed')
-  .build((events, upTo, isMissed) => (isMissed ? { kind: 'missed', upTo } : { kind: 'events', events, upTo }));
+  .optional(4, 'skip', count, (reply) => (reply.kind === 'events' ? (reply.skip ?? null) : null))
+  .build((events, upTo, isMissed, skip) =>
+    isMissed ? { kind: 'missed', upTo } : { kind: 'events', events, upTo, ...(skip === null ? {} : { skip }) },
+  );
 
 const groupMember: Codec<GroupMember> = structOf<GroupMember>('GroupMember')
   .required(1, 'number', time, (member) => member.number)

@@ -11,9 +11,6 @@ export const FRAME_BYTES_MAX = 16 * 1024 * 1024;
 /** The number of elements in a list. */
 export const LIST_SIZE_MAX = 65_536;
 
-/** The number of names in the answer to a list of nodes or keys of a group. */
-export const NAMES_MAX = 1_000_000;
-
 /** The size in bytes from which on compression can pay. */
 export const DEFLATED_BYTES_MIN = 1024;
 

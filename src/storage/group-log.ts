@@ -24,24 +24,37 @@ import {
  *
  * A start stands for all records before it, and is written in one group, so it is there whole or not at all. The file
  * `start-SEGMENT` names the segment that begins with the last one. Older segments are removed once that file exists.
+ *
+ * A start that is too large for one group is staged: `stagedStart`, parts, `stagedEntry` records, and `commit`. It takes
+ * effect only with the `commit`.
  */
 
-const KINDS = ['state', 'truncate', 'entry', 'start', 'part'] as const;
-/** A snapshot is divided into records of this many bytes. */
-const PART_BYTES = 16 * 1024 * 1024;
+const KINDS = ['state', 'truncate', 'entry', 'start', 'part', 'stagedStart', 'stagedEntry', 'commit'] as const;
+/** A snapshot is divided into records, of which this many fill a flush. */
+const PARTS_PER_FLUSH = 8;
 const START_FILE = /^start-(\d{8})$/;
 
-/** The most bytes that the snapshot of a group takes. */
-export const SNAPSHOT_BYTES_MAX = GROUP_BYTES_MAX / 2;
+/** An upper bound of the size of an entry's record without its command. */
+const ENTRY_BYTES = 32;
+
+/** The most bytes that the snapshot of a group takes. The limits of the state machine keep it smaller. */
+export const SNAPSHOT_BYTES_MAX = 2 ** 31 - 1;
+
+export interface GroupLogOptions extends WriteAheadLogOptions {
+  /** Records that wait for a flush start another group beyond this many bytes. Default: 128 MiB. */
+  readonly pendingBytesMax?: number;
+}
 
 export class GroupLog {
   readonly #directory: LogDirectory;
   readonly #log: WriteAheadLog;
+  readonly #pendingBytesMax: number;
   #started: number;
   #pieces: Uint8Array[] = [];
   readonly #writer = new ByteWriter(4 * 1024);
 
-  private constructor(directory: LogDirectory, log: WriteAheadLog, started: number) {
+  private constructor(directory: LogDirectory, log: WriteAheadLog, started: number, pendingBytesMax: number) {
+    this.#pendingBytesMax = pendingBytesMax;
     this.#directory = directory;
     this.#log = log;
     this.#started = started;
@@ -51,7 +64,7 @@ export class GroupLog {
   static open(
     directory: LogDirectory,
     checksum: Checksum,
-    options: WriteAheadLogOptions = {},
+    { pendingBytesMax = GROUP_BYTES_MAX / 2, ...options }: GroupLogOptions = {},
   ): { readonly log: GroupLog; readonly found: GroupRecords | null } {
     const starts = directory
       .list()
@@ -63,7 +76,7 @@ export class GroupLog {
     const replay = new Replay();
     const log = WriteAheadLog.open(directory, checksum, first, (record) => replay.take(record), options);
     for (const older of starts.slice(0, -1)) directory.remove(startFile(older));
-    return { log: new GroupLog(directory, log, first), found: replay.found };
+    return { log: new GroupLog(directory, log, first, pendingBytesMax), found: replay.found };
   }
 
   /** Makes the work of a batch durable. A snapshot that came from the leader takes effect with its last piece. */
@@ -93,16 +106,21 @@ export class GroupLog {
     this.#log.flushAndRotate((rotated) => {
       if (rotated.ok) segment = rotated.value;
     });
-    this.#append('start', (writer) => {
+    const partBytes = this.#pendingBytesMax / PARTS_PER_FLUSH;
+    const bytes = entries.reduce((sum, { command }) => sum + ENTRY_BYTES + (command?.length ?? 0), data.length);
+    const isStaged = bytes > this.#pendingBytesMax - partBytes;
+    this.#append(isStaged ? 'stagedStart' : 'start', (writer) => {
       writer.number(snapshot.index);
       writer.number(snapshot.epoch);
       writeMembers(writer, snapshot.members);
       writeState(writer, state);
     });
-    for (let at = 0; at < data.length; at += PART_BYTES) {
-      this.#append('part', (writer) => writer.raw(data.subarray(at, at + PART_BYTES)));
+    for (let at = 0; at < data.length; at += partBytes) {
+      this.#append('part', (writer) => writer.raw(data.subarray(at, at + partBytes)));
     }
-    for (const entry of entries) this.#append('entry', (writer) => writeEntry(writer, entry));
+    for (const entry of entries)
+      this.#append(isStaged ? 'stagedEntry' : 'entry', (writer) => writeEntry(writer, entry));
+    if (isStaged) this.#append('commit', () => undefined);
     this.#log.flush((flushed) => {
       // A later start may have been marked by now.
       if (flushed.ok && segment > this.#started) this.#mark(segment);
@@ -123,7 +141,7 @@ export class GroupLog {
 
   #append(kind: (typeof KINDS)[number], write: (writer: ByteWriter) => void): void {
     // A large change has entries for several groups of records.
-    if (this.#log.pendingBytes > GROUP_BYTES_MAX / 2) this.#log.flushAndRotate(() => undefined);
+    if (this.#log.pendingBytes > this.#pendingBytesMax) this.#log.flushAndRotate(() => undefined);
     const writer = this.#writer;
     writer.number(KINDS.indexOf(kind));
     write(writer);
@@ -137,6 +155,8 @@ class Replay {
   #snapshot: SnapshotHead | null = null;
   #parts: Uint8Array[] = [];
   #entries: Entry[] = [];
+  /** The staged start that is being read; null if there is none. */
+  #staged: Replay | null = null;
 
   get found(): GroupRecords | null {
     if (this.#state === null || this.#snapshot === null) return null;
@@ -146,6 +166,7 @@ class Replay {
   take(record: Uint8Array): void {
     const reader = new ByteReader(record);
     const kind = KINDS[reader.number()];
+    if (kind === 'start') this.#staged = null;
     switch (kind) {
       case 'state':
         this.#state = readState(reader);
@@ -159,20 +180,42 @@ class Replay {
         this.#entries.push(entry);
         return;
       }
-      case 'start': {
-        const [index, epoch] = [reader.number(), reader.number()];
-        this.#snapshot = { index, epoch, members: readMembers(reader) };
-        this.#state = readState(reader);
-        this.#parts = [];
-        this.#entries = [];
+      case 'start':
+        return this.#start(reader);
+      case 'part':
+        (this.#staged ?? this).#parts.push(record.slice(1));
+        return;
+      case 'stagedStart':
+        this.#staged = new Replay();
+        return this.#staged.#start(reader);
+      case 'stagedEntry':
+        this.#stagedStart().#entries.push(readEntry(reader));
+        return;
+      case 'commit': {
+        const staged = this.#stagedStart();
+        this.#state = staged.#state;
+        this.#snapshot = staged.#snapshot;
+        this.#parts = staged.#parts;
+        this.#entries = staged.#entries;
+        this.#staged = null;
         return;
       }
-      case 'part':
-        this.#parts.push(record.slice(1));
-        return;
       case undefined:
         throw corruptLog('the log of the group', 0, 'a record is of no known kind');
     }
+  }
+
+  #start(reader: ByteReader): void {
+    const [index, epoch] = [reader.number(), reader.number()];
+    this.#snapshot = { index, epoch, members: readMembers(reader) };
+    this.#state = readState(reader);
+    this.#parts = [];
+    this.#entries = [];
+  }
+
+  #stagedStart(): Replay {
+    if (this.#staged === null) throw corruptLog('the log of the group', 0, 'a staged record has no start');
+    return this.#staged;
   }
 
   #truncate(from: number): void {

@@ -89,6 +89,7 @@ export class Hosts {
       this.after(timeoutMs, () => done(fail(new BaristaError('ERR_TIMEOUT', 'late'))));
     };
     return {
+      versionOf: (number) => this.versions?.get(number) ?? 2,
       tell: (to, _, messages) => reach(to, (host) => host.told(from, messages)),
       agree: (leader, command, timeoutMs, done) =>
         call(leader, timeoutMs, (host, answered) => host.agree(command, timeoutMs, answered), done),

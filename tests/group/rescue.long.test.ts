@@ -1,14 +1,15 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterEach, expect, test } from 'vitest';
 import { connect } from '../../src/client/library.js';
+import { ORDER_NAMES } from '../../src/consensus/order.js';
 import { CLI } from '../barista.js';
 import { Servers } from './servers.js';
 
 /* Two of three disks are lost. Each step is a command that an operator types. */
 
-const servers = new Servers('rescue', ['a', 'b', 'c'], ['--sql']);
+let servers = null;
 const at = (id) => `127.0.0.1:${servers.running.get(id).port}`;
 
 async function barista(...words) {
@@ -28,10 +29,11 @@ async function sql(id, statement) {
 
 const statusAt = async (id) => JSON.parse(await barista('group', 'status', '--json', '--at', at(id)));
 
-beforeAll(() => servers.start());
-afterAll(() => servers.end());
+afterEach(() => servers.end());
 
-test('a group that has lost two of three disks goes on from the third', async () => {
+test.each(ORDER_NAMES)('a %s group that has lost two of three disks goes on from the third', async (order) => {
+  servers = new Servers('rescue', ['a', 'b', 'c'], ['--sql', '--order', order]);
+  await servers.start();
   await servers.found();
   await barista('tree', 'create', '/table-4', 'ana', '--at', at('a'));
   await sql('a', 'create table orders(what text)');
@@ -72,5 +74,6 @@ test('a group that has lost two of three disks goes on from the third', async ()
   await servers.restart('c');
   const after = await statusAt('c');
   expect(after.id).not.toBe(before.id);
+  expect(after.order).toBe(order);
   expect(after.members.map(({ id, part }) => `${id} ${part}`).sort()).toEqual(['a voter', 'b voter', 'c voter']);
 });

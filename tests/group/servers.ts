@@ -36,11 +36,11 @@ export class Servers {
   }
 
   /** Runs a replica, and returns its address. Port 0: one that stays free while the replica is away. */
-  async run(id, given, more = []) {
+  async run(id, given) {
     const port = given || (await freePort());
     const data = join(this.folder, id);
     const words = ['server', '--id', id, '--port', `${port}`, '--group', 'shop', '--data-dir', data, '--lifeline'];
-    const child = execa(process.execPath, [CLI, ...words, ...this.words, ...more], { reject: false, stdin: 'pipe' });
+    const child = execa(process.execPath, [CLI, ...words, ...this.words], { reject: false, stdin: 'pipe' });
     const [line] = await once(createInterface({ input: child.stdout }), 'line');
     const said = JSON.parse(line);
     if (said.event !== 'listening') throw new Error(`replica ${id} did not start: ${line}`);

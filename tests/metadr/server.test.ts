@@ -69,6 +69,8 @@ test('servers of three configuration files found a group, and one that restarts 
       { timeout: 40_000 },
     )
     .toEqual(['0 voter', '1 voter', '2 voter']);
+  const status = await runHere(['group', 'status', '--json', '--at', `127.0.0.1:${replicationPorts[leader]}`]);
+  expect(JSON.parse(status.out).order).toBe('vr');
   await end(leader);
   await settled(['get', '/a'], ['6', 'closed', 'kept']);
   if (!isLong) return;

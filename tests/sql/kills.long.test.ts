@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { checkHistory } from '../../src/check/check.js';
 import { connect } from '../../src/client/library.js';
+import { ORDER_NAMES } from '../../src/consensus/order.js';
 import { Servers } from '../group/servers.js';
 
 const ROUNDS = Number(process.env['BARISTA_KILLS'] ?? 8);
@@ -74,65 +75,69 @@ class Recorder {
  * Clients append to lists and move money without a pause, while one leader after the other is killed. Their transactions
  * took effect one after the other, no money is made or lost, and all members have the same.
  */
-test('transactions stay strictly serializable while leaders are killed', { timeout: 900_000 }, async () => {
-  const servers = new Servers('sql-kills', ['a', 'b', 'c'], ['--sql']);
-  const clients = [];
-  const events = [];
-  try {
-    await servers.start();
-    await servers.found();
-    const open = async (endpoints) => {
-      const client = await connect({ endpoints });
-      clients.push(client);
-      return client.group.sql('bank');
-    };
-    const all = servers.at.split(',');
-    const first = await open(all);
-    await first.exec(`create table lists(number integer primary key, list, item unique);
+test.each(ORDER_NAMES)(
+  '%s: transactions stay strictly serializable while leaders die',
+  { timeout: 900_000 },
+  async (order) => {
+    const servers = new Servers('sql-kills', ['a', 'b', 'c'], ['--sql', '--order', order]);
+    const clients = [];
+    const events = [];
+    try {
+      await servers.start();
+      await servers.found();
+      const open = async (endpoints) => {
+        const client = await connect({ endpoints });
+        clients.push(client);
+        return client.group.sql('bank');
+      };
+      const all = servers.at.split(',');
+      const first = await open(all);
+      await first.exec(`create table lists(number integer primary key, list, item unique);
       create table accounts(list primary key, amount); insert into accounts select value, 100 from json_each('${JSON.stringify(LISTS)}')`);
-    let isOver = false;
-    const answered = () => events.filter(({ end, outcome }) => end !== undefined && outcome === 'done').length;
-    const work = Array.from({ length: CLIENTS }, async (_, number) => {
-      const db = await open([...all.slice(number % 3), ...all.slice(0, number % 3)]);
-      const client = new Recorder(`c${number}`, db, events);
-      for (let i = number; !isOver; i++) {
-        if (i % 5 < 2) await client.insert();
-        else if (i % 5 === 2) await client.move();
-        else await client.see(i % 2 === 0 ? 'current' : 'here');
+      let isOver = false;
+      const answered = () => events.filter(({ end, outcome }) => end !== undefined && outcome === 'done').length;
+      const work = Array.from({ length: CLIENTS }, async (_, number) => {
+        const db = await open([...all.slice(number % 3), ...all.slice(0, number % 3)]);
+        const client = new Recorder(`c${number}`, db, events);
+        for (let i = number; !isOver; i++) {
+          if (i % 5 < 2) await client.insert();
+          else if (i % 5 === 2) await client.move();
+          else await client.see(i % 2 === 0 ? 'current' : 'here');
+        }
+      });
+      const failed = Promise.all(work);
+      failed.catch(() => {
+        isOver = true;
+      });
+      for (let round = 0; round < ROUNDS && !isOver; round++) {
+        const before = answered();
+        while (answered() < before + 40 && !isOver) await new Promise((resolve) => setTimeout(resolve, 50));
+        const leader = await servers.leader();
+        servers.kill(leader);
+        const killed = answered();
+        while (answered() < killed + 20 && !isOver) await new Promise((resolve) => setTimeout(resolve, 20));
+        await servers.restart(leader);
       }
-    });
-    const failed = Promise.all(work);
-    failed.catch(() => {
       isOver = true;
-    });
-    for (let round = 0; round < ROUNDS && !isOver; round++) {
-      const before = answered();
-      while (answered() < before + 40 && !isOver) await new Promise((resolve) => setTimeout(resolve, 50));
-      const leader = await servers.leader();
-      servers.kill(leader);
-      const killed = answered();
-      while (answered() < killed + 20 && !isOver) await new Promise((resolve) => setTimeout(resolve, 20));
-      await servers.restart(leader);
+      await failed;
+      const states = [];
+      for (const [i, address] of all.entries()) {
+        const db = await open([address]);
+        await new Recorder(`end${i}`, db, events).see('current');
+        states.push(await db.all(SEE, [], PATIENT));
+        expect(await db.get('select sum(amount) as amount from accounts', [], PATIENT)).toEqual({ amount: 400 });
+        expect(await db.all('pragma integrity_check', [], PATIENT)).toEqual([{ integrity_check: 'ok' }]);
+      }
+      expect(states[1]).toEqual(states[0]);
+      expect(states[2]).toEqual(states[0]);
+      const { violations, checks } = checkHistory({ header: HEADER, events });
+      expect(violations).toEqual([]);
+      const { looked } = checks.find(({ check }) => check === 'serializable');
+      expect(looked).toBeGreaterThan(40 * ROUNDS);
+      process.stdout.write(`${looked} transactions over ${ROUNDS} killed leaders\n`);
+    } finally {
+      for (const client of clients) await client.close();
+      await servers.end();
     }
-    isOver = true;
-    await failed;
-    const states = [];
-    for (const [i, address] of all.entries()) {
-      const db = await open([address]);
-      await new Recorder(`end${i}`, db, events).see('current');
-      states.push(await db.all(SEE, [], PATIENT));
-      expect(await db.get('select sum(amount) as amount from accounts', [], PATIENT)).toEqual({ amount: 400 });
-      expect(await db.all('pragma integrity_check', [], PATIENT)).toEqual([{ integrity_check: 'ok' }]);
-    }
-    expect(states[1]).toEqual(states[0]);
-    expect(states[2]).toEqual(states[0]);
-    const { violations, checks } = checkHistory({ header: HEADER, events });
-    expect(violations).toEqual([]);
-    const { looked } = checks.find(({ check }) => check === 'serializable');
-    expect(looked).toBeGreaterThan(40 * ROUNDS);
-    process.stdout.write(`${looked} transactions over ${ROUNDS} killed leaders\n`);
-  } finally {
-    for (const client of clients) await client.close();
-    await servers.end();
-  }
-});
+  },
+);

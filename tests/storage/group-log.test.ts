@@ -3,7 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { expect, test } from 'vitest';
-import { promised } from '../../src/base/outcome.js';
+import { promised, unwrap } from '../../src/base/outcome.js';
+import { FaultyDirectory, PowerLoss } from '../../src/sim/disk/faulty-directory.js';
 import { GroupLog } from '../../src/storage/group-log.js';
 import { FileLogDirectory } from '../../src/storage/node/file-log-directory.js';
 import { isLong } from '../length.js';
@@ -44,4 +45,36 @@ test('of two snapshots that come at once the last one counts', async ({ onTestFi
   await promised((done) => log.close(done));
   const { found } = GroupLog.open(new FileLogDirectory(join(folder, 'log')), crc32);
   expect([found.snapshot.index, [...found.data], found.entries.map(({ index }) => index)]).toEqual([20, [20], [21]]);
+});
+
+test('a snapshot that takes several flushes is there whole or not at all, whenever the power fails', () => {
+  const members = new Map([[1, { part: 'voter', name: 'a' }]]);
+  const state = { epoch: 1, supports: null };
+  const entry = (index) => ({ index, epoch: 1, command: new Uint8Array(300), members: null });
+  const recordsAt = (index, bytes) => ({
+    state,
+    snapshot: { index, epoch: 1, members },
+    data: new Uint8Array(bytes),
+    entries: [1, 2, 3, 4, 5, 6].slice(index).map(entry),
+  });
+  const seen = new Set();
+  for (let nth = 1; nth < 80; nth++) {
+    const directory = new FaultyDirectory(nth, { sectorBytes: 512 });
+    const open = () => GroupLog.open(directory, crc32, { pendingBytesMax: 800 });
+    const { log } = open();
+    log.begin(recordsAt(0, 0), unwrap);
+    directory.crashAt(nth);
+    try {
+      log.begin(recordsAt(2, 3_000), () => undefined);
+    } catch (thrown) {
+      expect(thrown).toBeInstanceOf(PowerLoss);
+    }
+    directory.crash();
+    directory.heal();
+    const batch = { state: null, truncateFrom: null, pieces: [], entries: [entry(7)] };
+    open().log.persist(batch, state, unwrap);
+    const { snapshot, data, entries } = open().found;
+    seen.add(`${snapshot.index} ${data.length} ${entries.map(({ index }) => index)}`);
+  }
+  expect([...seen].sort()).toEqual(['0 0 1,2,3,4,5,6,7', '2 3000 3,4,5,6,7']);
 });

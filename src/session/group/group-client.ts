@@ -1,10 +1,10 @@
 import { randomUUID } from 'node:crypto';
 import { checkValue } from '../../base/checks.js';
 import { BaristaError } from '../../base/errors.js';
-import type { AgreeRequest, NodeReply } from '../../group/calls.js';
+import { type AgreeRequest, NAMES_MAX, type NodeReply, type NodeRequest, type ReadNode } from '../../group/calls.js';
 import type { Space } from '../../machine/group-codec.js';
 import type { Answer } from '../../machine/group-state.js';
-import { type Node, type NodeChange, pathError } from '../../machine/nodes.js';
+import { type NodeChange, pathError } from '../../machine/nodes.js';
 import {
   checkedCodec,
   checkOptions,
@@ -27,25 +27,36 @@ import type {
   GroupCallOptions,
   GroupChange,
   GroupChangeOptions,
+  GroupListOptions,
   GroupNode,
+  GroupPage,
   GroupReadOptions,
   GroupWatch,
   GroupWatchOptions,
   Keys,
   KeysPart,
+  KeysPutOptions,
   Tree,
   TreePart,
 } from './group.js';
 import { askMembers } from './group-caller.js';
 import { openGroupWatch } from './group-watch.js';
+import { listNames, pageOf } from './list-pages.js';
 import { NodeError } from './node-error.js';
 
 /** The most changes in one batch. */
 const PARTS_MAX = 128;
+/** The default number of entries in a page with values. */
+const PAGE_ENTRIES = 1_000;
+/** The number of values that are read concurrently from a member that cannot list them. */
+const GETS_MAX = 32;
 
 const CALL: OptionNames<GroupCallOptions> = { timeoutMs: true, signal: true };
 const READ: OptionNames<GroupReadOptions> = { at: true, ...CALL };
 const CHANGE: OptionNames<GroupChangeOptions> = { version: true, ...CALL };
+const LIST: OptionNames<GroupListOptions> = { after: true, limit: true, values: true, ...READ };
+const PUT: OptionNames<KeysPutOptions> = { ttlMs: true, ...CHANGE };
+const SWAP: OptionNames<Omit<KeysPutOptions, 'version'>> = { ttlMs: true, ...CALL };
 const CREATE: OptionNames<CreateOptions> = { ephemeral: true, numbered: true, ...CALL };
 const PART: OptionNames<Record<string, unknown>> = {
   kind: true,
@@ -55,6 +66,7 @@ const PART: OptionNames<Record<string, unknown>> = {
   version: true,
   ephemeral: true,
   numbered: true,
+  ttlMs: true,
 };
 
 /** One client of a group, as the group knows it: its id, and the client times of its commands. */
@@ -91,6 +103,11 @@ export class GroupClient {
   }
 }
 
+type Reader = (
+  path: string,
+  part: Pick<NodeRequest, 'isAlone' | 'after' | 'limit' | 'hasValues'>,
+) => Promise<NodeReply>;
+
 /** A space of a group as a program sees it: the calls that the tree and the keys have in common. */
 class GroupSpace<V> {
   protected readonly client: GroupClient;
@@ -104,12 +121,39 @@ class GroupSpace<V> {
   }
 
   async get(path: string, options: GroupReadOptions = {}): Promise<GroupNode<V> | undefined> {
-    const { node } = await this.#read('get', path, options, true);
+    checkOptions(options, READ, 'get');
+    this.#checkPath(path, 'read');
+    const { node } = await this.#reader('get', options)(path, { isAlone: true });
     return node === null ? undefined : this.#nodeOf(path, node);
   }
 
-  async list(path: string, options: GroupReadOptions = {}): Promise<readonly string[]> {
-    return (await this.#read('list', path, options, false)).children;
+  list(path: string, options?: GroupListOptions & { readonly values?: false }): Promise<readonly string[]>;
+  list(path: string, options: GroupListOptions & { readonly values: true }): Promise<GroupPage<V>>;
+  async list(path: string, options: GroupListOptions = {}): Promise<readonly string[] | GroupPage<V>> {
+    checkOptions(options, LIST, 'list');
+    this.#checkPath(path, 'below');
+    const { after = '', limit, values = false } = options;
+    checkPrefix(after);
+    if (limit !== undefined) checkPositive('limit', limit);
+    const read = this.#reader('list', options);
+    if (values) return this.#page(read, path, after, limit ?? PAGE_ENTRIES);
+    return listNames((page) => read(path, page), after, limit);
+  }
+
+  async #page(read: Reader, path: string, after: string, limit: number): Promise<GroupPage<V>> {
+    const reply = await read(path, { after, limit: Math.min(limit, NAMES_MAX), hasValues: true });
+    const { names, hasMore } = pageOf(reply, after, limit);
+    const parent = this.#space === 'keys' ? '' : path === '/' ? path : `${path}/`;
+    const nodes: (ReadNode | null)[] = [...(reply.nodes ?? [])];
+    // A member of version 1 lists only names.
+    while (nodes.length < names.length) {
+      const gets = names
+        .slice(nodes.length, nodes.length + GETS_MAX)
+        .map((name) => read(parent + name, { isAlone: true }));
+      for (const { node } of await Promise.all(gets)) nodes.push(node);
+    }
+    const entries = nodes.flatMap((node, i) => (node === null ? [] : [this.#nodeOf(parent + names[i], node)]));
+    return { entries, next: hasMore ? names.at(-1) : undefined, index: reply.index };
   }
 
   watch(path: string, options: GroupWatchOptions = {}): GroupWatch<V> {
@@ -141,8 +185,11 @@ class GroupSpace<V> {
     return changed as GroupChange;
   }
 
-  protected write(kind: 'set' | 'put', path: string, value: V, version?: number): NodeChange {
-    return { kind, path, value: this.encode(value), version: checkedVersion(version) };
+  protected write(kind: 'set' | 'put', path: string, value: V, version?: number, ttlMs?: number): NodeChange {
+    const change = { kind, path, value: this.encode(value), version: checkedVersion(version) };
+    if (ttlMs === undefined) return change;
+    checkPositive('ttlMs', ttlMs);
+    return { ...change, kind: 'put', ttlMs };
   }
 
   protected encode(value: V): Uint8Array {
@@ -152,14 +199,14 @@ class GroupSpace<V> {
     return bytes;
   }
 
-  async #read(what: string, path: string, options: GroupReadOptions, isAlone: boolean): Promise<NodeReply> {
-    checkOptions(options, READ, what);
-    this.#checkPath(path, isAlone ? 'read' : 'below');
+  /** Returns a function for reads that share one deadline. */
+  #reader(what: string, options: GroupReadOptions): Reader {
     const { timeoutMs = TIMEOUT_MS, signal, at = 'current' } = options;
     checkNewness('at', at);
     const deadline = new Deadline(timeoutMs, signal);
     this.client.check();
-    return askMembers(this.client.route, 'readNode', { space: this.#space, path, at, isAlone }, { what, deadline });
+    return (path, part) =>
+      askMembers(this.client.route, 'readNode', { space: this.#space, path, at, ...part }, { what, deadline });
   }
 
   /** `below`: the names that begin with the path are meant, so it may be empty for keys. */
@@ -171,8 +218,9 @@ class GroupSpace<V> {
     if (wrong !== null) throw wrong;
   }
 
-  #nodeOf(path: string, { value, version, created, changed, session }: Node): GroupNode<V> {
-    return { path, value: decodeValue(this.codec, path, value), version, created, changed, session };
+  #nodeOf(path: string, { value, version, created, changed, session, ttlMs }: ReadNode): GroupNode<V> {
+    const node = { path, value: decodeValue(this.codec, path, value), version, created, changed, session };
+    return ttlMs === undefined ? node : { ttlMs, ...node };
   }
 }
 
@@ -232,9 +280,9 @@ export class GroupKeys<V> extends GroupSpace<V> implements Keys<V> {
     super(client, codec, 'keys');
   }
 
-  async put(key: string, value: V, options: GroupChangeOptions = {}): Promise<GroupChange> {
-    checkOptions(options, CHANGE, 'put');
-    return this.changeOne('put', this.write('put', key, value, options.version), options);
+  async put(key: string, value: V, options: KeysPutOptions = {}): Promise<GroupChange> {
+    checkOptions(options, PUT, 'put');
+    return this.changeOne('put', this.write('put', key, value, options.version, options.ttlMs), options);
   }
 
   async delete(key: string, options: GroupChangeOptions = {}): Promise<GroupChange> {
@@ -252,12 +300,12 @@ export class GroupKeys<V> extends GroupSpace<V> implements Keys<V> {
     key: string,
     version: number,
     value: V,
-    options: GroupCallOptions = {},
+    options: Omit<KeysPutOptions, 'version'> = {},
   ): Promise<GroupChange | undefined> {
-    checkOptions(options, CALL, 'compareAndSet');
+    checkOptions(options, SWAP, 'compareAndSet');
     const expected = checkOf(key, version).version;
     try {
-      return await this.changeOne('compareAndSet', this.write('put', key, value, expected), options);
+      return await this.changeOne('compareAndSet', this.write('put', key, value, expected, options.ttlMs), options);
     } catch (thrown) {
       if (thrown instanceof NodeError && thrown.fault === 'version') return undefined;
       throw thrown;
@@ -268,7 +316,7 @@ export class GroupKeys<V> extends GroupSpace<V> implements Keys<V> {
     checkOptions(options, CALL, 'batch');
     checkParts(parts, ['put', 'delete', 'check']);
     const changes = parts.map((part): NodeChange => {
-      if (part.kind === 'put') return this.write('put', part.key, part.value, part.version);
+      if (part.kind === 'put') return this.write('put', part.key, part.value, part.version, part.ttlMs);
       if (part.kind === 'check') return checkOf(part.key, part.version);
       return { kind: 'remove', path: part.key, version: checkedVersion(part.version) };
     });
@@ -293,9 +341,17 @@ function checkParts(parts: readonly { readonly kind: string }[], kinds: readonly
   }
   for (const part of parts) {
     checkOptions(part, PART as OptionNames<typeof part>, 'a part of a batch');
+    if ('ttlMs' in part && part.ttlMs !== undefined && !(part.kind === 'put' && 'key' in part)) {
+      throw new BaristaError('ERR_OPTION', 'only the put of a key takes ttlMs');
+    }
     if (kinds.includes(part.kind)) continue;
     throw new BaristaError('ERR_OPTION', `a part has the kind ${JSON.stringify(part.kind)}, not ${kinds.join(', ')}`);
   }
+}
+
+function checkPositive(name: string, value: number): void {
+  if (Number.isSafeInteger(value) && value >= 1) return;
+  throw new BaristaError('ERR_OPTION', `${name} is ${value}, not a whole number from 1`);
 }
 
 function checkOf(path: string, version: number): Extract<NodeChange, { kind: 'check' }> {

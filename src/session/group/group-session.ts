@@ -61,7 +61,11 @@ class LiveSession implements GroupSession {
     const session = new LiveSession(route, silenceMs);
     const action = { kind: 'open', timeoutMs: silenceMs } as const;
     const deadline = new Deadline(timeoutMs, signal);
-    await session.#client.agree('session', action, deadline);
+    const { result } = await session.#client.agree('session', action, deadline);
+    if (result.kind === 'fault') {
+      const advice = 'Close sessions that are no longer used, and try again.';
+      throw new BaristaError('ERR_OVERLOADED', 'the group has too many open sessions', { advice });
+    }
     // The group may count from the first attempt. After a slow or retried one, a heartbeat restarts the count.
     if (session.#silentMs() > silenceMs / SIGNS) {
       session.#silentMs = startStopwatch();

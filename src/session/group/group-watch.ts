@@ -1,5 +1,6 @@
+import { setMaxListeners } from 'node:events';
 import { BaristaError } from '../../base/errors.js';
-import type { NodeReply } from '../../group/calls.js';
+import type { NodeReply, NodeRequest } from '../../group/calls.js';
 import type { Events, ToldEvent } from '../../group/events.js';
 import type { Space } from '../../machine/group-codec.js';
 import { checkOptions, Deadline, decodeValue, type OptionNames, type ValueCodec } from '../arguments.js';
@@ -7,6 +8,7 @@ import { WATCH_SLICE_MS, WATCH_TIMEOUT_MS } from '../limits.js';
 import type { Route } from '../route.js';
 import type { GroupEvent, GroupWatch, GroupWatchOptions } from './group.js';
 import { askMembers } from './group-caller.js';
+import { listNames } from './list-pages.js';
 
 /** The most nodes that are read at once. */
 const READS_MAX = 32;
@@ -49,6 +51,15 @@ class NodeWatch<V> implements GroupWatch<V> {
   /** The nodes that are there, as the loop was told; null if it was not told of all. */
   readonly #present: Set<string> | null;
   #isIterated = false;
+  /** The position of the next request. It is ahead of `place` while the loop has events to consume. */
+  #cursor = { after: 0, skip: 0 };
+  /**
+   * The next events, which are requested in the background. So the cursor follows the log even while the loop is not
+   * waiting, and changes of other nodes cannot expire the watch. Null before the start, and after a failure.
+   */
+  #prefetched: Promise<Events> | null = null;
+  /** True while the loop has events to consume. */
+  #isDelivering = false;
 
   constructor(
     watched: WatchedSpace<V>,
@@ -61,6 +72,8 @@ class NodeWatch<V> implements GroupWatch<V> {
     this.#isDeep = isDeep;
     this.#timeoutMs = timeoutMs;
     this.#signal = signal === undefined ? this.#ending.signal : AbortSignal.any([signal, this.#ending.signal]);
+    // Each concurrent read, and the background request, listens to the signal.
+    setMaxListeners(2 * READS_MAX, this.#signal);
     this.#present = from === 'start' ? new Set() : null;
     this.#beginning = this.#begin(from);
     // The loop reports this error.
@@ -92,15 +105,16 @@ class NodeWatch<V> implements GroupWatch<V> {
       await this.#beginning;
       if (this.#present !== null) yield* this.#lookAnew();
       for (;;) {
-        const events = await this.#next(this.#place as number);
+        const events = await (this.#prefetched ?? this.#poll());
         if (events.kind === 'missed') {
           if (this.#present === null) throw missed(this.#watched.path);
           yield* this.#lookAnew();
           continue;
         }
-        yield* this.#tell(events.events);
-        this.#place = events.upTo;
-        this.#forget();
+        this.#isDelivering = true;
+        this.#prefetch(events.upTo, events.skip);
+        yield* this.#tell(events.events, events.upTo);
+        this.#caughtUp();
       }
     } catch (thrown) {
       if (!this.#ending.signal.aborted) throw thrown;
@@ -111,14 +125,41 @@ class NodeWatch<V> implements GroupWatch<V> {
   }
 
   async #begin(from: 'now' | 'start' | number): Promise<void> {
-    if (typeof from === 'number') this.#place = from;
-    else this.#place = (await this.#read(this.#watched.path, null)).index;
+    this.#place = typeof from === 'number' ? from : (await this.#read(this.#watched.path, null)).index;
+    if (from !== 'start') this.#prefetch(this.#place);
+  }
+
+  #prefetch(after: number, skip = 0): void {
+    this.#cursor = { after, skip };
+    this.#prefetched = this.#poll();
+    this.#prefetched.catch(() => {
+      this.#prefetched = null;
+    });
+  }
+
+  /** Repeats the request until a reply has events, or reports that some were missed. */
+  async #poll(): Promise<Events> {
+    for (;;) {
+      const events = await this.#next();
+      if (events.kind === 'missed' || events.events.length > 0) return events;
+      if (events.upTo > this.#cursor.after) this.#cursor = { after: events.upTo, skip: 0 };
+      if (!this.#isDelivering) this.#caughtUp();
+    }
+  }
+
+  /** Records that the loop has consumed all events before the cursor. */
+  #caughtUp(): void {
+    this.#isDelivering = false;
+    this.#place = this.#cursor.after;
+    this.#forget();
   }
 
   /** Tells of all that is there and was not told, and of all that was told and is gone. */
   async *#lookAnew(): AsyncGenerator<GroupEvent<V>> {
     const { path, space } = this.#watched;
     const first = await this.#read(path, null);
+    this.#isDelivering = true;
+    this.#prefetch(first.index);
     const there = new Set<string>();
     const present = this.#present as Set<string>;
     const hasBelow = (each: string): boolean => this.#isDeep && (space === 'tree' || each === path);
@@ -126,7 +167,11 @@ class NodeWatch<V> implements GroupWatch<V> {
       const below: string[] = [];
       for (let at = 0; at < level.length; at += READS_MAX) {
         const paths = level.slice(at, at + READS_MAX);
-        const replies = await Promise.all(paths.map((each) => this.#read(each, first.index, !hasBelow(each))));
+        const replies = await Promise.all(
+          paths.map((each) =>
+            hasBelow(each) ? this.#readWithChildren(each, first.index) : this.#read(each, first.index),
+          ),
+        );
         for (const [i, reply] of replies.entries()) {
           const each = paths[i] as string;
           if (reply.node !== null) there.add(each);
@@ -141,10 +186,10 @@ class NodeWatch<V> implements GroupWatch<V> {
       yield* this.#show(gone, await this.#read(gone, first.index), first.index);
     }
     // Changes after it come as events, those that the reads had already too: `known` leaves these out.
-    this.#place = first.index;
+    this.#caughtUp();
   }
 
-  async *#tell(events: readonly ToldEvent[]): AsyncGenerator<GroupEvent<V>> {
+  async *#tell(events: readonly ToldEvent[], upTo: number): AsyncGenerator<GroupEvent<V>> {
     const latest = new Map(events.map(({ path, index }) => [path, index]));
     const news = events.filter(({ path, index }) => latest.get(path) === index);
     for (let at = 0; at < news.length; at += READS_MAX) {
@@ -152,7 +197,7 @@ class NodeWatch<V> implements GroupWatch<V> {
       const replies = await Promise.all(some.map(({ path, index }) => this.#read(path, index)));
       for (const [i, { path, index }] of some.entries()) {
         // Changes that were made as one have one index.
-        this.#place = news[at + i + 1]?.index === index ? index - 1 : index;
+        this.#place = news[at + i + 1]?.index === index ? index - 1 : Math.min(index, upTo);
         if (index > (this.#known.get(path) ?? 0)) yield* this.#show(path, replies[i] as NodeReply, index);
       }
     }
@@ -194,13 +239,27 @@ class NodeWatch<V> implements GroupWatch<V> {
     }
   }
 
+  async #readWithChildren(path: string, index: number): Promise<NodeReply> {
+    let first: NodeReply | undefined;
+    const children = await listNames(async (page) => {
+      const reply = await this.#read(path, index, page);
+      first ??= reply;
+      return reply;
+    });
+    return { ...(first as NodeReply), children };
+  }
+
   /** Reads a node as it was at `index` or later; null: as new as all that was answered before. */
-  async #read(path: string, index: number | null, isAlone = true): Promise<NodeReply> {
+  async #read(
+    path: string,
+    index: number | null,
+    part: Pick<NodeRequest, 'isAlone' | 'after' | 'limit'> = { isAlone: true },
+  ): Promise<NodeReply> {
     const { route, space } = this.#watched;
     const how = (isEnough: (reply: NodeReply) => boolean) => ({ what: 'watch', deadline: this.#deadline(), isEnough });
     const ask = (at: 'here' | 'current'): Promise<NodeReply> => {
       const isEnough = (reply: NodeReply): boolean => index === null || reply.index >= index;
-      return askMembers(route, 'readNode', { space, path, at, isAlone }, how(isEnough));
+      return askMembers(route, 'readNode', { space, path, at, ...part }, how(isEnough));
     };
     if (index !== null) {
       const reply = await ask('here');
@@ -209,9 +268,9 @@ class NodeWatch<V> implements GroupWatch<V> {
     return ask('current');
   }
 
-  async #next(after: number): Promise<Events> {
+  async #next(): Promise<Events> {
     const { route, space, path } = this.#watched;
-    const request = { space, path, isDeep: this.#isDeep, after };
+    const request = { space, path, isDeep: this.#isDeep, ...this.#cursor };
     const isEnough = (events: Events): boolean => events.kind === 'events';
     const how = {
       what: 'watch',

@@ -19,9 +19,35 @@ export interface GroupReadOptions extends GroupCallOptions {
   readonly at?: 'current' | 'leader' | 'here';
 }
 
+export interface GroupListOptions extends GroupReadOptions {
+  /** Lists only the names after this one: the `next` of a page, or the last name of an earlier list. */
+  readonly after?: string | undefined;
+  /** The most names or entries. Default: all names; with `values`, 1,000 entries. */
+  readonly limit?: number;
+  /** True to get a page of entries with their values instead of names. Default: false. */
+  readonly values?: boolean;
+}
+
+/** A page of a list with values. It has at most 10,000 entries and about 4 MiB, so it may be shorter than `limit`. */
+export interface GroupPage<V> {
+  readonly entries: readonly GroupNode<V>[];
+  /** The `after` of the next page; `undefined` on the last page. */
+  readonly next: string | undefined;
+  /** The log index at which the page was read. A watch `from` the first page's index reports all later changes. */
+  readonly index: number;
+}
+
 export interface GroupChangeOptions extends GroupCallOptions {
   /** The version that the node or key must have; 0: it must be absent. Absent: any will do. */
   readonly version?: number;
+}
+
+export interface KeysPutOptions extends GroupChangeOptions {
+  /**
+   * The time to live in milliseconds. The group then removes the key, never earlier, unless it was written again. Absent:
+   * the key does not expire, even if it did before.
+   */
+  readonly ttlMs?: number;
 }
 
 export interface CreateOptions extends GroupCallOptions {
@@ -53,6 +79,8 @@ export interface GroupNode<V> {
   readonly changed: number;
   /** The id of the session that it ends with; null if it stays. */
   readonly session: string | null;
+  /** The remaining time to live of a key in milliseconds; absent if it does not expire. */
+  readonly ttlMs?: number;
 }
 
 /** A part of a batch. `version` is as in GroupChangeOptions, and `check` changes nothing. */
@@ -70,7 +98,13 @@ export type TreePart<V> =
 
 /** A part of a batch of keys. `version` is as in GroupChangeOptions, and `check` changes nothing. */
 export type KeysPart<V> =
-  | { readonly kind: 'put'; readonly key: string; readonly value: V; readonly version?: number }
+  | {
+      readonly kind: 'put';
+      readonly key: string;
+      readonly value: V;
+      readonly version?: number;
+      readonly ttlMs?: number;
+    }
   | { readonly kind: 'delete'; readonly key: string; readonly version?: number }
   | { readonly kind: 'check'; readonly key: string; readonly version: number };
 
@@ -118,7 +152,9 @@ export interface Tree<V = string> {
   /** Resolves to the node; to `undefined` if it is absent. */
   get(path: string, options?: GroupReadOptions): Promise<GroupNode<V> | undefined>;
   /** Resolves to the names of the nodes right below, in ascending order; to none if the node is absent. */
-  list(path: string, options?: GroupReadOptions): Promise<readonly string[]>;
+  list(path: string, options?: GroupListOptions & { readonly values?: false }): Promise<readonly string[]>;
+  /** Resolves to a page of the nodes right below, with their values. */
+  list(path: string, options: GroupListOptions & { readonly values: true }): Promise<GroupPage<V>>;
   /** Creates a node, without a value if `value` is undefined. Its parent must be there. */
   create(path: string, value?: V, options?: CreateOptions): Promise<GroupChange>;
   /** Sets the value of a node that is there. */
@@ -138,16 +174,23 @@ export interface Tree<V = string> {
 export interface Keys<V = string> {
   /** Resolves to the key's value and version; to `undefined` if it is absent. */
   get(key: string, options?: GroupReadOptions): Promise<GroupNode<V> | undefined>;
-  /** Resolves to the keys that begin with a text, in ascending order. */
-  list(prefix: string, options?: GroupReadOptions): Promise<readonly string[]>;
-  put(key: string, value: V, options?: GroupChangeOptions): Promise<GroupChange>;
+  /** Resolves to the keys that begin with a text and are longer, in ascending order. */
+  list(prefix: string, options?: GroupListOptions & { readonly values?: false }): Promise<readonly string[]>;
+  /** Resolves to a page of the same keys, with their values. */
+  list(prefix: string, options: GroupListOptions & { readonly values: true }): Promise<GroupPage<V>>;
+  put(key: string, value: V, options?: KeysPutOptions): Promise<GroupChange>;
   /** Removes a key. Without a `version` an absent key is no failure. */
   delete(key: string, options?: GroupChangeOptions): Promise<GroupChange>;
   /**
    * Sets the value if the key has the version; 0: if it is absent. Resolves to `undefined`, with nothing changed, if it
    * has another one.
    */
-  compareAndSet(key: string, version: number, value: V, options?: GroupCallOptions): Promise<GroupChange | undefined>;
+  compareAndSet(
+    key: string,
+    version: number,
+    value: V,
+    options?: Omit<KeysPutOptions, 'version'>,
+  ): Promise<GroupChange | undefined>;
   /** Makes 1 to 128 changes as one: all of them, or none. */
   batch(parts: readonly KeysPart<V>[], options?: GroupCallOptions): Promise<readonly GroupChange[]>;
   watch(key: string, options?: GroupWatchOptions): GroupWatch<V>;

@@ -1461,6 +1461,18 @@ declare class WriteNode {
       constructor(args?: { path: string; value: Buffer; version?: Int64; });
   }
 
+/**
+ * Puts a key that the group removes after a time. A later write replaces or clears the time to live.
+ */
+declare class ExpiringKey {
+    public path: string;
+    public value: Buffer;
+    public version?: Int64;
+    public ttlMs: Int64;
+
+      constructor(args?: { path: string; value: Buffer; version?: Int64; ttlMs: Int64; });
+  }
+
 declare class RemoveNode {
     public path: string;
     public version?: Int64;
@@ -1484,8 +1496,9 @@ declare class NodeChange {
     public put?: WriteNode;
     public remove?: RemoveNode;
     public check?: CheckNode;
+    public putExpiring?: ExpiringKey;
 
-      constructor(args?: { create?: CreateNode; update?: WriteNode; put?: WriteNode; remove?: RemoveNode; check?: CheckNode; });
+      constructor(args?: { create?: CreateNode; update?: WriteNode; put?: WriteNode; remove?: RemoveNode; check?: CheckNode; putExpiring?: ExpiringKey; });
   }
 
 /**
@@ -1557,8 +1570,25 @@ declare class NodeRequest {
     public at: ReadAt;
     public budgetMs: number;
     public alone?: boolean;
+    public after?: string;
+    public limit?: number;
+    public withValues?: boolean;
 
-      constructor(args?: { space: Space; path: string; at: ReadAt; budgetMs: number; alone?: boolean; });
+      constructor(args?: { space: Space; path: string; at: ReadAt; budgetMs: number; alone?: boolean; after?: string; limit?: number; withValues?: boolean; });
+  }
+
+/**
+ * A listed node. The fields are those of NodeReply.
+ */
+declare class ListedNode {
+    public value: Buffer;
+    public version: Int64;
+    public created: Int64;
+    public changed: Int64;
+    public session?: string;
+    public ttlMs?: Int64;
+
+      constructor(args?: { value: Buffer; version: Int64; created: Int64; changed: Int64; session?: string; ttlMs?: Int64; });
   }
 
 declare class NodeReply {
@@ -1569,8 +1599,11 @@ declare class NodeReply {
     public changed: Int64;
     public session?: string;
     public children: string[];
+    public ttlMs?: Int64;
+    public more?: boolean;
+    public nodes?: ListedNode[];
 
-      constructor(args?: { index: Int64; value?: Buffer; version: Int64; created: Int64; changed: Int64; session?: string; children: string[]; });
+      constructor(args?: { index: Int64; value?: Buffer; version: Int64; created: Int64; changed: Int64; session?: string; children: string[]; ttlMs?: Int64; more?: boolean; nodes?: ListedNode[]; });
   }
 
 declare class WatchNodesRequest {
@@ -1579,8 +1612,9 @@ declare class WatchNodesRequest {
     public deep: boolean;
     public after: Int64;
     public budgetMs: number;
+    public skip?: number;
 
-      constructor(args?: { space: Space; path: string; deep: boolean; after: Int64; budgetMs: number; });
+      constructor(args?: { space: Space; path: string; deep: boolean; after: Int64; budgetMs: number; skip?: number; });
   }
 
 declare class NodeEvent {
@@ -1595,8 +1629,9 @@ declare class WatchNodesReply {
     public events: NodeEvent[];
     public upTo: Int64;
     public missed: boolean;
+    public skip?: number;
 
-      constructor(args?: { events: NodeEvent[]; upTo: Int64; missed: boolean; });
+      constructor(args?: { events: NodeEvent[]; upTo: Int64; missed: boolean; skip?: number; });
   }
 
 declare class GroupMember {

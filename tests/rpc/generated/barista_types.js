@@ -11988,6 +11988,109 @@ const WriteNode = module.exports.WriteNode = class {
   }
 
 };
+const ExpiringKey = module.exports.ExpiringKey = class {
+  constructor(args) {
+    this.path = null;
+    this.value = null;
+    this.version = null;
+    this.ttlMs = null;
+    if (args) {
+      if (args.path !== undefined && args.path !== null) {
+        this.path = args.path;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field path is unset!');
+      }
+      if (args.value !== undefined && args.value !== null) {
+        this.value = args.value;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field value is unset!');
+      }
+      if (args.version !== undefined && args.version !== null) {
+        this.version = args.version;
+      }
+      if (args.ttlMs !== undefined && args.ttlMs !== null) {
+        this.ttlMs = args.ttlMs;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field ttlMs is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRING) {
+          this.path = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.STRING) {
+          this.value = input.readBinary();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.I64) {
+          this.version = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.I64) {
+          this.ttlMs = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('ExpiringKey');
+    if (this.path !== null && this.path !== undefined) {
+      output.writeFieldBegin('path', Thrift.Type.STRING, 1);
+      output.writeString(this.path);
+      output.writeFieldEnd();
+    }
+    if (this.value !== null && this.value !== undefined) {
+      output.writeFieldBegin('value', Thrift.Type.STRING, 2);
+      output.writeBinary(this.value);
+      output.writeFieldEnd();
+    }
+    if (this.version !== null && this.version !== undefined) {
+      output.writeFieldBegin('version', Thrift.Type.I64, 3);
+      output.writeI64(this.version);
+      output.writeFieldEnd();
+    }
+    if (this.ttlMs !== null && this.ttlMs !== undefined) {
+      output.writeFieldBegin('ttlMs', Thrift.Type.I64, 4);
+      output.writeI64(this.ttlMs);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
 const RemoveNode = module.exports.RemoveNode = class {
   constructor(args) {
     this.path = null;
@@ -12131,6 +12234,7 @@ const NodeChange = module.exports.NodeChange = class {
     this.put = null;
     this.remove = null;
     this.check = null;
+    this.putExpiring = null;
     if (args) {
       if (args.create !== undefined && args.create !== null) {
         this.create = new ttypes.CreateNode(args.create);
@@ -12146,6 +12250,9 @@ const NodeChange = module.exports.NodeChange = class {
       }
       if (args.check !== undefined && args.check !== null) {
         this.check = new ttypes.CheckNode(args.check);
+      }
+      if (args.putExpiring !== undefined && args.putExpiring !== null) {
+        this.putExpiring = new ttypes.ExpiringKey(args.putExpiring);
       }
     }
   }
@@ -12200,6 +12307,14 @@ const NodeChange = module.exports.NodeChange = class {
           input.skip(ftype);
         }
         break;
+        case 6:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.putExpiring = new ttypes.ExpiringKey();
+          this.putExpiring.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -12234,6 +12349,11 @@ const NodeChange = module.exports.NodeChange = class {
     if (this.check !== null && this.check !== undefined) {
       output.writeFieldBegin('check', Thrift.Type.STRUCT, 5);
       this.check.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.putExpiring !== null && this.putExpiring !== undefined) {
+      output.writeFieldBegin('putExpiring', Thrift.Type.STRUCT, 6);
+      this.putExpiring.write(output);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -12856,6 +12976,9 @@ const NodeRequest = module.exports.NodeRequest = class {
     this.at = null;
     this.budgetMs = null;
     this.alone = null;
+    this.after = null;
+    this.limit = null;
+    this.withValues = null;
     if (args) {
       if (args.space !== undefined && args.space !== null) {
         this.space = args.space;
@@ -12879,6 +13002,15 @@ const NodeRequest = module.exports.NodeRequest = class {
       }
       if (args.alone !== undefined && args.alone !== null) {
         this.alone = args.alone;
+      }
+      if (args.after !== undefined && args.after !== null) {
+        this.after = args.after;
+      }
+      if (args.limit !== undefined && args.limit !== null) {
+        this.limit = args.limit;
+      }
+      if (args.withValues !== undefined && args.withValues !== null) {
+        this.withValues = args.withValues;
       }
     }
   }
@@ -12928,6 +13060,27 @@ const NodeRequest = module.exports.NodeRequest = class {
           input.skip(ftype);
         }
         break;
+        case 6:
+        if (ftype == Thrift.Type.STRING) {
+          this.after = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 7:
+        if (ftype == Thrift.Type.I32) {
+          this.limit = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 8:
+        if (ftype == Thrift.Type.BOOL) {
+          this.withValues = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -12964,6 +13117,158 @@ const NodeRequest = module.exports.NodeRequest = class {
       output.writeBool(this.alone);
       output.writeFieldEnd();
     }
+    if (this.after !== null && this.after !== undefined) {
+      output.writeFieldBegin('after', Thrift.Type.STRING, 6);
+      output.writeString(this.after);
+      output.writeFieldEnd();
+    }
+    if (this.limit !== null && this.limit !== undefined) {
+      output.writeFieldBegin('limit', Thrift.Type.I32, 7);
+      output.writeI32(this.limit);
+      output.writeFieldEnd();
+    }
+    if (this.withValues !== null && this.withValues !== undefined) {
+      output.writeFieldBegin('withValues', Thrift.Type.BOOL, 8);
+      output.writeBool(this.withValues);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const ListedNode = module.exports.ListedNode = class {
+  constructor(args) {
+    this.value = null;
+    this.version = null;
+    this.created = null;
+    this.changed = null;
+    this.session = null;
+    this.ttlMs = null;
+    if (args) {
+      if (args.value !== undefined && args.value !== null) {
+        this.value = args.value;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field value is unset!');
+      }
+      if (args.version !== undefined && args.version !== null) {
+        this.version = args.version;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field version is unset!');
+      }
+      if (args.created !== undefined && args.created !== null) {
+        this.created = args.created;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field created is unset!');
+      }
+      if (args.changed !== undefined && args.changed !== null) {
+        this.changed = args.changed;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field changed is unset!');
+      }
+      if (args.session !== undefined && args.session !== null) {
+        this.session = args.session;
+      }
+      if (args.ttlMs !== undefined && args.ttlMs !== null) {
+        this.ttlMs = args.ttlMs;
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.STRING) {
+          this.value = input.readBinary();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I64) {
+          this.version = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 3:
+        if (ftype == Thrift.Type.I64) {
+          this.created = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 4:
+        if (ftype == Thrift.Type.I64) {
+          this.changed = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 5:
+        if (ftype == Thrift.Type.STRING) {
+          this.session = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 6:
+        if (ftype == Thrift.Type.I64) {
+          this.ttlMs = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('ListedNode');
+    if (this.value !== null && this.value !== undefined) {
+      output.writeFieldBegin('value', Thrift.Type.STRING, 1);
+      output.writeBinary(this.value);
+      output.writeFieldEnd();
+    }
+    if (this.version !== null && this.version !== undefined) {
+      output.writeFieldBegin('version', Thrift.Type.I64, 2);
+      output.writeI64(this.version);
+      output.writeFieldEnd();
+    }
+    if (this.created !== null && this.created !== undefined) {
+      output.writeFieldBegin('created', Thrift.Type.I64, 3);
+      output.writeI64(this.created);
+      output.writeFieldEnd();
+    }
+    if (this.changed !== null && this.changed !== undefined) {
+      output.writeFieldBegin('changed', Thrift.Type.I64, 4);
+      output.writeI64(this.changed);
+      output.writeFieldEnd();
+    }
+    if (this.session !== null && this.session !== undefined) {
+      output.writeFieldBegin('session', Thrift.Type.STRING, 5);
+      output.writeString(this.session);
+      output.writeFieldEnd();
+    }
+    if (this.ttlMs !== null && this.ttlMs !== undefined) {
+      output.writeFieldBegin('ttlMs', Thrift.Type.I64, 6);
+      output.writeI64(this.ttlMs);
+      output.writeFieldEnd();
+    }
     output.writeFieldStop();
     output.writeStructEnd();
     return;
@@ -12979,6 +13284,9 @@ const NodeReply = module.exports.NodeReply = class {
     this.changed = null;
     this.session = null;
     this.children = null;
+    this.ttlMs = null;
+    this.more = null;
+    this.nodes = null;
     if (args) {
       if (args.index !== undefined && args.index !== null) {
         this.index = args.index;
@@ -13010,6 +13318,15 @@ const NodeReply = module.exports.NodeReply = class {
         this.children = Thrift.copyList(args.children, [null]);
       } else {
         throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field children is unset!');
+      }
+      if (args.ttlMs !== undefined && args.ttlMs !== null) {
+        this.ttlMs = args.ttlMs;
+      }
+      if (args.more !== undefined && args.more !== null) {
+        this.more = args.more;
+      }
+      if (args.nodes !== undefined && args.nodes !== null) {
+        this.nodes = Thrift.copyList(args.nodes, [ttypes.ListedNode]);
       }
     }
   }
@@ -13081,6 +13398,36 @@ const NodeReply = module.exports.NodeReply = class {
           input.skip(ftype);
         }
         break;
+        case 8:
+        if (ftype == Thrift.Type.I64) {
+          this.ttlMs = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 9:
+        if (ftype == Thrift.Type.BOOL) {
+          this.more = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 10:
+        if (ftype == Thrift.Type.LIST) {
+          this.nodes = [];
+          const _rtmp3360 = input.readListBegin();
+          const _size359 = _rtmp3360.size || 0;
+          for (let _i361 = 0; _i361 < _size359; ++_i361) {
+            let elem362 = null;
+            elem362 = new ttypes.ListedNode();
+            elem362.read(input);
+            this.nodes.push(elem362);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -13125,10 +13472,32 @@ const NodeReply = module.exports.NodeReply = class {
     if (this.children !== null && this.children !== undefined) {
       output.writeFieldBegin('children', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRING, this.children.length);
-      for (let iter359 in this.children) {
-        if (this.children.hasOwnProperty(iter359)) {
-          iter359 = this.children[iter359];
-          output.writeString(iter359);
+      for (let iter363 in this.children) {
+        if (this.children.hasOwnProperty(iter363)) {
+          iter363 = this.children[iter363];
+          output.writeString(iter363);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.ttlMs !== null && this.ttlMs !== undefined) {
+      output.writeFieldBegin('ttlMs', Thrift.Type.I64, 8);
+      output.writeI64(this.ttlMs);
+      output.writeFieldEnd();
+    }
+    if (this.more !== null && this.more !== undefined) {
+      output.writeFieldBegin('more', Thrift.Type.BOOL, 9);
+      output.writeBool(this.more);
+      output.writeFieldEnd();
+    }
+    if (this.nodes !== null && this.nodes !== undefined) {
+      output.writeFieldBegin('nodes', Thrift.Type.LIST, 10);
+      output.writeListBegin(Thrift.Type.STRUCT, this.nodes.length);
+      for (let iter364 in this.nodes) {
+        if (this.nodes.hasOwnProperty(iter364)) {
+          iter364 = this.nodes[iter364];
+          iter364.write(output);
         }
       }
       output.writeListEnd();
@@ -13147,6 +13516,7 @@ const WatchNodesRequest = module.exports.WatchNodesRequest = class {
     this.deep = null;
     this.after = null;
     this.budgetMs = null;
+    this.skip = null;
     if (args) {
       if (args.space !== undefined && args.space !== null) {
         this.space = args.space;
@@ -13172,6 +13542,9 @@ const WatchNodesRequest = module.exports.WatchNodesRequest = class {
         this.budgetMs = args.budgetMs;
       } else {
         throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field budgetMs is unset!');
+      }
+      if (args.skip !== undefined && args.skip !== null) {
+        this.skip = args.skip;
       }
     }
   }
@@ -13221,6 +13594,13 @@ const WatchNodesRequest = module.exports.WatchNodesRequest = class {
           input.skip(ftype);
         }
         break;
+        case 6:
+        if (ftype == Thrift.Type.I32) {
+          this.skip = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -13255,6 +13635,11 @@ const WatchNodesRequest = module.exports.WatchNodesRequest = class {
     if (this.budgetMs !== null && this.budgetMs !== undefined) {
       output.writeFieldBegin('budgetMs', Thrift.Type.I32, 5);
       output.writeI32(this.budgetMs);
+      output.writeFieldEnd();
+    }
+    if (this.skip !== null && this.skip !== undefined) {
+      output.writeFieldBegin('skip', Thrift.Type.I32, 6);
+      output.writeI32(this.skip);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -13355,6 +13740,7 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
     this.events = null;
     this.upTo = null;
     this.missed = null;
+    this.skip = null;
     if (args) {
       if (args.events !== undefined && args.events !== null) {
         this.events = Thrift.copyList(args.events, [ttypes.NodeEvent]);
@@ -13370,6 +13756,9 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
         this.missed = args.missed;
       } else {
         throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field missed is unset!');
+      }
+      if (args.skip !== undefined && args.skip !== null) {
+        this.skip = args.skip;
       }
     }
   }
@@ -13387,13 +13776,13 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.events = [];
-          const _rtmp3361 = input.readListBegin();
-          const _size360 = _rtmp3361.size || 0;
-          for (let _i362 = 0; _i362 < _size360; ++_i362) {
-            let elem363 = null;
-            elem363 = new ttypes.NodeEvent();
-            elem363.read(input);
-            this.events.push(elem363);
+          const _rtmp3366 = input.readListBegin();
+          const _size365 = _rtmp3366.size || 0;
+          for (let _i367 = 0; _i367 < _size365; ++_i367) {
+            let elem368 = null;
+            elem368 = new ttypes.NodeEvent();
+            elem368.read(input);
+            this.events.push(elem368);
           }
           input.readListEnd();
         } else {
@@ -13414,6 +13803,13 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
           input.skip(ftype);
         }
         break;
+        case 4:
+        if (ftype == Thrift.Type.I32) {
+          this.skip = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -13428,10 +13824,10 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
     if (this.events !== null && this.events !== undefined) {
       output.writeFieldBegin('events', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.events.length);
-      for (let iter364 in this.events) {
-        if (this.events.hasOwnProperty(iter364)) {
-          iter364 = this.events[iter364];
-          iter364.write(output);
+      for (let iter369 in this.events) {
+        if (this.events.hasOwnProperty(iter369)) {
+          iter369 = this.events[iter369];
+          iter369.write(output);
         }
       }
       output.writeListEnd();
@@ -13445,6 +13841,11 @@ const WatchNodesReply = module.exports.WatchNodesReply = class {
     if (this.missed !== null && this.missed !== undefined) {
       output.writeFieldBegin('missed', Thrift.Type.BOOL, 3);
       output.writeBool(this.missed);
+      output.writeFieldEnd();
+    }
+    if (this.skip !== null && this.skip !== undefined) {
+      output.writeFieldBegin('skip', Thrift.Type.I32, 4);
+      output.writeI32(this.skip);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -13850,13 +14251,13 @@ const GroupState = module.exports.GroupState = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3366 = input.readListBegin();
-          const _size365 = _rtmp3366.size || 0;
-          for (let _i367 = 0; _i367 < _size365; ++_i367) {
-            let elem368 = null;
-            elem368 = new ttypes.GroupMember();
-            elem368.read(input);
-            this.members.push(elem368);
+          const _rtmp3371 = input.readListBegin();
+          const _size370 = _rtmp3371.size || 0;
+          for (let _i372 = 0; _i372 < _size370; ++_i372) {
+            let elem373 = null;
+            elem373 = new ttypes.GroupMember();
+            elem373.read(input);
+            this.members.push(elem373);
           }
           input.readListEnd();
         } else {
@@ -13873,13 +14274,13 @@ const GroupState = module.exports.GroupState = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.progress = [];
-          const _rtmp3370 = input.readListBegin();
-          const _size369 = _rtmp3370.size || 0;
-          for (let _i371 = 0; _i371 < _size369; ++_i371) {
-            let elem372 = null;
-            elem372 = new ttypes.MemberProgress();
-            elem372.read(input);
-            this.progress.push(elem372);
+          const _rtmp3375 = input.readListBegin();
+          const _size374 = _rtmp3375.size || 0;
+          for (let _i376 = 0; _i376 < _size374; ++_i376) {
+            let elem377 = null;
+            elem377 = new ttypes.MemberProgress();
+            elem377.read(input);
+            this.progress.push(elem377);
           }
           input.readListEnd();
         } else {
@@ -13925,12 +14326,12 @@ const GroupState = module.exports.GroupState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.copying = [];
-          const _rtmp3374 = input.readListBegin();
-          const _size373 = _rtmp3374.size || 0;
-          for (let _i375 = 0; _i375 < _size373; ++_i375) {
-            let elem376 = null;
-            elem376 = input.readString();
-            this.copying.push(elem376);
+          const _rtmp3379 = input.readListBegin();
+          const _size378 = _rtmp3379.size || 0;
+          for (let _i380 = 0; _i380 < _size378; ++_i380) {
+            let elem381 = null;
+            elem381 = input.readString();
+            this.copying.push(elem381);
           }
           input.readListEnd();
         } else {
@@ -14000,10 +14401,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter377 in this.members) {
-        if (this.members.hasOwnProperty(iter377)) {
-          iter377 = this.members[iter377];
-          iter377.write(output);
+      for (let iter382 in this.members) {
+        if (this.members.hasOwnProperty(iter382)) {
+          iter382 = this.members[iter382];
+          iter382.write(output);
         }
       }
       output.writeListEnd();
@@ -14017,10 +14418,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.progress !== null && this.progress !== undefined) {
       output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
-      for (let iter378 in this.progress) {
-        if (this.progress.hasOwnProperty(iter378)) {
-          iter378 = this.progress[iter378];
-          iter378.write(output);
+      for (let iter383 in this.progress) {
+        if (this.progress.hasOwnProperty(iter383)) {
+          iter383 = this.progress[iter383];
+          iter383.write(output);
         }
       }
       output.writeListEnd();
@@ -14054,10 +14455,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.copying !== null && this.copying !== undefined) {
       output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.copying.length);
-      for (let iter379 in this.copying) {
-        if (this.copying.hasOwnProperty(iter379)) {
-          iter379 = this.copying[iter379];
-          output.writeString(iter379);
+      for (let iter384 in this.copying) {
+        if (this.copying.hasOwnProperty(iter384)) {
+          iter384 = this.copying[iter384];
+          output.writeString(iter384);
         }
       }
       output.writeListEnd();
@@ -14171,13 +14572,13 @@ const DormantState = module.exports.DormantState = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3381 = input.readListBegin();
-          const _size380 = _rtmp3381.size || 0;
-          for (let _i382 = 0; _i382 < _size380; ++_i382) {
-            let elem383 = null;
-            elem383 = new ttypes.GroupMember();
-            elem383.read(input);
-            this.members.push(elem383);
+          const _rtmp3386 = input.readListBegin();
+          const _size385 = _rtmp3386.size || 0;
+          for (let _i387 = 0; _i387 < _size385; ++_i387) {
+            let elem388 = null;
+            elem388 = new ttypes.GroupMember();
+            elem388.read(input);
+            this.members.push(elem388);
           }
           input.readListEnd();
         } else {
@@ -14234,10 +14635,10 @@ const DormantState = module.exports.DormantState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter384 in this.members) {
-        if (this.members.hasOwnProperty(iter384)) {
-          iter384 = this.members[iter384];
-          iter384.write(output);
+      for (let iter389 in this.members) {
+        if (this.members.hasOwnProperty(iter389)) {
+          iter389 = this.members[iter389];
+          iter389.write(output);
         }
       }
       output.writeListEnd();
@@ -14417,13 +14818,13 @@ const FoundRequest = module.exports.FoundRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3386 = input.readListBegin();
-          const _size385 = _rtmp3386.size || 0;
-          for (let _i387 = 0; _i387 < _size385; ++_i387) {
-            let elem388 = null;
-            elem388 = new ttypes.GroupMember();
-            elem388.read(input);
-            this.members.push(elem388);
+          const _rtmp3391 = input.readListBegin();
+          const _size390 = _rtmp3391.size || 0;
+          for (let _i392 = 0; _i392 < _size390; ++_i392) {
+            let elem393 = null;
+            elem393 = new ttypes.GroupMember();
+            elem393.read(input);
+            this.members.push(elem393);
           }
           input.readListEnd();
         } else {
@@ -14466,10 +14867,10 @@ const FoundRequest = module.exports.FoundRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter389 in this.members) {
-        if (this.members.hasOwnProperty(iter389)) {
-          iter389 = this.members[iter389];
-          iter389.write(output);
+      for (let iter394 in this.members) {
+        if (this.members.hasOwnProperty(iter394)) {
+          iter394 = this.members[iter394];
+          iter394.write(output);
         }
       }
       output.writeListEnd();
@@ -14511,13 +14912,13 @@ const MembersRequest = module.exports.MembersRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3391 = input.readListBegin();
-          const _size390 = _rtmp3391.size || 0;
-          for (let _i392 = 0; _i392 < _size390; ++_i392) {
-            let elem393 = null;
-            elem393 = new ttypes.GroupMember();
-            elem393.read(input);
-            this.members.push(elem393);
+          const _rtmp3396 = input.readListBegin();
+          const _size395 = _rtmp3396.size || 0;
+          for (let _i397 = 0; _i397 < _size395; ++_i397) {
+            let elem398 = null;
+            elem398 = new ttypes.GroupMember();
+            elem398.read(input);
+            this.members.push(elem398);
           }
           input.readListEnd();
         } else {
@@ -14541,10 +14942,10 @@ const MembersRequest = module.exports.MembersRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter394 in this.members) {
-        if (this.members.hasOwnProperty(iter394)) {
-          iter394 = this.members[iter394];
-          iter394.write(output);
+      for (let iter399 in this.members) {
+        if (this.members.hasOwnProperty(iter399)) {
+          iter399 = this.members[iter399];
+          iter399.write(output);
         }
       }
       output.writeListEnd();
@@ -14944,13 +15345,13 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.addresses = [];
-          const _rtmp3396 = input.readListBegin();
-          const _size395 = _rtmp3396.size || 0;
-          for (let _i397 = 0; _i397 < _size395; ++_i397) {
-            let elem398 = null;
-            elem398 = new ttypes.MemberAddress();
-            elem398.read(input);
-            this.addresses.push(elem398);
+          const _rtmp3401 = input.readListBegin();
+          const _size400 = _rtmp3401.size || 0;
+          for (let _i402 = 0; _i402 < _size400; ++_i402) {
+            let elem403 = null;
+            elem403 = new ttypes.MemberAddress();
+            elem403.read(input);
+            this.addresses.push(elem403);
           }
           input.readListEnd();
         } else {
@@ -14960,12 +15361,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.unreachable = [];
-          const _rtmp3400 = input.readListBegin();
-          const _size399 = _rtmp3400.size || 0;
-          for (let _i401 = 0; _i401 < _size399; ++_i401) {
-            let elem402 = null;
-            elem402 = input.readI64();
-            this.unreachable.push(elem402);
+          const _rtmp3405 = input.readListBegin();
+          const _size404 = _rtmp3405.size || 0;
+          for (let _i406 = 0; _i406 < _size404; ++_i406) {
+            let elem407 = null;
+            elem407 = input.readI64();
+            this.unreachable.push(elem407);
           }
           input.readListEnd();
         } else {
@@ -15005,10 +15406,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.addresses !== null && this.addresses !== undefined) {
       output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
-      for (let iter403 in this.addresses) {
-        if (this.addresses.hasOwnProperty(iter403)) {
-          iter403 = this.addresses[iter403];
-          iter403.write(output);
+      for (let iter408 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter408)) {
+          iter408 = this.addresses[iter408];
+          iter408.write(output);
         }
       }
       output.writeListEnd();
@@ -15017,10 +15418,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.unreachable !== null && this.unreachable !== undefined) {
       output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
-      for (let iter404 in this.unreachable) {
-        if (this.unreachable.hasOwnProperty(iter404)) {
-          iter404 = this.unreachable[iter404];
-          output.writeI64(iter404);
+      for (let iter409 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter409)) {
+          iter409 = this.unreachable[iter409];
+          output.writeI64(iter409);
         }
       }
       output.writeListEnd();
@@ -15300,13 +15701,13 @@ const ResumeRequest = module.exports.ResumeRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3406 = input.readListBegin();
-          const _size405 = _rtmp3406.size || 0;
-          for (let _i407 = 0; _i407 < _size405; ++_i407) {
-            let elem408 = null;
-            elem408 = new ttypes.GroupMember();
-            elem408.read(input);
-            this.members.push(elem408);
+          const _rtmp3411 = input.readListBegin();
+          const _size410 = _rtmp3411.size || 0;
+          for (let _i412 = 0; _i412 < _size410; ++_i412) {
+            let elem413 = null;
+            elem413 = new ttypes.GroupMember();
+            elem413.read(input);
+            this.members.push(elem413);
           }
           input.readListEnd();
         } else {
@@ -15349,10 +15750,10 @@ const ResumeRequest = module.exports.ResumeRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter409 in this.members) {
-        if (this.members.hasOwnProperty(iter409)) {
-          iter409 = this.members[iter409];
-          iter409.write(output);
+      for (let iter414 in this.members) {
+        if (this.members.hasOwnProperty(iter414)) {
+          iter414 = this.members[iter414];
+          iter414.write(output);
         }
       }
       output.writeListEnd();
@@ -16135,13 +16536,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3411 = input.readListBegin();
-          const _size410 = _rtmp3411.size || 0;
-          for (let _i412 = 0; _i412 < _size410; ++_i412) {
-            let elem413 = null;
-            elem413 = new ttypes.SqlColumn();
-            elem413.read(input);
-            this.columns.push(elem413);
+          const _rtmp3416 = input.readListBegin();
+          const _size415 = _rtmp3416.size || 0;
+          for (let _i417 = 0; _i417 < _size415; ++_i417) {
+            let elem418 = null;
+            elem418 = new ttypes.SqlColumn();
+            elem418.read(input);
+            this.columns.push(elem418);
           }
           input.readListEnd();
         } else {
@@ -16151,21 +16552,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3415 = input.readListBegin();
-          const _size414 = _rtmp3415.size || 0;
-          for (let _i416 = 0; _i416 < _size414; ++_i416) {
-            let elem417 = null;
-            elem417 = [];
-            const _rtmp3419 = input.readListBegin();
-            const _size418 = _rtmp3419.size || 0;
-            for (let _i420 = 0; _i420 < _size418; ++_i420) {
-              let elem421 = null;
-              elem421 = new ttypes.SqlValue();
-              elem421.read(input);
-              elem417.push(elem421);
+          const _rtmp3420 = input.readListBegin();
+          const _size419 = _rtmp3420.size || 0;
+          for (let _i421 = 0; _i421 < _size419; ++_i421) {
+            let elem422 = null;
+            elem422 = [];
+            const _rtmp3424 = input.readListBegin();
+            const _size423 = _rtmp3424.size || 0;
+            for (let _i425 = 0; _i425 < _size423; ++_i425) {
+              let elem426 = null;
+              elem426 = new ttypes.SqlValue();
+              elem426.read(input);
+              elem422.push(elem426);
             }
             input.readListEnd();
-            this.rows.push(elem417);
+            this.rows.push(elem422);
           }
           input.readListEnd();
         } else {
@@ -16216,10 +16617,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter422 in this.columns) {
-        if (this.columns.hasOwnProperty(iter422)) {
-          iter422 = this.columns[iter422];
-          iter422.write(output);
+      for (let iter427 in this.columns) {
+        if (this.columns.hasOwnProperty(iter427)) {
+          iter427 = this.columns[iter427];
+          iter427.write(output);
         }
       }
       output.writeListEnd();
@@ -16228,14 +16629,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter423 in this.rows) {
-        if (this.rows.hasOwnProperty(iter423)) {
-          iter423 = this.rows[iter423];
-          output.writeListBegin(Thrift.Type.STRUCT, iter423.length);
-          for (let iter424 in iter423) {
-            if (iter423.hasOwnProperty(iter424)) {
-              iter424 = iter423[iter424];
-              iter424.write(output);
+      for (let iter428 in this.rows) {
+        if (this.rows.hasOwnProperty(iter428)) {
+          iter428 = this.rows[iter428];
+          output.writeListBegin(Thrift.Type.STRUCT, iter428.length);
+          for (let iter429 in iter428) {
+            if (iter428.hasOwnProperty(iter429)) {
+              iter429 = iter428[iter429];
+              iter429.write(output);
             }
           }
           output.writeListEnd();
@@ -16390,13 +16791,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3426 = input.readListBegin();
-          const _size425 = _rtmp3426.size || 0;
-          for (let _i427 = 0; _i427 < _size425; ++_i427) {
-            let elem428 = null;
-            elem428 = new ttypes.SqlParameter();
-            elem428.read(input);
-            this.parameters.push(elem428);
+          const _rtmp3431 = input.readListBegin();
+          const _size430 = _rtmp3431.size || 0;
+          for (let _i432 = 0; _i432 < _size430; ++_i432) {
+            let elem433 = null;
+            elem433 = new ttypes.SqlParameter();
+            elem433.read(input);
+            this.parameters.push(elem433);
           }
           input.readListEnd();
         } else {
@@ -16517,10 +16918,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter429 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter429)) {
-          iter429 = this.parameters[iter429];
-          iter429.write(output);
+      for (let iter434 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter434)) {
+          iter434 = this.parameters[iter434];
+          iter434.write(output);
         }
       }
       output.writeListEnd();
@@ -17049,13 +17450,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3431 = input.readListBegin();
-          const _size430 = _rtmp3431.size || 0;
-          for (let _i432 = 0; _i432 < _size430; ++_i432) {
-            let elem433 = null;
-            elem433 = new ttypes.SqlDatabaseState();
-            elem433.read(input);
-            this.databases.push(elem433);
+          const _rtmp3436 = input.readListBegin();
+          const _size435 = _rtmp3436.size || 0;
+          for (let _i437 = 0; _i437 < _size435; ++_i437) {
+            let elem438 = null;
+            elem438 = new ttypes.SqlDatabaseState();
+            elem438.read(input);
+            this.databases.push(elem438);
           }
           input.readListEnd();
         } else {
@@ -17079,10 +17480,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter434 in this.databases) {
-        if (this.databases.hasOwnProperty(iter434)) {
-          iter434 = this.databases[iter434];
-          iter434.write(output);
+      for (let iter439 in this.databases) {
+        if (this.databases.hasOwnProperty(iter439)) {
+          iter439 = this.databases[iter439];
+          iter439.write(output);
         }
       }
       output.writeListEnd();

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { connect } from '../../src/client/library.js';
 import { readNodes } from '../../src/group/node-reads.js';
+import { ServedGroup } from '../../src/group/served-group.js';
 import { Nodes } from '../../src/machine/nodes.js';
 import { binary, openReplica } from '../../src/server/library.js';
 import { listNames } from '../../src/session/group/list-pages.js';
@@ -55,6 +56,16 @@ test('a session with 128,000 nodes is closed, and watches get their part of that
   expect((await idle[Symbol.asyncIterator]().next()).value).toMatchObject({ value: 'no more' });
   idle.close();
 }, 120_000);
+
+test('a watch that is closed after its first event leaves no request at the member', async () => {
+  const { keys } = client.group;
+  const watchNodes = vi.spyOn(ServedGroup.prototype, 'watchNodes');
+  const { index } = await keys.put('once', 'v');
+  for await (const _ of keys.watch('once', { from: index - 1 })) break;
+  await keys.get('once');
+  expect(watchNodes.mock.calls.filter(([{ path }]) => path === 'once')).toHaveLength(1);
+  watchNodes.mockRestore();
+});
 
 test('lists come by the page, with or without values', async () => {
   const { keys, tree } = client.group;

@@ -14,6 +14,11 @@ import { listNames } from './list-pages.js';
 const READS_MAX = 32;
 /** Beyond so many paths a watch forgets those that it need not know. */
 const KNOWN_MIN = 1_000;
+/**
+ * The milliseconds after which a watch polls in the background. Most loops continue or close sooner, and the request of a
+ * closed watch would occupy its member until it times out.
+ */
+const PREFETCH_MS = 250;
 
 const OPTIONS: OptionNames<GroupWatchOptions> = { deep: true, from: true, timeoutMs: true, signal: true };
 
@@ -55,9 +60,10 @@ class NodeWatch<V> implements GroupWatch<V> {
   #cursor = { after: 0, skip: 0 };
   /**
    * The next events, which are requested in the background. So the cursor follows the log even while the loop is not
-   * waiting, and changes of other nodes cannot expire the watch. Null before the start, and after a failure.
+   * waiting, and changes of other nodes cannot expire the watch. Null if there is no such request, or it failed.
    */
   #prefetched: Promise<Events> | null = null;
+  #prefetchTimer: NodeJS.Timeout | undefined;
   /** True while the loop has events to consume. */
   #isDelivering = false;
 
@@ -89,6 +95,7 @@ class NodeWatch<V> implements GroupWatch<V> {
   }
 
   close(): void {
+    clearTimeout(this.#prefetchTimer);
     this.#ending.abort();
   }
 
@@ -105,6 +112,7 @@ class NodeWatch<V> implements GroupWatch<V> {
       await this.#beginning;
       if (this.#present !== null) yield* this.#lookAnew();
       for (;;) {
+        clearTimeout(this.#prefetchTimer);
         const events = await (this.#prefetched ?? this.#poll());
         if (events.kind === 'missed') {
           if (this.#present === null) throw missed(this.#watched.path);
@@ -131,10 +139,14 @@ class NodeWatch<V> implements GroupWatch<V> {
 
   #prefetch(after: number, skip = 0): void {
     this.#cursor = { after, skip };
-    this.#prefetched = this.#poll();
-    this.#prefetched.catch(() => {
-      this.#prefetched = null;
-    });
+    this.#prefetched = null;
+    if (this.#signal.aborted) return;
+    this.#prefetchTimer = setTimeout(() => {
+      this.#prefetched = this.#poll();
+      this.#prefetched.catch(() => {
+        this.#prefetched = null;
+      });
+    }, PREFETCH_MS).unref();
   }
 
   /** Repeats the request until a reply has events, or reports that some were missed. */

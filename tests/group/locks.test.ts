@@ -4,6 +4,7 @@ import { fail } from '../../src/base/outcome.js';
 import { connect, Election, type Group, json, type Lease, Lock } from '../../src/client/library.js';
 import { ReplicaConnection } from '../../src/rpc/client.js';
 import { type EmbeddedReplica, openReplica } from '../../src/server/library.js';
+import { LocalRoute } from '../../src/session/local-route.js';
 
 /* Locks and elections on a group of one member. tests/examples/groups.long.test.ts kills the leader of a larger one. */
 
@@ -69,6 +70,27 @@ test('concurrent calls exclude each other while the queue is created and pruned'
   await Promise.all(Array.from({ length: 6 }, worker));
   expect((await group.keys.get('count')).value).toBe('30');
   expect(await group.tree.list('/new/deep')).toEqual([]);
+});
+
+test('a client may have more waiters than calls, of which only some are queued in the group', async () => {
+  const lock = new Lock(group, '/locks/crowd');
+  const holder = await lock.acquire();
+  const cancels = Array.from({ length: 1_500 }, () => new AbortController());
+  const waiters = cancels.map(({ signal }) => lock.run(() => 'ran', { signal }).catch(({ code }) => code));
+  await queued(lock.path, 32);
+  for (const cancel of cancels.slice(0, -2).reverse()) cancel.abort();
+  await holder.release();
+  expect(await Promise.all(waiters)).toEqual([...Array(1_498).fill('ERR_ABORTED'), 'ran', 'ran']);
+});
+
+test("a release succeeds although the client's call limit rejects its first attempt", async () => {
+  const lock = new Lock(group, '/locks/overloaded', { silenceMs: 3_600_000 });
+  const lease = await lock.acquire();
+  const ask = vi.spyOn(LocalRoute.prototype, 'ask');
+  onTestFinished(() => ask.mockRestore());
+  ask.mockRejectedValueOnce(new BaristaError('ERR_OVERLOADED', 'too many calls'));
+  await lease.release();
+  expect(await group.tree.list(lock.path)).toEqual([]);
 });
 
 test("a lock leaves a user's node and its other children alone", async () => {

@@ -2,6 +2,7 @@ import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { binary, checkOptions, Deadline, type OptionNames } from '../arguments.js';
 import type { GroupCallOptions, GroupSession } from '../group/group.js';
 import { TIMEOUT_MS_MAX } from '../limits.js';
+import { admit } from './admission.js';
 import { type Queue, untilAborted } from './queue.js';
 
 /** Milliseconds that a failed acquisition waits for its entry to be removed, and the time limit for pruning a queue. */
@@ -133,6 +134,11 @@ export class Contender implements Lease {
     const queue = this.#queue;
     const first: GroupCallOptions = { signal: this.#stop.signal };
     if (!waits && (await queue.entries(first)).length > 0) return false;
+    if (waits) {
+      const admission = admit(queue.group, queue.path);
+      this.#stop.signal.addEventListener('abort', admission.leave);
+      await admission.granted;
+    }
     const session = await queue.group.session(silenceMs === undefined ? first : { ...first, silenceMs });
     this.#session = session;
     session.signal.addEventListener('abort', () => this.#lose(session.signal.reason));

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { checkOptions, Deadline, type OptionNames, startStopwatch } from '../arguments.js';
 import { TIMEOUT_MS, TIMEOUT_MS_MAX } from '../limits.js';
+import { retrying } from '../retrying.js';
 import type { Route } from '../route.js';
 import type { Group, GroupCallOptions, GroupSession, GroupSessionOptions, Keys, Tree } from './group.js';
 import { askMembers } from './group-caller.js';
@@ -14,6 +15,8 @@ const SILENCE_MS = 10_000;
 const SILENCE_MS_MIN = 1_000;
 /** A session says this many times in its silence that it lives. */
 const SIGNS = 4;
+/** Milliseconds before a heartbeat or a close is repeated, after the client's own call limit has rejected it. */
+const RETRY_MS = 50;
 
 const CALL: OptionNames<GroupCallOptions> = { timeoutMs: true, signal: true };
 const OPTIONS: OptionNames<GroupSessionOptions> = { silenceMs: true, timeoutMs: true, signal: true };
@@ -101,9 +104,9 @@ class LiveSession implements GroupSession {
     if (this.signal.aborted) throw this.signal.reason;
   }
 
-  #goOn(): void {
+  #goOn(pauseMs = this.#silenceMs / SIGNS): void {
     if (this.#closed !== null || this.signal.aborted) return;
-    const delayMs = Math.min(this.#silenceMs / SIGNS, this.#silenceMs - this.#silentMs());
+    const delayMs = Math.min(pauseMs, this.#silenceMs - this.#silentMs());
     this.#timer = setTimeout(() => void this.#sayAlive(), Math.max(delayMs, 1)).unref();
   }
 
@@ -119,6 +122,7 @@ class LiveSession implements GroupSession {
       const error = toBaristaError(thrown);
       if (['ERR_SESSION', 'ERR_CLOSED'].includes(error.code)) return this.#lose(error);
       if (this.#silentMs() >= this.#silenceMs) return this.#lose(silent(this.#silenceMs, error));
+      if (error.code === 'ERR_OVERLOADED') return this.#goOn(RETRY_MS);
     }
     this.#goOn();
   }
@@ -137,7 +141,11 @@ class LiveSession implements GroupSession {
     const request = { client: this.id, clientTime: 0, answered: 0, action };
     const deadline = new Deadline(Math.min(this.#silenceMs, TIMEOUT_MS), undefined);
     // Without an answer the session ends all the same, by its silence.
-    await askMembers(this.#client.route, 'agree', request, { what: 'close', deadline }).catch(() => undefined);
+    await retrying(() => askMembers(this.#client.route, 'agree', request, { what: 'close', deadline }), {
+      pauseMs: RETRY_MS,
+      withinMs: deadline.timeoutMs,
+      when: ({ code }) => code === 'ERR_OVERLOADED' && deadline.leftMs > RETRY_MS,
+    }).catch(() => undefined);
   }
 }
 

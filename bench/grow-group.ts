@@ -43,6 +43,11 @@ export function putBesideWatches(watches: number): Promise<number> {
     const idle = Array.from({ length: watches }, (_, i) =>
       watcher.group.keys.watch(`quiet/${i}/`, { deep: i % 2 === 0 }),
     );
+    // Closing the client ends these requests with an error.
+    for (const watch of idle)
+      watch[Symbol.asyncIterator]()
+        .next()
+        .catch(() => undefined);
     await Promise.all(idle.map((watch) => watch.begun()));
     return await puts(group);
   });

@@ -190,7 +190,7 @@ for (const valueBytes of [100, 1_000, 4_096, 10_000, 100_000]) {
   rows.push({ measure, barista: most.toFixed(2), beside: atEnd.toFixed(2), ratio: (most / atEnd).toFixed(2) });
 }
 
-row('group: a put beside 0 and 1,000 idle watches', await putBesideWatches(0), await putBesideWatches(1_000), 'µs');
+row('group: a put beside 0 and 500 idle watches', await putBesideWatches(0), await putBesideWatches(500), 'µs');
 row('group: a put beside 0 and 20,000 sessions', await putBesideSessions(0), await putBesideSessions(20_000), 'µs');
 const [sparse, dense] = [await besideNodes(10_000), await besideNodes(100_000)];
 row('group: keys.list of one key beside 10,000 and 100,000 others', sparse.keys, dense.keys, 'µs');

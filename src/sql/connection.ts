@@ -99,9 +99,14 @@ export class Connection {
     return this.#counters.read().lastInsertRowid;
   }
 
+  /** False if the last `refresh` could not load the schema. `resetCounters` would then load its valid part, and hide the error. */
+  get isSchemaValid(): boolean {
+    return !Number.isNaN(this.#schema.version);
+  }
+
   /** True if statements of different calls can share a transaction on the current schema. */
   get allowsSharing(): boolean {
-    return allowsSharing(this.#schema.words);
+    return this.isSchemaValid && allowsSharing(this.#schema.words);
   }
 
   /** True if a view, trigger or default calls `total_changes()`, which is right only on a new connection. */
@@ -116,6 +121,7 @@ export class Connection {
       if (version !== this.#schema.version) this.#schema = { version, words: this.#schemaWords() };
     } catch {
       // The client's statement reports a malformed schema, unless it repairs it or needs none.
+      this.#schema = { version: Number.NaN, words: '' };
     }
   }
 
@@ -139,7 +145,8 @@ export class Connection {
     const edit = this.#guard.schemaEdit;
     this.#guard.schemaEdit = null;
     if (edit === null || !isCommitted) return;
-    const [before, now] = [this.#schema.version || 0, this.#schemaVersion()];
+    const now = this.#schemaVersion();
+    const before = this.isSchemaValid ? this.#schema.version : now;
     if (edit === 'rows' || now <= before) this.tryOwn(`pragma schema_version = ${Math.max(before, now) + 1}`);
   }
 

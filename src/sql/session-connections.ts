@@ -82,7 +82,8 @@ export class SessionConnections {
       this.#close(sessions.find(({ hasState }) => !hasState) ?? (sessions[0] as Session));
     }
     const connection = new Connection(this.#path, options, false);
-    if (lastInsertRowid !== 0n) connection.resetCounters(null, lastInsertRowid);
+    connection.refresh();
+    if (lastInsertRowid !== 0n && connection.isSchemaValid) connection.resetCounters(null, lastInsertRowid);
     return { id, connection, hasState: false, last: null };
   }
 

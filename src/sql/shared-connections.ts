@@ -54,7 +54,7 @@ export class SharedConnections {
     connection.refresh();
     // A reader changes no rows, so its counters stay 0.
     if (this.#isReader) return true;
-    if (connection.needsNewCounters) return false;
+    if (connection.needsNewCounters || !connection.isSchemaValid) return false;
     try {
       connection.resetCounters(next);
       return true;

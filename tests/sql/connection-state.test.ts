@@ -29,6 +29,9 @@ const read = (text, params = [], more = {}) => decoded(reader.carryOut(orderOf(t
 const begin = (more = {}) => run('', [], { kind: 'begin', ...more });
 const end = (kind) => decoded(database.carryOut([{ kind, id: 1 }]).done[0]);
 const count = () => read('select count(*) from t').rows[0][0];
+const session = (id, sequence, needsState = false, lastInsertRowid = 0n) => ({
+  session: { id, sequence, needsState, lastInsertRowid },
+});
 
 beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), 'barista-state-'));
@@ -201,7 +204,8 @@ test('a typo in the schema survives a checkpoint and a restart, and can be repai
   const checkpoints = [];
   database.checkpoint(1, (isDone) => checkpoints.push(isDone));
   expect(checkpoints).toEqual([true]);
-  for (const ask of [run, read]) expect(ask('select * from t').failure.errcode).toBe(11);
+  const inSession = (text) => run(text, [], session('ana', 1, false, 7n));
+  for (const ask of [run, run, read, inSession]) expect(ask('select * from t').failure.errcode).toBe(11);
   reader.close();
   database.close();
   for (const end of ['', '-note']) copyFileSync(join(folder, `data.db${end}`), join(folder, `next.db${end}`));
@@ -217,10 +221,6 @@ test('a byte-order mark counts as a space', () => {
     exec('\ufeffcreate trigger g after insert on t begin select 1; end; pragma user_version = 2').failure,
   ).toBeNull();
   expect(run('\ufeffinsert into t(v) values (1)').changes).toBe(1);
-});
-
-const session = (id, sequence, needsState = false, lastInsertRowid = 0n) => ({
-  session: { id, sequence, needsState, lastInsertRowid },
 });
 
 test('a session keeps its state to itself, and executes a repeated call once', () => {

@@ -37,16 +37,20 @@ export class SqlSession {
 
   /** Returns the session's part of the next request. */
   nextCall(text: string, isWithin: boolean): SqlSessionCall {
-    // Only the first statement of a script can ask about an earlier call's changes without making its own.
-    const needsCounts = this.#state !== null && !isWithin && counterIn(text.split(';', 1)[0] ?? '', CHANGES) !== null;
+    // Only the first statement of a script can ask about an earlier call's changes without making its own. A leader that has
+    // answered without a state has no sessions, and would report the counters of other clients.
+    const pattern = this.#state === null ? COUNTERS : CHANGES;
+    const needsCounts = this.#sequence > 0 && !isWithin && counterIn(text.split(';', 1)[0] ?? '', pattern) !== null;
     const lastInsertRowid = this.#state?.lastInsertRowid ?? 0n;
     return { id: this.#id, sequence: ++this.#sequence, needsState: this.hasState || needsCounts, lastInsertRowid };
   }
 
   /** Takes the state from an answer. Null starts a new session. */
   update(state: SqlSessionState | null): void {
-    if (state === null) this.#id = randomUUID();
     this.#state = state;
+    if (state !== null) return;
+    this.#id = randomUUID();
+    this.#sequence = 0;
   }
 }
 

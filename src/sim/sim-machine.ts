@@ -164,7 +164,9 @@ export class SimMachine {
 
   /** The number under which its disk holds a member; null if it holds none. */
   get groupNumber(): number | null {
-    return this.#groupDisk.identity()?.number ?? null;
+    const identity = this.#groupDisk.identity();
+    // Dormant data takes no part in the group until the operator replaces its member.
+    return identity === null || identity.dormant !== undefined ? null : identity.number;
   }
 
   /** True if its part in the group may not be readable, or is a copy that counts for nothing. */

@@ -103,18 +103,17 @@ export class EndpointPool implements Route {
     }
     this.#underWay[kind] += 1;
     const { what, deadline, waitsMs = 0 } = options;
-    const elapsedMs = startStopwatch();
-    const time = (): RoutingTime => ({ nowMs: performance.now(), leftMs: deadline.leftMs, elapsedMs: elapsedMs() });
+    const time = new LiveTime(deadline);
     const routing = new Routing(this.endpoints, options, options.isWrite === true ? this.#retryWindowMs : undefined);
     try {
-      for (let step = routing.round(time()); ; ) {
+      for (let step = routing.round(time); ; ) {
         if (step.kind === 'reply') return step.reply;
         if (step.kind === 'fail') throw step.error;
         if (this.#closed) throw closed();
         if (step.kind === 'expired') throw expiredError(what, deadline.timeoutMs, step.cause);
         if (step.kind === 'wait') {
           await this.#sleep(what, deadline, step.ms);
-          step = routing.round(time());
+          step = routing.round(time);
           continue;
         }
         const { connection } = step.to;
@@ -126,7 +125,7 @@ export class EndpointPool implements Route {
           if (this.#closed) throw closed();
           outcome = fail(toBaristaError(thrown));
         }
-        step = routing.after(outcome, time());
+        step = routing.after(outcome, time);
       }
     } finally {
       this.#underWay[kind] -= 1;
@@ -179,6 +178,28 @@ export class EndpointPool implements Route {
     }
     this.#clock = clock;
     if (clock === 'hybrid') this.#retryWindowMs = retryWindowMs;
+  }
+}
+
+/** Reads each clock only when the policy needs it. A call that succeeds at its first attempt needs few readings. */
+class LiveTime implements RoutingTime {
+  readonly #deadline: Deadline;
+  readonly #stopwatch = startStopwatch();
+
+  constructor(deadline: Deadline) {
+    this.#deadline = deadline;
+  }
+
+  get nowMs(): number {
+    return performance.now();
+  }
+
+  get leftMs(): number {
+    return this.#deadline.leftMs;
+  }
+
+  get elapsedMs(): number {
+    return this.#stopwatch();
   }
 }
 

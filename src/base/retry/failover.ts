@@ -75,8 +75,8 @@ export class Failover<Endpoint, Reply> {
   }
 
   /** True if the retry window forbids another attempt. */
-  isTooLate({ elapsedMs }: CallTime): boolean {
-    return this.#isInDoubt && elapsedMs >= this.#retryWindowMs;
+  isTooLate(time: CallTime): boolean {
+    return this.#isInDoubt && time.elapsedMs >= this.#retryWindowMs;
   }
 
   #next(time: CallTime): FailoverStep<Endpoint, Reply> {

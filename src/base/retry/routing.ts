@@ -55,12 +55,13 @@ export class Routing<Endpoint extends RoutedEndpoint, Reply> {
 
   round(time: RoutingTime): RoutingStep<Endpoint, Reply> {
     const { pin, first = null } = this.#rules;
+    const { nowMs } = time;
     const distance = (endpoint: Endpoint): number => {
       const { id, roundTripMs } = endpoint;
       return endpoint === pin?.works || (first !== null && id !== null && givenNameOf(id) === first) ? -1 : roundTripMs;
     };
     const available = this.#eligible()
-      .filter(({ id, backoff }) => id !== null && backoff.untilMs <= time.nowMs)
+      .filter(({ id, backoff }) => id !== null && backoff.untilMs <= nowMs)
       .sort((a, b) => distance(a) - distance(b));
     return this.#step(this.#failover.round(available, time), time);
   }

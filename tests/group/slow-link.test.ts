@@ -42,10 +42,13 @@ test('a member behind a slow link hears what is new while others read much', () 
   const leader = members.leader();
   const far = IDS.find((id) => id !== leader);
   slowDown(members, far, leader, 5_000);
-  for (let i = 0; i < 3_000; i++) members.ask(leader, 'confirm', undefined);
-  members.put(leader);
-  members.world.sleep(2_000);
-  expect(members.stateOf(far).applied).toBe(members.stateOf(leader).applied);
+  // The check is repeated, since a connection that times out drops its backlog.
+  for (let round = 0; round < 10; round++) {
+    for (let i = 0; i < 300; i++) members.ask(leader, 'confirm', undefined);
+    members.put(leader);
+    members.world.sleep(1_000);
+    expect(members.stateOf(far).applied).toBe(members.stateOf(leader).applied);
+  }
 });
 
 test.each([300, 1_000])('members %i ms apart find another leader, and keep it', (delayMs) => {

@@ -50,9 +50,16 @@ export class MemberFinder {
   async #ask(state: GroupStatus): Promise<GroupReport> {
     const answers = new Map<number, GroupStatus>();
     const elsewhere = new Map<number, Address>();
+    const foreign = new Map<string, Address>();
+    const stateAt = async (address: Address): Promise<GroupStatus | null> => {
+      const own = await this.#stateAt(address).catch(() => null);
+      if (own?.group === state.group && own.id !== null && own.id !== state.id && state.id !== null)
+        foreign.set(nameAddress(address), address);
+      return own;
+    };
     const ask = async (member: GroupMember): Promise<void> => {
       const given = this.#firstOf(this.#given, member, state.id);
-      const own = await this.#stateAt(member.address).catch(() => null);
+      const own = await stateAt(member.address);
       const isThere = own?.id === state.id && own.number === member.number;
       const found = isThere ? null : await given;
       if (found !== null) {
@@ -60,8 +67,8 @@ export class MemberFinder {
         elsewhere.set(member.number, found.address);
       } else if (own !== null && (isThere || !isMemberOf(own, state))) answers.set(member.number, own);
     };
-    await Promise.all(state.members.map(ask));
-    return { state, answers, elsewhere };
+    await Promise.all([...state.members.map(ask), ...this.#given.map(stateAt)]);
+    return { state, answers, elsewhere, foreign: [...foreign.values()] };
   }
 
   #firstOf(addresses: readonly Address[], { number }: GroupMember, id: string | null): Promise<Found | null> {

@@ -19,6 +19,8 @@ export interface GroupReport {
   readonly answers: ReadonlyMap<number, GroupStatus>;
   /** By number, the address of each member that answered at another address than `state` has for it. */
   readonly elsewhere?: ReadonlyMap<number, Address>;
+  /** The addresses at which members of another group of the same name answered. */
+  readonly foreign?: readonly Address[];
 }
 
 interface MemberReport extends GroupMember {
@@ -145,6 +147,10 @@ function summaryOf(report: GroupReport): GroupSummary {
     members,
     waitsFor,
     notices: [
+      ...(report.foreign ?? []).map(
+        (address) =>
+          `the replica at ${nameAddress(address)} belongs to another group ${state.group}, as after a restore: restart the members of the unwanted group with --new-incarnation, then barista group add them`,
+      ),
       ...noticeOfLeader(report, members, waitsFor),
       ...members.flatMap((member) => noticesOfConfiguration(report, member)),
       ...members.flatMap((member) => noticeOf(member, leader !== null)),

@@ -17,7 +17,8 @@ export type Located = Pick<GroupMember, 'replica' | 'address'>;
 /**
  * Resolves members to addresses. A member has a configured address: that of the store's link to it, or else the one in
  * the log. After a move it also has an announced address, which members gossip without needing a quorum. The announced
- * address is used only after the configured one has failed, so host names and forwarded ports stay in use.
+ * address is used only after the configured one has failed, so host names and forwarded ports stay in use. Likewise, the
+ * address in the log replaces a link that has failed, because a link outlives the move or replacement of a member.
  */
 export class AddressBook {
   readonly #linkedAt: (replica: string) => Address | null;
@@ -26,6 +27,8 @@ export class AddressBook {
   readonly #logged = new Map<string, Located>();
   /** By replica. A member's own record with `moves` 0 is its original listen address, and is not announced. */
   readonly #records: Map<string, StoredAddress>;
+  /** The replicas that have answered at the address in the log, instead of that of their link. */
+  readonly #staleLinks = new Set<string>();
 
   constructor(stored: readonly StoredAddress[], linkedAt: (replica: string) => Address | null, onChange: () => void) {
     this.#records = new Map(stored.map((record) => [record.replica, record]));
@@ -44,13 +47,19 @@ export class AddressBook {
   alternative(member: MemberEntry): Address | null {
     const record = this.#records.get(this.#parse(member).replica);
     const configured = this.#configured(member);
-    if (record === undefined || isSameAddress(record.address, configured)) return null;
-    return record.isPreferred ? configured : record.address;
+    if (record !== undefined && !isSameAddress(record.address, configured))
+      return record.isPreferred ? configured : record.address;
+    const { replica, address: logged } = this.#parse(member);
+    return [this.#linkedAt(replica) ?? logged, logged].find((other) => !isSameAddress(other, configured)) ?? null;
   }
 
   /** Switches to an address at which the member has answered. */
   use(member: MemberEntry, address: Address): void {
-    const record = this.#records.get(this.#parse(member).replica);
+    const { replica, address: logged } = this.#parse(member);
+    const linked = this.#linkedAt(replica);
+    if (linked === null || isSameAddress(address, linked)) this.#staleLinks.delete(replica);
+    else if (isSameAddress(address, logged)) this.#staleLinks.add(replica);
+    const record = this.#records.get(replica);
     if (record === undefined) return;
     const isPreferred = isSameAddress(record.address, address);
     if (isPreferred !== record.isPreferred) this.#set({ ...record, isPreferred });
@@ -132,7 +141,7 @@ export class AddressBook {
 
   #configured(member: MemberEntry): Address {
     const { replica, address } = this.#parse(member);
-    return this.#linkedAt(replica) ?? address;
+    return this.#staleLinks.has(replica) ? address : (this.#linkedAt(replica) ?? address);
   }
 
   #replicasOf(members: Members): ReadonlySet<string> {

@@ -240,7 +240,8 @@ export class ServedGroup implements GroupService {
     const identity = { group, id, number, ...(order === 'raft' ? {} : { order }) };
     if (this.#identity !== null) {
       if (this.#identity.id === id && this.#identity.number === number) return done(succeed(undefined));
-      const advice = 'Leave it out, or start it on an empty --data-dir first.';
+      const advice =
+        'Leave it out, or restart it with --new-incarnation first: joining then sets its group data aside.';
       return refuse(`this replica is member ${this.#identity.number} of group ${name} already`, advice);
     }
     // No other call may found it meanwhile.

@@ -232,7 +232,8 @@ export class Deadline {
    */
   run<T>(what: string, start: (done: Done<T>) => void, timeoutMs = this.leftMs): Promise<T> {
     const { signal } = this;
-    const limitMs = Math.min(timeoutMs, this.leftMs);
+    const { leftMs } = this;
+    const limitMs = Math.min(timeoutMs, leftMs);
     return new Promise<T>((resolve, reject) => {
       if (signal?.aborted === true) return reject(aborted(signal));
       let isOver = false;
@@ -247,7 +248,7 @@ export class Deadline {
         if (end()) reject(aborted(signal as AbortSignal));
       };
       const expire = (): void => {
-        if (end()) reject(timeout(what, limitMs));
+        if (end()) reject(timeout(what, timeoutMs < leftMs ? timeoutMs : this.timeoutMs));
       };
       // While the program was busy the answer may have come, and is read before the turn of the event loop ends.
       const timer = setTimeout(() => setImmediate(expire), limitMs);

@@ -1,4 +1,4 @@
-import { existsSync, readdirSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { describe, expect, test } from 'vitest';
@@ -63,6 +63,62 @@ describe.runIf(isLong)('in the long run', () => {
       expect(await site.must(['group', 'status'], IDS)).toContain(`order ${order}`);
       await site.stop(IDS);
     }
+  });
+
+  test('a former member that returns after a restore is reported, and joins as a new incarnation', async () => {
+    const site = await filledSite();
+    const file = join(site.folder, 'all.backup');
+    await site.must(['backup', file], ['a']);
+    await site.stop(['c']);
+    await site.lose(['a', 'b']);
+    await site.must(['restore', file, '--data-dir', site.dataDir('a'), '--id', 'a']);
+    await site.start(IDS);
+    await site.found(['a', 'b']);
+    expect(await site.must(['group', 'status'], IDS)).toContain(`${site.at('c')} belongs to another group`);
+    expect((await site.run(['group', 'add', site.at('c')], ['a'])).error).toContain('--new-incarnation');
+    await site.stop(['c']);
+    await site.start(['c'], AS_COPY);
+    await site.must(['group', 'add', site.at('c')], ['a']);
+    await expectWorking(site, ['one']);
+  });
+
+  test('a watch that is open across a restore returns to the restored values', async () => {
+    const site = await filledSite();
+    const file = join(site.folder, 'all.backup');
+    await site.withClient(['a'], async ({ group: { keys } }) => {
+      for (const key of ['w/changed', 'w/deleted']) await keys.put(key, 'backed up');
+      await site.must(['backup', file], ['a']);
+      for (const key of ['w/changed', 'w/new']) await keys.put(key, 'later');
+      const copy = new Map();
+      const watch = keys.watch('w/', { deep: true, from: 'start', timeoutMs: 120_000 });
+      const loop = (async () => {
+        for await (const { path, value } of watch) value === undefined ? copy.delete(path) : copy.set(path, value);
+      })();
+      await expect.poll(() => copy.size).toBe(3);
+      await keys.delete('w/deleted');
+      await expect.poll(() => copy.size).toBe(2);
+      await site.stop(IDS);
+      rmSync(site.dataDir('a'), { recursive: true });
+      await site.must(['restore', file, '--data-dir', site.dataDir('a'), '--id', 'a']);
+      await site.start(['a']);
+      await site.found(['a']);
+      const restored = { 'w/changed': 'backed up', 'w/deleted': 'backed up' };
+      await expect.poll(() => Object.fromEntries(copy), { timeout: 60_000 }).toEqual(restored);
+      watch.close();
+      await loop;
+    });
+  });
+
+  test('members move whose links name their former addresses', async () => {
+    const site = await filledSite();
+    for (const [from, to] of ['ab', 'ac', 'ba', 'bc', 'ca', 'cb'])
+      await site.must(['link', `${to}=${site.at(to)}`], [from]);
+    await site.stop(IDS);
+    await site.move(IDS);
+    await site.start(IDS, { ...AS_COPY, hasPeers: false });
+    await site.found(IDS);
+    await site.stop(['a'], 'SIGKILL');
+    await site.withClient(['b'], ({ group }) => group.keys.put('after', 'move', { timeoutMs: 60_000 }));
   });
 
   test('the same backup is restored on every machine', async () => {

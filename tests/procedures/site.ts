@@ -52,10 +52,13 @@ export class Site {
   }
 
   /** Starts replicas where they ran last. Each is linked with those that were started before it. */
-  async start(ids, { program = CLI, words = [] } = {}) {
+  async start(ids, { program = CLI, words = [], hasPeers = true } = {}) {
     for (const id of ids) {
       const { port, dataDir } = this.machines.get(id) ?? (await this.newMachine(id));
-      const peers = [...this.running.keys()].flatMap((peer) => ['--peer', `${peer}=${this.at(peer)}`]);
+      const peers = (hasPeers ? [...this.running.keys()] : []).flatMap((peer) => [
+        '--peer',
+        `${peer}=${this.at(peer)}`,
+      ]);
       const own = ['--id', id, '--port', `${port}`, '--data-dir', dataDir, '--tls-cert', this.certOf(`replica-${id}`)];
       const all = ['server', ...own, '--group', 'shop', '--sql', '--lifeline', ...peers, ...this.words, ...words];
       const child = execa(process.execPath, [program, ...all], { reject: false, stdin: 'pipe' });

@@ -1,4 +1,4 @@
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from '@photostructure/sqlite';
@@ -127,6 +127,18 @@ test('a parameter that SQLite cannot store is refused with one that it can', asy
   expect(await advice([new Date()])).toBe('Pass date.toISOString() or date.getTime().');
   expect(await advice([new Map()])).toBe('Pass null, a number, a bigint of 64 bits, a string or a Uint8Array.');
   expect(await advice({ bigints: true })).toBe('Options come behind the parameters: all(sql, [], options).');
+});
+
+test.for([1, 100, 2_000, 4_096, 5_000])('a file that lacks its last %i bytes replaces nothing', async (missing) => {
+  const folder = mkdtempSync(join(tmpdir(), 'barista-restore-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const path = join(folder, 'cut.db');
+  const source = new DatabaseSync(path);
+  source.exec("create table t(v); insert into t values (printf('%.20000c', 'x'))");
+  source.close();
+  truncateSync(path, statSync(path).size - missing);
+  expect(await refusal(db.restore(path))).toMatchObject({ code: 'ERR_STORAGE' });
+  expect(await db.all("select name from sqlite_schema where name = 'item'")).toHaveLength(1);
 });
 
 test('a file that would leave the database empty, or of no use to its connections, replaces nothing', async () => {

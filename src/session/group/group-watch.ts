@@ -53,8 +53,8 @@ class NodeWatch<V> implements GroupWatch<V> {
   #place: number | null = null;
   /** By path, the index up to which the loop knows of it. */
   readonly #known = new Map<string, number>();
-  /** The nodes that are there, as the loop was told; null if it was not told of all. */
-  readonly #present: Set<string> | null;
+  /** The nodes that the loop has received, each with the index of its last change; null if it has not received all. */
+  readonly #present: Map<string, number> | null;
   #isIterated = false;
   /** The position of the next request. It is ahead of `place` while the loop has events to consume. */
   #cursor = { after: 0, skip: 0 };
@@ -80,7 +80,7 @@ class NodeWatch<V> implements GroupWatch<V> {
     this.#signal = signal === undefined ? this.#ending.signal : AbortSignal.any([signal, this.#ending.signal]);
     // Each concurrent read, and the background request, listens to the signal.
     setMaxListeners(2 * READS_MAX, this.#signal);
-    this.#present = from === 'start' ? new Set() : null;
+    this.#present = from === 'start' ? new Map() : null;
     this.#beginning = this.#begin(from);
     // The loop reports this error.
     this.#beginning.catch(() => undefined);
@@ -173,7 +173,7 @@ class NodeWatch<V> implements GroupWatch<V> {
     this.#isDelivering = true;
     this.#prefetch(first.index);
     const there = new Set<string>();
-    const present = this.#present as Set<string>;
+    const present = this.#present as Map<string, number>;
     const hasBelow = (each: string): boolean => this.#isDeep && (space === 'tree' || each === path);
     for (let level = [path]; level.length > 0; ) {
       const below: string[] = [];
@@ -194,7 +194,7 @@ class NodeWatch<V> implements GroupWatch<V> {
       }
       level = below;
     }
-    for (const gone of [...present].filter((each) => !there.has(each))) {
+    for (const gone of [...present.keys()].filter((each) => !there.has(each))) {
       yield* this.#show(gone, await this.#read(gone, first.index), first.index);
     }
     // Changes after it come as events, those that the reads had already too: `known` leaves these out.
@@ -230,9 +230,10 @@ class NodeWatch<V> implements GroupWatch<V> {
     const wasThere = this.#present?.has(path) !== false;
     this.#known.set(path, upTo);
     if (node !== null) {
-      this.#present?.add(path);
-      if (node.changed <= before) return;
       const { version, changed } = node;
+      // A restore takes a node back to an earlier change.
+      if (this.#present === null ? changed <= before : changed === this.#present.get(path)) return;
+      this.#present?.set(path, changed);
       yield { path, value: this.#valueOf(path, node.value), version, index: changed };
     } else {
       this.#present?.delete(path);

@@ -97,11 +97,16 @@ export async function piecesOf(path: string, take: (piece: Uint8Array) => Promis
     const { DatabaseSync } = await import('@photostructure/sqlite');
     try {
       // SQLite takes it for a database without tables. A backup that failed may have left it.
-      if ((await stat(path)).size === 0) throw new Error('it is empty');
+      const { size } = await stat(path);
+      if (size === 0) throw new Error('it is empty');
       const db = new DatabaseSync(path, { readOnly: true });
       try {
         const { encoding } = db.prepare('pragma encoding').get() as { readonly encoding: string };
         if (encoding !== 'UTF-8') throw otherEncoding(path, encoding);
+        // SQLite notices missing pages, but fills an incomplete one with zeros.
+        const sizes = 'select page_size as page, page_count as pages from pragma_page_size, pragma_page_count';
+        const { page, pages } = db.prepare(sizes).get() as { readonly page: number; readonly pages: number };
+        if (size % page !== 0 && size < page * pages) throw new Error('it is truncated');
         db.exec('pragma page_size = 4096');
         db.prepare('vacuum into ?').run(whole);
       } finally {

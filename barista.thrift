@@ -1617,6 +1617,12 @@ enum PostgresRole {
   PREPARES = 4
 }
 
+struct WalPosition {
+  1: required i64 timeline
+  /** In bytes. */
+  2: required i64 lsn
+}
+
 struct PostgresState {
   /** The port that answers PostgreSQL's clients. */
   1: required i32 port
@@ -1629,6 +1635,20 @@ struct PostgresState {
   /** How far a standby is behind the primary, in bytes of WAL and in milliseconds; absent while it is not connected. */
   6: optional i64 behindBytes
   7: optional i64 behindMs
+  /** The version of the failover protocol. Absent: 1. */
+  8: optional i32 version
+  /** The end of its WAL before a rewind that has not finished. */
+  9: optional WalPosition formerPosition
+  /** True if its data directory holds a database, usable or not. */
+  10: optional bool hasData
+  /** The port on which PostgreSQL itself serves clients; absent: there is none. */
+  11: optional i32 directPort
+  /** True while automatic failover is suspended. */
+  12: optional bool isPaused
+  /** The settings that take effect at the next restart of PostgreSQL. */
+  13: optional list<string> pendingRestart
+  /** A condition that needs an operator, and what to do about it. */
+  14: optional string problem
 }
 
 /** The leader election protocol of a group. */

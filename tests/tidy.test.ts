@@ -11,18 +11,19 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   'src/base': [],
   'src/bayou': ['src/base'],
   'src/consensus': ['src/base'],
+  'src/failover': ['src/base'],
   'src/machine': ['src/base'],
   'src/check': ['src/base'],
   'src/storage': ['src/base', 'src/bayou', 'src/consensus'],
   'src/tls': ['src/base'],
   'src/access': ['src/base', 'src/bayou', 'src/machine', 'src/consensus', 'src/group', 'src/tls'],
-  'src/rpc': ['src/base', 'src/bayou', 'src/machine', 'src/tls', 'src/consensus', 'src/group'],
+  'src/rpc': ['src/base', 'src/bayou', 'src/machine', 'src/tls', 'src/consensus', 'src/failover', 'src/group'],
   // The parts of the loop that a driver of any core can use.
   'src/driver/loop': ['src/base'],
   'src/driver': ['src/driver/loop', 'src/base', 'src/bayou', 'src/machine'],
-  'src/group': ['src/base', 'src/consensus', 'src/machine'],
+  'src/group': ['src/base', 'src/failover', 'src/consensus', 'src/machine'],
   'src/gateways/metadr': ['src/base', 'src/group', 'src/machine', 'src/rpc'],
-  'src/postgres': ['src/base', 'src/group', 'src/rpc', 'src/tls'],
+  'src/postgres': ['src/base', 'src/failover', 'src/storage', 'src/group', 'src/rpc', 'src/tls'],
   'src/gateways/barista-sql': ['src/base', 'src/rpc'],
   'src/gateways/resqlite': ['src/base', 'src/machine', 'src/rpc', 'src/session'],
   'src/session': ['src/base', 'src/bayou', 'src/machine', 'src/group'],
@@ -31,6 +32,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
   'src/sql': ['src/base', 'src/machine', 'src/storage'],
   'src/server': [
     'src/sql',
+    'src/failover',
     'src/base',
     'src/bayou',
     'src/machine',
@@ -61,6 +63,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
     'src/group',
   ],
   'src/sim': [
+    'src/failover',
     'src/base',
     'src/bayou',
     'src/machine',
@@ -110,6 +113,7 @@ const ROOMS: Readonly<Record<string, readonly string[]>> = {
 
 /** Rooms that take time, randomness and I/O as inputs, so that one seed replays a whole cluster. */
 const DETERMINISTIC = [
+  'src/failover',
   'src/base',
   'src/bayou',
   'src/consensus',

@@ -4,6 +4,7 @@ import { type Done, fail } from '../base/outcome.js';
 import type { Principal } from '../base/principal.js';
 import type { MemberNumber, Part } from '../consensus/entry.js';
 import type { OrderName } from '../consensus/order.js';
+import type { MemberState } from '../failover/ports.js';
 import type { ClientAction, Space } from '../machine/group-codec.js';
 import type { Answer } from '../machine/group-state.js';
 import type { Node } from '../machine/nodes.js';
@@ -74,18 +75,7 @@ export interface GroupMember {
 }
 
 /** The PostgreSQL that runs beside a member. */
-export interface PostgresState {
-  /** The port that answers PostgreSQL's clients. */
-  readonly port: number;
-  /** The last change of the primary that the member has heard of. */
-  readonly epoch: number;
-  /** `serves`: it leads and answers clients. `leads`: it is about to. `follows`: it has what the primary has, or soon will. */
-  readonly role: 'serves' | 'leads' | 'follows' | 'prepares';
-  /** How much WAL it has: that of which epoch, and up to which byte. Absent while that is not known. */
-  readonly position?: { readonly followed: number; readonly at: number };
-  /** How far a standby is behind the primary, in bytes of WAL and in milliseconds. Absent while it is not connected. */
-  readonly behind?: { readonly bytes: number; readonly ms: number };
-}
+export type PostgresState = MemberState;
 
 export interface GroupStatus {
   /** The name of the group that the replica was started for. */

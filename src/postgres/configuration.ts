@@ -1,109 +1,123 @@
-import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { OWN_ROLE } from './control-connection.js';
+import type { Workspace } from './workspace.js';
 
-/** The role with which Barista works in the database. Clients cannot take it. */
-export const OWN_ROLE = 'barista';
+/*
+ * The server reads `barista-main.conf`, which includes the user's `postgresql.conf` between Barista's defaults and the
+ * pinned settings of `barista.conf`. `alter system` would override those, so its lines for them are removed. The server's
+ * access rules are `barista-hba.conf`: Barista's own, followed by the user's `pg_hba.conf`.
+ */
 
-/** These lines end the configuration of a new database. Users may change all but the last one. */
-const FIRST_SETTINGS = `
-# A standby that was away for less than this much WAL follows again without a new copy.
+const MAIN_FILE = 'barista-main.conf';
+export const PINNED_FILE = 'barista.conf';
+const RULES_FILE = 'barista-hba.conf';
+const SYSTEM_FILE = 'postgresql.auto.conf';
+
+/** The files that users write, and that Barista must read again when they change. */
+export const USER_FILES: readonly string[] = ['postgresql.conf', 'pg_hba.conf', SYSTEM_FILE];
+
+/** Users may override these. */
+export const DEFAULT_SETTINGS = `# A standby that was away for less than this much WAL follows again without a new copy.
 wal_keep_size = 256MB
 hot_standby_feedback = on
 max_wal_senders = 20
-
-# Written by Barista.
-include 'barista.conf'
 `;
 
-/** PostgreSQL goes by the first line that fits. With this one it lets Barista in, whatever the others ask of clients. */
-const OWN_ACCESS = `local all,replication ${OWN_ROLE} trust`;
+const PINNED_LINE =
+  /^[ \t]*(?:synchronous_standby_names|primary_conninfo|synchronous_commit(?![ \t=']+(?:on|remote_apply)\b))\b.*\n?/gim;
+const REMOTE_APPLY = /^[ \t]*synchronous_commit[ \t=']+remote_apply/im;
+const TRUSTED_HOST = /^[ \t]*host\w*[ \t][^#\n]*[ \t]trust\b.*$/gm;
 
-/** The file with the settings that `alter system` makes. */
-const SYSTEM_SETTINGS = 'postgresql.auto.conf';
+/** The part of the configuration that changes while a server runs. */
+export interface Pinned {
+  /** The value of `synchronous_standby_names`. */
+  readonly standbyNames: string;
+  /** The value of `primary_conninfo`. */
+  readonly source: string;
+  /** Whether standbys, and whether clients, may use the TCP port. */
+  readonly admitsStandbys: boolean;
+  readonly admitsClients: boolean;
+}
 
-/** The files that are this member's own, also after it has copied the database of another one. */
-const OWN_FILES = ['postgresql.conf', 'pg_hba.conf', 'pg_ident.conf'];
-
-/** The files with which the PostgreSQL of a member is configured. */
+/** The configuration files of a member's PostgreSQL. */
 export class Configuration {
-  readonly #data: string;
-  readonly #aside: string;
-  readonly #give: (path: string) => void;
+  readonly #workspace: Workspace;
+  readonly #isSecure: boolean;
 
-  /** `folder` holds the folder of the data. `give` gives a file to the user of PostgreSQL. */
-  constructor(folder: string, give: (path: string) => void) {
-    this.#data = join(folder, 'data');
-    this.#aside = folder;
-    this.#give = give;
+  /** `isSecure`: the TCP port requires TLS and authentication. */
+  constructor(workspace: Workspace, isSecure: boolean) {
+    this.#workspace = workspace;
+    this.#isSecure = isSecure;
   }
 
-  /** Completes the configuration of a new database. */
-  begin(): void {
-    this.#write('postgresql.conf', `${this.#read('postgresql.conf')}${FIRST_SETTINGS}`);
-  }
-
-  /** Has PostgreSQL let Barista in. False if it does already. */
-  admitBarista(): boolean {
-    const access = this.#read('pg_hba.conf');
-    const first = access.split('\n').find((line) => /^\s*[^\s#]/.test(line));
-    if (first === OWN_ACCESS) return false;
-    this.#write('pg_hba.conf', `# Barista itself works in the database as this role.\n${OWN_ACCESS}\n\n${access}`);
-    return true;
+  /** The settings of the command line that make a server read these files. */
+  get files(): Readonly<Record<string, string>> {
+    const data = `${this.#workspace.place}/data`;
+    return {
+      config_file: `${data}/${MAIN_FILE}`,
+      data_directory: data,
+      hba_file: `${data}/${RULES_FILE}`,
+      ident_file: `${data}/pg_ident.conf`,
+      external_pid_file: '',
+    };
   }
 
   /** The settings that `alter system` has made. */
   get systemSettings(): string {
-    return this.#read(SYSTEM_SETTINGS);
+    return this.#read(SYSTEM_FILE).replaceAll(PINNED_LINE, '');
   }
 
-  /** Takes over the settings that `alter system` has made at the primary. False if they are there already. */
+  /** Replaces the settings of `alter system`. Returns true if the server must reload. */
   takeSystemSettings(text: string): boolean {
-    return this.#change(SYSTEM_SETTINGS, text);
+    return this.#change(SYSTEM_FILE, text.replaceAll(PINNED_LINE, ''), true);
   }
 
-  /** Names the standbys that confirm commits. False if they are named already. */
-  setStandbys(names: string): boolean {
-    return this.#change('barista.conf', `synchronous_standby_names = '${names}'\n`);
+  /** Writes the main file. `defaults` are further settings that users may override. */
+  prepare(defaults: Readonly<Record<string, string>>): void {
+    const lines = Object.entries(defaults).map(([name, value]) => `${name} = ${quoted(value)}\n`);
+    const includes = `include_if_exists 'postgresql.conf'\ninclude '${PINNED_FILE}'\n`;
+    this.#change(
+      MAIN_FILE,
+      `# Written by Barista. Edit postgresql.conf instead.\n${DEFAULT_SETTINGS}${lines.join('')}${includes}`,
+    );
   }
 
-  /** Copies the member's own files to a place where they outlast the data. */
-  putAside(): void {
-    for (const name of OWN_FILES) {
-      const aside = join(this.#aside, name);
-      // An attempt that was broken off has left older ones, which are still the member's own.
-      if (existsSync(join(this.#data, name)) && !existsSync(aside)) replace(aside, this.#read(name));
-    }
+  /** Brings the files in line with `pinned` and with the user's files. Returns true if the server must reload. */
+  pin({ standbyNames, source, admitsStandbys, admitsClients }: Pinned): boolean {
+    const commit = REMOTE_APPLY.test(this.#read('postgresql.conf')) ? 'remote_apply' : 'on';
+    const settings = `synchronous_standby_names = ${quoted(standbyNames)}\nprimary_conninfo = ${quoted(source)}\nsynchronous_commit = ${commit}\n`;
+    const own = this.#read('pg_hba.conf');
+    const rules = [
+      '# Written by Barista. Edit pg_hba.conf instead.',
+      `local all,replication ${OWN_ROLE} trust`,
+      ...(this.#isSecure ? ['hostnossl all,replication all all reject'] : []),
+      ...(admitsStandbys ? [`host replication ${OWN_ROLE} all scram-sha-256`] : []),
+      `host all,replication ${admitsClients ? OWN_ROLE : 'all'} all reject`,
+      this.#isSecure ? own.replaceAll(TRUSTED_HOST, '') : own,
+    ];
+    const changes = [
+      this.#change(PINNED_FILE, settings),
+      this.#change(RULES_FILE, rules.join('\n')),
+      this.#change(SYSTEM_FILE, this.systemSettings, true),
+    ];
+    return changes.includes(true);
   }
 
-  /** Puts the member's own files back in the place of those that came with the data. */
-  putBack(): void {
-    for (const name of OWN_FILES) {
-      const aside = join(this.#aside, name);
-      if (!existsSync(aside)) continue;
-      this.#give(aside);
-      renameSync(aside, join(this.#data, name));
-    }
-  }
-
-  #change(name: string, text: string): boolean {
+  /** Barista's own files are written again before each start, so only the user's need a flush. */
+  #change(name: string, text: string, isFlushed = false): boolean {
     if (this.#read(name) === text) return false;
-    this.#write(name, text);
+    this.#workspace.write(join(this.#workspace.data, name), text, isFlushed);
     return true;
   }
 
   #read(name: string): string {
-    const path = join(this.#data, name);
+    const path = join(this.#workspace.data, name);
     return existsSync(path) ? readFileSync(path, 'latin1') : '';
-  }
-
-  #write(name: string, text: string): void {
-    replace(join(this.#data, name), text, this.#give);
   }
 }
 
-/** Writes a file in place of the one that is there. After a crash one of the two is there, whole. */
-function replace(path: string, text: string, give?: (path: string) => void): void {
-  writeFileSync(`${path}.new`, text, { encoding: 'latin1', mode: 0o600, flush: true });
-  give?.(`${path}.new`);
-  renameSync(`${path}.new`, path);
+/** Quotes a value for a configuration file or a connection string. */
+export function quoted(value: string): string {
+  return `'${value.replaceAll(/['\\]/g, '\\$&')}'`;
 }

@@ -1,8 +1,7 @@
+import type { GateState } from '../failover/term.js';
+
 /** The pause between two looks at a gate that is closed. */
 const LOOK_MS = 5;
-
-/** `held`: it may open again. `lost`: what came before is never to be known. */
-export type GateState = 'open' | 'held' | 'lost';
 
 /** Lets something pass in order, now or later. `isLost` is true if it must not be known any more. */
 export type Pass = (run: (isLost: boolean) => void) => void;

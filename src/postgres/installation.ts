@@ -22,6 +22,8 @@ export type RunsAs = { readonly uid: number; readonly gid: number } | null;
 /** The programs of PostgreSQL on this machine. */
 export interface Installation {
   readonly runsAs: RunsAs;
+  /** The major version. */
+  readonly version: number;
   /** The path of a program, such as `initdb`; null if the installation has none of that name. */
   program(name: string): string | null;
 }
@@ -46,6 +48,7 @@ export async function findInstallation(folder: string | null): Promise<Installat
   }
   return {
     runsAs,
+    version,
     program: (name) => {
       const path = join(bin, name);
       return existsSync(path) ? path : null;

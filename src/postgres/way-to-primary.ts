@@ -1,12 +1,10 @@
 import { chmodSync, rmSync } from 'node:fs';
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { isDeepStrictEqual } from 'node:util';
 import type { Address } from '../base/address.js';
 import { dial } from '../rpc/dial.js';
 import type { SecureDialer } from '../rpc/secure-dialer.js';
 import { readByte, readOpening } from './first-message.js';
 import { type MemberRequest, writeMemberRequest, writeStartup } from './messages.js';
-import { FOLLOWER } from './office.js';
 import { pump } from './pump.js';
 
 /** How long another member may take to be reached, and to answer. */
@@ -14,6 +12,9 @@ const REACH_MS_MAX = 5_000;
 
 /** The answer of a member that does what another one wishes. */
 export const YES = 'Y'.charCodeAt(0);
+
+/** The name under which a standby connects to the relay, which replaces it. */
+export const FOLLOWER = 'walreceiver';
 
 /** How a primary is reached. */
 export interface Primary {
@@ -90,24 +91,9 @@ export class WayToPrimary {
     chmodSync(path, 0o777);
   }
 
-  /** The epoch of the primary that it leads to; null while it is closed. */
-  get epoch(): number | null {
-    return this.#primary?.epoch ?? null;
-  }
-
-  /** Leads on to the same primary after its address has changed. */
-  follow(primary: Primary): void {
-    if (isDeepStrictEqual(this.#primary, primary)) return;
-    this.#primary = primary;
-    this.#cut();
-  }
-
-  /**
-   * True if PostgreSQL has asked for the primary since the way was closed. It does so once it has applied all WAL that it
-   * has.
-   */
-  get wasAsked(): boolean {
-    return this.#refusals > 0;
+  /** The number of connections that were refused since the relay was closed. */
+  get refusals(): number {
+    return this.#refusals;
   }
 
   /** Leads to a primary. PostgreSQL follows it under `name`. */

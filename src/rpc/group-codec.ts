@@ -10,7 +10,6 @@ import type {
   MemberProgress,
   NodeReply,
   NodeRequest,
-  PostgresState,
   Probe,
   ReadNode,
   RescueRequest,
@@ -24,6 +23,7 @@ import type { Events, ToldEvent } from '../group/events.js';
 import type { Space } from '../machine/group-codec.js';
 import type { Answer } from '../machine/group-state.js';
 import type { Changed, NodeChange, NodeFault } from '../machine/nodes.js';
+import { postgresState } from './postgres-codec.js';
 import {
   bool,
   bytes,
@@ -314,29 +314,6 @@ const memberProgress: Codec<MemberProgress> = structOf<MemberProgress>('MemberPr
   .required(2, 'index', time, (progress) => progress.index)
   .optional(3, 'silentMs', milliseconds, (progress) => progress.silentMs ?? null)
   .build((number, index, silentMs) => ({ number, index, ...(silentMs === null ? {} : { silentMs }) }));
-
-const postgresRole: Codec<PostgresState['role']> = enumeration<PostgresState['role']>('PostgresRole', {
-  serves: ['SERVES', 1],
-  leads: ['LEADS', 2],
-  follows: ['FOLLOWS', 3],
-  prepares: ['PREPARES', 4],
-});
-
-const postgresState: Codec<PostgresState> = structOf<PostgresState>('PostgresState')
-  .required(1, 'port', port, (state) => state.port)
-  .required(2, 'epoch', time, (state) => state.epoch)
-  .required(3, 'role', postgresRole, (state) => state.role)
-  .optional(4, 'followed', time, (state) => state.position?.followed ?? null)
-  .optional(5, 'position', time, (state) => state.position?.at ?? null)
-  .optional(6, 'behindBytes', time, (state) => state.behind?.bytes ?? null)
-  .optional(7, 'behindMs', time, (state) => state.behind?.ms ?? null)
-  .build((port, epoch, role, followed, at, bytes, ms) => ({
-    port,
-    epoch,
-    role,
-    ...(followed === null || at === null ? {} : { position: { followed, at } }),
-    ...(bytes === null || ms === null ? {} : { behind: { bytes, ms } }),
-  }));
 
 const dormantState: Codec<DormantState> = structOf<DormantState>('DormantState')
   .required(1, 'id', clusterName, (state) => state.id)

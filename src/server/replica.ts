@@ -94,6 +94,8 @@ export interface ReplicaOptions extends DataOptions {
 export interface PostgresRequest {
   /** The port that answers its clients; port 0: the system picks one. */
   readonly port: number;
+  /** The port on which PostgreSQL itself serves clients; 0: the system picks one. Absent: there is none. */
+  readonly directPort?: number | undefined;
   /** The folder of its programs; null: they are looked for. */
   readonly programs: string | null;
 }
@@ -267,7 +269,12 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
         const admit = async (principal: Principal): Promise<void> =>
           void (await promised((done) => answers.groupState(undefined, done, principal)));
         postgres = await startPostgres(
-          { listen: { host, port: postgresPort }, programs, dataDir: options.dataDir },
+          {
+            listen: { host, port: postgresPort },
+            directPort: options.postgres.directPort ?? null,
+            programs,
+            dataDir: options.dataDir,
+          },
           {
             group,
             reach: (expects, address) => new ReplicaConnection({ address, secure, expects }),

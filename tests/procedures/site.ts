@@ -66,7 +66,7 @@ export class Site {
       child.stderr.on('data', (text) => (server.log += text));
       this.running.set(id, server);
       const [line] = await once(createInterface({ input: child.stdout }), 'line');
-      expect(JSON.parse(line), server.log).toMatchObject({ event: 'listening' });
+      expect(JSON.parse(line), line).toMatchObject({ event: 'listening' });
       Object.assign(server, JSON.parse(line));
     }
   }

@@ -9,7 +9,7 @@ import type { Origin } from '../../base/ids.js';
 import { type Bundle, readSection } from '../../bundle/bundle.js';
 import { type BundleReading, type CheckedBundle, readBundleIn } from '../../bundle/file.js';
 import type { Section } from '../../bundle/section-index.js';
-import { OFFICE_KEY } from '../../postgres/office.js';
+import { RECORD_KEY } from '../../failover/record.js';
 import type { SignerName } from '../../tls/signer.js';
 import { type BackedUpGroup, readGroup } from './sections.js';
 
@@ -46,7 +46,7 @@ export function contentsOf(
   const store = { from: head.from, cluster: head.terms.cluster, entries: end.entries, principals, signer };
   if (group === null) return { ...store, group };
   const { name, isConfirmed, state } = group;
-  const hasPostgres = state.nodes('keys').get(OFFICE_KEY) !== null;
+  const hasPostgres = state.nodes('keys').get(RECORD_KEY) !== null;
   const nodes = state.nodes('tree').size - 1;
   const keys = state.nodes('keys').size - Number(hasPostgres);
   const databases = new Map([...group.databases].map(([database, { length }]) => [database, length]));

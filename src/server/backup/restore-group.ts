@@ -2,10 +2,10 @@ import { dirname, join } from 'node:path';
 import { SILENT_LOG } from '../../base/log.js';
 import { promised } from '../../base/outcome.js';
 import type { Bundle } from '../../bundle/bundle.js';
+import { RECORD_KEY } from '../../failover/record.js';
 import type { GroupStorage, Identity } from '../../group/ports.js';
 import { encodeCommand } from '../../machine/group-codec.js';
 import type { GroupState } from '../../machine/group-state.js';
-import { OFFICE_KEY } from '../../postgres/office.js';
 import { writeNote } from '../../sql/file-note.js';
 import { PAGE_BYTES } from '../../sql/page-file.js';
 import { syncDirectory } from '../../storage/node/directory.js';
@@ -53,8 +53,8 @@ function dropTransientState(state: GroupState, index: number, databases: Readonl
     });
   }
   // The record names a PostgreSQL primary whose data is not in the backup.
-  if (state.nodes('keys').get(OFFICE_KEY) === null) return;
-  const changes = [{ kind: 'remove', path: OFFICE_KEY, version: null }] as const;
+  if (state.nodes('keys').get(RECORD_KEY) === null) return;
+  const changes = [{ kind: 'remove', path: RECORD_KEY, version: null }] as const;
   const action = { kind: 'change', space: 'keys', changes } as const;
   state.apply(index, encodeCommand({ client: `restore-${index}`, clientTime: 1, answered: 0, action }));
 }

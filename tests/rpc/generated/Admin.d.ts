@@ -160,6 +160,7 @@ import WatchNodesRequest = ttypes.WatchNodesRequest
 import NodeEvent = ttypes.NodeEvent
 import WatchNodesReply = ttypes.WatchNodesReply
 import GroupMember = ttypes.GroupMember
+import WalPosition = ttypes.WalPosition
 import PostgresState = ttypes.PostgresState
 import GroupState = ttypes.GroupState
 import DormantState = ttypes.DormantState

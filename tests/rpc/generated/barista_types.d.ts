@@ -1644,6 +1644,13 @@ declare class GroupMember {
       constructor(args?: { number: Int64; part: MemberPart; replica: string; host: string; port: number; });
   }
 
+declare class WalPosition {
+    public timeline: Int64;
+    public lsn: Int64;
+
+      constructor(args?: { timeline: Int64; lsn: Int64; });
+  }
+
 declare class PostgresState {
     public port: number;
     public epoch: Int64;
@@ -1652,8 +1659,15 @@ declare class PostgresState {
     public position?: Int64;
     public behindBytes?: Int64;
     public behindMs?: Int64;
+    public version?: number;
+    public formerPosition?: WalPosition;
+    public hasData?: boolean;
+    public directPort?: number;
+    public isPaused?: boolean;
+    public pendingRestart?: string[];
+    public problem?: string;
 
-      constructor(args?: { port: number; epoch: Int64; role: PostgresRole; followed?: Int64; position?: Int64; behindBytes?: Int64; behindMs?: Int64; });
+      constructor(args?: { port: number; epoch: Int64; role: PostgresRole; followed?: Int64; position?: Int64; behindBytes?: Int64; behindMs?: Int64; version?: number; formerPosition?: WalPosition; hasData?: boolean; directPort?: number; isPaused?: boolean; pendingRestart?: string[]; problem?: string; });
   }
 
 declare class GroupState {

@@ -13977,6 +13977,75 @@ const GroupMember = module.exports.GroupMember = class {
   }
 
 };
+const WalPosition = module.exports.WalPosition = class {
+  constructor(args) {
+    this.timeline = null;
+    this.lsn = null;
+    if (args) {
+      if (args.timeline !== undefined && args.timeline !== null) {
+        this.timeline = args.timeline;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field timeline is unset!');
+      }
+      if (args.lsn !== undefined && args.lsn !== null) {
+        this.lsn = args.lsn;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field lsn is unset!');
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.I64) {
+          this.timeline = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I64) {
+          this.lsn = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('WalPosition');
+    if (this.timeline !== null && this.timeline !== undefined) {
+      output.writeFieldBegin('timeline', Thrift.Type.I64, 1);
+      output.writeI64(this.timeline);
+      output.writeFieldEnd();
+    }
+    if (this.lsn !== null && this.lsn !== undefined) {
+      output.writeFieldBegin('lsn', Thrift.Type.I64, 2);
+      output.writeI64(this.lsn);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
 const PostgresState = module.exports.PostgresState = class {
   constructor(args) {
     this.port = null;
@@ -13986,6 +14055,13 @@ const PostgresState = module.exports.PostgresState = class {
     this.position = null;
     this.behindBytes = null;
     this.behindMs = null;
+    this.version = null;
+    this.formerPosition = null;
+    this.hasData = null;
+    this.directPort = null;
+    this.isPaused = null;
+    this.pendingRestart = null;
+    this.problem = null;
     if (args) {
       if (args.port !== undefined && args.port !== null) {
         this.port = args.port;
@@ -14013,6 +14089,27 @@ const PostgresState = module.exports.PostgresState = class {
       }
       if (args.behindMs !== undefined && args.behindMs !== null) {
         this.behindMs = args.behindMs;
+      }
+      if (args.version !== undefined && args.version !== null) {
+        this.version = args.version;
+      }
+      if (args.formerPosition !== undefined && args.formerPosition !== null) {
+        this.formerPosition = new ttypes.WalPosition(args.formerPosition);
+      }
+      if (args.hasData !== undefined && args.hasData !== null) {
+        this.hasData = args.hasData;
+      }
+      if (args.directPort !== undefined && args.directPort !== null) {
+        this.directPort = args.directPort;
+      }
+      if (args.isPaused !== undefined && args.isPaused !== null) {
+        this.isPaused = args.isPaused;
+      }
+      if (args.pendingRestart !== undefined && args.pendingRestart !== null) {
+        this.pendingRestart = Thrift.copyList(args.pendingRestart, [null]);
+      }
+      if (args.problem !== undefined && args.problem !== null) {
+        this.problem = args.problem;
       }
     }
   }
@@ -14076,6 +14173,64 @@ const PostgresState = module.exports.PostgresState = class {
           input.skip(ftype);
         }
         break;
+        case 8:
+        if (ftype == Thrift.Type.I32) {
+          this.version = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 9:
+        if (ftype == Thrift.Type.STRUCT) {
+          this.formerPosition = new ttypes.WalPosition();
+          this.formerPosition.read(input);
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 10:
+        if (ftype == Thrift.Type.BOOL) {
+          this.hasData = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 11:
+        if (ftype == Thrift.Type.I32) {
+          this.directPort = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 12:
+        if (ftype == Thrift.Type.BOOL) {
+          this.isPaused = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 13:
+        if (ftype == Thrift.Type.LIST) {
+          this.pendingRestart = [];
+          const _rtmp3371 = input.readListBegin();
+          const _size370 = _rtmp3371.size || 0;
+          for (let _i372 = 0; _i372 < _size370; ++_i372) {
+            let elem373 = null;
+            elem373 = input.readString();
+            this.pendingRestart.push(elem373);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 14:
+        if (ftype == Thrift.Type.STRING) {
+          this.problem = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -14120,6 +14275,48 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.behindMs !== null && this.behindMs !== undefined) {
       output.writeFieldBegin('behindMs', Thrift.Type.I64, 7);
       output.writeI64(this.behindMs);
+      output.writeFieldEnd();
+    }
+    if (this.version !== null && this.version !== undefined) {
+      output.writeFieldBegin('version', Thrift.Type.I32, 8);
+      output.writeI32(this.version);
+      output.writeFieldEnd();
+    }
+    if (this.formerPosition !== null && this.formerPosition !== undefined) {
+      output.writeFieldBegin('formerPosition', Thrift.Type.STRUCT, 9);
+      this.formerPosition.write(output);
+      output.writeFieldEnd();
+    }
+    if (this.hasData !== null && this.hasData !== undefined) {
+      output.writeFieldBegin('hasData', Thrift.Type.BOOL, 10);
+      output.writeBool(this.hasData);
+      output.writeFieldEnd();
+    }
+    if (this.directPort !== null && this.directPort !== undefined) {
+      output.writeFieldBegin('directPort', Thrift.Type.I32, 11);
+      output.writeI32(this.directPort);
+      output.writeFieldEnd();
+    }
+    if (this.isPaused !== null && this.isPaused !== undefined) {
+      output.writeFieldBegin('isPaused', Thrift.Type.BOOL, 12);
+      output.writeBool(this.isPaused);
+      output.writeFieldEnd();
+    }
+    if (this.pendingRestart !== null && this.pendingRestart !== undefined) {
+      output.writeFieldBegin('pendingRestart', Thrift.Type.LIST, 13);
+      output.writeListBegin(Thrift.Type.STRING, this.pendingRestart.length);
+      for (let iter374 in this.pendingRestart) {
+        if (this.pendingRestart.hasOwnProperty(iter374)) {
+          iter374 = this.pendingRestart[iter374];
+          output.writeString(iter374);
+        }
+      }
+      output.writeListEnd();
+      output.writeFieldEnd();
+    }
+    if (this.problem !== null && this.problem !== undefined) {
+      output.writeFieldBegin('problem', Thrift.Type.STRING, 14);
+      output.writeString(this.problem);
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -14251,13 +14448,13 @@ const GroupState = module.exports.GroupState = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3371 = input.readListBegin();
-          const _size370 = _rtmp3371.size || 0;
-          for (let _i372 = 0; _i372 < _size370; ++_i372) {
-            let elem373 = null;
-            elem373 = new ttypes.GroupMember();
-            elem373.read(input);
-            this.members.push(elem373);
+          const _rtmp3376 = input.readListBegin();
+          const _size375 = _rtmp3376.size || 0;
+          for (let _i377 = 0; _i377 < _size375; ++_i377) {
+            let elem378 = null;
+            elem378 = new ttypes.GroupMember();
+            elem378.read(input);
+            this.members.push(elem378);
           }
           input.readListEnd();
         } else {
@@ -14274,13 +14471,13 @@ const GroupState = module.exports.GroupState = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.progress = [];
-          const _rtmp3375 = input.readListBegin();
-          const _size374 = _rtmp3375.size || 0;
-          for (let _i376 = 0; _i376 < _size374; ++_i376) {
-            let elem377 = null;
-            elem377 = new ttypes.MemberProgress();
-            elem377.read(input);
-            this.progress.push(elem377);
+          const _rtmp3380 = input.readListBegin();
+          const _size379 = _rtmp3380.size || 0;
+          for (let _i381 = 0; _i381 < _size379; ++_i381) {
+            let elem382 = null;
+            elem382 = new ttypes.MemberProgress();
+            elem382.read(input);
+            this.progress.push(elem382);
           }
           input.readListEnd();
         } else {
@@ -14326,12 +14523,12 @@ const GroupState = module.exports.GroupState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.copying = [];
-          const _rtmp3379 = input.readListBegin();
-          const _size378 = _rtmp3379.size || 0;
-          for (let _i380 = 0; _i380 < _size378; ++_i380) {
-            let elem381 = null;
-            elem381 = input.readString();
-            this.copying.push(elem381);
+          const _rtmp3384 = input.readListBegin();
+          const _size383 = _rtmp3384.size || 0;
+          for (let _i385 = 0; _i385 < _size383; ++_i385) {
+            let elem386 = null;
+            elem386 = input.readString();
+            this.copying.push(elem386);
           }
           input.readListEnd();
         } else {
@@ -14401,10 +14598,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter382 in this.members) {
-        if (this.members.hasOwnProperty(iter382)) {
-          iter382 = this.members[iter382];
-          iter382.write(output);
+      for (let iter387 in this.members) {
+        if (this.members.hasOwnProperty(iter387)) {
+          iter387 = this.members[iter387];
+          iter387.write(output);
         }
       }
       output.writeListEnd();
@@ -14418,10 +14615,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.progress !== null && this.progress !== undefined) {
       output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
-      for (let iter383 in this.progress) {
-        if (this.progress.hasOwnProperty(iter383)) {
-          iter383 = this.progress[iter383];
-          iter383.write(output);
+      for (let iter388 in this.progress) {
+        if (this.progress.hasOwnProperty(iter388)) {
+          iter388 = this.progress[iter388];
+          iter388.write(output);
         }
       }
       output.writeListEnd();
@@ -14455,10 +14652,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.copying !== null && this.copying !== undefined) {
       output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.copying.length);
-      for (let iter384 in this.copying) {
-        if (this.copying.hasOwnProperty(iter384)) {
-          iter384 = this.copying[iter384];
-          output.writeString(iter384);
+      for (let iter389 in this.copying) {
+        if (this.copying.hasOwnProperty(iter389)) {
+          iter389 = this.copying[iter389];
+          output.writeString(iter389);
         }
       }
       output.writeListEnd();
@@ -14572,13 +14769,13 @@ const DormantState = module.exports.DormantState = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3386 = input.readListBegin();
-          const _size385 = _rtmp3386.size || 0;
-          for (let _i387 = 0; _i387 < _size385; ++_i387) {
-            let elem388 = null;
-            elem388 = new ttypes.GroupMember();
-            elem388.read(input);
-            this.members.push(elem388);
+          const _rtmp3391 = input.readListBegin();
+          const _size390 = _rtmp3391.size || 0;
+          for (let _i392 = 0; _i392 < _size390; ++_i392) {
+            let elem393 = null;
+            elem393 = new ttypes.GroupMember();
+            elem393.read(input);
+            this.members.push(elem393);
           }
           input.readListEnd();
         } else {
@@ -14635,10 +14832,10 @@ const DormantState = module.exports.DormantState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter389 in this.members) {
-        if (this.members.hasOwnProperty(iter389)) {
-          iter389 = this.members[iter389];
-          iter389.write(output);
+      for (let iter394 in this.members) {
+        if (this.members.hasOwnProperty(iter394)) {
+          iter394 = this.members[iter394];
+          iter394.write(output);
         }
       }
       output.writeListEnd();
@@ -14818,13 +15015,13 @@ const FoundRequest = module.exports.FoundRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3391 = input.readListBegin();
-          const _size390 = _rtmp3391.size || 0;
-          for (let _i392 = 0; _i392 < _size390; ++_i392) {
-            let elem393 = null;
-            elem393 = new ttypes.GroupMember();
-            elem393.read(input);
-            this.members.push(elem393);
+          const _rtmp3396 = input.readListBegin();
+          const _size395 = _rtmp3396.size || 0;
+          for (let _i397 = 0; _i397 < _size395; ++_i397) {
+            let elem398 = null;
+            elem398 = new ttypes.GroupMember();
+            elem398.read(input);
+            this.members.push(elem398);
           }
           input.readListEnd();
         } else {
@@ -14867,10 +15064,10 @@ const FoundRequest = module.exports.FoundRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter394 in this.members) {
-        if (this.members.hasOwnProperty(iter394)) {
-          iter394 = this.members[iter394];
-          iter394.write(output);
+      for (let iter399 in this.members) {
+        if (this.members.hasOwnProperty(iter399)) {
+          iter399 = this.members[iter399];
+          iter399.write(output);
         }
       }
       output.writeListEnd();
@@ -14912,13 +15109,13 @@ const MembersRequest = module.exports.MembersRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3396 = input.readListBegin();
-          const _size395 = _rtmp3396.size || 0;
-          for (let _i397 = 0; _i397 < _size395; ++_i397) {
-            let elem398 = null;
-            elem398 = new ttypes.GroupMember();
-            elem398.read(input);
-            this.members.push(elem398);
+          const _rtmp3401 = input.readListBegin();
+          const _size400 = _rtmp3401.size || 0;
+          for (let _i402 = 0; _i402 < _size400; ++_i402) {
+            let elem403 = null;
+            elem403 = new ttypes.GroupMember();
+            elem403.read(input);
+            this.members.push(elem403);
           }
           input.readListEnd();
         } else {
@@ -14942,10 +15139,10 @@ const MembersRequest = module.exports.MembersRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter399 in this.members) {
-        if (this.members.hasOwnProperty(iter399)) {
-          iter399 = this.members[iter399];
-          iter399.write(output);
+      for (let iter404 in this.members) {
+        if (this.members.hasOwnProperty(iter404)) {
+          iter404 = this.members[iter404];
+          iter404.write(output);
         }
       }
       output.writeListEnd();
@@ -15345,13 +15542,13 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.addresses = [];
-          const _rtmp3401 = input.readListBegin();
-          const _size400 = _rtmp3401.size || 0;
-          for (let _i402 = 0; _i402 < _size400; ++_i402) {
-            let elem403 = null;
-            elem403 = new ttypes.MemberAddress();
-            elem403.read(input);
-            this.addresses.push(elem403);
+          const _rtmp3406 = input.readListBegin();
+          const _size405 = _rtmp3406.size || 0;
+          for (let _i407 = 0; _i407 < _size405; ++_i407) {
+            let elem408 = null;
+            elem408 = new ttypes.MemberAddress();
+            elem408.read(input);
+            this.addresses.push(elem408);
           }
           input.readListEnd();
         } else {
@@ -15361,12 +15558,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.unreachable = [];
-          const _rtmp3405 = input.readListBegin();
-          const _size404 = _rtmp3405.size || 0;
-          for (let _i406 = 0; _i406 < _size404; ++_i406) {
-            let elem407 = null;
-            elem407 = input.readI64();
-            this.unreachable.push(elem407);
+          const _rtmp3410 = input.readListBegin();
+          const _size409 = _rtmp3410.size || 0;
+          for (let _i411 = 0; _i411 < _size409; ++_i411) {
+            let elem412 = null;
+            elem412 = input.readI64();
+            this.unreachable.push(elem412);
           }
           input.readListEnd();
         } else {
@@ -15406,10 +15603,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.addresses !== null && this.addresses !== undefined) {
       output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
-      for (let iter408 in this.addresses) {
-        if (this.addresses.hasOwnProperty(iter408)) {
-          iter408 = this.addresses[iter408];
-          iter408.write(output);
+      for (let iter413 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter413)) {
+          iter413 = this.addresses[iter413];
+          iter413.write(output);
         }
       }
       output.writeListEnd();
@@ -15418,10 +15615,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.unreachable !== null && this.unreachable !== undefined) {
       output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
-      for (let iter409 in this.unreachable) {
-        if (this.unreachable.hasOwnProperty(iter409)) {
-          iter409 = this.unreachable[iter409];
-          output.writeI64(iter409);
+      for (let iter414 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter414)) {
+          iter414 = this.unreachable[iter414];
+          output.writeI64(iter414);
         }
       }
       output.writeListEnd();
@@ -15701,13 +15898,13 @@ const ResumeRequest = module.exports.ResumeRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3411 = input.readListBegin();
-          const _size410 = _rtmp3411.size || 0;
-          for (let _i412 = 0; _i412 < _size410; ++_i412) {
-            let elem413 = null;
-            elem413 = new ttypes.GroupMember();
-            elem413.read(input);
-            this.members.push(elem413);
+          const _rtmp3416 = input.readListBegin();
+          const _size415 = _rtmp3416.size || 0;
+          for (let _i417 = 0; _i417 < _size415; ++_i417) {
+            let elem418 = null;
+            elem418 = new ttypes.GroupMember();
+            elem418.read(input);
+            this.members.push(elem418);
           }
           input.readListEnd();
         } else {
@@ -15750,10 +15947,10 @@ const ResumeRequest = module.exports.ResumeRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter414 in this.members) {
-        if (this.members.hasOwnProperty(iter414)) {
-          iter414 = this.members[iter414];
-          iter414.write(output);
+      for (let iter419 in this.members) {
+        if (this.members.hasOwnProperty(iter419)) {
+          iter419 = this.members[iter419];
+          iter419.write(output);
         }
       }
       output.writeListEnd();
@@ -16536,13 +16733,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3416 = input.readListBegin();
-          const _size415 = _rtmp3416.size || 0;
-          for (let _i417 = 0; _i417 < _size415; ++_i417) {
-            let elem418 = null;
-            elem418 = new ttypes.SqlColumn();
-            elem418.read(input);
-            this.columns.push(elem418);
+          const _rtmp3421 = input.readListBegin();
+          const _size420 = _rtmp3421.size || 0;
+          for (let _i422 = 0; _i422 < _size420; ++_i422) {
+            let elem423 = null;
+            elem423 = new ttypes.SqlColumn();
+            elem423.read(input);
+            this.columns.push(elem423);
           }
           input.readListEnd();
         } else {
@@ -16552,21 +16749,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3420 = input.readListBegin();
-          const _size419 = _rtmp3420.size || 0;
-          for (let _i421 = 0; _i421 < _size419; ++_i421) {
-            let elem422 = null;
-            elem422 = [];
-            const _rtmp3424 = input.readListBegin();
-            const _size423 = _rtmp3424.size || 0;
-            for (let _i425 = 0; _i425 < _size423; ++_i425) {
-              let elem426 = null;
-              elem426 = new ttypes.SqlValue();
-              elem426.read(input);
-              elem422.push(elem426);
+          const _rtmp3425 = input.readListBegin();
+          const _size424 = _rtmp3425.size || 0;
+          for (let _i426 = 0; _i426 < _size424; ++_i426) {
+            let elem427 = null;
+            elem427 = [];
+            const _rtmp3429 = input.readListBegin();
+            const _size428 = _rtmp3429.size || 0;
+            for (let _i430 = 0; _i430 < _size428; ++_i430) {
+              let elem431 = null;
+              elem431 = new ttypes.SqlValue();
+              elem431.read(input);
+              elem427.push(elem431);
             }
             input.readListEnd();
-            this.rows.push(elem422);
+            this.rows.push(elem427);
           }
           input.readListEnd();
         } else {
@@ -16617,10 +16814,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter427 in this.columns) {
-        if (this.columns.hasOwnProperty(iter427)) {
-          iter427 = this.columns[iter427];
-          iter427.write(output);
+      for (let iter432 in this.columns) {
+        if (this.columns.hasOwnProperty(iter432)) {
+          iter432 = this.columns[iter432];
+          iter432.write(output);
         }
       }
       output.writeListEnd();
@@ -16629,14 +16826,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter428 in this.rows) {
-        if (this.rows.hasOwnProperty(iter428)) {
-          iter428 = this.rows[iter428];
-          output.writeListBegin(Thrift.Type.STRUCT, iter428.length);
-          for (let iter429 in iter428) {
-            if (iter428.hasOwnProperty(iter429)) {
-              iter429 = iter428[iter429];
-              iter429.write(output);
+      for (let iter433 in this.rows) {
+        if (this.rows.hasOwnProperty(iter433)) {
+          iter433 = this.rows[iter433];
+          output.writeListBegin(Thrift.Type.STRUCT, iter433.length);
+          for (let iter434 in iter433) {
+            if (iter433.hasOwnProperty(iter434)) {
+              iter434 = iter433[iter434];
+              iter434.write(output);
             }
           }
           output.writeListEnd();
@@ -16791,13 +16988,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3431 = input.readListBegin();
-          const _size430 = _rtmp3431.size || 0;
-          for (let _i432 = 0; _i432 < _size430; ++_i432) {
-            let elem433 = null;
-            elem433 = new ttypes.SqlParameter();
-            elem433.read(input);
-            this.parameters.push(elem433);
+          const _rtmp3436 = input.readListBegin();
+          const _size435 = _rtmp3436.size || 0;
+          for (let _i437 = 0; _i437 < _size435; ++_i437) {
+            let elem438 = null;
+            elem438 = new ttypes.SqlParameter();
+            elem438.read(input);
+            this.parameters.push(elem438);
           }
           input.readListEnd();
         } else {
@@ -16918,10 +17115,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter434 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter434)) {
-          iter434 = this.parameters[iter434];
-          iter434.write(output);
+      for (let iter439 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter439)) {
+          iter439 = this.parameters[iter439];
+          iter439.write(output);
         }
       }
       output.writeListEnd();
@@ -17450,13 +17647,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3436 = input.readListBegin();
-          const _size435 = _rtmp3436.size || 0;
-          for (let _i437 = 0; _i437 < _size435; ++_i437) {
-            let elem438 = null;
-            elem438 = new ttypes.SqlDatabaseState();
-            elem438.read(input);
-            this.databases.push(elem438);
+          const _rtmp3441 = input.readListBegin();
+          const _size440 = _rtmp3441.size || 0;
+          for (let _i442 = 0; _i442 < _size440; ++_i442) {
+            let elem443 = null;
+            elem443 = new ttypes.SqlDatabaseState();
+            elem443.read(input);
+            this.databases.push(elem443);
           }
           input.readListEnd();
         } else {
@@ -17480,10 +17677,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter439 in this.databases) {
-        if (this.databases.hasOwnProperty(iter439)) {
-          iter439 = this.databases[iter439];
-          iter439.write(output);
+      for (let iter444 in this.databases) {
+        if (this.databases.hasOwnProperty(iter444)) {
+          iter444 = this.databases[iter444];
+          iter444.write(output);
         }
       }
       output.writeListEnd();

@@ -1,0 +1,84 @@
+import { readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { formatLsn, type History, parseLsn } from '../failover/timeline.js';
+import type { Workspace } from './workspace.js';
+
+const HISTORY = /^[0-9A-F]{8}\.history$/;
+const SEGMENT = /^[0-9A-F]{24}$/;
+
+/**
+ * The timeline history files in `pg_wal`. PostgreSQL promotes to the first timeline without a history file, and a standby
+ * needs a file for every number below its primary's. So the numbers of epochs without a timeline get empty placeholders.
+ */
+export class TimelineFiles {
+  readonly #workspace: Workspace;
+  readonly #folder: string;
+
+  constructor(workspace: Workspace) {
+    this.#workspace = workspace;
+    this.#folder = join(workspace.data, 'pg_wal');
+  }
+
+  /** The newest timeline that has a history. */
+  get newest(): number {
+    return this.#named(HISTORY).reduce(
+      (newest, name) => (this.#sizeOf(name) > 0 ? Math.max(newest, timelineIn(name)) : newest),
+      1,
+    );
+  }
+
+  historyOf(timeline: number): History {
+    const lines = readFileSync(join(this.#folder, nameOf(timeline)), 'utf8').matchAll(/^(\d+)\t(\S+)/gm);
+    return [...lines].map(([, ancestor, upTo = '']) => [Number(ancestor), parseLsn(upTo)]);
+  }
+
+  /** Writes the missing files below `timeline`: the histories of its ancestors, and placeholders for the other numbers. */
+  fillBelow(timeline: number, history: History): void {
+    for (let number = 2; number < timeline; number++) {
+      const at = history.findIndex(([ancestor]) => ancestor === number);
+      const text = history
+        .slice(0, Math.max(at, 0))
+        .map(([ancestor, upTo]) => `${ancestor}\t${formatLsn(upTo)}\tpromotion\n`)
+        .join('');
+      const size = this.#sizeOf(nameOf(number));
+      if (size < 0 || (size === 0 && text !== ''))
+        this.#workspace.write(join(this.#folder, nameOf(number)), text, text !== '');
+    }
+  }
+
+  /** Removes the histories of timelines that have no WAL here. PostgreSQL would take the newest for its own, and not start. */
+  dropUnused(): void {
+    const newest = this.#named(SEGMENT).reduce((most, name) => Math.max(most, timelineIn(name)), 0);
+    this.#dropHistoriesAfter(newest);
+    this.#dropHistoriesAfter(this.newest);
+  }
+
+  /** Hides the timelines after this one from PostgreSQL. Their segments, which were never replayed, keep a suffix. */
+  trim(timeline: number): void {
+    for (const name of this.#named(SEGMENT)) {
+      if (timelineIn(name) > timeline) renameSync(join(this.#folder, name), join(this.#folder, `${name}.unused`));
+    }
+    this.#dropHistoriesAfter(timeline);
+  }
+
+  #dropHistoriesAfter(timeline: number): void {
+    for (const name of this.#named(HISTORY)) if (timelineIn(name) > timeline) rmSync(join(this.#folder, name));
+  }
+
+  #named(pattern: RegExp): readonly string[] {
+    return readdirSync(this.#folder).filter((name) => pattern.test(name));
+  }
+
+  /** -1 if there is no such file. */
+  #sizeOf(name: string): number {
+    return statSync(join(this.#folder, name), { throwIfNoEntry: false })?.size ?? -1;
+  }
+}
+
+function nameOf(timeline: number): string {
+  return `${timeline.toString(16).toUpperCase().padStart(8, '0')}.history`;
+}
+
+function timelineIn(name: string): number {
+  return Number.parseInt(name.slice(0, 8), 16);
+}

@@ -1,0 +1,62 @@
+import type { MemberState } from '../failover/ports.js';
+import type { Position } from '../failover/timeline.js';
+import { bool, type Codec, count, enumeration, key, list, message, port, structOf, time } from './schema.js';
+
+const postgresRole: Codec<MemberState['role']> = enumeration<MemberState['role']>('PostgresRole', {
+  serves: ['SERVES', 1],
+  leads: ['LEADS', 2],
+  follows: ['FOLLOWS', 3],
+  prepares: ['PREPARES', 4],
+});
+
+const walPosition: Codec<Position> = structOf<Position>('WalPosition')
+  .required(1, 'timeline', time, (position) => position.timeline)
+  .required(2, 'lsn', time, (position) => position.lsn)
+  .build((timeline, lsn) => ({ timeline, lsn }));
+
+export const postgresState: Codec<MemberState> = structOf<MemberState>('PostgresState')
+  .required(1, 'port', port, (state) => state.port)
+  .required(2, 'epoch', time, (state) => state.epoch)
+  .required(3, 'role', postgresRole, (state) => state.role)
+  .optional(4, 'followed', time, (state) => state.position?.timeline ?? null)
+  .optional(5, 'position', time, (state) => state.position?.lsn ?? null)
+  .optional(6, 'behindBytes', time, (state) => state.behind?.bytes ?? null)
+  .optional(7, 'behindMs', time, (state) => state.behind?.ms ?? null)
+  .optional(8, 'version', count, (state) => state.version ?? null)
+  .optional(9, 'formerPosition', walPosition, (state) => state.formerPosition ?? null)
+  .optional(10, 'hasData', bool, (state) => state.hasData ?? null)
+  .optional(11, 'directPort', port, (state) => state.directPort ?? null)
+  .optional(12, 'isPaused', bool, (state) => state.isPaused ?? null)
+  .optional(13, 'pendingRestart', list(key), (state) => state.pendingRestart ?? null)
+  .optional(14, 'problem', message, (state) => state.problem ?? null)
+  .build(
+    (
+      port,
+      epoch,
+      role,
+      timeline,
+      lsn,
+      bytes,
+      ms,
+      version,
+      formerPosition,
+      hasData,
+      directPort,
+      isPaused,
+      pendingRestart,
+      problem,
+    ) => ({
+      port,
+      epoch,
+      role,
+      ...(timeline === null || lsn === null ? {} : { position: { timeline, lsn } }),
+      ...(bytes === null || ms === null ? {} : { behind: { bytes, ms } }),
+      ...(version === null ? {} : { version }),
+      ...(formerPosition === null ? {} : { formerPosition }),
+      ...(hasData === null ? {} : { hasData }),
+      ...(directPort === null ? {} : { directPort }),
+      ...(isPaused === null ? {} : { isPaused }),
+      ...(pendingRestart === null ? {} : { pendingRestart }),
+      ...(problem === null ? {} : { problem }),
+    }),
+  );

@@ -60,4 +60,5 @@ trap 'rm -rf "$made"' EXIT
 step 'exhaustive small worlds' small_worlds
 step "$seeds seeds of one simulated hour, all faults" simulated_hours
 step 'the same with small limits' small_limits
+step 'PostgreSQL failovers' barista sim --postgres --first-seed "$first" --seeds $((100 * seeds))
 step 'planted bugs, each to be caught on a short budget' env -u BARISTA_FIRST_SEED npm run -s mutants

@@ -18,6 +18,7 @@ interface Options extends ExploreOptions {
   readonly smallLimits?: true;
   readonly group?: true;
   readonly sql?: true;
+  readonly postgres?: true;
   readonly order?: GroupOrder;
   readonly record?: string;
   readonly procedures: readonly string[];
@@ -79,6 +80,24 @@ export function addSimCommand(program: Command, run: (request: SimRequest) => Pr
       ]),
     )
     .addOption(
+      new Option(
+        '--postgres',
+        'simulate PostgreSQL failovers instead; takes --seed, --seeds, --minutes and --first-seed',
+      ).conflicts([
+        'exhaustive',
+        'report',
+        'group',
+        'sql',
+        'order',
+        'record',
+        'jobs',
+        'replicas',
+        'clients',
+        'hours',
+        'faults',
+      ]),
+    )
+    .addOption(
       new Option('--order <way>', 'the same, with this way to change the leader: raft, as servers do it, vr or paxos')
         .argParser(oneOf(GROUP_ORDERS))
         .conflicts('report'),
@@ -123,7 +142,10 @@ export function addSimCommand(program: Command, run: (request: SimRequest) => Pr
     const { report, seed, largest } = options;
     const order = groupOf(options);
     if (report !== undefined) await run({ kind: 'report', file: report, seed, largest });
-    else if (options.exhaustive === true && order !== 'none') {
+    else if (options.postgres === true) {
+      const { firstSeed = seed, seeds: seedsMax = null, minutes: minutesMax = null } = options;
+      await run({ kind: 'failovers', firstSeed, seedsMax, minutesMax });
+    } else if (options.exhaustive === true && order !== 'none') {
       const { statesMax } = options;
       const eventsMax = command.getOptionValueSource('stepsMax') === 'cli' ? options.stepsMax : null;
       await run({ kind: 'small-groups', order, eventsMax, statesMax });
@@ -205,6 +227,7 @@ Examples:
   barista sim --seeds 100 --procedures ./procedures.js
   barista sim --group --seeds 100 --clients 5
   barista sim --sql --seeds 20 --clients 5 --replicas 3 --hours 0.1
+  barista sim --postgres --seeds 1000
   barista sim --exhaustive --order paxos --steps-max 12
   barista sim --report report.html --largest 1000
   barista sim --exhaustive --program "put k, put k" --program "put k" --fault-count 1

@@ -1,5 +1,6 @@
 import type { GenerateOptions } from '../sim/generate.js';
 import type { ExploreRequest } from './explore-command.js';
+import type { FailoverSimRequest } from './failover-sim-run.js';
 import type { ReportRequest } from './report-run.js';
 import type { SmallGroupsRequest } from './small-groups-run.js';
 
@@ -43,4 +44,10 @@ export interface SimSearchRequest {
 }
 
 /** The request of `barista sim`. */
-export type SimRequest = SimRunRequest | SimSearchRequest | ExploreRequest | SmallGroupsRequest | ReportRequest;
+export type SimRequest =
+  | SimRunRequest
+  | SimSearchRequest
+  | ExploreRequest
+  | SmallGroupsRequest
+  | ReportRequest
+  | FailoverSimRequest;

@@ -15,6 +15,10 @@ export async function runSim(request: SimRequest): Promise<number> {
     const { runSmallGroups } = await import('./small-groups-run.js');
     return runSmallGroups(request, new SimScreen(process.stdout, process.stderr));
   }
+  if (request.kind === 'failovers') {
+    const { runFailovers } = await import('./failover-sim-run.js');
+    return runFailovers(request, new SimScreen(process.stdout, process.stderr));
+  }
   if (request.kind === 'report') {
     checkFile(request.file);
     const { runReport } = await import('./report-run.js');

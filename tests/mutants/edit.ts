@@ -49,7 +49,7 @@ function declarationNamed(name: string, source: string, file: string): Declarati
 }
 
 const DECLARED =
-  /^( *)(?:(?:export|async|static|readonly|get|set|function\*?|class|const|let|interface|type) )*([#\w]+)/;
+  /^( *)(?:(?:export|async|static|readonly|get|set|function\*?|class|const|let|interface|type) )*\*?([#\w]+)/;
 const STATEMENT = /^ *(return|if|for|while|throw|import|export \{|switch|try)\b/;
 
 /** Declarations of the file and members of its classes. The formatter puts the last line of each at the indentation of its first. */

@@ -68,7 +68,7 @@ export class Machine {
   constructor(world: FailoverWorld, number: number) {
     this.#world = world;
     this.number = number;
-    this.clockRate = 0.98 + world.random.below(41) / 1_000;
+    this.clockRate = world.clockRate * (0.98 + world.random.below(41) / 1_000);
   }
 
   get isAwake(): boolean {

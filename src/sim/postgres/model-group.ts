@@ -85,7 +85,7 @@ export class ModelGroup {
       ask: (number, done) => {
         const peer = world.machine(number);
         world.after(world.latency(), () => {
-          const reply = replyOf(peer, world.areConnected(machine, peer));
+          const reply = world.areConnected(machine, peer) ? replyOf(peer) : world.cutReply;
           process.after(reply === 'silent' ? 1_000 : world.latency(), () => done(reply));
         });
       },
@@ -119,9 +119,8 @@ export class ModelGroup {
   }
 }
 
-function replyOf(peer: Machine, isConnected: boolean): PeerReply {
+function replyOf(peer: Machine): PeerReply {
   const { process } = peer;
-  if (!isConnected) return 'silent';
   if (process === null) return 'refused';
   return peer.isAwake ? { state: process.agent.state(), hasLeader: process.leader !== null } : 'silent';
 }

@@ -7,7 +7,7 @@ import { FailoverWorld } from './world.js';
 
 /** The virtual milliseconds with faults, and those within which a majority must serve afterwards. */
 const FAULTS_MS = 30_000;
-const RECOVERY_MS = 90_000;
+const RECOVERY_MS = 180_000;
 const MACHINES_MAX = 7;
 
 export interface FailoverHistory {

@@ -14,6 +14,10 @@ export class FailoverWorld {
   readonly group: ModelGroup;
   /** True if standbys and clients connect to the servers directly. */
   readonly isDirect: boolean;
+  /** Whether a cut link rejects connections, as some firewalls do, or drops packets. */
+  readonly cutReply: 'refused' | 'silent';
+  /** The speed of all members' clocks. With slow ones, a failover fits into the lease of the former primary. */
+  readonly clockRate: number;
   /** The pairs of members that cannot reach each other. */
   readonly cuts: Set<number> = new Set();
   /** The steps of operations at which a machine has crashed. */
@@ -33,6 +37,8 @@ export class FailoverWorld {
     this.random = random;
     this.trace = (line) => onTrace?.(`${this.now} ${line}`);
     this.isDirect = random.below(2) === 0;
+    this.cutReply = random.below(2) === 0 ? 'refused' : 'silent';
+    this.clockRate = random.below(4) === 0 ? 0.3 : 1;
     this.#slowness = 1 + random.below(4) ** 2;
     this.#stepsPerCrash = 10 + random.below(60);
     const size = [3, 3, 3, 3, 5, 2, 1][random.below(7)] as number;

@@ -1651,6 +1651,26 @@ struct PostgresState {
   14: optional string problem
 }
 
+enum PostgresAction {
+  /** Asks the primary to hand over to the member, which must be a streaming voter. */
+  SWITCHOVER = 1
+  /** Cancels a switchover to the member, unless it has started. */
+  WITHDRAW = 2
+  /** Suspends automatic failover and automatic rebuilds. */
+  PAUSE = 3
+  RESUME = 4
+  /** Restarts the PostgreSQL of the member in place. It must be sent to that member. */
+  RESTART = 5
+  /** Makes the data directory of the member the database of the group. */
+  ADOPT = 6
+}
+
+struct PostgresCommand {
+  1: required PostgresAction action
+  /** The number of a member. Required, except for PAUSE and RESUME. */
+  2: optional i64 member
+}
+
 /** The leader election protocol of a group. */
 enum GroupOrder {
   RAFT = 1
@@ -1839,6 +1859,8 @@ service Group {
   EmptyMessage leave(1: LeaveRequest request) throws (1: Failure failure)
   EmptyMessage resume(1: ResumeRequest request) throws (1: Failure failure)
   BackupChunk backup(1: BackupRequest request) throws (1: Failure failure)
+  /** Answers when the command is accepted. `state` shows its effect. */
+  EmptyMessage controlPostgres(1: PostgresCommand request) throws (1: Failure failure)
 }
 
 /** A value as SQLite stores it. NULL has no field set. */

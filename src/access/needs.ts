@@ -69,6 +69,7 @@ const NEEDS_IN_GROUP: { readonly [Name in GroupCallName]: (request: RequestedInG
   tell: () => [all('replicate')],
   confirm: () => [],
   handOver: () => [all('admin')],
+  controlPostgres: () => [all('admin')],
   rescue: () => [all('admin')],
   leave: () => [all('admin')],
   resume: () => [all('admin')],

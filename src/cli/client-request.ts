@@ -137,6 +137,14 @@ export type ClientTask =
       readonly isSure: boolean;
       readonly json: boolean;
     }
+  /** Operates the PostgreSQL of a group. `member` is the id of a replica. */
+  | {
+      readonly kind: 'postgres';
+      readonly action: 'switchover' | 'pause' | 'resume' | 'restart' | 'adopt';
+      readonly member: string | null;
+      /** True if an adoption is to be done, and not only described. */
+      readonly isSure: boolean;
+    }
   | TreeTask
   | GroupKeysTask
   | SqlTask

@@ -130,6 +130,11 @@ async function runTask(request: ClientRequest): Promise<number> {
       await showLines(await groupLines(request, task));
       return 0;
     }
+    case 'postgres': {
+      const { postgresLines } = await import('./postgres-run.js');
+      await showLines(await postgresLines(request, task));
+      return 0;
+    }
     case 'tree': {
       if (task.isEphemeral) {
         const { holdNode } = await import('./hold-run.js');

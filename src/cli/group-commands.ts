@@ -7,6 +7,7 @@ import type { TreeTask } from './client-request.js';
 import { refuseIdleOptions } from './deeds.js';
 import { addGroupKeysCommand } from './group-keys-command.js';
 import { count, oneOf, singleAddress } from './option-values.js';
+import { addPostgresCommand } from './postgres-command.js';
 
 const GROUP_DEEDS = ['found', 'status', 'add', 'remove', 'replace', 'lead', 'rescue'] as const;
 const TREE_DEEDS = ['create', 'set', 'get', 'list', 'remove', 'watch'] as const;
@@ -143,4 +144,5 @@ export function addGroupCommands(program: Command, run: Run): void {
   });
 
   addGroupKeysCommand(program, run);
+  addPostgresCommand(program, run);
 }

@@ -16,13 +16,14 @@ import {
   type GroupStatus,
 } from '../group/calls.js';
 import { joinError } from '../group/joining.js';
+import type { PostgresCommand } from '../group/postgres-command.js';
 import { ReplicaConnection } from '../rpc/client.js';
 import { secureDialer } from '../rpc/secure-dialer.js';
 import { Deadline } from '../session/arguments.js';
 import type { ClientRequest, ClientTask } from './client-request.js';
 import { MemberFinder } from './group-members.js';
 import { asFormerMember, rescuePlan } from './group-rescue.js';
-import { endOf, groupStatusJson, groupStatusLines } from './group-status.js';
+import { endOf, type GroupReport, groupStatusJson, groupStatusLines } from './group-status.js';
 import { singleAddress } from './option-values.js';
 
 type GroupTask = Extract<ClientTask, { kind: 'group' }>;
@@ -127,8 +128,21 @@ export class GroupWork {
     return [`group ${group} has ${at.length} members; ${leader.replica} leads`];
   }
 
+  async untilLeader(): Promise<void> {
+    await this.#leader();
+  }
+
+  /** Asks all members for their state. */
+  async report(): Promise<GroupReport> {
+    return this.#finder.report(await this.#latestState());
+  }
+
+  controlPostgres(address: Address, command: PostgresCommand, timeoutMs: number): Promise<void> {
+    return askGroup(this.#to(address), 'controlPostgres', command, timeoutMs);
+  }
+
   async status(json: boolean): Promise<readonly string[]> {
-    const report = await this.#finder.report(await this.#latestState());
+    const report = await this.report();
     return json ? [JSON.stringify(groupStatusJson(report))] : groupStatusLines(report);
   }
 
@@ -391,7 +405,7 @@ export class GroupWork {
   }
 }
 
-function memberNamed(replica: string, members: readonly GroupMember[], group: string): GroupMember {
+export function memberNamed(replica: string, members: readonly GroupMember[], group: string): GroupMember {
   const member = members.find((each) => each.replica === replica);
   if (member !== undefined) return member;
   const known = members.map((each) => each.replica).join(', ');

@@ -10,6 +10,7 @@ import type { Answer } from '../machine/group-state.js';
 import type { Node } from '../machine/nodes.js';
 import type { SqlSessionCall } from '../machine/sql-values.js';
 import type { Events, WatchedNodes } from './events.js';
+import type { PostgresCommand } from './postgres-command.js';
 
 /** A command of a client to the group, to be done within `budgetMs`. */
 export interface AgreeRequest {
@@ -314,6 +315,7 @@ export interface GroupCalls {
   readonly leave: Call<string, void>;
   readonly resume: Call<ResumeRequest, void>;
   readonly backup: Call<BackupRequest, BackupChunk>;
+  readonly controlPostgres: Call<PostgresCommand, void>;
   readonly sql: Call<SqlRequest, SqlReply>;
   readonly copySql: Call<SqlCopyRequest, SqlCopyPiece>;
   readonly sqlDatabases: Call<SqlDatabasesRequest, readonly SqlDatabaseState[]>;
@@ -362,6 +364,7 @@ export const NO_GROUP: GroupService = {
   leave: refuse,
   resume: refuse,
   backup: refuse,
+  controlPostgres: refuse,
   sql: refuse,
   copySql: refuse,
   sqlDatabases: refuse,

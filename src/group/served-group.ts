@@ -57,6 +57,7 @@ import type {
   Identity,
   Locate,
 } from './ports.js';
+import type { PostgresCommand } from './postgres-command.js';
 
 /** Milliseconds after which a member whose disk failed tries it again. */
 const TRY_DISK_MS = 2_000;
@@ -82,6 +83,8 @@ export interface ServedGroupParts {
   readonly log: Log;
   /** Tells how the PostgreSQL beside this member is; null if none runs. */
   readonly postgres?: () => PostgresState | null;
+  /** Executes an operator's command. Absent: no PostgreSQL runs beside this member. */
+  readonly controlPostgres?: ((command: PostgresCommand, done: Done<void>) => void) | undefined;
   /** Absent: the replica keeps no SQL databases. */
   readonly databases?: GroupDatabases | undefined;
   /** The leader election protocol that the group must have. Absent: any; a new group then uses `raft`. */
@@ -599,6 +602,12 @@ export class ServedGroup implements GroupService {
       host.handOver(to);
       done(succeed(undefined));
     });
+  }
+
+  controlPostgres(command: PostgresCommand, done: Done<void>): void {
+    const { controlPostgres } = this.#parts;
+    if (controlPostgres !== undefined) return controlPostgres(command, done);
+    done(fail(new BaristaError('ERR_GROUP', 'this replica runs no PostgreSQL', { advice: 'Ask another member.' })));
   }
 
   tell(request: TellRequest, done: Done<TellReply>, principal: Principal = ANYBODY): void {

@@ -1,6 +1,10 @@
 import type { Address } from '../base/address.js';
+import { toBaristaError } from '../base/errors.js';
 import type { Log } from '../base/log.js';
+import { assert, type Done, fail, succeed } from '../base/outcome.js';
 import type { MemberState } from '../failover/ports.js';
+import type { PostgresCommand } from '../group/postgres-command.js';
+import { PostgresControl } from './control.js';
 import { Door, type DoorSecurity } from './door.js';
 import { findInstallation } from './installation.js';
 import { PostgresMember } from './member.js';
@@ -27,6 +31,8 @@ export interface RunningPostgres {
   /** The address of the proxy. */
   readonly address: Address;
   state(): MemberState | null;
+  /** Executes a command of `barista postgres`. */
+  control(command: PostgresCommand, done: Done<void>): void;
   close(): Promise<void>;
 }
 
@@ -59,7 +65,14 @@ export async function startPostgres(
     await member.server.open();
     const address = await door.listen(listen);
     member.start(address.port);
-    return { address, state: () => member.state(), close };
+    assert(member.agent !== null, 'a started member has an agent');
+    const commands = new PostgresControl(group, member.agent, log);
+    const control: RunningPostgres['control'] = (command, done) =>
+      void commands.execute(command).then(
+        () => done(succeed(undefined)),
+        (thrown: unknown) => done(fail(toBaristaError(thrown, 'ERR_STORAGE'))),
+      );
+    return { address, state: () => member.state(), control, close };
   } catch (thrown) {
     await close();
     throw thrown;

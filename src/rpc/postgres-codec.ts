@@ -1,6 +1,8 @@
 import type { MemberState } from '../failover/ports.js';
 import type { Position } from '../failover/timeline.js';
+import type { PostgresCommand } from '../group/postgres-command.js';
 import { bool, type Codec, count, enumeration, key, list, message, port, structOf, time } from './schema.js';
+import { malformed } from './thrift.js';
 
 const postgresRole: Codec<MemberState['role']> = enumeration<MemberState['role']>('PostgresRole', {
   serves: ['SERVES', 1],
@@ -60,3 +62,21 @@ export const postgresState: Codec<MemberState> = structOf<MemberState>('Postgres
       ...(problem === null ? {} : { problem }),
     }),
   );
+
+const postgresAction: Codec<PostgresCommand['action']> = enumeration<PostgresCommand['action']>('PostgresAction', {
+  switchover: ['SWITCHOVER', 1],
+  withdraw: ['WITHDRAW', 2],
+  pause: ['PAUSE', 3],
+  resume: ['RESUME', 4],
+  restart: ['RESTART', 5],
+  adopt: ['ADOPT', 6],
+});
+
+export const postgresCommand: Codec<PostgresCommand> = structOf<PostgresCommand>('PostgresCommand')
+  .required(1, 'action', postgresAction, (command) => command.action)
+  .optional(2, 'member', time, (command) => ('member' in command ? command.member : null))
+  .build((action, member) => {
+    if (action === 'pause' || action === 'resume') return { action };
+    if (member === null) throw malformed(`${action} without a member`);
+    return { action, member };
+  });

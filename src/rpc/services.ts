@@ -65,6 +65,7 @@ import {
 } from './group-codec.js';
 import { historyReply, historyRequest } from './history-codec.js';
 import { sentOperation } from './operation-codec.js';
+import { postgresCommand } from './postgres-codec.js';
 import { newsRequest, pullBatch, pullRequest } from './pull-codec.js';
 import {
   acceptStamp,
@@ -426,6 +427,7 @@ export const METHODS = {
   leave: method('leave', 'Group', 'leave', leaveRequest, empty),
   resume: method('resume', 'Group', 'resume', resumeRequest, empty),
   backup: method('backup', 'Group', 'backup', backupRequest, backupChunk),
+  controlPostgres: method('controlPostgres', 'Group', 'controlPostgres', postgresCommand, empty),
 } as const;
 
 /** The method for a call. Requests that older replicas know are sent in the form that they know. */

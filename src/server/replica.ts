@@ -194,6 +194,10 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
     else if (peer === null) done(succeed(own));
     else reachedFrom(peer, own, done);
   };
+  const controlPostgres: GroupService['controlPostgres'] = (command, done) => {
+    if (postgres === null) done(fail(new BaristaError('ERR_CONN', 'PostgreSQL is still starting')));
+    else postgres.control(command, done);
+  };
   const groupDisk = options.dataDir === null ? null : new FileGroupDisk(options.dataDir, log, data.reopenedAs);
   const group =
     groupName === undefined
@@ -211,6 +215,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
           random: { below: (limit) => randomInt(limit) },
           log,
           postgres: () => postgres?.state() ?? null,
+          controlPostgres: options.postgres === undefined ? undefined : controlPostgres,
           databases,
         });
   const watch = certificates === null ? null : new CertificateWatch(certificates, log);

@@ -38,7 +38,15 @@ export class SimConnection extends Caller<KvOperation, Uint8Array> {
 
 /** A refusal whose advice has a fixed length, so that seeds replay when the error catalogue changes. */
 const REFUSAL = new BaristaError('ERR_BEHIND', 'a refusal of about this length', { advice: ' '.repeat(156) });
-const WITHOUT_REPLY: ReadonlySet<string> = new Set(['news', 'found', 'keepSession', 'handOver', 'rescue', 'leave']);
+const WITHOUT_REPLY: ReadonlySet<string> = new Set([
+  'news',
+  'found',
+  'keepSession',
+  'handOver',
+  'rescue',
+  'leave',
+  'controlPostgres',
+]);
 const writer = new BinaryWriter(FRAME_BYTES_MAX);
 
 type Answer = (request: unknown, done: Done<never>) => void;

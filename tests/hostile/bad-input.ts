@@ -80,6 +80,7 @@ const SERVICES: Readonly<Record<MethodName, ServiceName>> = {
   copySql: 'replication',
   sqlDatabases: 'client',
   handOver: 'admin',
+  controlPostgres: 'admin',
   rescue: 'admin',
   leave: 'admin',
 };

@@ -205,6 +205,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
   copySql: { 1: text('shop'), 2: i64(1), 3: i64(1) },
   sqlDatabases: { 1: text('s'), 2: i32(1) },
   handOver: { 1: i64(1) },
+  controlPostgres: { 1: i32(1), 2: i64(1) },
   rescue: { 1: text('id'), 2: text('next') },
   leave: { 1: text('id') },
 };

@@ -25,6 +25,7 @@ import NodeFault = ttypes.NodeFault
 import ReadAt = ttypes.ReadAt
 import MemberPart = ttypes.MemberPart
 import PostgresRole = ttypes.PostgresRole
+import PostgresAction = ttypes.PostgresAction
 import GroupOrder = ttypes.GroupOrder
 import SqlSessionStatus = ttypes.SqlSessionStatus
 import SqlKind = ttypes.SqlKind
@@ -162,6 +163,7 @@ import WatchNodesReply = ttypes.WatchNodesReply
 import GroupMember = ttypes.GroupMember
 import WalPosition = ttypes.WalPosition
 import PostgresState = ttypes.PostgresState
+import PostgresCommand = ttypes.PostgresCommand
 import GroupState = ttypes.GroupState
 import DormantState = ttypes.DormantState
 import MemberProgress = ttypes.MemberProgress
@@ -257,6 +259,16 @@ declare class Client {
     backup(request: BackupRequest): Promise<BackupChunk>;
 
     backup(request: BackupRequest, callback?: (error: ttypes.Failure, response: BackupChunk)=>void): void;
+
+    /**
+     * Answers when the command is accepted. `state` shows its effect.
+     */
+    controlPostgres(request: PostgresCommand): Promise<EmptyMessage>;
+
+    /**
+     * Answers when the command is accepted. `state` shows its effect.
+     */
+    controlPostgres(request: PostgresCommand, callback?: (error: ttypes.Failure, response: EmptyMessage)=>void): void;
   }
 
 declare class Processor {
@@ -274,4 +286,5 @@ declare class Processor {
     process_leave(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_resume(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
     process_backup(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
+    process_controlPostgres(seqid: number, input: thrift.TProtocol, output: thrift.TProtocol): void;
 }

@@ -136,6 +136,15 @@ declare enum PostgresRole {
   PREPARES = 4,
 }
 
+declare enum PostgresAction {
+  SWITCHOVER = 1,
+  WITHDRAW = 2,
+  PAUSE = 3,
+  RESUME = 4,
+  RESTART = 5,
+  ADOPT = 6,
+}
+
 /**
  * The leader election protocol of a group.
  */
@@ -1668,6 +1677,13 @@ declare class PostgresState {
     public problem?: string;
 
       constructor(args?: { port: number; epoch: Int64; role: PostgresRole; followed?: Int64; position?: Int64; behindBytes?: Int64; behindMs?: Int64; version?: number; formerPosition?: WalPosition; hasData?: boolean; directPort?: number; isPaused?: boolean; pendingRestart?: string[]; problem?: string; });
+  }
+
+declare class PostgresCommand {
+    public action: PostgresAction;
+    public member?: Int64;
+
+      constructor(args?: { action: PostgresAction; member?: Int64; });
   }
 
 declare class GroupState {

@@ -133,6 +133,20 @@ ttypes.PostgresRole = {
   '4' : 'PREPARES',
   'PREPARES' : 4
 };
+ttypes.PostgresAction = {
+  '1' : 'SWITCHOVER',
+  'SWITCHOVER' : 1,
+  '2' : 'WITHDRAW',
+  'WITHDRAW' : 2,
+  '3' : 'PAUSE',
+  'PAUSE' : 3,
+  '4' : 'RESUME',
+  'RESUME' : 4,
+  '5' : 'RESTART',
+  'RESTART' : 5,
+  '6' : 'ADOPT',
+  'ADOPT' : 6
+};
 ttypes.GroupOrder = {
   '1' : 'RAFT',
   'RAFT' : 1,
@@ -14317,6 +14331,73 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.problem !== null && this.problem !== undefined) {
       output.writeFieldBegin('problem', Thrift.Type.STRING, 14);
       output.writeString(this.problem);
+      output.writeFieldEnd();
+    }
+    output.writeFieldStop();
+    output.writeStructEnd();
+    return;
+  }
+
+};
+const PostgresCommand = module.exports.PostgresCommand = class {
+  constructor(args) {
+    this.action = null;
+    this.member = null;
+    if (args) {
+      if (args.action !== undefined && args.action !== null) {
+        this.action = args.action;
+      } else {
+        throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field action is unset!');
+      }
+      if (args.member !== undefined && args.member !== null) {
+        this.member = args.member;
+      }
+    }
+  }
+
+  read (input) {
+    input.readStructBegin();
+    while (true) {
+      const ret = input.readFieldBegin();
+      const ftype = ret.ftype;
+      const fid = ret.fid;
+      if (ftype == Thrift.Type.STOP) {
+        break;
+      }
+      switch (fid) {
+        case 1:
+        if (ftype == Thrift.Type.I32) {
+          this.action = input.readI32();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        case 2:
+        if (ftype == Thrift.Type.I64) {
+          this.member = input.readI64();
+        } else {
+          input.skip(ftype);
+        }
+        break;
+        default:
+          input.skip(ftype);
+      }
+      input.readFieldEnd();
+    }
+    input.readStructEnd();
+    return;
+  }
+
+  write (output) {
+    output.writeStructBegin('PostgresCommand');
+    if (this.action !== null && this.action !== undefined) {
+      output.writeFieldBegin('action', Thrift.Type.I32, 1);
+      output.writeI32(this.action);
+      output.writeFieldEnd();
+    }
+    if (this.member !== null && this.member !== undefined) {
+      output.writeFieldBegin('member', Thrift.Type.I64, 2);
+      output.writeI64(this.member);
       output.writeFieldEnd();
     }
     output.writeFieldStop();

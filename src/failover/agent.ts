@@ -88,7 +88,14 @@ export class Agent {
   state(): MemberState {
     const { server, port } = this.#parts;
     const { position, behind } = this.#standby;
-    const role = this.gate === 'open' ? 'serves' : this.isPrimary ? 'leads' : this.isStreaming ? 'follows' : 'prepares';
+    const role =
+      this.#term !== null && this.#admits() && this.#term.hasOpened
+        ? 'serves'
+        : this.isPrimary
+          ? 'leads'
+          : this.isStreaming
+            ? 'follows'
+            : 'prepares';
     const standing = this.#view === null || !this.#isSynced ? null : this.#standby.standingIn(this.#record, this.#view);
     const former = standing?.counts === false ? standing.floor : undefined;
     const problem = this.#problem();

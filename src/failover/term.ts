@@ -39,6 +39,8 @@ export interface Promotion {
 export class Term {
   /** True once new transactions get ids that no earlier primary has assigned. */
   hasSkippedXids = false;
+  /** True once the gate has opened for the running server. */
+  hasOpened = false;
   readonly #parts: TermParts;
   readonly #promotion: Promotion;
   #leaseUntil = Number.NEGATIVE_INFINITY;
@@ -94,6 +96,7 @@ export class Term {
   restarted(): void {
     this.hold();
     this.hasSkippedXids = false;
+    this.hasOpened = false;
   }
 
   /** Takes one step: announces the primary, verifies its configuration, opens the gate, or changes the voters. */
@@ -129,6 +132,7 @@ export class Term {
       return yield* this.#write(record, { established: epoch, group: view.id, leased: [], adopter: undefined });
     }
     this.#isReplicated = true;
+    this.hasOpened = true;
     this.#replicatedXid ||= status.xid;
   }
 

@@ -34,6 +34,8 @@ export interface NodeRequest {
   readonly at: 'current' | 'leader' | 'here';
   /** True to leave out the children, which take time to name. */
   readonly isAlone?: boolean;
+  /** True for Barista's own reads, which see reserved keys. It is not on the wire. */
+  readonly isInternal?: true;
   /** Lists only the names after this one. */
   readonly after?: string;
   /** The most names in the reply, which may have fewer. Absent: all names, or an error if they do not fit one reply. */

@@ -19,6 +19,7 @@ import type { Events, WatchedNodes } from './events.js';
 import { KeyExpiry } from './key-expiry.js';
 import { readNodes } from './node-reads.js';
 import type { GroupDatabases, GroupPeers, GroupStorage, SqlAnswering } from './ports.js';
+import { isReserved } from './reserved.js';
 import { RunningClock } from './running-clock.js';
 import { SessionTimers } from './session-timers.js';
 import { WatchRegistry } from './watch-registry.js';
@@ -566,7 +567,10 @@ export class GroupHost {
       const proposed = this.#proposed.take(index);
       proposed?.done(proposed.epoch === epoch ? succeed(answer) : fail(NO_LEADER));
     }
-    this.#watches.applied(index, events);
+    this.#watches.applied(
+      index,
+      events.filter(({ space, path }) => !isReserved(space, path)),
+    );
   }
 
   #appliedTimestamp(epoch: number): void {

@@ -3,6 +3,7 @@ import { BaristaError } from '../base/errors.js';
 import { fail, type Outcome, succeed } from '../base/outcome.js';
 import type { Node, ReadableNodes } from '../machine/nodes.js';
 import { NAMES_MAX, type NodeReply, type NodeRequest, type ReadNode } from './calls.js';
+import { isReserved } from './reserved.js';
 
 /** The most bytes of names and values in a reply: a frame, less its fixed fields. */
 const REPLY_BYTES_MAX = 16 * 1024 * 1024 - 1_024;
@@ -21,7 +22,7 @@ export function readNodes(
   clock: number,
 ): Outcome<NodeReply> {
   const { space, path, after, limit, hasValues = false } = request;
-  const found = nodes.get(path);
+  const found = isReserved(space, path) && request.isInternal !== true ? null : nodes.get(path);
   const node = found === null ? null : withTtl(found, clock);
   if (request.isAlone === true) return succeed({ index, node, children: [] });
   const countMax = Math.min(limit ?? NAMES_MAX, hasValues ? VALUE_PAGE_NODES : NAMES_MAX);
@@ -32,6 +33,7 @@ export function readNodes(
   const page = { index, node, children, ...(hasValues ? { nodes: values } : {}) };
   let bytes = node?.value.length ?? 0;
   for (const name of nodes.names(path, after)) {
+    if (isReserved(space, name)) continue;
     const child = hasValues ? nodes.get(parent + name) : null;
     bytes += NAME_BYTES + utf8Length(name);
     if (child !== null) bytes += NODE_BYTES + child.value.length + (child.session?.length ?? 0);

@@ -10,6 +10,7 @@ import type { Cancel, Clock, Timers } from '../base/time.js';
 import type { MemberEntry, MemberNumber } from '../consensus/entry.js';
 import type { GroupRecords } from '../consensus/member.js';
 import { ORDERS, type OrderName } from '../consensus/order.js';
+import { RECORD_KEY } from '../failover/record.js';
 import { GROUP_VERSION } from '../machine/group-codec.js';
 import type { Answer } from '../machine/group-state.js';
 import { pathError } from '../machine/nodes.js';
@@ -58,6 +59,7 @@ import type {
   Locate,
 } from './ports.js';
 import type { PostgresCommand } from './postgres-command.js';
+import { reservedError } from './reserved.js';
 
 /** Milliseconds after which a member whose disk failed tries it again. */
 const TRY_DISK_MS = 2_000;
@@ -500,10 +502,14 @@ export class ServedGroup implements GroupService {
     });
   }
 
-  agree({ budgetMs, ...command }: AgreeRequest, done: Done<Answer>): void {
+  agree({ budgetMs, ...command }: AgreeRequest, done: Done<Answer>, principal?: Principal): void {
     const admitted = admit(command);
     if (!admitted.ok) return done(admitted);
-    this.#withHost(done, (host) => host.agree(admitted.value, budgetMs, done));
+    this.#withHost(done, (host) => {
+      const error = reservedError(command, principal, () => host.nodes('keys').get(RECORD_KEY)?.value);
+      if (error === null) host.agree(admitted.value, budgetMs, done);
+      else done(fail(error));
+    });
   }
 
   keepSession({ client, budgetMs }: { readonly client: string; readonly budgetMs: number }, done: Done<void>): void {

@@ -5,6 +5,7 @@ import { listenAt } from '../rpc/server.js';
 import { issue } from '../tls/issue.js';
 import { quoted } from './configuration.js';
 import { ControlConnection, OWN_ROLE } from './control-connection.js';
+import type { HostCertificate } from './host-certificate.js';
 import type { Workspace } from './workspace.js';
 
 /** The milliseconds within which a direct connection to the primary must be established. */
@@ -19,6 +20,7 @@ export interface DirectOptions {
   readonly port: number | null;
   /** True if the cluster has certificates, so that nothing may cross the network in plain text. */
   readonly isSecure: boolean;
+  readonly certificate?: HostCertificate | undefined;
 }
 
 /** The TCP port of a member's PostgreSQL, and the way to that of the primary. */
@@ -54,13 +56,12 @@ export class DirectPort {
 
   /** Returns the defaults for TLS. Standbys authenticate the server by channel binding, so any certificate serves them. */
   tlsDefaults(): Readonly<Record<string, string>> {
-    if (this.port === undefined || !this.#options.isSecure) return {};
-    const until = Date.now() + CERTIFICATE_MS;
-    const authority = issue('postgres', { kind: 'authority', name: 'postgres' }, until, null);
-    const { certificate, key } = issue('postgres', { kind: 'replica', name: 'postgres' }, until, authority);
+    const { isSecure, certificate } = this.#options;
+    if (this.port === undefined || (!isSecure && certificate === undefined)) return {};
+    const { cert, key } = certificate?.current() ?? throwawayCertificate();
     const path = join(this.#workspace.sockets, 'server.pem');
-    this.#workspace.write(path, `${certificate}${key.export({ type: 'pkcs8', format: 'pem' })}`, false);
-    return { ssl_cert_file: path, ssl_key_file: path };
+    this.#workspace.write(path, `${cert}\n${key}`, false);
+    return { ssl: 'on', ssl_cert_file: path, ssl_key_file: path };
   }
 
   /** Resolves to the `primary_conninfo` for streaming from a primary; null if that does not accept this member. */
@@ -85,6 +86,13 @@ export class DirectPort {
       .map(([field, value]) => `${field}=${quoted(`${value}`)}`)
       .join(' ');
   }
+}
+
+function throwawayCertificate(): { readonly cert: string; readonly key: string } {
+  const until = Date.now() + CERTIFICATE_MS;
+  const authority = issue('postgres', { kind: 'authority', name: 'postgres' }, until, null);
+  const { certificate, key } = issue('postgres', { kind: 'replica', name: 'postgres' }, until, authority);
+  return { cert: certificate.toString(), key: key.export({ type: 'pkcs8', format: 'pem' }).toString() };
 }
 
 /** The password with which standbys stream in one epoch. The primary of another epoch does not accept it. */

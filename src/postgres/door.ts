@@ -1,24 +1,31 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Address } from '../base/address.js';
-import { type BaristaError, messageOf } from '../base/errors.js';
+import { messageOf } from '../base/errors.js';
+import { givenNameOf, type ReplicaId } from '../base/ids.js';
 import type { Log } from '../base/log.js';
 import type { Principal } from '../base/principal.js';
 import type { GateState } from '../failover/term.js';
 import type { SecureDialer } from '../rpc/secure-dialer.js';
 import { listenAt } from '../rpc/server.js';
 import { OWN_ROLE } from './control-connection.js';
-import { type Access, Entrance, refuse } from './entrance.js';
-import { type Opening, readByte, readOpening } from './first-message.js';
-import { Gate, type Pass } from './gate.js';
+import { type Access, Entrance, MISSING_CERTIFICATE, refuse } from './entrance.js';
+import { type Opening, readBytes, readOpening } from './first-message.js';
+import { Gate } from './gate.js';
+import type { HostCertificate } from './host-certificate.js';
+import { MemberConnections, type Peers } from './member-connections.js';
+import { answerMember, authenticateMember } from './member-handshake.js';
 import { type First, type MemberRequest, writeError, writeStartup } from './messages.js';
-import { pump } from './pump.js';
-import { Session } from './session.js';
-import { join, type Primary, reach, reachSocket, YES } from './way-to-primary.js';
+import { ASYNCHRONOUS_COMMIT, Session } from './session.js';
+import { join, KEEPALIVE_MS, type Primary, reach, reachSocket } from './way-to-primary.js';
 
 /** How long a client waits for a primary. Most changes of it take a second or two. */
 const WAIT_MS_MAX = 15_000;
 const TRY_AGAIN_MS = 30;
+/** The milliseconds between two checks of the permissions behind open connections, and of the members. */
+const CHECK_MS = 500;
+/** The beginning of PostgreSQL's answer to a client that needs no password. */
+const AUTHENTICATED = Buffer.from('R\0\0\0\x08\0\0\0\0', 'latin1');
 /** The most connections of clients and members at a time. PostgreSQL has a limit of its own, max_connections. */
 const CONNECTIONS_MAX = 5_000;
 
@@ -41,18 +48,26 @@ export interface Inside {
   readonly isReadable: boolean;
   /** The primary at another member. */
   readonly primary: Primary | null;
+  /** The secret of the members; undefined while the group has none. */
+  readonly secret: string | undefined;
+  readonly peers: Peers;
+  /** Returns the number of the member that this replica is; undefined if it is none. */
+  numberOf(replica: string): number | undefined;
+  /** Closes the gate until a majority stores all WAL that has been written by now. */
+  hold(): void;
 }
 
 /** How connections are secured; absent: they are not. */
 export interface DoorSecurity {
   readonly secure?: SecureDialer | undefined;
   readonly access?: Access | undefined;
+  readonly certificate?: HostCertificate | undefined;
 }
 
-/** A connection with PostgreSQL, and what lets pass what that says; absent: all passes. */
+/** A connection with PostgreSQL, and the gate that holds its responses if it is the primary at this member. */
 interface Reached {
   readonly socket: Socket;
-  readonly pass?: Pass;
+  readonly gate?: Gate;
 }
 
 /**
@@ -70,14 +85,25 @@ export class Door {
   /** The connections of clients to the primary, at this member or another. */
   readonly #sessions = new Set<Socket>();
   readonly #gate: Gate;
+  readonly #members: MemberConnections;
+  /** The connections that rest on a certificate, each with a function that tells whether it is still permitted. */
+  readonly #permitted = new Map<Socket, () => boolean>();
+  readonly #timer: NodeJS.Timeout;
 
-  constructor(inside: Inside, { secure, access }: DoorSecurity, log: Log) {
+  constructor(inside: Inside, { secure, access, certificate }: DoorSecurity, log: Log) {
     this.#inside = inside;
     this.#secure = secure;
-    this.#entrance = access === undefined ? null : new Entrance(access, log);
+    this.#entrance = access === undefined && certificate === undefined ? null : new Entrance(access, certificate, log);
     this.#log = log;
-    this.#gate = new Gate(() => inside.gate);
-    this.#server = createServer({ noDelay: true }, (socket) => this.#accept(socket));
+    this.#gate = new Gate(
+      () => inside.gate,
+      () => inside.hold(),
+    );
+    this.#members = new MemberConnections(inside.peers);
+    this.#timer = setInterval(() => this.#check(), CHECK_MS).unref();
+    this.#server = createServer({ noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEPALIVE_MS }, (socket) =>
+      this.#accept(socket),
+    );
   }
 
   async listen(at: Address): Promise<Address> {
@@ -92,13 +118,15 @@ export class Door {
     this.#sessions.clear();
   }
 
-  /** Takes no more clients. The present ones stay. */
-  stopListening(): void {
+  close(): void {
+    clearInterval(this.#timer);
     this.#server.close();
+    for (const socket of this.#sockets) socket.destroy();
   }
 
-  close(): void {
-    for (const socket of this.#sockets) socket.destroy();
+  #check(): void {
+    for (const [socket, isPermitted] of this.#permitted) if (!isPermitted()) socket.destroy();
+    this.#members.check();
   }
 
   #accept(socket: Socket): void {
@@ -128,7 +156,7 @@ export class Door {
         if (first.kind === 'encryption') socket.write(isWanted ? 'S' : 'N');
         else if (!isWanted) throw new Error('this server speaks no TLS');
         if (!isWanted) continue;
-        const secure = await entrance.secure(socket);
+        const secure = await entrance.secure(socket, first.kind === 'encryption' || first.isClient);
         if (secure === null) return;
         ({ socket, principal } = secure);
         socket.on('error', () => undefined);
@@ -136,31 +164,23 @@ export class Door {
       }
       // Clients ask for this in plain text, also if their session is secure. The request holds a secret.
       if (first.kind === 'cancel') return this.#cancel(socket, opening.bytes);
-      const refusal = await this.#refusal(first, principal);
+      if (first.kind === 'member') return this.#serveMember(socket, first.request, principal);
+      const role = first.parameters.get('user') ?? '';
+      const refusal = role === OWN_ROLE ? OWN_ROLE_REFUSAL : (entrance?.refusalOf(principal, role) ?? null);
       if (refusal !== null) return void socket.end(writeError('28000', refusal.message, refusal.advice));
-      if (first.kind === 'member') return this.#serveMember(socket, first.request);
-      return this.#serveClient(socket, first, opening);
+      if (entrance?.hasCertificates === true) {
+        this.#permitted.set(socket, () => entrance.refusalOf(principal, role) === null);
+        socket.on('close', () => this.#permitted.delete(socket));
+      }
+      return this.#serveClient(socket, first, opening, entrance?.needsPassword(principal) === true);
     }
-  }
-
-  /** Says why the other side may not connect; null if it may. */
-  async #refusal(
-    first: Extract<First, { kind: 'member' | 'startup' }>,
-    principal: Principal | null,
-  ): Promise<BaristaError | null> {
-    const role = first.kind === 'startup' ? (first.parameters.get('user') ?? '') : null;
-    if (role === OWN_ROLE) return refuse(`role "${OWN_ROLE}" is for Barista itself`, 'Connect as user=postgres.');
-    if (this.#entrance === null) return null;
-    if (principal === null) return refuse('this server takes only secure connections', 'Add sslmode=verify-ca.');
-    if (role === null)
-      return principal.kind === 'replica' ? null : refuse('only a replica may do that', 'Connect as a client does.');
-    return this.#entrance.refusal(principal, role);
   }
 
   async #serveClient(
     socket: Socket,
     { version, parameters }: Extract<First, { kind: 'startup' }>,
     { bytes }: Opening,
+    needsPassword: boolean,
   ): Promise<void> {
     const options = parameters.get('options') ?? '';
     const option = OPTION.exec(options)?.[1];
@@ -178,11 +198,20 @@ export class Door {
       if (there !== null) {
         there.socket.write(startup);
         // PostgreSQL speaks first. If it is lost before, the client can still go to the next primary.
-        const first = await readByte(there.socket);
-        if (first !== null) {
-          there.socket.unshift(Buffer.from([first]));
-          new Session(socket, there.socket, { pass: there.pass, isReadOnly: isHere });
+        const first = await readBytes(there.socket, AUTHENTICATED.length, WAIT_MS_MAX);
+        if (first !== null && !(needsPassword && first.equals(AUTHENTICATED))) {
+          there.socket.unshift(first);
+          new Session(socket, there.socket, {
+            gate: there.gate,
+            isReadOnly: isHere,
+            isAsynchronous: isAsynchronous(bytes),
+          });
           return;
+        }
+        there.socket.destroy();
+        if (first !== null) {
+          const hint = `${MISSING_CERTIFICATE.advice} Or have pg_hba.conf ask for a password.`;
+          return void socket.end(writeError('28000', MISSING_CERTIFICATE.message, hint));
         }
       }
       if (performance.now() > until || this.#inside.hasDiskFault) {
@@ -207,6 +236,7 @@ export class Door {
   }
 
   async #reachHere(): Promise<Reached | null> {
+    if (this.#inside.isPrimary) return this.#reachPrimary();
     const socket = this.#inside.isReadable ? await reachSocket(this.#inside.socket) : null;
     return socket && { socket };
   }
@@ -215,7 +245,7 @@ export class Door {
     const { gate, primary } = this.#inside;
     if (gate === 'open') {
       const socket = await this.#openSession();
-      return socket && { socket, pass: this.#gate.pass };
+      return socket && { socket, gate: this.#gate };
     }
     // Another member holds back itself what must not be known yet.
     const socket = primary === null ? null : await reach(primary, 'session', this.#secure);
@@ -242,25 +272,48 @@ export class Door {
     return session.on('close', () => this.#sessions.delete(session));
   }
 
-  async #serveMember(socket: Socket, { wants, epoch }: MemberRequest): Promise<void> {
+  async #serveMember(socket: Socket, request: MemberRequest, principal: Principal | null): Promise<void> {
     const inside = this.#inside;
-    const isAtPrimary = epoch === inside.epoch && inside.isPrimary;
-    const there = isAtPrimary ? await (wants === 'wal' ? reachSocket(inside.socket) : this.#openSession()) : null;
-    if (there === null) return void socket.end('N');
-    socket.write(Buffer.from([YES]));
-    if (wants === 'wal') return join(socket, there);
-    pump(socket, there);
-    pump(there, socket, { pass: this.#gate.pass });
+    const hasCertificates = this.#entrance?.hasCertificates === true;
+    const certified =
+      principal?.kind === 'replica' ? inside.numberOf(givenNameOf(principal.id as ReplicaId)) : undefined;
+    const member = hasCertificates ? certified : request.member;
+    const isCurrent = (): boolean => request.epoch === inside.epoch && inside.isPrimary;
+    const isKnown =
+      member === undefined ? !hasCertificates && inside.secret === undefined : inside.peers.isMember(member);
+    const isAccepted =
+      isKnown && isCurrent() && (await authenticateMember(socket, request, inside.secret)) && isCurrent();
+    const wal = isAccepted && request.wants === 'wal' ? await reachSocket(inside.socket) : null;
+    answerMember(socket, isAccepted && (wal !== null || request.wants === 'session'));
+    if (!socket.writable) return void wal?.destroy();
+    if (member !== undefined) this.#members.add(member, socket);
+    return wal === null ? this.#serveRelayed(socket) : join(socket, wal);
   }
 
-  /** Brings a cancel request to where its session may be. PostgreSQL ignores those of others. */
+  /** Serves a client that another member has admitted. That member tries again if the connection ends without an answer. */
+  async #serveRelayed(socket: Socket): Promise<void> {
+    const opening = await readOpening(socket);
+    if (opening?.first.kind === 'cancel') return this.#cancel(socket, opening.bytes);
+    const isClient = opening?.first.kind === 'startup' && opening.first.parameters.get('user') !== OWN_ROLE;
+    const there = isClient ? await this.#openSession() : null;
+    if (opening === null || there === null) return void socket.destroy();
+    there.write(opening.bytes);
+    new Session(socket, there, { gate: this.#gate, isRelayed: true, isAsynchronous: isAsynchronous(opening.bytes) });
+  }
+
+  /** Brings a cancel request to where its session may be, also while responses are held. PostgreSQL ignores those of others. */
   async #cancel(socket: Socket, bytes: Buffer): Promise<void> {
-    const places = await Promise.all([this.#reachHere(), this.#reachPrimary()]);
-    for (const place of places) place?.socket.on('error', () => undefined).end(bytes);
-    // A client goes on once the connection has ended, and expects the request to have arrived by then.
-    await Promise.all(
-      places.map((place) => place && new Promise((resolve) => place.socket.once('close', resolve).resume())),
-    );
+    const { primary, socket: own } = this.#inside;
+    const places = await Promise.all([reachSocket(own), primary && reach(primary, 'session', this.#secure)]);
+    // A client continues once the connection has ended, and expects the request to have arrived by then.
+    await Promise.all(places.map((place) => place && readBytes(place.on('error', () => undefined).end(bytes), 1)));
+    for (const place of places) place?.destroy();
     socket.end();
   }
+}
+
+const OWN_ROLE_REFUSAL = refuse(`role "${OWN_ROLE}" is for Barista itself`, 'Connect as user=postgres.');
+
+function isAsynchronous(startup: Buffer): boolean {
+  return ASYNCHRONOUS_COMMIT.test(startup.toString('latin1').replaceAll('\0', '='));
 }

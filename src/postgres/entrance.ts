@@ -1,41 +1,57 @@
 import type { Socket } from 'node:net';
-import { BaristaError, messageOf } from '../base/errors.js';
+import { BaristaError } from '../base/errors.js';
 import type { Log } from '../base/log.js';
 import type { Principal } from '../base/principal.js';
 import { STALL_MS_MAX } from '../rpc/limits.js';
-import { type Admitted, type Arrival, SecureListener } from '../rpc/secure-listener.js';
+import { type Admitted, type Arrival, SecureListener, type SecureListenerParts } from '../rpc/secure-listener.js';
+import { seldom } from '../rpc/server.js';
 import type { CredentialFiles } from '../tls/credential-files.js';
+import type { HostCertificate } from './host-certificate.js';
 
-/** The certificates of the server, and the rights of those who show theirs. */
+/** The certificates of the cluster, and the permissions of their holders. */
 export interface Access {
   readonly files: CredentialFiles;
-  /** Rejects if the caller has no rights at all. */
-  readonly admit: (principal: Principal) => Promise<void>;
+  /** Returns why a user or a replica may not use PostgreSQL now; null if it may. */
+  readonly refusalOf: (principal: Principal) => BaristaError | null;
 }
 
-/** Takes connections through TLS, and finds out who is there. */
+/** Performs the TLS handshakes of the proxy, and decides who may connect. At least one of its parts is given. */
 export class Entrance {
-  readonly #admit: Access['admit'];
-  readonly #listener: SecureListener;
+  readonly #access: Access | undefined;
+  /** Shows the replica's certificate, and the one with host names. */
+  readonly #cluster: SecureListener | null;
+  readonly #host: SecureListener | null;
   readonly #arrivals = new Map<Arrival, (admitted: Admitted | null) => void>();
 
-  constructor({ files, admit }: Access, log: Log) {
-    this.#admit = admit;
-    this.#listener = new SecureListener({
-      files,
+  constructor(access: Access | undefined, certificate: HostCertificate | undefined, log: Log) {
+    this.#access = access;
+    const parts: SecureListenerParts = {
+      files: access?.files ?? null,
+      protocols: ['postgresql'],
       handshakeMsMax: STALL_MS_MAX,
-      log,
+      log: seldom(log),
       onSettled: (arrival, admitted) => {
         this.#arrivals.get(arrival)?.(admitted);
         this.#arrivals.delete(arrival);
       },
-    });
+    };
+    this.#cluster = access === undefined ? null : new SecureListener(parts);
+    this.#host = certificate === undefined ? null : new SecureListener({ ...parts, identity: certificate });
   }
 
-  /** Resolves to the secure connection, and to who is at its other end; null if it ended before. */
-  async secure(raw: Socket): Promise<{ readonly socket: Socket; readonly principal: Principal } | null> {
+  /** True if members show certificates. */
+  get hasCertificates(): boolean {
+    return this.#access !== undefined;
+  }
+
+  /** Resolves to the secure connection and its peer; null if it ended before. `isClient`: it speaks PostgreSQL's protocol. */
+  async secure(
+    raw: Socket,
+    isClient: boolean,
+  ): Promise<{ readonly socket: Socket; readonly principal: Principal } | null> {
+    const listener = ((isClient ? this.#host : null) ?? this.#cluster ?? this.#host) as SecureListener;
     const admitted = await new Promise<Admitted | null>((resolve) => {
-      this.#arrivals.set(this.#listener.accept(raw), resolve);
+      this.#arrivals.set(listener.accept(raw), resolve);
       raw.resume();
     });
     if (admitted === null) return null;
@@ -43,23 +59,34 @@ export class Entrance {
     return admitted;
   }
 
-  /** Says why the caller may not be this role; null if it may. Only its own certificate, or that of a replica, will do. */
-  async refusal(principal: Principal, role: string): Promise<BaristaError | null> {
-    if (principal.kind === 'replica') return null;
-    if (principal.kind !== 'user') {
-      return refuse('the certificate of a user or a replica is missing', 'Add sslcert=FILE sslkey=FILE.');
+  /** True if the client is admitted only if PostgreSQL asks it for a password. */
+  needsPassword(principal: Principal | null): boolean {
+    return this.#access !== undefined && principal?.kind === 'nobody';
+  }
+
+  /** Returns why a client may not log in as this role; null if it may. `principal` is null without TLS. */
+  refusalOf(principal: Principal | null, role: string): BaristaError | null {
+    if (principal === null) {
+      return refuse(
+        'this server takes only secure connections',
+        `Add sslmode=${this.#host === null ? 'verify-ca' : 'verify-full'}.`,
+      );
     }
+    if (this.#access === undefined || (principal.kind === 'nobody' && this.#host !== null)) return null;
+    if (principal.kind !== 'user' && principal.kind !== 'replica') return MISSING_CERTIFICATE;
+    if (principal.kind === 'replica') return this.#access.refusalOf(principal);
     const { name } = principal;
-    if (name !== role) {
+    if (name !== role)
       return refuse(`the certificate of ${name} is not for role "${role}"`, `Connect as that user: user=${name}.`);
-    }
-    const advice = `Any right will do, as that of \`barista user add ${name} --read\`.`;
-    return this.#admit(principal).then(
-      () => null,
-      (thrown) => refuse(messageOf(thrown), advice),
-    );
+    const refusal = this.#access.refusalOf(principal);
+    return refusal && refuse(refusal.message, `Any right will do, as that of \`barista user add ${name} --read\`.`);
   }
 }
+
+export const MISSING_CERTIFICATE: BaristaError = refuse(
+  'the certificate of a user or a replica is missing',
+  'Add sslcert=FILE sslkey=FILE.',
+);
 
 /** The refusal of a client, with what it can do. */
 export function refuse(text: string, advice: string): BaristaError {

@@ -3,6 +3,8 @@ import { type First, readFirst } from './messages.js';
 
 /** How long a client may take to say what it wants. PostgreSQL gives it as long. */
 const FIRST_MS_MAX = 60_000;
+/** How long another member may take for a step of the handshake. */
+const REPLY_MS_MAX = 5_000;
 
 /** The first message of a connection, as bytes too. */
 export interface Opening {
@@ -40,18 +42,24 @@ export async function readOpening(socket: Socket): Promise<Opening | null> {
   });
 }
 
-/** Reads one byte, and pauses the connection behind it. Resolves to null if it ends before. */
-export async function readByte(socket: Socket): Promise<number | null> {
+/** Reads this many bytes, and pauses the connection behind them. Resolves to null if they do not come in time. */
+export async function readBytes(socket: Socket, count: number, limitMs = REPLY_MS_MAX): Promise<Buffer | null> {
+  if (socket.destroyed) return null;
+  let held: Buffer = Buffer.alloc(0);
   return new Promise((resolve) => {
-    const end = (byte: number | null): void => {
+    const end = (bytes: Buffer | null): void => {
+      clearTimeout(timer);
       socket.off('data', onData).off('close', onClose).off('end', onClose).pause();
-      resolve(byte);
+      resolve(bytes);
     };
     const onClose = (): void => end(null);
     const onData = (chunk: Buffer): void => {
-      end(chunk[0] ?? null);
-      if (chunk.length > 1) socket.unshift(chunk.subarray(1));
+      held = held.length === 0 ? chunk : Buffer.concat([held, chunk]);
+      if (held.length < count) return;
+      end(held.subarray(0, count));
+      if (held.length > count) socket.unshift(held.subarray(count));
     };
+    const timer = setTimeout(onClose, limitMs);
     socket.on('data', onData).on('close', onClose).on('end', onClose).resume();
   });
 }

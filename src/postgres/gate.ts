@@ -1,7 +1,7 @@
 import type { GateState } from '../failover/term.js';
 
 /** The pause between two looks at a gate that is closed. */
-const LOOK_MS = 5;
+const LOOK_MS = 1;
 
 /** Lets something pass in order, now or later. `isLost` is true if it must not be known any more. */
 export type Pass = (run: (isLost: boolean) => void) => void;
@@ -15,13 +15,29 @@ export type Pass = (run: (isLost: boolean) => void) => void;
  */
 export class Gate {
   readonly #state: () => GateState;
+  readonly #hold: () => void;
   /** The answers that came in this turn of the event loop, and those that came before. */
   #fresh: ((isLost: boolean) => void)[] = [];
   #held: ((isLost: boolean) => void)[] = [];
   #isScheduled = false;
 
-  constructor(state: () => GateState) {
+  /** The sessions with a request in flight whose commit may not wait for the standbys. */
+  readonly #asynchronous = new Set<object>();
+  #hasAsynchronousEnded = false;
+
+  /** `hold` closes the gate until a majority stores all WAL that has been written by then. */
+  constructor(state: () => GateState, hold: () => void) {
     this.#state = state;
+    this.#hold = hold;
+  }
+
+  /** From here until `endAsynchronous`, any response may contain rows that the standbys do not have. */
+  beginAsynchronous(session: object): void {
+    this.#asynchronous.add(session);
+  }
+
+  endAsynchronous(session: object): void {
+    if (this.#asynchronous.delete(session)) this.#hasAsynchronousEnded = true;
   }
 
   readonly pass: Pass = (run) => {
@@ -47,6 +63,9 @@ export class Gate {
     this.#held = this.#fresh;
     this.#fresh = [];
     for (const run of due) run(state === 'lost');
-    if (this.#held.length > 0) this.#schedule();
+    if (this.#held.length === 0) return;
+    if (this.#asynchronous.size > 0 || this.#hasAsynchronousEnded) this.#hold();
+    this.#hasAsynchronousEnded = false;
+    this.#schedule();
   }
 }

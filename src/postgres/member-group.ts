@@ -59,7 +59,7 @@ export class MemberGroup implements Group {
 
   read(): StoredRecord | null {
     this.#parts.group.readNode(
-      { space: 'keys', path: RECORD_KEY, at: 'here', isAlone: true, budgetMs: 0 },
+      { space: 'keys', path: RECORD_KEY, at: 'here', isAlone: true, isInternal: true, budgetMs: 0 },
       (outcome) => {
         const node = outcome.ok ? outcome.value.node : null;
         if (node === null) this.#cached = null;

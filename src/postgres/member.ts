@@ -8,6 +8,7 @@ import type { SecureDialer } from '../rpc/secure-dialer.js';
 import type { DirectOptions } from './direct-port.js';
 import type { Inside } from './door.js';
 import { LocalServer } from './local-server.js';
+import type { Peers } from './member-connections.js';
 import type { MemberGroup } from './member-group.js';
 import type { Primary } from './way-to-primary.js';
 import type { Workspace } from './workspace.js';
@@ -140,13 +141,26 @@ export class PostgresMember implements Inside {
     return record?.isReady !== true || record.primary === view?.self ? null : this.#primaryAt(record.primary, record);
   }
 
+  get secret(): string | undefined {
+    return this.#agent?.record?.secret;
+  }
+
+  readonly peers: Peers = {
+    isMember: (number) => this.#agent?.view?.members.includes(number) === true,
+    ping: (number, done) => this.#parts.group.ask(number, (reply) => done(typeof reply !== 'string')),
+  };
+
+  numberOf(replica: string): number | undefined {
+    return this.#parts.group.status?.members.find((member) => member.replica === replica)?.number;
+  }
+
   #primaryAt(
     number: number | null,
     { epoch, port }: { readonly epoch: number; readonly port: number },
   ): Primary | null {
     const member = this.#parts.group.member(number);
-    return member === undefined
-      ? null
-      : { epoch, replica: member.replica, address: { host: member.address.host, port } };
+    const from = this.#agent?.view?.self;
+    if (member === undefined || from === undefined) return null;
+    return { epoch, replica: member.replica, address: { host: member.address.host, port }, from, secret: this.secret };
   }
 }

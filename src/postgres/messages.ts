@@ -17,8 +17,8 @@ const HANDSHAKE = 0x16;
 
 /** The first message of a connection. */
 export type First =
-  /** The client has begun a TLS handshake. */
-  | { readonly kind: 'handshake' }
+  /** A TLS handshake begins. PostgreSQL's clients name their protocol in it, and members do not. */
+  | { readonly kind: 'handshake'; readonly isClient: boolean }
   | { readonly kind: 'encryption'; readonly isTls: boolean }
   | { readonly kind: 'cancel' }
   | { readonly kind: 'member'; readonly request: MemberRequest }
@@ -28,12 +28,19 @@ export type First =
 export interface MemberRequest {
   readonly wants: 'session' | 'wal';
   readonly epoch: number;
+  /** The number of the member, and its nonce for the handshake. Members of earlier versions send neither. */
+  readonly member?: number;
+  readonly nonce?: string;
 }
 
 /** Returns null until the whole message is there. Throws if it is none. */
 export function readFirst(bytes: Buffer): { readonly first: First; readonly length: number } | null {
-  if (bytes[0] === HANDSHAKE) return { first: { kind: 'handshake' }, length: 0 };
   if (bytes.length < 8) return null;
+  if (bytes[0] === HANDSHAKE) {
+    // The head of a record has five bytes, the last two of which are its length.
+    if (bytes.length < 5 + bytes.readUInt16BE(3)) return null;
+    return { first: { kind: 'handshake', isClient: bytes.includes('\npostgresql') }, length: 0 };
+  }
   const length = bytes.readUInt32BE(0);
   if (length < 8 || length > FIRST_BYTES_MAX) throw new Error('this is not the protocol of PostgreSQL');
   if (bytes.length < length) return null;
@@ -44,7 +51,7 @@ function firstOf(code: number, content: Buffer): First {
   if (code === SSL_REQUEST || code === GSS_REQUEST) return { kind: 'encryption', isTls: code === SSL_REQUEST };
   if (code === CANCEL_REQUEST) return { kind: 'cancel' };
   if (code === MEMBER_REQUEST) {
-    return { kind: 'member', request: JSON.parse(content.toString()) as MemberRequest };
+    return { kind: 'member', request: { ...(JSON.parse(content.toString()) as MemberRequest) } };
   }
   const words = content.toString().split('\0');
   const parameters = new Map<string, string>();

@@ -6,6 +6,7 @@ import type { MemberState } from '../failover/ports.js';
 import type { PostgresCommand } from '../group/postgres-command.js';
 import { PostgresControl } from './control.js';
 import { Door, type DoorSecurity } from './door.js';
+import { type CertificatePaths, HostCertificate } from './host-certificate.js';
 import { findInstallation } from './installation.js';
 import { PostgresMember } from './member.js';
 import { MemberGroup, type MemberGroupParts } from './member-group.js';
@@ -16,6 +17,8 @@ export interface PostgresOptions {
   readonly listen: Address;
   /** The port on which PostgreSQL itself serves clients; 0: the system picks one. Null: there is none. */
   readonly directPort: number | null;
+  /** The certificate with host names that clients are shown; absent: that of the replica, if it has one. */
+  readonly tls?: CertificatePaths | undefined;
   /** The folder of PostgreSQL's programs; null: they are looked for. */
   readonly programs: string | null;
   /** The data directory of the replica; null: the database ends with the replica. */
@@ -38,13 +41,14 @@ export interface RunningPostgres {
 
 /** Runs a PostgreSQL beside a member, and a proxy that connects clients to the primary. */
 export async function startPostgres(
-  { listen, directPort, programs, dataDir }: PostgresOptions,
+  { listen, directPort, tls, programs, dataDir }: PostgresOptions,
   parts: PostgresParts,
 ): Promise<RunningPostgres> {
   const { secure, access, log } = parts;
+  const certificate = tls === undefined ? undefined : new HostCertificate(tls, log);
   const workspace = new Workspace(await findInstallation(programs), dataDir, log);
   const group = new MemberGroup(parts);
-  const direct = { host: listen.host, port: directPort, isSecure: secure !== undefined };
+  const direct = { host: listen.host, port: directPort, isSecure: secure !== undefined, certificate };
   const member: PostgresMember = new PostgresMember({
     group,
     workspace,
@@ -53,10 +57,9 @@ export async function startPostgres(
     log,
     endSessions: () => door.endSessions(),
   });
-  const door: Door = new Door(member, { secure, access }, log);
+  const door: Door = new Door(member, { secure, access, certificate }, log);
   const close = async (): Promise<void> => {
     await member.stop();
-    door.stopListening();
     door.close();
     group.close();
     workspace.close();

@@ -28,6 +28,7 @@ export function pump(
       isBroken ||= isLost;
       if (to.destroyed || isBroken) return;
       onData?.(chunk);
+      if (to.destroyed) return;
       if (to.write(chunk)) goOn();
       else from.pause();
     });

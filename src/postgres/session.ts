@@ -1,25 +1,36 @@
 import type { Socket } from 'node:net';
 import { Frames } from './frames.js';
-import type { Pass } from './gate.js';
+import type { Gate } from './gate.js';
 import { writeError } from './messages.js';
 import { pump } from './pump.js';
 
-/** Words with which a text may end a transaction so that it counts. */
-const COMMITS = /\b(?:commit|end|prepare\s+transaction|call|do)\b/i;
+/** A single statement that cannot end a transaction. Any other text may commit. */
+const WITHIN_TRANSACTION =
+  /^\s*(?:select|insert|update|delete|merge|with|values|table|show|fetch|declare|copy|lock|savepoint|release|explain|create|alter|drop|truncate)\b[^;\0]*;?\s*\0/i;
+/** A statement that makes a transaction writable. */
+const READ_WRITE =
+  /(?:^|;)\s*(?:begin|start|set)\b[^;'\0]{0,200}?(?:read\s+write|transaction_read_only\s*(?:=|to)\s*'?(?:off|f|n|0))/i;
+/** A setting with which a commit becomes visible before the standbys have it. */
+export const ASYNCHRONOUS_COMMIT = /synchronous[_-]commit[\s"',=]+(?:to\b[\s"']*)?(?:of|local|remote_write|f|n|0|\$)/i;
+const SET_LOCAL = /\bset\s+local\s+synchronous_commit\b/i;
 
 const code = (letter: string): number => letter.charCodeAt(0);
-const [QUERY, PARSE, BIND, SYNC, CALL, TERMINATE] = [code('Q'), code('P'), code('B'), code('S'), code('F'), code('X')];
-const [READY, ERROR, IDLE] = [code('Z'), code('E'), code('I')];
+const [QUERY, PARSE, BIND, EXECUTE, SYNC, CALL, TERMINATE] = [...'QPBESFX'].map(code);
+const [READY, ERROR, IDLE] = [...'ZEI'].map(code);
 
 const AGAIN = 'Connect again.';
 const ASK =
   'Connect again, and ask: txid_status(N) tells what became of the transaction in which txid_current() was N.';
 
 export interface SessionOptions {
-  /** Lets pass what PostgreSQL says; absent: at once. */
-  readonly pass?: Pass | undefined;
-  /** True if the client can change nothing. */
-  readonly isReadOnly: boolean;
+  /** Holds the responses of the primary at this member; absent: the server is a standby, or at another member. */
+  readonly gate?: Gate | undefined;
+  /** True if the client asked to read at this member. */
+  readonly isReadOnly?: boolean;
+  /** True if the client is another member, which reports the outcome to its own client. */
+  readonly isRelayed?: boolean;
+  /** True if the connection's options lower `synchronous_commit`. */
+  readonly isAsynchronous?: boolean;
 }
 
 /**
@@ -27,60 +38,105 @@ export interface SessionOptions {
  * became of the client's transaction.
  */
 export class Session {
-  readonly #isReadOnly: boolean;
+  readonly #options: SessionOptions;
+  readonly #client: Socket;
+  readonly #there: Socket;
   readonly #asked = new Frames();
   readonly #said = new Frames();
   /** The requests that PostgreSQL has yet to answer in full. */
   #due = 0;
   /** True while a request of several messages is not whole. */
   #isPartial = false;
-  /** True if one of them may have committed the open transaction. */
+  /** True if one of them may have committed a transaction. */
   #mayCommit = false;
+  /** Whether the unnamed statement, and the unnamed portal, may commit when they are executed. */
+  #statementMayCommit = true;
+  #portalMayCommit = true;
   #isInTransaction = false;
+  /** For how long the session's commits may skip the wait for the standbys. */
+  #asynchronous: 'never' | 'transaction' | 'session';
   /** True once PostgreSQL has let the client in. */
   #isBegun = false;
   /** True once one side has said that it ends the connection. */
   #isOver = false;
 
-  constructor(client: Socket, there: Socket, { pass, isReadOnly }: SessionOptions) {
-    this.#isReadOnly = isReadOnly;
+  constructor(client: Socket, there: Socket, options: SessionOptions) {
+    const { gate, isRelayed = false, isAsynchronous = false } = options;
+    this.#options = options;
+    this.#client = client;
+    this.#there = there;
+    this.#asynchronous = isAsynchronous ? 'session' : 'never';
     pump(client, there, { onData: (chunk) => this.#ask(chunk) });
     pump(there, client, {
-      ...(pass === undefined ? {} : { pass }),
+      ...(gate === undefined ? {} : { pass: gate.pass }),
       onData: (chunk) => this.#say(chunk),
       onEnd: () => {
-        if (!this.#isOver && this.#said.isBetween) client.write(this.#lastWords());
+        if (!this.#isOver && !isRelayed && this.#said.isBetween) client.write(this.#lastWords());
       },
     });
+    there.on('close', () => gate?.endAsynchronous(this));
   }
 
   #ask(chunk: Buffer): void {
-    this.#asked.push(chunk, (type, content, isWhole) => {
+    this.#asked.push(chunk, (type, content) => {
       if (type === QUERY || type === SYNC || type === CALL) {
         this.#due += 1;
         this.#isPartial = false;
       } else this.#isPartial = true;
       if (type === TERMINATE) this.#isOver = true;
-      if (type === QUERY || type === PARSE) this.#mayCommit ||= !isWhole || COMMITS.test(content.toString('latin1'));
-      // The name of a statement follows that of the portal. One with a name was prepared before, and has no text here.
-      if (type === BIND) this.#mayCommit ||= content[content.indexOf(0) + 1] !== 0;
+      if (type === QUERY) this.#mayCommit = this.#inspect(content) || this.#mayCommit;
+      if (type === PARSE) {
+        const mayCommit = this.#inspect(content.subarray(content.indexOf(0) + 1));
+        if (content.length === 0 || content[0] === 0) this.#statementMayCommit = mayCommit;
+      }
+      // The name of the portal comes first, then that of the statement. The text of a named one is not kept.
+      if (type === BIND) this.#portalMayCommit = content[0] !== 0 || content[1] !== 0 || this.#statementMayCommit;
+      if (type === EXECUTE) this.#mayCommit ||= content[0] !== 0 || this.#portalMayCommit;
     });
+    if (this.#asynchronous !== 'never') this.#options.gate?.beginAsynchronous(this);
+  }
+
+  /** Looks at the text of a request, as far as it has arrived. Returns true if it may commit. */
+  #inspect(content: Buffer): boolean {
+    const text = content.toString('latin1');
+    if (this.#options.gate !== undefined) {
+      if (this.#asynchronous !== 'session' && ASYNCHRONOUS_COMMIT.test(text)) {
+        this.#asynchronous = SET_LOCAL.test(text) && this.#isInTransaction ? 'transaction' : 'session';
+      }
+      if (this.#options.isReadOnly === true && READ_WRITE.test(text)) this.#refuseWrites();
+    }
+    return !WITHIN_TRANSACTION.test(text);
+  }
+
+  /** A standby refuses this itself. */
+  #refuseWrites(): void {
+    this.#isOver = true;
+    this.#there.destroy();
+    if (this.#said.isBetween)
+      this.#client.write(
+        writeError('25006', 'a connection with barista.read=here is read-only', 'Connect without that option.'),
+      );
   }
 
   #say(chunk: Buffer): void {
     this.#said.push(chunk, (type, content) => {
       if (type === ERROR) this.#isOver ||= /\0V(?:FATAL|PANIC)\0/.test(content.toString('latin1'));
       if (type !== READY) return;
+      // The first one answers the startup message, behind which requests may have been sent already.
+      if (this.#isBegun) this.#due = Math.max(this.#due - 1, 0);
       this.#isBegun = true;
       this.#isInTransaction = content[0] !== IDLE;
-      this.#due = Math.max(this.#due - 1, 0);
-      if (this.#due === 0 && !this.#isPartial) this.#mayCommit = false;
+      if (this.#due > 0 || this.#isPartial) return;
+      this.#mayCommit = false;
+      if (this.#asynchronous === 'never') return;
+      this.#options.gate?.endAsynchronous(this);
+      if (this.#asynchronous === 'transaction' && !this.#isInTransaction) this.#asynchronous = 'never';
     });
   }
 
   #lastWords(): Buffer {
     if (!this.#isBegun) return writeError('57P03', 'PostgreSQL is not there any more', AGAIN);
-    if (this.#isReadOnly) return writeError('57P01', 'the member that was read has stopped', AGAIN);
+    if (this.#options.isReadOnly === true) return writeError('57P01', 'the member that was read has stopped', AGAIN);
     const isBusy = this.#due > 0 || this.#isPartial;
     if (isBusy && (this.#mayCommit || !this.#isInTransaction)) {
       return writeError('08007', 'the primary was lost, and may have committed the transaction', ASK);

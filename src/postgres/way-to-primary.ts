@@ -3,15 +3,16 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 import type { Address } from '../base/address.js';
 import { dial } from '../rpc/dial.js';
 import type { SecureDialer } from '../rpc/secure-dialer.js';
-import { readByte, readOpening } from './first-message.js';
-import { type MemberRequest, writeMemberRequest, writeStartup } from './messages.js';
+import { readOpening } from './first-message.js';
+import { requestAsMember } from './member-handshake.js';
+import { type MemberRequest, writeStartup } from './messages.js';
 import { pump } from './pump.js';
 
 /** How long another member may take to be reached, and to answer. */
 const REACH_MS_MAX = 5_000;
 
-/** The answer of a member that does what another one wishes. */
-export const YES = 'Y'.charCodeAt(0);
+/** The milliseconds of silence after which the system starts to probe a TCP connection. */
+export const KEEPALIVE_MS = 10_000;
 
 /** The name under which a standby connects to the relay, which replaces it. */
 export const FOLLOWER = 'walreceiver';
@@ -22,6 +23,9 @@ export interface Primary {
   readonly replica: string;
   /** The address that answers PostgreSQL's clients there. */
   readonly address: Address;
+  /** The number of the member that connects, and the secret with which it proves that. */
+  readonly from: number;
+  readonly secret: string | undefined;
 }
 
 /** Connects to the primary at another member. Resolves to null if that does not serve. */
@@ -46,12 +50,9 @@ export async function reach(
     );
   });
   if (socket === null) return null;
-  socket.on('error', () => undefined);
-  socket.setTimeout(REACH_MS_MAX, () => socket.destroy());
-  socket.write(writeMemberRequest({ wants, epoch: primary.epoch }));
-  const answer = await readByte(socket);
-  socket.setTimeout(0).removeAllListeners('timeout');
-  if (answer === YES) return socket;
+  socket.on('error', () => undefined).setKeepAlive(true, KEEPALIVE_MS);
+  if (await requestAsMember(socket, { wants, epoch: primary.epoch, member: primary.from }, primary.secret))
+    return socket;
   socket.destroy();
   return null;
 }

@@ -27,7 +27,12 @@ export interface Arrival extends TableEntry {
 }
 
 export interface SecureListenerParts {
-  readonly files: CredentialFiles;
+  /** The certificates of the cluster; null: clients show none, and `identity` is given. */
+  readonly files: CredentialFiles | null;
+  /** The certificate and key to show, in PEM; absent: those of `files`. */
+  readonly identity?: { current(): { readonly cert: string; readonly key: string } };
+  /** The application protocols that it accepts (ALPN); absent: it negotiates none. */
+  readonly protocols?: readonly string[];
   /** How long a handshake may take. */
   readonly handshakeMsMax: number;
   /** Receives messages about other parties, which may repeat. */
@@ -43,14 +48,22 @@ export interface SecureListenerParts {
 export class SecureListener {
   readonly #parts: SecureListenerParts;
   readonly #server: Server;
-  #credentials: ReturnType<CredentialFiles['current']>;
+  #credentials: ReturnType<CredentialFiles['current']> | undefined;
+  #identity: object | undefined;
   /** The arrivals in a handshake, by the addresses of their connection. */
   readonly #arrivals = new Map<string, { readonly since: number; settle(admitted: Admitted | null): void }>();
 
   constructor(parts: SecureListenerParts) {
     this.#parts = parts;
-    this.#credentials = parts.files.current();
-    this.#server = createServer({ ...this.#options(), requestCert: true, rejectUnauthorized: false });
+    this.#credentials = parts.files?.current();
+    this.#identity = parts.identity?.current();
+    const protocols = parts.protocols === undefined ? {} : { ALPNProtocols: [...parts.protocols] };
+    this.#server = createServer({
+      ...this.#options(),
+      ...protocols,
+      requestCert: parts.files !== null,
+      rejectUnauthorized: false,
+    });
     this.#server.on('secureConnection', (socket) => {
       const arrived = this.#arrivals.get(nameOf(socket));
       if (arrived === undefined) return void socket.destroy();
@@ -92,9 +105,10 @@ export class SecureListener {
   }
 
   #secure(raw: Socket): void {
-    const credentials = this.#parts.files.current();
-    if (credentials !== this.#credentials) {
+    const [credentials, identity] = [this.#parts.files?.current(), this.#parts.identity?.current()];
+    if (credentials !== this.#credentials || identity !== this.#identity) {
       this.#credentials = credentials;
+      this.#identity = identity;
       // With the context the keys of tickets change, so that nobody resumes a session of the certificates before.
       this.#server.setSecureContext(this.#options());
     }
@@ -102,11 +116,16 @@ export class SecureListener {
   }
 
   #options() {
-    const { pem } = this.#credentials;
-    return { ...pem, minVersion: 'TLSv1.3' as const, sessionIdContext: 'barista' };
+    return {
+      ...this.#credentials?.pem,
+      ...this.#identity,
+      minVersion: 'TLSv1.3' as const,
+      sessionIdContext: 'barista',
+    };
   }
 
   #admitted(socket: TLSSocket): Admitted {
+    if (this.#credentials === undefined) return { socket, principal: { kind: 'nobody' }, refusal: null };
     try {
       return { socket, principal: principalOf(socket, this.#credentials, Date.now()), refusal: null };
     } catch (thrown) {

@@ -175,7 +175,7 @@ const MESSAGES_MAX = 1_000;
  * Returns a log that passes on the same message about the same peer once an hour. So a client that tries again every
  * second does not fill the log.
  */
-function seldom(log: Log): Log {
+export function seldom(log: Log): Log {
   const logged = new Map<string, number>();
   const isNew = ({ peer = null }: LogFields, message: string): boolean => {
     const name = `${peer} ${message}`;

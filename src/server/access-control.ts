@@ -1,8 +1,12 @@
 import { guarded, guardedGroup } from '../access/guard.js';
 import { withoutRecords } from '../access/hidden.js';
+import { isEmpty } from '../access/record.js';
 import { Rights, type RightsParts } from '../access/rights.js';
 import { BaristaError } from '../base/errors.js';
+import type { ReplicaId } from '../base/ids.js';
 import { fail, succeed } from '../base/outcome.js';
+import type { Principal } from '../base/principal.js';
+import { printable } from '../base/printable.js';
 import { type Answering, withAnswers } from '../bayou/calls.js';
 import type { Trust } from '../bayou/trust.js';
 import type { GroupService } from '../group/calls.js';
@@ -41,6 +45,25 @@ export class AccessControl {
   /** Returns the answers to calls about the group for callers over the network. */
   guardGroup(group: GroupService): GroupService {
     return guardedGroup(group, this.#rights);
+  }
+
+  isRevoked(replica: string): boolean {
+    return this.#rights.isRevoked(replica as ReplicaId);
+  }
+
+  /** Returns why a caller may not use PostgreSQL; null if it may. A replica may take any role, so it must not be limited. */
+  refusalAtPostgres(principal: Principal): BaristaError | null {
+    if (principal.kind === 'replica') {
+      const id = principal.id as ReplicaId;
+      if (!this.#rights.isRevoked(id) && this.#rights.limitsOf(id) === null) return null;
+      return new BaristaError('ERR_DENIED', `the rights of replica ${printable(id)} are limited or revoked`);
+    }
+    const grants = principal.kind === 'user' ? this.#rights.grantsOf(principal) : null;
+    if (grants !== null && !isEmpty(grants)) return null;
+    return new BaristaError(
+      'ERR_DENIED',
+      `${principal.kind === 'user' ? `user ${printable(principal.name)}` : 'the caller'} has no rights here`,
+    );
   }
 
   /** Returns the service for programs in this process, which may do everything. */

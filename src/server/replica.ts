@@ -7,7 +7,6 @@ import { COMPACT_PERIOD_MS } from '../base/limits.js';
 import type { Log } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
 import { type Done, fail, promised, succeed } from '../base/outcome.js';
-import type { Principal } from '../base/principal.js';
 import type { Status } from '../bayou/admin-messages.js';
 import type { Answering } from '../bayou/calls.js';
 import { PROTOCOL_VERSION } from '../bayou/messages.js';
@@ -96,6 +95,8 @@ export interface PostgresRequest {
   readonly port: number;
   /** The port on which PostgreSQL itself serves clients; 0: the system picks one. Absent: there is none. */
   readonly directPort?: number | undefined;
+  /** The files of the certificate with host names that its clients are shown; absent: there is none. */
+  readonly tls?: { readonly cert: string; readonly key: string } | undefined;
   /** The folder of its programs; null: they are looked for. */
   readonly programs: string | null;
 }
@@ -270,13 +271,11 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
       if (group !== null && options.postgres !== undefined) {
         const { startPostgres } = await import('../postgres/postgres.js');
         const { port: postgresPort, programs } = options.postgres;
-        // Users with any rights may ask for the state.
-        const admit = async (principal: Principal): Promise<void> =>
-          void (await promised((done) => answers.groupState(undefined, done, principal)));
         postgres = await startPostgres(
           {
             listen: { host, port: postgresPort },
             directPort: options.postgres.directPort ?? null,
+            tls: options.postgres.tls,
             programs,
             dataDir: options.dataDir,
           },
@@ -284,7 +283,11 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
             group,
             reach: (expects, address) => new ReplicaConnection({ address, secure, expects }),
             secure,
-            access: certificates === null ? undefined : { files: certificates, admit },
+            access:
+              certificates === null || control === null
+                ? undefined
+                : { files: certificates, refusalOf: (principal) => control.refusalAtPostgres(principal) },
+            isRevoked: (replica) => control?.isRevoked(replica) === true,
             log,
           },
         );

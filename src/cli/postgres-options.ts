@@ -18,3 +18,14 @@ export function checkBaristaSql(hasPostgres: boolean, tls: TlsOptions | null): v
   const advice = 'Add --group and --postgres: a PostgreSQL carries out the statements.';
   throw new BaristaError('ERR_OPTION', '--barista-sql needs --postgres', { advice });
 }
+
+/** Returns the files of the certificate for PostgreSQL's clients; undefined if neither is named. */
+export function postgresCertificateOf(
+  cert: string | undefined,
+  key: string | undefined,
+): { readonly cert: string; readonly key: string } | undefined {
+  if (cert !== undefined && key !== undefined) return { cert, key };
+  if (cert === undefined && key === undefined) return undefined;
+  const advice = 'Name both. They may be the same file.';
+  throw new BaristaError('ERR_OPTION', '--postgres-tls-cert and --postgres-tls-key need each other', { advice });
+}

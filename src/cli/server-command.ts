@@ -19,7 +19,7 @@ import {
   singleAddress,
 } from './option-values.js';
 import { checkOrder, orderOption } from './order-option.js';
-import { checkBaristaSql, checkPostgres } from './postgres-options.js';
+import { checkBaristaSql, checkPostgres, postgresCertificateOf } from './postgres-options.js';
 import { checkResqlite } from './resqlite-command.js';
 import { type TlsWords, tlsCaOption, tlsCertOption, tlsKeyOption, tlsOf } from './tls-options.js';
 
@@ -51,6 +51,8 @@ interface Options extends TlsWords {
   readonly postgres?: true;
   readonly postgresPort?: number;
   readonly postgresBin?: string;
+  readonly postgresTlsCert?: string;
+  readonly postgresTlsKey?: string;
   readonly resqlite?: number;
   readonly baristaSql?: number;
   readonly baristaSqlJson?: number;
@@ -145,6 +147,11 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
       )
       .option('--postgres-bin <dir>', "the folder of PostgreSQL's programs, if it is not found by itself")
       .option(
+        '--postgres-tls-cert <file>',
+        "require TLS of PostgreSQL's clients, and present this certificate chain, which names the host",
+      )
+      .option('--postgres-tls-key <file>', 'the key of that certificate')
+      .option(
         '--resqlite <port>',
         "with --sql, answer ReSqlite's clients from the database main on this port, in plain text; 0 picks a free one",
         portOrAny,
@@ -235,13 +242,18 @@ function baristaSqlOf(options: Options): ServerOptions['baristaSql'] {
   const { baristaSql, baristaSqlJson } = options;
   if (baristaSql === undefined && baristaSqlJson === undefined) return undefined;
   checkBaristaSql(postgresOf(options) !== undefined, tlsOf(options));
+  if (options.postgresTlsCert !== undefined) {
+    const advice = 'Leave out one of them: clients of Barista SQL are answered in plain text.';
+    throw new BaristaError('ERR_OPTION', '--barista-sql and --postgres-tls-cert exclude each other', { advice });
+  }
   return { binary: baristaSql ?? null, json: baristaSqlJson ?? null };
 }
 
 /** Returns how PostgreSQL is to run; undefined if it is not. */
 function postgresOf(options: Options): ServerOptions['postgres'] {
   const { postgres, postgresPort, postgresBin, group } = options;
-  if (postgres === undefined && postgresPort === undefined && postgresBin === undefined) return undefined;
+  const tls = postgresCertificateOf(options.postgresTlsCert, options.postgresTlsKey);
+  if ([postgres, postgresPort, postgresBin, tls].every((it) => it === undefined)) return undefined;
   checkPostgres(group !== undefined);
-  return { port: postgresPort ?? 0, programs: postgresBin ?? null };
+  return { port: postgresPort ?? 0, programs: postgresBin ?? null, tls };
 }

@@ -46,8 +46,7 @@ export async function seconds(work: () => Promise<void>): Promise<number> {
   return Number(process.hrtime.bigint() - start) / 1e9;
 }
 
-/** Prints the rows, and keeps them with the date and the machine in bench/results/. */
-export function report(name: string, rows: readonly Row[]): void {
+export function printRows(rows: readonly Row[]): void {
   const head: Row = { measure: 'measure', barista: 'barista', beside: 'beside', ratio: 'ratio' };
   const width = (column: keyof Row): number => Math.max(...[head, ...rows].map((row) => row[column].length));
   for (const row of [head, ...rows]) {
@@ -60,6 +59,11 @@ export function report(name: string, rows: readonly Row[]): void {
     ];
     console.log(cells.join('  '));
   }
+}
+
+/** Prints the rows, and keeps them with the date and the machine in bench/results/. */
+export function report(name: string, rows: readonly Row[]): void {
+  printRows(rows);
   const machine = `${cpus().length} x ${cpus()[0]?.model ?? 'unknown'}, ${type()} ${release()}, Node ${process.version}`;
   const folder = fileURLToPath(new URL('../../bench/results/', import.meta.url));
   mkdirSync(folder, { recursive: true });

@@ -1,4 +1,4 @@
-import { execFile, fork, spawn } from 'node:child_process';
+import { type ChildProcess, execFile, fork, spawn } from 'node:child_process';
 import { chmodSync, chownSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import pg from 'pg';
 import type { Installation } from '../src/postgres/installation.js';
+import { type Row, rateRow } from './measure.js';
 import { freePort, freshPath, killed, minded } from './scratch.js';
 
 /* The databases that measurements of PostgreSQL compare. All are on the disk of this machine. */
@@ -16,38 +17,97 @@ const RELAY = fileURLToPath(new URL('./relay.js', import.meta.url));
 
 const run = promisify(execFile);
 
-/** The ports at which they take clients. */
+/** With BARISTA_BENCH_SHORT=1 each benchmark takes about a minute. Its figures are rough, and are not stored. */
+export const IS_SHORT = process.env['BARISTA_BENCH_SHORT'] === '1';
+
+const STANDBYS = ['standby_1', 'standby_2'];
+/** The most milliseconds until they stream. */
+const STREAMING_MS = 60_000;
+
+/** The ways to a database, as the rows name them. */
+const SIDES = {
+  direct: 'direct port',
+  proxy: 'proxy',
+  otherProxy: 'proxy of another member',
+  replicated: 'PostgreSQL with two standbys',
+  relayed: 'the same through a relay',
+} as const;
+
+export type Side = keyof typeof SIDES;
+
+/** Each side of Barista, and the plain PostgreSQL that it is compared with. */
+const COMPARISONS: readonly (readonly [ours: Side, theirs: Side])[] = [
+  ['direct', 'replicated'],
+  ['proxy', 'relayed'],
+  ['proxy', 'replicated'],
+  ['otherProxy', 'relayed'],
+];
+
 export interface PostgresPeers {
-  /** Barista's group of three: the member that leads, and another one. */
-  readonly barista: readonly [leader: number, other: number];
-  readonly plain: number;
-  /** The primary of a standby that confirms each commit. */
-  readonly replicated: number;
-  /** The same through a process that only copies bytes. */
-  readonly relayed: number;
-  /** Ends the group in order. The others end with this process. */
+  readonly ports: ReadonlyMap<Side, number>;
+  /** One port of each of the two databases. */
+  readonly databases: readonly number[];
   end(): Promise<void>;
 }
 
+/** Starts a group of three, and a plain primary with two standbys, of which one confirms each commit. */
 export async function startPostgresPeers(installation: Installation): Promise<PostgresPeers> {
-  const plain = await startPlain(installation, 'plain');
-  const replicated = await startPlain(installation, 'primary');
-  const follows = { primary_conninfo: `host=127.0.0.1 port=${replicated} user=postgres application_name=standby` };
-  await startPlain(installation, 'standby', follows, replicated);
-  const client = new pg.Client({ host: '127.0.0.1', port: replicated, user: 'postgres', database: 'postgres' });
-  await client.connect();
-  await client.query("alter system set synchronous_standby_names = 'standby'");
-  await client.query('select pg_reload_conf()');
-  for (;;) {
-    const { rows } = await client.query("select from pg_stat_replication where sync_state = 'sync'");
-    if (rows.length > 0) break;
-    await pause(100);
+  const { port: replicated, server } = await startPlain(installation, 'primary');
+  const servers = [server];
+  for (const name of STANDBYS) {
+    const follows = { primary_conninfo: `host=127.0.0.1 port=${replicated} user=postgres application_name=${name}` };
+    servers.push((await startPlain(installation, name, follows, replicated)).server);
   }
-  await client.end();
+  await query(replicated, `alter system set synchronous_standby_names = 'ANY 1 (${STANDBYS.join(', ')})'`);
+  await query(replicated, 'select pg_reload_conf()');
+  await untilStreaming(replicated);
   const relay = minded(fork(RELAY, [`${replicated}`]));
   const relayed = await new Promise<number>((resolve) => relay.once('message', (port) => resolve(Number(port))));
-  const { ports, end } = await startBarista();
-  return { barista: ports, plain, replicated, relayed, end };
+  const { cluster, ...barista } = await startBarista();
+  const ports = new Map(Object.entries({ ...barista, replicated, relayed }) as [Side, number][]);
+  const end = async (): Promise<void> => {
+    // SIGQUIT is PostgreSQL's immediate shutdown, which ends its children too.
+    await Promise.all([killed(cluster, 'SIGTERM'), killed(relay), ...servers.map((one) => killed(one, 'SIGQUIT'))]);
+  };
+  return { ports, databases: [barista.direct, replicated], end };
+}
+
+/** Measures all sides round by round, so that other load falls on all alike. The first round warms up. */
+export async function compareSides(
+  measure: string,
+  sides: readonly Side[],
+  rate: (side: Side, seconds: number) => Promise<number>,
+  unit?: string,
+): Promise<readonly Row[]> {
+  const [rounds, seconds] = IS_SHORT ? [3, 1] : [5, 5];
+  const measured = new Map<Side, number[]>(sides.map((side) => [side, []]));
+  for (let round = 0; round <= rounds; round++) {
+    for (const [side, rates] of measured) {
+      const found = await rate(side, seconds);
+      if (round > 0) rates.push(found);
+    }
+  }
+  return COMPARISONS.map(([ours, theirs]) =>
+    rateRow(`${measure}, ${SIDES[ours]}`, measured.get(ours) ?? [], SIDES[theirs], measured.get(theirs) ?? [], unit),
+  );
+}
+
+async function query(port: number, text: string, options = ''): Promise<readonly Record<string, unknown>[]> {
+  const client = new pg.Client({ host: '127.0.0.1', port, user: 'postgres', database: 'postgres', options });
+  await client.connect();
+  return (await client.query(text).finally(() => client.end())).rows;
+}
+
+/** Waits until both standbys of a primary count for its commits, and stream over TCP. */
+async function untilStreaming(port: number): Promise<void> {
+  const streaming = "select from pg_stat_replication where sync_state = 'quorum' and client_addr is not null";
+  for (
+    const until = Date.now() + STREAMING_MS;
+    (await query(port, streaming)).length < STANDBYS.length;
+    await pause(100)
+  ) {
+    if (Date.now() > until) throw new Error(`the standbys of port ${port} do not stream directly`);
+  }
 }
 
 /** A PostgreSQL without Barista, which takes clients at a port of this machine. */
@@ -56,7 +116,7 @@ async function startPlain(
   name: string,
   settings: Readonly<Record<string, string>> = {},
   primary: number | null = null,
-): Promise<number> {
+): Promise<{ readonly port: number; readonly server: ChildProcess }> {
   const folder = freshPath(name);
   mkdirSync(folder);
   chmodSync(dirname(folder), 0o711);
@@ -74,9 +134,11 @@ async function startPlain(
   }
   const port = await freePort();
   const words = Object.entries(own).flatMap(([key, value]) => ['-c', `${key}=${value}`]);
-  minded(spawn(program('postgres') ?? '', ['-D', data, '-p', `${port}`, ...words], { ...options, stdio: 'ignore' }));
+  const server = minded(
+    spawn(program('postgres') ?? '', ['-D', data, '-p', `${port}`, ...words], { ...options, stdio: 'ignore' }),
+  );
   await untilAnswers(port);
-  return port;
+  return { port, server };
 }
 
 async function untilAnswers(port: number): Promise<void> {
@@ -94,26 +156,32 @@ async function untilAnswers(port: number): Promise<void> {
   }
 }
 
-/** Starts three members. Returns the port of the one that leads, and that of another one. */
-async function startBarista(): Promise<{ readonly ports: readonly [number, number]; end(): Promise<void> }> {
-  const words = ['cluster', '3', '--group', '--postgres', '--data-dir', freshPath('cluster'), '--json'];
+/** Starts three members. Returns the two ports of the primary, and the proxy of another member. */
+async function startBarista(): Promise<Record<'direct' | 'proxy' | 'otherProxy', number> & { cluster: ChildProcess }> {
+  const words = [
+    'cluster',
+    '3',
+    '--group',
+    '--postgres',
+    '--postgres-direct',
+    '--data-dir',
+    freshPath('cluster'),
+    '--json',
+  ];
   const cluster = minded(spawn(process.execPath, [CLI, ...words], { stdio: ['ignore', 'pipe', 'inherit'] }));
   const line = await new Promise<string>((resolve, reject) => {
     createInterface({ input: cluster.stdout }).once('line', resolve);
     cluster.once('exit', () => reject(new Error('the cluster has ended before it served')));
   });
-  const { replicas } = JSON.parse(line) as { replicas: readonly { readonly postgres: string }[] };
-  const ports = replicas.map(({ postgres }) => Number(postgres.split(':')[1]));
-  const leads = await Promise.all(
-    ports.map(async (port) => {
-      const options = '-c barista.read=here';
-      const client = new pg.Client({ host: '127.0.0.1', port, user: 'postgres', database: 'postgres', options });
-      await client.connect();
-      const { rows } = await client.query('select not pg_is_in_recovery() as leads');
-      await client.end();
-      return rows[0]?.leads === true;
-    }),
+  const { replicas } = JSON.parse(line) as { replicas: readonly Record<'postgres' | 'postgresDirect', string>[] };
+  const portOf = (address = ''): number => Number(address.split(':')[1]);
+  const recovering = await Promise.all(
+    replicas.map(({ postgres }) => query(portOf(postgres), 'select where pg_is_in_recovery()', '-c barista.read=here')),
   );
-  const leader = ports[leads.indexOf(true)] as number;
-  return { ports: [leader, ports.find((port) => port !== leader) as number], end: () => killed(cluster) };
+  const primary = replicas[recovering.findIndex((rows) => rows.length === 0)];
+  const other = replicas.find((replica) => replica !== primary);
+  const [direct, proxy] = [portOf(primary?.postgresDirect), portOf(primary?.postgres)];
+  await untilAnswers(direct);
+  await untilStreaming(direct);
+  return { direct, proxy, otherProxy: portOf(other?.postgres), cluster };
 }

@@ -33,11 +33,11 @@ export function minded<Child extends ChildProcess>(child: Child): Child {
 }
 
 /** Ends it at once; done when it is gone. */
-export async function killed(child: ChildProcess): Promise<void> {
+export async function killed(child: ChildProcess, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return;
   await new Promise<void>((resolve) => {
     child.once('exit', () => resolve());
-    child.kill('SIGKILL');
+    child.kill(signal);
   });
 }
 

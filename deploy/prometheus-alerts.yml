@@ -131,6 +131,30 @@ groups:
           summary: "The disk of {{ $labels.instance }} fails group {{ $labels.group }}, or is too slow for it"
           action: Make room, or give it a faster disk. The replica takes part again by itself.
 
+      - alert: BaristaPostgresNoPrimary
+        expr: max by (group) (barista_postgres_role{role="serves"}) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The PostgreSQL of group {{ $labels.group }} has no primary"
+          action: Run `barista group status`, which says what is missing. If failover is paused, run `barista postgres resume`.
+
+      - alert: BaristaPostgresProblem
+        expr: barista_postgres_problem == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The PostgreSQL of {{ $labels.instance }} needs an operator"
+          action: Run `barista group status`, which prints the problem as a notice.
+
+      - alert: BaristaPostgresPaused
+        expr: max by (group) (barista_postgres_paused) == 1
+        for: 2h
+        labels: { severity: warning }
+        annotations:
+          summary: "Automatic failover of group {{ $labels.group }} has been paused for 2 hours"
+          action: Run `barista postgres resume` when the maintenance is finished.
+
       - alert: BaristaCertificateEnds
         expr: barista_certificates_end_seconds - time() < 14 * 86400
         labels: { severity: warning }

@@ -10,6 +10,8 @@ export type Announcement =
       readonly metadrPort: number | null;
       /** The port for PostgreSQL's clients; null if there is none. */
       readonly postgresPort: number | null;
+      /** The port on which PostgreSQL itself serves clients; null if there is none. */
+      readonly postgresDirectPort: number | null;
       /** The port for ReSqlite's clients; null if there is none. */
       readonly resqlitePort: number | null;
       /** The port for clients of Barista SQL; null if there is none. */
@@ -55,6 +57,7 @@ function parse(line: string): Announcement {
       port,
       metadrPort: portOf('metadrPort'),
       postgresPort: portOf('postgresPort'),
+      postgresDirectPort: portOf('postgresDirectPort'),
       resqlitePort: portOf('resqlitePort'),
       baristaSqlPort: portOf('baristaSqlPort'),
     };

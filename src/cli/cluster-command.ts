@@ -27,6 +27,8 @@ export interface ClusterRequest {
   readonly metadr: boolean;
   /** True if a PostgreSQL runs beside each replica. */
   readonly postgres: boolean;
+  /** True if each PostgreSQL also serves clients on a port of its own. */
+  readonly postgresDirect: boolean;
   /** True if the replicas answer ReSqlite's clients too. */
   readonly resqlite: boolean;
   /** True if the replicas answer clients of Barista SQL too. */
@@ -40,8 +42,8 @@ export const CLUSTER_REPLICAS_MAX = 50;
 const HELP = `
 Prints where each replica listens and commands to try, and runs until Ctrl-C, a signal, or the end of the process that started
 it. With --json it prints one line instead: {"replicas":[{"id":"1","at":"127.0.0.1:PORT"}, ...]}; with --group
-also "leader", the id of the replica that leads, and with --metadr, --postgres, --barista-sql and --resqlite the address for those clients,
-like "metadr":"127.0.0.1:PORT", for each replica.
+also "leader", the id of the replica that leads, and with --metadr, --postgres, --postgres-direct, --barista-sql and --resqlite
+the address for those clients, like "metadr":"127.0.0.1:PORT", for each replica.
 
 Examples:
   barista cluster 3
@@ -69,6 +71,7 @@ export function addClusterCommand(program: Command, run: (request: ClusterReques
       '--postgres',
       'with --group, run a PostgreSQL that survives a replica, and answer its clients at each replica',
     )
+    .option('--postgres-direct', 'with --postgres, also let each PostgreSQL serve clients itself, on a free port')
     .option('--resqlite', "with --sql, also answer ReSqlite's clients, each replica on a free port")
     .option(
       '--barista-sql',
@@ -86,6 +89,10 @@ export function addClusterCommand(program: Command, run: (request: ClusterReques
       if (options['metadr'] === true) checkMetadr(options['group'] === true, tls);
       if (options['resqlite'] === true) checkResqlite(options['sql'] === true, tls);
       if (options['postgres'] === true) checkPostgres(options['group'] === true);
+      if (options['postgresDirect'] === true && options['postgres'] !== true) {
+        const advice = 'Type barista cluster 3 --group --postgres --postgres-direct.';
+        throw new BaristaError('ERR_OPTION', '--postgres-direct needs --postgres', { advice });
+      }
       if (options['baristaSql'] === true) checkBaristaSql(options['postgres'] === true, tls);
       await run({
         replicas,
@@ -97,6 +104,7 @@ export function addClusterCommand(program: Command, run: (request: ClusterReques
         sql: options['sql'] === true,
         metadr: options['metadr'] === true,
         postgres: options['postgres'] === true,
+        postgresDirect: options['postgresDirect'] === true,
         resqlite: options['resqlite'] === true,
         baristaSql: options['baristaSql'] === true,
         json: options['json'] === true,

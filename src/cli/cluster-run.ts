@@ -34,7 +34,9 @@ const GROUP = ['--group', 'first'];
 const POSTGRES_MS_MAX = 120_000;
 
 /** The addresses for clients of other systems, each as `HOST:PORT`; undefined: it does not answer them. */
-type Doors = { readonly [Name in 'metadr' | 'postgres' | 'resqlite' | 'baristaSql']: string | undefined };
+type Doors = {
+  readonly [Name in 'metadr' | 'postgres' | 'postgresDirect' | 'resqlite' | 'baristaSql']: string | undefined;
+};
 
 interface Listening {
   readonly address: Address;
@@ -94,7 +96,7 @@ export async function runCluster(request: ClusterRequest): Promise<void> {
 }
 
 function start(n: number, request: ClusterRequest): Running {
-  const { basePort, dataDir, tls, group, order, sql, metadr, postgres, resqlite, baristaSql } = request;
+  const { basePort, dataDir, tls, group, order, sql, metadr, postgres, postgresDirect, resqlite, baristaSql } = request;
   const id = String(n);
   const port = basePort === null ? 0 : basePort + n - 1;
   if (port > 65_535) {
@@ -115,6 +117,7 @@ function start(n: number, request: ClusterRequest): Running {
     ...(sql ? ['--sql'] : []),
     ...(metadr ? ['--metadr', '0'] : []),
     ...(postgres ? ['--postgres'] : []),
+    ...(postgresDirect ? ['--postgres-direct-port', '0'] : []),
     ...(resqlite ? ['--resqlite', '0'] : []),
     ...(baristaSql ? ['--barista-sql', '0'] : []),
     '--lifeline',
@@ -142,7 +145,7 @@ function clusterWords(tls: TlsOptions, id: string): readonly string[] {
 async function addressOf({ id, process, exited }: Running): Promise<Listening | null> {
   const said = await readAnnouncement(process.stdout);
   if (said.event === 'listening') {
-    const { host, port, metadrPort, postgresPort, resqlitePort, baristaSqlPort } = said;
+    const { host, port, metadrPort, postgresPort, postgresDirectPort, resqlitePort, baristaSqlPort } = said;
     const doorAt = (door: number | null): string | undefined =>
       door === null ? undefined : nameAddress({ host, port: door });
     return {
@@ -150,6 +153,7 @@ async function addressOf({ id, process, exited }: Running): Promise<Listening | 
       doors: {
         metadr: doorAt(metadrPort),
         postgres: doorAt(postgresPort),
+        postgresDirect: doorAt(postgresDirectPort),
         resqlite: doorAt(resqlitePort),
         baristaSql: doorAt(baristaSqlPort),
       },
@@ -216,10 +220,11 @@ function describe(
     replicas.length === 1
       ? 'One replica runs on this machine:'
       : `${replicas.length} linked replicas run on this machine:`,
-    ...replicas.map(({ id, at, metadr, postgres, resqlite, baristaSql }) => {
+    ...replicas.map(({ id, at, metadr, postgres, postgresDirect, resqlite, baristaSql }) => {
       const doors = Object.entries({
         metaDR: metadr,
         PostgreSQL: postgres,
+        direct: postgresDirect,
         ReSqlite: resqlite,
         'Barista SQL': baristaSql,
       });

@@ -25,6 +25,7 @@ import { MemberFinder } from './group-members.js';
 import { asFormerMember, rescuePlan } from './group-rescue.js';
 import { endOf, type GroupReport, groupStatusJson, groupStatusLines } from './group-status.js';
 import { singleAddress } from './option-values.js';
+import { awaitedBeforeRemoval, hasPrimary } from './postgres-members.js';
 
 type GroupTask = Extract<ClientTask, { kind: 'group' }>;
 
@@ -34,6 +35,8 @@ const ANSWER_MS = 2_000;
 const LEAD_AGAIN_MS = 2_000;
 /** Milliseconds between two looks at a member that is catching up. */
 const LOOK_MS = 50;
+/** The most milliseconds that a removal waits for PostgreSQL: for the other voters before it, and for a primary after it. */
+const POSTGRES_MS = 10_000;
 
 /** Sends a call about a group to a replica. */
 export function askGroup<Name extends GroupCallName>(
@@ -282,14 +285,38 @@ export class GroupWork {
   }
 
   async remove(replica: string): Promise<readonly string[]> {
-    const { members, group } = await this.#stateOfLeader();
+    const { members, group, postgres } = await this.#stateOfLeader();
     memberNamed(replica, members, group);
     if (!members.some((other) => other.replica !== replica && other.part === 'voter')) {
       const advice = 'Add another one first: barista group add HOST:PORT.';
       throw new BaristaError('ERR_GROUP', `replica ${replica} is the last member that has data`, { advice });
     }
+    if (postgres !== undefined) await this.#checkPostgresCopies(replica);
     await this.#change((others) => others.filter((member) => member.replica !== replica));
-    return [`replica ${replica} is no member of group ${group} any more`];
+    const isServed = postgres === undefined || hasPrimary(await this.#pollPostgres(hasPrimary));
+    return [
+      `replica ${replica} is no member of group ${group} any more`,
+      ...(isServed ? [] : ['PostgreSQL has no primary yet: see barista group status']),
+    ];
+  }
+
+  /** Throws if the removal would take a copy of the PostgreSQL database away while another voter lacks one. */
+  async #checkPostgresCopies(replica: string): Promise<void> {
+    const report = await this.#pollPostgres((polled) => awaitedBeforeRemoval(polled, replica).length === 0);
+    const awaited = awaitedBeforeRemoval(report, replica);
+    if (awaited.length === 0) return;
+    const message = `replica ${replica} has the PostgreSQL database, and these voters do not follow yet: ${awaited.join(', ')}`;
+    const advice = 'Nothing was changed. Wait until barista group status shows that they follow, or remove them first.';
+    throw new BaristaError('ERR_GROUP', message, { advice });
+  }
+
+  /** Returns the first report that satisfies `isDone`, or the last one within the time limit. */
+  async #pollPostgres(isDone: (report: GroupReport) => boolean): Promise<GroupReport> {
+    const until = Date.now() + Math.min(this.#request.timeoutMs, POSTGRES_MS);
+    for (; ; await pause()) {
+      const report = await this.report();
+      if (isDone(report) || Date.now() > until) return report;
+    }
   }
 
   /**

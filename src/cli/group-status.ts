@@ -1,6 +1,7 @@
 import { type Address, nameAddress } from '../base/address.js';
 import { isBehind, type Position } from '../consensus/entry.js';
-import { DORMANT_ADVICE, type GroupMember, type GroupStatus, type PostgresState } from '../group/calls.js';
+import { DORMANT_ADVICE, type GroupMember, type GroupStatus } from '../group/calls.js';
+import { describePostgres, postgresJson, postgresNotices } from './postgres-status.js';
 
 /** A flush that takes this many milliseconds is slow: after twice as many a leader resigns. */
 const SLOW_FLUSH_MS = 250;
@@ -82,7 +83,7 @@ export function groupStatusJson(report: GroupReport): unknown {
     members: members.map(({ replica, number, part, address, holds, behind, silentMs, trouble, copying }) => {
       const own = report.answers.get(number);
       const disk = { fault: own?.fault ?? null, flushMs: own?.flushMs ?? null };
-      const postgres = postgresOf(address.host, own?.postgres);
+      const postgres = postgresJson(address.host, own?.postgres);
       return {
         id: replica,
         number,
@@ -99,22 +100,6 @@ export function groupStatusJson(report: GroupReport): unknown {
     }),
     notices,
   };
-}
-
-function describePostgres(postgres: PostgresState | undefined): string | null {
-  if (postgres === undefined) return null;
-  if (postgres.role === 'serves') return 'PostgreSQL leads';
-  if (postgres.role !== 'follows') return 'PostgreSQL is not ready';
-  const { behind } = postgres;
-  if (behind === undefined) return 'PostgreSQL follows';
-  return `PostgreSQL follows, ${behind.bytes} bytes and ${(behind.ms / 1_000).toFixed(1)} s behind`;
-}
-
-function postgresOf(host: string, postgres: PostgresState | undefined): object {
-  if (postgres === undefined) return {};
-  const { port, role, behind } = postgres;
-  const lag = { behindBytes: behind?.bytes ?? null, behindMs: behind?.ms ?? null };
-  return { postgres: { at: nameAddress({ host, port }), role, ...lag } };
 }
 
 function summaryOf(report: GroupReport): GroupSummary {
@@ -154,6 +139,7 @@ function summaryOf(report: GroupReport): GroupSummary {
       ...noticeOfLeader(report, members, waitsFor),
       ...members.flatMap((member) => noticesOfConfiguration(report, member)),
       ...members.flatMap((member) => noticeOf(member, leader !== null)),
+      ...postgresNotices(report),
     ],
   };
 }

@@ -16,3 +16,28 @@ export function postgresPeersOf({ state, answers, elsewhere }: GroupReport): rea
     return [{ ...member, address, postgres: own.postgres, hasLeader: own.leader !== null }];
   });
 }
+
+/**
+ * Returns the voters that must have the database before `replica` may be removed. A member that is down, has no database,
+ * or is itself behind a serving primary can always be removed.
+ */
+export function awaitedBeforeRemoval(report: GroupReport, replica: string): readonly string[] {
+  const { state, answers } = report;
+  const peers = postgresPeersOf(report);
+  const removed = peers.find((peer) => peer.replica === replica)?.postgres;
+  if (removed === undefined) return [];
+  // Members of version 1 do not report `hasData`.
+  const hasData = removed.hasData ?? (removed.role !== 'prepares' || removed.position !== undefined);
+  if (!hasData || (removed.role === 'prepares' && hasPrimary(report))) return [];
+  return state.members
+    .filter((member) => member.replica !== replica && member.part === 'voter')
+    .filter(({ number }) => {
+      const own = answers.get(number);
+      return own?.id === state.id && own.number === number && (own.postgres?.role ?? 'prepares') === 'prepares';
+    })
+    .map((member) => member.replica);
+}
+
+export function hasPrimary(report: GroupReport): boolean {
+  return postgresPeersOf(report).some(({ postgres }) => postgres.role === 'serves');
+}

@@ -13,6 +13,8 @@ const POLL_MS = 100;
 /** The most milliseconds for withdrawing a switchover. */
 const WITHDRAW_MS = 5_000;
 
+const SEE_STATUS = 'See barista group status.';
+
 /** Executes `barista postgres`. Returns the lines to print. */
 export async function postgresLines(
   request: Pick<ClientRequest, 'at' | 'timeoutMs' | 'tls'>,
@@ -39,6 +41,8 @@ export async function postgresLines(
       others.map(({ replica }) => replica),
       isSure,
     );
+  } catch (thrown) {
+    throw thrown instanceof BaristaError && thrown.code === 'ERR_GROUP' ? thrown.advised(SEE_STATUS) : thrown;
   } finally {
     work.close();
   }
@@ -155,5 +159,5 @@ class Operator {
 }
 
 function refusal(message: string): BaristaError {
-  return new BaristaError('ERR_GROUP', message, { advice: 'See barista group status.' });
+  return new BaristaError('ERR_GROUP', message, { advice: SEE_STATUS });
 }

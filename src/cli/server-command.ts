@@ -50,6 +50,7 @@ interface Options extends TlsWords {
   readonly metadr?: number;
   readonly postgres?: true;
   readonly postgresPort?: number;
+  readonly postgresDirectPort?: number;
   readonly postgresBin?: string;
   readonly postgresTlsCert?: string;
   readonly postgresTlsKey?: string;
@@ -145,6 +146,11 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
         "answer PostgreSQL's clients on this port, whichever member leads; 0, the default of --postgres, picks a free one",
         portOrAny,
       )
+      .option(
+        '--postgres-direct-port <port>',
+        "also let this member's PostgreSQL serve clients itself on this port: faster, with fewer guarantees; 0 picks a free one",
+        portOrAny,
+      )
       .option('--postgres-bin <dir>', "the folder of PostgreSQL's programs, if it is not found by itself")
       .option(
         '--postgres-tls-cert <file>',
@@ -174,7 +180,7 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
       )
       .option(
         '--metrics-port <port>',
-        'answer /metrics for Prometheus, /health and /ready over HTTP on this port; 0 picks a free one',
+        'answer /metrics for Prometheus, /health, /ready, /primary and /replica over HTTP on this port; 0 picks a free one',
         portOrAny,
       )
       .option('--metrics-host <host>', 'the address for --metrics-port to listen on', '127.0.0.1')
@@ -251,9 +257,20 @@ function baristaSqlOf(options: Options): ServerOptions['baristaSql'] {
 
 /** Returns how PostgreSQL is to run; undefined if it is not. */
 function postgresOf(options: Options): ServerOptions['postgres'] {
-  const { postgres, postgresPort, postgresBin, group } = options;
+  const { postgres, postgresPort, postgresDirectPort: directPort, postgresBin, group } = options;
   const tls = postgresCertificateOf(options.postgresTlsCert, options.postgresTlsKey);
-  if ([postgres, postgresPort, postgresBin, tls].every((it) => it === undefined)) return undefined;
+  if ([postgres, postgresPort, directPort, postgresBin, tls].every((option) => option === undefined)) return undefined;
   checkPostgres(group !== undefined);
-  return { port: postgresPort ?? 0, programs: postgresBin ?? null, tls };
+  // PostgreSQL binds its port last, when the replica has already announced that it listens.
+  const others = [postgresPort, options.resqlite, options.baristaSql, options.baristaSqlJson];
+  if (directPort !== undefined && directPort !== 0 && others.includes(directPort)) {
+    const advice = 'Give --postgres-direct-port a port of its own.';
+    throw new BaristaError('ERR_OPTION', `port ${directPort} is named twice`, { advice });
+  }
+  return {
+    port: postgresPort ?? 0,
+    programs: postgresBin ?? null,
+    tls,
+    ...(directPort === undefined ? {} : { directPort }),
+  };
 }

@@ -32,7 +32,7 @@ export class PostgresControl {
   /** Resolves when the record has changed, or when the server has stopped for its restart. */
   async execute(command: PostgresCommand): Promise<void> {
     const view = this.#group.view();
-    if (view === null) throw refusal('this replica is no member that runs PostgreSQL', 'Ask another member.');
+    if (view === null) throw refusal('this replica is no member that runs PostgreSQL');
     const states = command.action === 'withdraw' ? new Map() : await this.#states(view);
     checkPostgresVersions([...states].map(([number, state]) => [this.#nameOf(number), state]));
     if (command.action === 'restart') return this.#restartHere(command.member, view);
@@ -44,11 +44,11 @@ export class PostgresControl {
       if (await promised<boolean>((done) => this.#group.write(record, next, done)))
         return this.#log.info({ ...command }, `PostgreSQL: an operator has requested: ${command.action}`);
     }
-    throw refusal('the state of PostgreSQL keeps changing', 'Try again.');
+    throw refusal('the state of PostgreSQL keeps changing: try again');
   }
 
   #restartHere(member: number, { self }: GroupView): Promise<void> {
-    if (member !== self) throw refusal(`this replica is not member ${member}`, 'Send the request to that member.');
+    if (member !== self) throw refusal(`this replica is not member ${member}`);
     this.#log.info({}, 'PostgreSQL: an operator has requested: restart');
     this.#restart ??= promised<void>((done) => this.#agent.restart(done)).finally(() => {
       this.#restart = null;
@@ -78,7 +78,7 @@ export class PostgresControl {
   }
 
   #switchOver(member: number, record: PrimaryRecord, view: GroupView, states: States): PrimaryRecord | null {
-    if (record.isPaused === true) throw refusal('failover is paused', 'Run barista postgres resume first.');
+    if (record.isPaused === true) throw refusal('failover is paused: run barista postgres resume first');
     if (record.primary === member) return null;
     const { role, epoch } = states.get(member) ?? {};
     const isVoter = view.voters.includes(member) && record.voters.includes(member);
@@ -126,6 +126,6 @@ function emptyRecord({ voters, members }: GroupView): PrimaryRecord {
   };
 }
 
-function refusal(message: string, advice = 'See barista group status.'): BaristaError {
-  return new BaristaError('ERR_GROUP', message, { advice });
+function refusal(message: string): BaristaError {
+  return new BaristaError('ERR_GROUP', message, { advice: 'See barista group status.' });
 }

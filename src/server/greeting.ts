@@ -17,9 +17,14 @@ export function greeting(
     metricsAt,
     metadrAt,
     postgresAt,
+    postgresDirectAt,
     resqliteAt,
     baristaSql,
-  }: { readonly [Name in 'metricsAt' | 'metadrAt' | 'postgresAt' | 'resqliteAt']?: Address | undefined } & {
+  }: {
+    readonly [Name in 'metricsAt' | 'metadrAt' | 'postgresAt' | 'postgresDirectAt' | 'resqliteAt']?:
+      | Address
+      | undefined;
+  } & {
     readonly baristaSql?: BaristaSqlPorts | undefined;
   } = {},
 ): string {
@@ -38,6 +43,7 @@ export function greeting(
     ...(metricsAt === undefined ? [] : [`It tells how it is at http://${nameAddress(metricsAt)}/metrics.`]),
     ...(metadrAt === undefined ? [] : [`It answers metaDR's clients at ${nameAddress(metadrAt)}.`]),
     ...(postgresAt === undefined ? [] : [`It answers PostgreSQL's clients at ${nameAddress(postgresAt)}.`]),
+    ...(postgresDirectAt === undefined ? [] : [`Its own PostgreSQL listens on ${nameAddress(postgresDirectAt)}.`]),
     ...(resqliteAt === undefined ? [] : [`It answers ReSqlite's clients at ${nameAddress(resqliteAt)}.`]),
     ...[baristaSql?.binary, baristaSql?.json].flatMap((port) =>
       port == null ? [] : [`It answers clients of Barista SQL at ${nameAddress({ host: listening.host, port })}.`],

@@ -85,10 +85,12 @@ export async function startServer(options: ServerOptions): Promise<void> {
     const { listener, metadr, postgres, resqlite, baristaSql } = await run(options, isRead, log, watching);
     const { address, isLocal } = listener;
     const isOpen = options.tls === null && !isLocal;
+    const postgresDirectPort = postgres?.state()?.directPort;
     const others = {
       ...(watching === null ? {} : { metricsPort: watching.address.port }),
       ...(metadr === null ? {} : { metadrPort: metadr.address.port }),
       ...(postgres === null ? {} : { postgresPort: postgres.address.port }),
+      ...(postgresDirectPort === undefined ? {} : { postgresDirectPort }),
       ...(resqlite === null ? {} : { resqlitePort: resqlite.address.port }),
       ...(baristaSql?.ports.binary == null ? {} : { baristaSqlPort: baristaSql.ports.binary }),
       ...(baristaSql?.ports.json == null ? {} : { baristaSqlJsonPort: baristaSql.ports.json }),
@@ -99,6 +101,8 @@ export async function startServer(options: ServerOptions): Promise<void> {
           metricsAt: watching?.address,
           metadrAt: metadr?.address,
           postgresAt: postgres?.address,
+          postgresDirectAt:
+            postgresDirectPort === undefined ? undefined : { host: address.host, port: postgresDirectPort },
           resqliteAt: resqlite?.address,
           baristaSql: baristaSql?.ports,
         }),

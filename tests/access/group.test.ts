@@ -20,6 +20,8 @@ test.each([
   ['a user without it there', 'agree', change('/other'), user('ann'), false],
   ['a user who is no admin', 'changeMembers', [], user('ann'), false],
   ['a user who is no admin', 'found', {}, user('ann'), false],
+  ['a user who is no admin', 'controlPostgres', { action: 'pause' }, user('ann'), false],
+  ['another member', 'controlPostgres', { action: 'adopt', member: 1 }, replica('till'), false],
   ['a user who takes the part of a member', 'tell', {}, user('ann'), false],
   ['a user without rights', 'readNode', { path: '/' }, user('ben'), false],
   ['nobody', 'groupState', undefined, { kind: 'nobody' }, false],

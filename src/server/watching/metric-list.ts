@@ -1,7 +1,7 @@
 import type { ErrorCode } from '../../base/errors.js';
 import type { Status } from '../../bayou/admin-messages.js';
 import type { Observation, PeerObservation } from '../../driver/observation.js';
-import type { GroupStatus, MemberProgress } from '../../group/calls.js';
+import type { GroupStatus, MemberProgress, PostgresState } from '../../group/calls.js';
 import type { Load } from '../../rpc/server-connection.js';
 import type { DiskUse } from './disk.js';
 import { BOUNDS_SECONDS, type Meter, type Work } from './meter.js';
@@ -33,6 +33,8 @@ export interface MetricKind {
   readonly help: string;
   readonly read: (readings: Readings) => Iterable<Sample>;
 }
+
+const POSTGRES_ROLES: readonly PostgresState['role'][] = ['serves', 'leads', 'follows', 'prepares'];
 
 /**
  * Every metric of a replica. Labels are methods, error codes and replicas, of which there are few. None has a key or a
@@ -137,6 +139,25 @@ export const METRICS: readonly MetricKind[] = [
   groupGauge('barista_group_member_silent_seconds', 'At the leader: since it heard the member', (group) =>
     ofMembers(group, ({ silentMs }) => inSeconds(silentMs ?? null)),
   ),
+
+  postgresGauge('barista_postgres_role', '1 for the role that its PostgreSQL has, 0 for the others', (postgres) =>
+    POSTGRES_ROLES.map((role) => [Number(role === postgres.role), { role }]),
+  ),
+  postgresGauge('barista_postgres_lag_bytes', 'At a standby: WAL that it has yet to replay', ({ behind }) =>
+    behind === undefined ? [] : [[behind.bytes]],
+  ),
+  postgresGauge('barista_postgres_lag_seconds', 'At a standby: how far its replay is behind', ({ behind }) =>
+    seconds(behind?.ms ?? null),
+  ),
+  postgresGauge('barista_postgres_paused', '1 while automatic failover is paused', ({ isPaused }) => [
+    [Number(isPaused === true)],
+  ]),
+  postgresGauge('barista_postgres_pending_restart', 'Settings that take effect at the next restart', (postgres) => [
+    [postgres.pendingRestart?.length ?? 0],
+  ]),
+  postgresGauge('barista_postgres_problem', '1 if its PostgreSQL needs an operator', ({ problem }) => [
+    [Number(problem !== undefined)],
+  ]),
 ];
 
 function gauge(name: string, help: string, read: MetricKind['read']): MetricKind {
@@ -170,6 +191,11 @@ function groupGauge(name: string, help: string, read: (group: GroupStatus) => re
   return gauge(name, help, ({ group }) =>
     group === null ? [] : read(group).map(([value, labels]) => [value, { group: group.group, ...labels }]),
   );
+}
+
+/** Returns a metric for members that run PostgreSQL. */
+function postgresGauge(name: string, help: string, read: (postgres: PostgresState) => readonly Sample[]): MetricKind {
+  return groupGauge(name, help, ({ postgres }) => (postgres === undefined ? [] : read(postgres)));
 }
 
 function ofMembers({ members, progress }: GroupStatus, read: (member: MemberProgress) => number | null): Sample[] {

@@ -4,7 +4,7 @@ import { BaristaError, messageOf } from '../../base/errors.js';
 import { systemCodeOf } from '../../base/file-error.js';
 import type { Log } from '../../base/log.js';
 import { promised } from '../../base/outcome.js';
-import type { GroupStatus } from '../../group/calls.js';
+import type { GroupStatus, PostgresState } from '../../group/calls.js';
 import type { RunningReplica } from '../replica.js';
 import { steadyMs } from '../system.js';
 import { version } from '../version.js';
@@ -33,8 +33,8 @@ interface Page {
 }
 
 /**
- * Tells programs over HTTP how a replica is: `/metrics` in the format of Prometheus, `/health` if the process lives, and
- * `/ready` if the replica serves clients well.
+ * Tells programs over HTTP how a replica is: `/metrics` in the format of Prometheus, `/health` if the process lives,
+ * `/ready` if the replica serves clients well, and `/primary` and `/replica` if its PostgreSQL has that role.
  */
 export class Watching {
   readonly meter = new Meter(steadyMs, (run) => process.nextTick(run));
@@ -45,6 +45,8 @@ export class Watching {
     '/metrics': () => this.#metrics(),
     '/health': () => ({ status: 200, text: 'the process lives\n' }),
     '/ready': () => this.#ready(),
+    '/primary': () => this.#postgres('serves'),
+    '/replica': () => this.#postgres('follows'),
   };
   #replica: RunningReplica | null = null;
 
@@ -110,6 +112,14 @@ export class Watching {
     const readings = await this.#read();
     const why = readings === null ? 'it has yet to start' : readings.unready;
     return why === null ? { status: 200, text: 'ready\n' } : { status: 503, text: `not ready: ${why}\n` };
+  }
+
+  #postgres(wanted: PostgresState['role']): Page {
+    const role = this.#replica?.postgres?.state()?.role;
+    return {
+      status: role === wanted ? 200 : 503,
+      text: role === undefined ? 'no PostgreSQL runs here\n' : `${role}\n`,
+    };
   }
 
   async #read(): Promise<Readings | null> {

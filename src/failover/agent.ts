@@ -185,7 +185,9 @@ export class Agent {
     // A request to the group has waited already, and is due again as soon as there is a quorum.
     const pauseMs = error.code === 'ERR_NO_MAJORITY' ? 0 : Math.min(RETRY_MS * 2 ** (count - 1), RETRY_MS_MAX);
     this.#failure = { error, count, until: this.#parts.clock.now() + pauseMs };
-    if (last?.error.message !== error.message && !this.#isStopped) this.#log.warn({}, `PostgreSQL: ${error.message}`);
+    // The group reports a lost quorum itself.
+    if (error.code === 'ERR_NO_MAJORITY' || last?.error.message === error.message || this.#isStopped) return;
+    this.#log.warn({}, `PostgreSQL: ${error.message}`);
   }
 
   /** Reads the record. A new epoch cuts all ties to the former primary before anything else happens. */

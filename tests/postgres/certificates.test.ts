@@ -3,6 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { connect } from 'node:tls';
 import { execa } from 'execa';
 import pg from 'pg';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
@@ -22,6 +23,7 @@ function barista(...words) {
 beforeAll(async () => {
   if (MISSING !== null) return;
   await barista('certs', 'init', certs, '--users', 'ann,ben');
+  await barista('certs', 'add', certs, 'replica', 'till');
   const words = ['cluster', '3', '--group', '--postgres', '--tls-cert', certs, '--json'];
   cluster = execa(process.execPath, [CLI, ...words], { reject: false });
   const [line] = await once(createInterface({ input: cluster.stdout }), 'line');
@@ -38,14 +40,21 @@ beforeEach(({ skip }) => {
   if (MISSING !== null) skip(MISSING);
 });
 
-/** Carries out one statement at a replica, with a certificate of this name. */
-async function run(replica, certificate, user, text) {
+function tlsOf(certificate) {
   const [ca, cert, key] = ['ca.crt', `${certificate}.crt`, `${certificate}.key`].map((name) =>
     readFileSync(join(certs, name)),
   );
-  const ssl = { ca, cert, key, checkServerIdentity: () => undefined };
-  const client = new pg.Client({ ...singleAddress(replica.postgres), user, database: 'postgres', ssl });
-  client.on('error', () => undefined);
+  return { ca, cert, key, checkServerIdentity: () => undefined };
+}
+
+function clientOf(replica, certificate, user) {
+  const options = { ...singleAddress(replica.postgres), user, database: 'postgres', ssl: tlsOf(certificate) };
+  return new pg.Client(options).on('error', () => undefined);
+}
+
+/** Executes one statement at a replica, with a certificate of this name. */
+async function run(replica, certificate, user, text) {
+  const client = clientOf(replica, certificate, user);
   try {
     await client.connect();
     return (await client.query({ text, rowMode: 'array' })).rows;
@@ -77,4 +86,29 @@ test('others are refused, and hear what to do', async () => {
     message: 'user ben has no rights here',
     hint: expect.stringContaining('barista user add ben --read'),
   });
+});
+
+test('a handshake without SSLRequest negotiates the protocol that libpq requires', async () => {
+  const socket = connect({
+    ...singleAddress(replicas[0].postgres),
+    ...tlsOf('user-ann'),
+    ALPNProtocols: ['postgresql'],
+  });
+  await once(socket, 'secureConnect');
+  expect(socket.alpnProtocol).toBe('postgresql');
+  socket.destroy();
+});
+
+test.for([
+  ['a user is removed', 'user-ann', 'ann', ['user', 'remove', 'ann']],
+  ['a replica is revoked', 'replica-till', 'postgres', ['limit', 'till', '--revoke']],
+])('sessions end, and new ones are refused, when %s', async ([, certificate, role, command]) => {
+  const clients = replicas.map((replica) => clientOf(replica, certificate, role));
+  await Promise.all(clients.map((client) => client.connect()));
+  const ended = Promise.all(clients.map((client) => new Promise((resolve) => client.once('end', resolve))));
+  await barista(...command, '--authority', certs, '--at', replicas[0].at);
+  await ended;
+  for (const replica of replicas) {
+    await expect(run(replica, certificate, role, 'select 1')).rejects.toMatchObject({ code: '28000' });
+  }
 });

@@ -7,6 +7,9 @@ import pg from 'pg';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { promised } from '../../src/base/outcome.js';
 import { singleAddress } from '../../src/cli/option-values.js';
+import { connect as connectClient } from '../../src/client/library.js';
+import { RECORD_KEY } from '../../src/failover/record.js';
+import { writeMemberRequest } from '../../src/postgres/messages.js';
 import { ReplicaConnection } from '../../src/rpc/client.js';
 import { CLI } from '../barista.js';
 import { isLong } from '../length.js';
@@ -133,6 +136,36 @@ test('bad input gets an answer, and the role of Barista itself is nobody else’
   const stranger = createConnection(port, host);
   stranger.write('GET / HTTP/1.1\r\n\r\n');
   expect(await text(stranger)).toContain('this is not the protocol of PostgreSQL');
+});
+
+test('a request in the name of a member is refused without the secret', async () => {
+  for (const door of doors) {
+    const { host, port } = singleAddress(door);
+    for (const extra of [{}, { member: 1, nonce: 'guessed' }]) {
+      const socket = createConnection(port, host).on('error', () => undefined);
+      socket.write(Buffer.concat([writeMemberRequest({ wants: 'wal', epoch: 1, ...extra }), Buffer.alloc(32)]));
+      expect(await text(socket)).toMatch(/N$/);
+    }
+  }
+});
+
+test('clients can neither see nor change the primary record', async () => {
+  const client = await connectClient({ endpoints: replicas.map(({ at }) => at) });
+  const { keys } = client.group;
+  await keys.put('own', 'value');
+  expect(await keys.list('')).toEqual(['own']);
+  await expect(keys.delete(RECORD_KEY)).rejects.toMatchObject({ code: 'ERR_INVALID_KEY' });
+  await expect(keys.put(RECORD_KEY, '{}')).rejects.toMatchObject({ code: 'ERR_INVALID_KEY' });
+  await client.close();
+});
+
+test('a connection that reads at its member cannot make itself writable', async () => {
+  for (const door of doors) {
+    const attempt = run(door, "begin read write; insert into orders (what) values ('hidden'); commit", {
+      options: '-c barista.read=here',
+    });
+    await expect(attempt).rejects.toMatchObject({ code: expect.stringMatching(/^(25006|0A000)$/) });
+  }
 });
 
 test('the rows survive the replica that leads, and its clients hear of it', async () => {

@@ -12,8 +12,9 @@ const SAID_MAX = 200;
 
 /** Real replicas of a group, each with a PostgreSQL beside it. */
 export class Members extends Servers {
-  constructor(ids) {
-    super('postgres', ids, ['--postgres', '--log-level', 'debug']);
+  /** `words` are further options of each server. */
+  constructor(ids, words = []) {
+    super('postgres', ids, ['--postgres', '--log-level', 'debug', ...words]);
     /** The last lines of all members' logs. */
     this.said = [];
     this.links = Links.areThere ? new Links() : null;

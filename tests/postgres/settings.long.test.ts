@@ -45,7 +45,7 @@ test('a setting by `alter system` holds at every member, and outlasts the primar
 
 test('a primary that was stopped follows again without a copy of the database', async () => {
   await stopAndStart(await members.primary());
-  expect(members.said.join('\n')).not.toContain('taken back');
+  expect(members.said.join('\n')).not.toContain('rewinding');
   expect(members.said.join('\n')).not.toContain('copied');
 });
 
@@ -65,18 +65,26 @@ test('members follow a primary that has more connections than they were started 
   expect(await showEverywhere('max_connections')).toEqual(['150', '150', '150']);
 });
 
-test('a member whose PostgreSQL fails with a setting comes back once that is mended', async () => {
+test('restarts of one member after the other lower max_connections', async () => {
+  await members.query('a', 'alter system set max_connections = 50');
+  await expect.poll(() => members.ids.every((id) => settingsOf(id).includes("max_connections = '50'"))).toBe(true);
+  for (const id of [...members.ids, ...members.ids]) await stopAndStart(id);
+  expect(await members.query('a', 'show max_connections')).toEqual([['50']]);
+});
+
+test('a member whose PostgreSQL fails with a setting keeps its data, and returns once that is corrected', async () => {
   const primary = await members.primary();
   const id = members.ids.find((one) => one !== primary);
   await members.query(primary, "alter system set shared_preload_libraries = 'no_such_library'");
   members.running.get(id).child.kill('SIGTERM');
   await members.restart(id);
-  // A copy of the database does not help.
   const said = () => members.said.join('\n');
   await expect.poll(said, { timeout: 60_000 }).toMatch(ENDED);
-  await expect.poll(said, { timeout: 60_000 }).toContain('this member has copied the database');
+  const state = () => members.ask(members.connections[members.ids.indexOf(id)], 'groupState').catch(() => null);
+  await expect.poll(async () => (await state())?.postgres.problem, { timeout: 60_000 }).toContain('no_such_library');
   await members.query(primary, 'alter system reset shared_preload_libraries');
   await members.untilAllServe();
+  expect(said()).not.toContain('copied');
 });
 
 test('a setting with which PostgreSQL starts nowhere is mended in the files of two members', async () => {
@@ -113,7 +121,7 @@ test('a member keeps its own settings when it copies the database', async () => 
   members.kill(id);
   await members.running.get(id).child;
   appendFileSync(fileOf(id, 'postgresql.conf'), "work_mem = '5MB'\nmaintenance_work_mem = '11MB'\n");
-  // Data that does not count is copied anew.
+  // Data whose rewind was interrupted is replaced by a copy.
   writeFileSync(join(members.folder, id, 'postgres/standing.json'), '{"followed":0,"counts":false}');
   await members.restart(id);
   await members.untilAllServe();

@@ -1,4 +1,4 @@
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { OWN_ROLE } from './control-connection.js';
 import type { Workspace } from './workspace.js';
@@ -42,6 +42,8 @@ export interface Pinned {
 
 /** The configuration files of a member's PostgreSQL. */
 export class Configuration {
+  /** When the user saved access rules that take effect at the next reload, in milliseconds since 1970; null if none wait. */
+  rulesSavedAt: number | null = null;
   readonly #workspace: Workspace;
   readonly #isSecure: boolean;
 
@@ -94,11 +96,16 @@ export class Configuration {
       ...(this.#isSecure ? ['hostnossl all,replication all all reject'] : []),
       ...(admitsStandbys ? [`host replication ${OWN_ROLE} all scram-sha-256`] : []),
       `host all,replication ${admitsClients ? OWN_ROLE : 'all'} all reject`,
-      this.#isSecure ? own.replaceAll(TRUSTED_HOST, '') : own,
-    ];
+      '',
+    ].join('\n');
+    const haveRulesChanged = !this.#read(RULES_FILE).startsWith(rules);
+    if (this.#change(RULES_FILE, rules + (this.#isSecure ? own.replaceAll(TRUSTED_HOST, '') : own))) {
+      const saved = statSync(join(this.#workspace.data, 'pg_hba.conf'), { throwIfNoEntry: false });
+      this.rulesSavedAt = haveRulesChanged ? null : (saved?.ctimeMs ?? null);
+    }
     const changes = [
+      haveRulesChanged,
       this.#change(PINNED_FILE, settings),
-      this.#change(RULES_FILE, rules.join('\n')),
       this.#change(SYSTEM_FILE, this.systemSettings, true),
     ];
     return changes.includes(true);

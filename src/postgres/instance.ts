@@ -81,6 +81,7 @@ export class Instance {
     try {
       const row = await this.row(sql);
       this.hasOpened = true;
+      await this.#repeatEarlyReload();
       if (performance.now() < this.#checkedAt + HEALTH_MS) return row;
       this.#checkedAt = performance.now();
       await this.postmaster.probe();
@@ -92,6 +93,16 @@ export class Instance {
       if (thrown instanceof QueryError && (this.hasExited || NOT_OPEN.includes(thrown.state))) return null;
       throw thrown;
     }
+  }
+
+  /** A user who has saved access rules may have reloaded before they were copied into the file that the server reads. */
+  async #repeatEarlyReload(): Promise<void> {
+    const savedAt = this.#configuration.rulesSavedAt;
+    if (savedAt === null) return;
+    const [loadedAt] = await this.row('select extract(epoch from pg_conf_load_time())::float8 * 1000');
+    if (Number(loadedAt) < savedAt || this.#configuration.rulesSavedAt !== savedAt) return;
+    this.#configuration.rulesSavedAt = null;
+    this.postmaster.reload();
   }
 
   async untilOpen(): Promise<void> {

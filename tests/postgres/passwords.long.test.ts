@@ -35,6 +35,8 @@ beforeAll(async () => {
   await members.query('a', "alter role postgres password 'beans'", { ssl: ssl() });
   for (const id of members.ids) {
     writeFileSync(join(members.folder, id, 'postgres/data/pg_hba.conf'), 'local all all scram-sha-256\n');
+    // The rules take effect at a reload, and not before.
+    await members.query(id, 'select pg_reload_conf()', { ssl: ssl(), options: '-c barista.read=here' });
   }
 });
 

@@ -101,7 +101,7 @@ test('a handshake without SSLRequest negotiates the protocol that libpq requires
 
 test.for([
   ['a user is removed', 'user-ann', 'ann', ['user', 'remove', 'ann']],
-  ['a replica is revoked', 'replica-till', 'postgres', ['limit', 'till', '--revoke']],
+  ['a replica is limited', 'replica-till', 'postgres', ['limit', 'till', '--to', 'till/']],
 ])('sessions end, and new ones are refused, when %s', async ([, certificate, role, command]) => {
   const clients = replicas.map((replica) => clientOf(replica, certificate, role));
   await Promise.all(clients.map((client) => client.connect()));
@@ -111,4 +111,9 @@ test.for([
   for (const replica of replicas) {
     await expect(run(replica, certificate, role, 'select 1')).rejects.toMatchObject({ code: '28000' });
   }
+});
+
+test('a revoked replica is refused', async () => {
+  await barista('limit', 'till', '--revoke', '--authority', certs, '--at', replicas[0].at);
+  await expect(run(replicas[0], 'replica-till', 'postgres', 'select 1')).rejects.toMatchObject({ code: '28000' });
 });

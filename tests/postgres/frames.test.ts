@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect, test } from 'vitest';
-import { readByte } from '../../src/postgres/first-message.js';
+import { readBytes } from '../../src/postgres/first-message.js';
 import { Frames } from '../../src/postgres/frames.js';
 import { readFirst, writeError, writeMemberRequest, writeStartup } from '../../src/postgres/messages.js';
 
@@ -53,16 +53,18 @@ test('the first message of a client is read and written', () => {
   expect(readFirst(bytes.subarray(0, 20))).toBe(null);
   const request = { wants: 'wal', epoch: 3 };
   expect(readFirst(writeMemberRequest(request)).first).toEqual({ kind: 'member', request });
-  expect(readFirst(Buffer.from([0x16, 3, 1])).first).toEqual({ kind: 'handshake' });
+  const hello = Buffer.from('\x16\x03\x01\x00\x0b\npostgresql', 'latin1');
+  expect(readFirst(hello.subarray(0, -1))).toBe(null);
+  expect(readFirst(hello).first).toEqual({ kind: 'handshake', isClient: true });
 });
 
 test('one byte is read, and the rest stays', async () => {
   const server = createServer((socket) => socket.end('Yes')).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const socket = connect(server.address().port, '127.0.0.1');
-  expect(await readByte(socket)).toBe('Y'.charCodeAt(0));
+  expect(await readBytes(socket, 1)).toEqual(Buffer.from('Y'));
   expect(await text(socket)).toBe('es');
-  expect(await readByte(socket)).toBe(null);
+  expect(await readBytes(socket, 1)).toBe(null);
   server.close();
 });
 

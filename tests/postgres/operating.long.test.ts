@@ -202,9 +202,11 @@ test('the host rules of pg_hba.conf apply on the direct port, and not at the pro
   await expect.poll(attempt, SOON).toBe('admitted');
   expect(await attempt({ user: 'barista' })).toBe('28000');
   writeFileSync(path, `host all postgres all reject\n${rules}`);
+  await members.query(primary, 'select pg_reload_conf()');
   await expect.poll(attempt, SOON).toBe('28000');
   expect(await members.query(primary, 'select 1')).toEqual([[1]]);
   writeFileSync(path, rules);
+  await members.query(primary, 'select pg_reload_conf()');
   await expect.poll(attempt, SOON).toBe('admitted');
 });
 

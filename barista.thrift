@@ -1264,7 +1264,7 @@ struct BundleSignature {
 /** A chunk of a named section of a backup (docs/formats/backup.md). */
 struct SectionChunk {
   1: required string name
-  /** The size of the whole section in bytes. */
+  /** The size of the whole section in bytes. A streamed section has 0 until its last chunk. */
   2: required i64 length
   3: required i64 offset
   4: required binary bytes
@@ -1832,6 +1832,8 @@ struct BackupRequest {
   /** The copy that the first request has begun; 0 to begin one. */
   2: required i64 copy
   3: required i64 offset
+  /** True for the base backup of PostgreSQL instead: a tar archive, whose `length` is 0 until the last chunk. */
+  4: optional bool isPostgres
 }
 
 struct BackupChunk {
@@ -1841,8 +1843,10 @@ struct BackupChunk {
   /** The size of the whole copy in bytes; 0 for a database that does not exist. */
   3: required i64 length
   4: required binary bytes
-  /** For the snapshot: true if a quorum confirmed that it includes every acknowledged write. */
+  /** For the snapshot and PostgreSQL: true if a quorum confirmed that it includes every acknowledged write. */
   5: optional bool isConfirmed
+  /** Why PostgreSQL cannot be backed up. The chunk is then empty. */
+  6: optional string omission
 }
 
 service Group {

@@ -87,7 +87,7 @@ export interface BundlePart<Op> {
 /** A chunk of a named section. Sections hold the data of a backup that is not in the store. */
 export interface SectionChunk {
   readonly name: string;
-  /** The size of the whole section. */
+  /** The size of the whole section. A streamed section has 0 until its last chunk. */
   readonly length: number;
   /** 0 starts the section, and discards an unfinished one of the same name. */
   readonly offset: number;

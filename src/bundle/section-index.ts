@@ -37,16 +37,17 @@ export class SectionIndex {
     if (this.#complete.size === SECTIONS_MAX) return `it has more than ${SECTIONS_MAX} sections`;
     const open = offset === 0 ? { name, length, first: place, received: 0 } : this.#open;
     const received = offset + bytes.length;
-    if (
-      open?.received !== offset ||
-      open.length !== length ||
-      received > length ||
-      (received === offset && length > 0)
-    ) {
+    // A streamed section has the length 0 until its last chunk, which may be empty.
+    const isLast = received === length;
+    const isValid =
+      open?.length === 0
+        ? isLast || (length === 0 && received > offset)
+        : open?.length === length && received <= length && received > offset;
+    if (open?.received !== offset || !isValid) {
       return `a chunk of section ${printable(name)} does not continue the one before`;
     }
-    this.#open = received < length ? { ...open, received } : null;
-    if (received === length) this.#complete.set(name, { name, length, first: open.first });
+    this.#open = isLast ? null : { ...open, received };
+    if (isLast) this.#complete.set(name, { name, length, first: open.first });
     return null;
   }
 }

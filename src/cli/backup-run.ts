@@ -3,7 +3,7 @@ import { printable } from '../base/printable.js';
 import { removeUnfinished } from '../bundle/file.js';
 import type { ReplicaConnection } from '../rpc/client.js';
 import { backUp } from '../server/backup/back-up.js';
-import { type BackupContents, verifyBackup } from '../server/backup/contents.js';
+import { type BackupContents, type GroupContents, verifyBackup } from '../server/backup/contents.js';
 import { removeUnfinishedRestore, restoreData } from '../server/backup/restore.js';
 import type { TlsOptions } from '../tls/credentials.js';
 import { readingOf, signedLines, writingOf } from './bundle-run.js';
@@ -15,6 +15,8 @@ import { TerminalLine } from './terminal-line.js';
 
 type Task<Kind> = Extract<ClientTask, { kind: Kind }>;
 type OnProgress = (done: number, total: number, what: string) => void;
+
+const POSTGRES_OMITTED = 'omitted PostgreSQL';
 
 /** Backs up a replica. Returns the lines to print. */
 export async function backupLines(
@@ -33,7 +35,7 @@ export async function backupLines(
     `from ${contents.from}`,
     `entries ${contents.entries}`,
     `bytes ${bytes}`,
-    ...contentLines(contents),
+    ...contentLines(contents).filter((line) => line !== POSTGRES_OMITTED),
     ...(omission === null ? [] : [printable(`omitted ${omission}`)]),
     ...removed.map((old) => `removed ${old}`),
   ];
@@ -68,7 +70,9 @@ export async function restoreLines(
   warnIfUnconfirmed(contents);
   const lines = [`replica ${origin}`, `cluster ${cluster}`, `entries ${entries}`, ...contentLines(contents)];
   if (group === null) return lines;
-  const flags = printable(`--group ${group.name}${group.databases.size > 0 ? ' --sql' : ''}`);
+  const postgres = baseBackupOf(group);
+  const postgresFlag = postgres === null ? '' : ` --postgres (PostgreSQL ${postgres.version})`;
+  const flags = printable(`--group ${group.name}${group.databases.size > 0 ? ' --sql' : ''}${postgresFlag}`);
   return [...lines, `next start the replicas with ${flags}, then run: barista group found --at HOST:PORT,HOST:PORT`];
 }
 
@@ -81,15 +85,28 @@ function contentLines({ principals, group, signer }: BackupContents): readonly s
           `tree-nodes ${group.nodes}`,
           `group-keys ${group.keys}`,
           ...[...group.databases].map(([name, bytes]) => `database ${name} ${bytes}`),
-          ...(group.hasPostgres ? ['omitted PostgreSQL, which pg_dumpall backs up'] : []),
+          ...postgresLines(group),
         ];
   return [`permissions ${principals}`, ...groupLines, ...signedLines(signer)];
 }
 
+function postgresLines({ postgres }: GroupContents): readonly string[] {
+  if (postgres === null) return [];
+  return [postgres === 'omitted' ? POSTGRES_OMITTED : `postgres ${postgres.version} ${postgres.bytes}`];
+}
+
+function baseBackupOf({ postgres }: GroupContents): Exclude<GroupContents['postgres'], 'omitted'> {
+  return postgres === 'omitted' ? null : postgres;
+}
+
 function warnIfUnconfirmed({ group }: BackupContents): void {
-  if (group?.isConfirmed !== false) return;
-  const warning = `group ${group.name} had no quorum when it was backed up, so the backup may lack acknowledged writes`;
-  tell(printable(`warning: ${warning}`));
+  if (group === null) return;
+  if (!group.isConfirmed) {
+    const warning = `group ${group.name} had no quorum when it was backed up, so the backup may lack acknowledged writes`;
+    tell(printable(`warning: ${warning}`));
+  }
+  if (baseBackupOf(group)?.isConfirmed === false)
+    tell('warning: PostgreSQL had no primary when it was backed up, so the backup may lack acknowledged commits');
 }
 
 /** Shows the progress of `work` in a terminal. If a signal stops the process, `undo` runs first. */

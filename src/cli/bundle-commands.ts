@@ -98,7 +98,7 @@ function addBackup(program: Command, run: Run): void {
   const backup = addCommand(program, 'backup', 'one', TIMEOUT)
     .summary('back up a replica and its group, or verify a backup')
     .description(
-      "Writes the store, the permissions, and the group's tree, keys and SQL databases to one file, while the replica serves.",
+      "Writes the store, the permissions, and the group's tree, keys, SQL databases and PostgreSQL to one file, while the replica serves.",
     )
     .argument('<FILE|DIR>', 'the file; or a folder, where the backup gets a name with the replica and the time')
     .addOption(

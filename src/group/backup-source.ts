@@ -20,20 +20,34 @@ interface Snapshot {
   cancel: Cancel;
 }
 
+/** Serves the base backups of the PostgreSQL beside a member. */
+export interface PostgresBackupSource {
+  read(request: BackupRequest, done: Done<BackupChunk>): void;
+}
+
 /** Serves the data of a member to `barista backup`, in chunks: the snapshot of its state machine, and its databases. */
 export class BackupSource {
   readonly #timers: Timers;
   readonly #databases: GroupDatabases | undefined;
+  readonly #postgres: () => PostgresBackupSource | null;
   readonly #snapshots = new Map<number, Snapshot>();
   #preparing = 0;
   #numbers = 0;
 
-  constructor(timers: Timers, databases: GroupDatabases | undefined) {
+  constructor(timers: Timers, databases: GroupDatabases | undefined, postgres: () => PostgresBackupSource | null) {
     this.#timers = timers;
+    this.#postgres = postgres;
     this.#databases = databases;
   }
 
-  read(host: GroupHost, { database, copy, offset }: BackupRequest, done: Done<BackupChunk>): void {
+  read(host: GroupHost, request: BackupRequest, done: Done<BackupChunk>): void {
+    const { database, copy, offset, isPostgres } = request;
+    if (isPostgres === true) {
+      const postgres = this.#postgres();
+      if (postgres !== null) return postgres.read(request, done);
+      const omission = 'the replica was not started with --postgres';
+      return done(succeed({ copy: 0, index: 0, length: 0, bytes: new Uint8Array(), omission }));
+    }
     if (database === null) return copy === 0 ? this.#prepare(host, done) : done(this.#chunkOf(copy, offset));
     // It was dropped after the snapshot was taken.
     if (copy === 0 && !host.sql.databases().has(database)) {

@@ -139,11 +139,15 @@ export interface ResumeRequest {
 export interface BackupRequest extends Omit<SqlCopyRequest, 'database'> {
   /** Null: the snapshot of the state machine. */
   readonly database: string | null;
+  /** True for the base backup of PostgreSQL instead. Its `length` is 0 until the last chunk. */
+  readonly isPostgres?: boolean;
 }
 
 export interface BackupChunk extends SqlCopyPiece {
-  /** For the snapshot: true if a quorum confirmed that it includes every acknowledged write. */
+  /** For the snapshot and PostgreSQL: true if a quorum confirmed that it includes every acknowledged write. */
   readonly isConfirmed?: boolean;
+  /** Why PostgreSQL cannot be backed up. The chunk is then empty. */
+  readonly omission?: string;
 }
 
 /** Says, at the leader, how far another member is. */

@@ -17,7 +17,7 @@ import { pathError } from '../machine/nodes.js';
 import { membersOf } from './address-book.js';
 import { admit } from './admission.js';
 import { aloneWith, membersIn } from './alone.js';
-import { BackupSource } from './backup-source.js';
+import { BackupSource, type PostgresBackupSource } from './backup-source.js';
 import {
   type AgreeRequest,
   type BackupChunk,
@@ -87,6 +87,7 @@ export interface ServedGroupParts {
   readonly postgres?: () => PostgresState | null;
   /** Executes an operator's command. Absent: no PostgreSQL runs beside this member. */
   readonly controlPostgres?: ((command: PostgresCommand, done: Done<void>) => void) | undefined;
+  readonly postgresBackups?: () => PostgresBackupSource | null;
   /** Absent: the replica keeps no SQL databases. */
   readonly databases?: GroupDatabases | undefined;
   /** The leader election protocol that the group must have. Absent: any; a new group then uses `raft`. */
@@ -118,7 +119,7 @@ export class ServedGroup implements GroupService {
     const wrong = checkId(parts.name);
     if (wrong !== null) throw wrong;
     this.#parts = parts;
-    this.#backups = new BackupSource(parts.timers, parts.databases);
+    this.#backups = new BackupSource(parts.timers, parts.databases, () => parts.postgresBackups?.() ?? null);
   }
 
   /** The member at work; null while this replica is none. */

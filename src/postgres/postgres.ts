@@ -3,7 +3,9 @@ import { toBaristaError } from '../base/errors.js';
 import type { Log } from '../base/log.js';
 import { assert, type Done, fail, succeed } from '../base/outcome.js';
 import type { MemberState } from '../failover/ports.js';
+import type { PostgresBackupSource } from '../group/backup-source.js';
 import type { PostgresCommand } from '../group/postgres-command.js';
+import { PostgresBackups } from './backups.js';
 import { PostgresControl } from './control.js';
 import { Door, type DoorSecurity } from './door.js';
 import { type CertificatePaths, HostCertificate } from './host-certificate.js';
@@ -33,6 +35,7 @@ interface PostgresParts extends DoorSecurity, MemberGroupParts {
 export interface RunningPostgres {
   /** The address of the proxy. */
   readonly address: Address;
+  readonly backups: PostgresBackupSource;
   state(): MemberState | null;
   /** Executes a command of `barista postgres`. */
   control(command: PostgresCommand, done: Done<void>): void;
@@ -58,7 +61,9 @@ export async function startPostgres(
     endSessions: () => door.endSessions(),
   });
   const door: Door = new Door(member, { secure, access, certificate }, log);
+  const backups = new PostgresBackups({ member, group, secure, version: workspace.installation.version });
   const close = async (): Promise<void> => {
+    backups.close();
     await member.stop();
     door.close();
     group.close();
@@ -75,7 +80,7 @@ export async function startPostgres(
         () => done(succeed(undefined)),
         (thrown: unknown) => done(fail(toBaristaError(thrown, 'ERR_STORAGE'))),
       );
-    return { address, state: () => member.state(), control, close };
+    return { address, backups, state: () => member.state(), control, close };
   } catch (thrown) {
     await close();
     throw thrown;

@@ -126,7 +126,8 @@ export class Rebuild {
     const client = new pg.Client(config).on('error', () => undefined);
     await client.connect();
     try {
-      const feed = (archive: Parameters<typeof receiveBackup>[1]): Promise<void> => receiveBackup(client, archive);
+      const feed = (archive: Parameters<typeof receiveBackup>[1]): Promise<void> =>
+        receiveBackup(client, archive, this.#workspace.installation.version);
       await this.#workspace.run('tar', ['-x', '-C', `${this.#workspace.place}/${STAGED}`], { feed });
     } finally {
       void client.end().catch(() => undefined);

@@ -217,6 +217,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
           log,
           postgres: () => postgres?.state() ?? null,
           controlPostgres: options.postgres === undefined ? undefined : controlPostgres,
+          postgresBackups: () => postgres?.backups ?? null,
           databases,
         });
   const watch = certificates === null ? null : new CertificateWatch(certificates, log);

@@ -1,4 +1,6 @@
 import { expect } from 'vitest';
+import { RECORD_KEY } from '../../src/failover/record.js';
+import { Site } from './site.js';
 
 /*
  * Every kind of data that Barista keeps. The procedures of an operator are tested with all of them: a feature that
@@ -24,11 +26,28 @@ const KINDS = {
   },
   keys: {
     write: ({ client }, marker) => client.group.keys.put(marker, marker, SLOW),
-    read: ({ client }) => client.group.keys.list('', SLOW),
+    // Members of the first release list the record of the PostgreSQL primary.
+    read: async ({ client }) => (await client.group.keys.list('', SLOW)).filter((key) => key !== RECORD_KEY),
   },
   'an SQL database': sqlKind('shop'),
   'a second SQL database': sqlKind('Audit.2'),
 };
+
+const POSTGRES = {
+  // A statement whose primary is lost is executed again, so it must be idempotent.
+  write: async ({ site, ids }, marker) => {
+    const insert = `create table if not exists marks(mark text primary key); insert into marks values ('${marker}') on conflict do nothing`;
+    await expect
+      .poll(() => site.postgres(ids[0], insert).then(() => 'committed'), { timeout: 60_000 })
+      .toBe('committed');
+  },
+  read: async ({ site, ids }) => (await site.postgres(ids[0], 'select mark from marks', 'here')).flat(),
+};
+
+/** PostgreSQL is slow to start, so only some sites run it. */
+function kindsOf(site) {
+  return site.words.includes('--postgres') ? { ...KINDS, PostgreSQL: POSTGRES } : KINDS;
+}
 
 function sqlKind(name) {
   return {
@@ -47,7 +66,7 @@ function sqlKind(name) {
 /** Writes a marker as each kind of data, and waits until the replicas have it. */
 export async function writeAll(site, marker, ids = [...site.running.keys()]) {
   await site.withClient(ids, async (client) => {
-    for (const { write } of Object.values(KINDS)) await write({ site, client, ids }, marker);
+    for (const { write } of Object.values(kindsOf(site))) await write({ site, client, ids }, marker);
   });
   for (const id of ids) await expectMarkers(site, id, expect.arrayContaining([marker]));
 }
@@ -57,9 +76,24 @@ export async function expectAll(site, markers) {
   for (const id of site.running.keys()) await expectMarkers(site, id, markers.toSorted());
 }
 
+export async function filledSite(words = [], options = {}) {
+  const site = await new Site(words).begin(options);
+  await writeAll(site, 'one');
+  return site;
+}
+
+/** Checks that the site has these markers, takes new writes, and survives the loss of a member. */
+export async function expectWorking(site, markers) {
+  await expectAll(site, markers);
+  await site.stop(['a'], 'SIGKILL');
+  await writeAll(site, 'last');
+  await site.start(['a']);
+  await expectAll(site, [...markers, 'last']);
+}
+
 function expectMarkers(site, id, expected) {
   return site.withClient([id], async (client) => {
-    for (const [kind, { read }] of Object.entries(KINDS)) {
+    for (const [kind, { read }] of Object.entries(kindsOf(site))) {
       const markers = async () => [...(await read({ site, client, ids: [id] }))].sort();
       await expect.poll(markers, { timeout: 60_000, message: `${kind} at ${id}` }).toEqual(expected);
     }

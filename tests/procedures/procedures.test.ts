@@ -4,27 +4,12 @@ import { execa } from 'execa';
 import { describe, expect, test } from 'vitest';
 import { releaseWithGroups } from '../earlier/released-groups.js';
 import { isLong, onlyShort } from '../length.js';
-import { expectAll, writeAll } from './kinds.js';
-import { IDS, Site } from './site.js';
+import { expectWorking, filledSite, writeAll } from './kinds.js';
+import { IDS } from './site.js';
 
 /* The procedures of docs/operating.md, each with every kind of data. */
 
 const AS_COPY = { words: ['--new-incarnation'] };
-
-async function filledSite(words = [], options = {}) {
-  const site = await new Site(words).begin(options);
-  await writeAll(site, 'one');
-  return site;
-}
-
-/** Checks that the site has these markers, takes new writes, and survives the loss of a member. */
-async function expectWorking(site, markers) {
-  await expectAll(site, markers);
-  await site.stop(['a'], 'SIGKILL');
-  await writeAll(site, 'last');
-  await site.start(['a']);
-  await expectAll(site, [...markers, 'last']);
-}
 
 async function backUpAndRestore(site) {
   const file = join(site.folder, 'all.backup');

@@ -1,9 +1,10 @@
 import { once } from 'node:events';
-import { cpSync, mkdtempSync, rmSync } from 'node:fs';
+import { chownSync, cpSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { execa } from 'execa';
+import pg from 'pg';
 import { expect, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/library.js';
 import { initFolder } from '../../src/tls/authority.js';
@@ -137,6 +138,35 @@ export class Site {
     const { status, out, error } = await this.run(words, ids);
     expect(status, error).toBe(0);
     return out;
+  }
+
+  /** Executes SQL in PostgreSQL through a member, with a replica's certificate. `read`: `here` for that member's own data. */
+  async postgres(id, text, read) {
+    const [ca, cert, key] = ['ca.crt', 'replica-d.crt', 'replica-d.key'].map((name) =>
+      readFileSync(join(this.certs, name)),
+    );
+    const client = new pg.Client({
+      host: '127.0.0.1',
+      port: this.running.get(id).postgresPort,
+      user: 'postgres',
+      ssl: { ca, cert, key, checkServerIdentity: () => undefined },
+      options: read && `-c barista.read=${read}`,
+    }).on('error', () => undefined);
+    await client.connect();
+    try {
+      return (await client.query({ text, rowMode: 'array' })).rows;
+    } finally {
+      await client.end();
+    }
+  }
+
+  /** Makes a folder that belongs to the user of PostgreSQL. */
+  folderOfPostgres() {
+    const folder = mkdtempSync(join(tmpdir(), 'barista-tablespace-'));
+    const { uid, gid } = statSync(join(this.dataDir([...this.running.keys()][0]), 'postgres'));
+    chownSync(folder, uid, gid);
+    onTestFinished(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
+    return folder;
   }
 
   /** Runs `work` with a client of the replicas. */

@@ -28,7 +28,7 @@ export interface Backup {
   readonly bytes: number;
   /** As read back from the file. */
   readonly contents: BackupContents;
-  /** Why the group of the replica is missing; null if it is not. */
+  /** What is missing, the group of the replica or its PostgreSQL, and why; null if nothing is. */
   readonly omission: string | null;
   /** The older backups that were removed. */
   readonly removed: readonly string[];
@@ -58,7 +58,7 @@ export async function backUp(replica: ReplicaConnection, options: BackupOptions)
   const [contents] = checked;
   assert(contents !== undefined, 'a backup is checked before it gets its name');
   const { omission } = source;
-  const isPartial = omission !== null || contents.group?.isConfirmed === false;
+  const isPartial = omission !== null || contents.group?.isConfirmed === false || source.postgres === 'unconfirmed';
   const file = isFolder ? join(path, nameOf(prefix, time, isPartial)) : path;
   try {
     if (file !== written) renameSync(written, file);

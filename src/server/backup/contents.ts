@@ -9,8 +9,8 @@ import type { Origin } from '../../base/ids.js';
 import { type Bundle, readSection } from '../../bundle/bundle.js';
 import { type BundleReading, type CheckedBundle, readBundleIn } from '../../bundle/file.js';
 import type { Section } from '../../bundle/section-index.js';
-import { RECORD_KEY } from '../../failover/record.js';
 import type { SignerName } from '../../tls/signer.js';
+import { hasPrimaryRecord } from './primary-record.js';
 import { type BackedUpGroup, readGroup } from './sections.js';
 
 /** What a backup holds. */
@@ -35,8 +35,16 @@ export interface GroupContents {
   readonly keys: number;
   /** The size of each database in bytes, by name. */
   readonly databases: ReadonlyMap<string, number>;
-  /** True if the group runs PostgreSQL, whose data the backup does not hold. */
-  readonly hasPostgres: boolean;
+  /** `omitted`: the group runs PostgreSQL, whose data the backup does not hold. Null: it runs none. */
+  readonly postgres: PostgresContents | 'omitted' | null;
+}
+
+interface PostgresContents {
+  /** The major version. */
+  readonly version: number;
+  readonly bytes: number;
+  /** False if there was no primary, so that acknowledged commits may be missing. */
+  readonly isConfirmed: boolean;
 }
 
 export function contentsOf(
@@ -46,11 +54,15 @@ export function contentsOf(
   const store = { from: head.from, cluster: head.terms.cluster, entries: end.entries, principals, signer };
   if (group === null) return { ...store, group };
   const { name, isConfirmed, state } = group;
-  const hasPostgres = state.nodes('keys').get(RECORD_KEY) !== null;
   const nodes = state.nodes('tree').size - 1;
-  const keys = state.nodes('keys').size - Number(hasPostgres);
+  const keys = state.nodes('keys').size - Number(hasPrimaryRecord(state));
   const databases = new Map([...group.databases].map(([database, { length }]) => [database, length]));
-  return { ...store, group: { name, isConfirmed, nodes, keys, databases, hasPostgres } };
+  return { ...store, group: { name, isConfirmed, nodes, keys, databases, postgres: postgresOf(group) } };
+}
+
+function postgresOf({ postgres, baseBackup }: BackedUpGroup): GroupContents['postgres'] {
+  if (baseBackup === null) return postgres === undefined ? null : 'omitted';
+  return { version: baseBackup.version, bytes: baseBackup.section.length, isConfirmed: postgres === 'confirmed' };
 }
 
 /** Rejects a bundle that only continues an earlier one. */

@@ -4,11 +4,20 @@ import { isTransient } from '../../base/retry/failures.js';
 import type { RepeatLimits } from '../../base/retry/repeat.js';
 import type { ExportReply, ExportRequest, SectionChunk } from '../../bayou/bundle-messages.js';
 import type { BundleSource } from '../../bundle/export.js';
-import type { BackupChunk, GroupStatus } from '../../group/calls.js';
+import type { BackupChunk, BackupRequest, GroupStatus } from '../../group/calls.js';
 import type { KvOperation } from '../../machine/kv.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
 import { retrying } from '../../session/retrying.js';
-import { DATABASE_SECTIONS, decodeState, type GroupManifest, MANIFEST_SECTION, STATE_SECTION } from './sections.js';
+import { hasPrimaryRecord, removePrimaryRecord } from './primary-record.js';
+import {
+  DATABASE_SECTIONS,
+  decodeState,
+  type GroupManifest,
+  MANIFEST_SECTION,
+  POSTGRES_SECTION,
+  type PostgresOutcome,
+  STATE_SECTION,
+} from './sections.js';
 
 /** A backup waits a minute for a replica that does not answer, or whose database is not open yet. */
 const RETRIES: RepeatLimits = {
@@ -20,6 +29,7 @@ const RETRIES: RepeatLimits = {
 const PREPARE_MS = 600_000;
 /** How often the copy of a section starts again because the member lost it, as in a restart. */
 const RESTARTS_MAX = 3;
+const CHUNK_BYTES = 4 * 1024 * 1024;
 
 export interface SourceOptions {
   readonly timeoutMs: number;
@@ -32,8 +42,10 @@ export interface SourceOptions {
 /** Reads the store and the group of a running replica for a backup, and continues after short interruptions. */
 export class ReplicaSource implements BundleSource {
   readonly sections: AsyncIterator<SectionChunk, void> | undefined;
-  /** Why the group of the replica is not in the backup; null if it is, or if the replica has none. Set by `sections`. */
+  /** What is missing, the group of the replica or its PostgreSQL, and why; null if nothing is. Set by `sections`. */
   omission: string | null = null;
+  /** Undefined if the group runs no PostgreSQL. Set by `sections`. */
+  postgres: PostgresOutcome | undefined;
   readonly #replica: ReplicaConnection;
   readonly #options: SourceOptions;
   #entries = 0;
@@ -99,30 +111,55 @@ export class ReplicaSource implements BundleSource {
     }
   }
 
-  async *#sectionsOf({ group: name, order = 'raft' }: GroupStatus, id: string): AsyncGenerator<SectionChunk, void> {
+  async *#sectionsOf(status: GroupStatus, id: string): AsyncGenerator<SectionChunk, void> {
+    const { group: name, order = 'raft' } = status;
     const chunks: Uint8Array[] = [];
-    let manifest: GroupManifest | null = null;
-    for await (const { offset, length, bytes, index, isConfirmed = false } of this.#copyOf(null)) {
-      if (offset === 0) chunks.length = 0;
-      chunks.push(bytes);
-      manifest = { name, id, order, index, isConfirmed };
-      yield { name: STATE_SECTION, length, offset, bytes };
+    let [index, isConfirmed] = [0, false];
+    for await (const chunk of this.#copyOf({ database: null }, 'the tree and keys')) {
+      if (chunk.offset === 0) chunks.length = 0;
+      chunks.push(chunk.bytes);
+      [index, isConfirmed] = [chunk.index, chunk.isConfirmed === true];
     }
-    for (const database of [...decodeState(Buffer.concat(chunks)).sql.databases().keys()].sort()) {
-      for await (const { offset, length, bytes } of this.#copyOf(database)) {
+    const received = Buffer.concat(chunks.splice(0));
+    const state = decodeState(received);
+    const hasRecord = hasPrimaryRecord(state);
+    removePrimaryRecord(state, index);
+    yield* sectionOf(STATE_SECTION, hasRecord ? state.snapshot() : received);
+    for (const database of [...state.sql.databases().keys()].sort()) {
+      for await (const { offset, length, bytes } of this.#copyOf({ database }, `database ${database}`)) {
         // An empty copy means that the database was dropped meanwhile.
         if (length > 0) yield { name: `${DATABASE_SECTIONS}${database}`, length, offset, bytes };
       }
     }
-    const bytes = Buffer.from(JSON.stringify(manifest));
-    yield { name: MANIFEST_SECTION, length: bytes.length, offset: 0, bytes };
+    if (hasRecord || status.postgres !== undefined) yield* this.#postgresSection();
+    const manifest: GroupManifest = { name, id, order, index, isConfirmed, postgres: this.postgres };
+    yield* sectionOf(MANIFEST_SECTION, Buffer.from(JSON.stringify(manifest)));
   }
 
-  /** Yields the chunks of a database, or of the snapshot for null. Starts again at offset 0 if the member loses its copy. */
-  async *#copyOf(database: string | null): AsyncGenerator<BackupChunk & { readonly offset: number }, void> {
+  async *#postgresSection(): AsyncGenerator<SectionChunk, void> {
+    for await (const chunk of this.#copyOf({ database: null, isPostgres: true }, 'PostgreSQL')) {
+      const { offset, length, bytes, isConfirmed, omission } = chunk;
+      if (omission === undefined) {
+        this.postgres = isConfirmed === true ? 'confirmed' : 'unconfirmed';
+        yield { name: POSTGRES_SECTION, length, offset, bytes };
+      } else if (this.postgres === undefined) {
+        this.postgres = 'omitted';
+        this.omission = `PostgreSQL, because ${omission}`;
+      } else {
+        const message = `PostgreSQL's base backup was interrupted, and ${omission}`;
+        throw new BaristaError('ERR_SNAPSHOT', message, { advice: 'Start the backup again.' });
+      }
+    }
+  }
+
+  /** Yields the chunks of a copy. Starts again at offset 0 if the member loses it. `what` names it in the progress. */
+  async *#copyOf(
+    source: Pick<BackupRequest, 'database' | 'isPostgres'>,
+    what: string,
+  ): AsyncGenerator<BackupChunk & { readonly offset: number }, void> {
     const { timeoutMs, onProgress } = this.#options;
     for (let copy = 0, offset = 0, restarts = 0; ; ) {
-      const request = { database, copy, offset };
+      const request = { ...source, copy, offset };
       const waitMs = copy === 0 ? timeoutMs + PREPARE_MS : timeoutMs;
       const chunk = await retried<BackupChunk>((done) =>
         this.#replica.call('backup', request, waitMs, done as Done<never>),
@@ -136,14 +173,17 @@ export class ReplicaSource implements BundleSource {
       }
       yield { offset, ...chunk };
       [copy, offset] = [chunk.copy, offset + chunk.bytes.length];
-      onProgress(
-        offset,
-        chunk.length,
-        database === null ? 'bytes of the tree and keys' : `bytes of database ${database}`,
-      );
-      if (offset >= chunk.length) return;
+      onProgress(offset, Math.max(chunk.length, offset), `bytes of ${what}`);
+      // The length of a stream is 0 until its last chunk.
+      if (chunk.length === 0 ? offset === 0 : offset >= chunk.length) return;
       if (chunk.bytes.length === 0) throw new BaristaError('ERR_PROTOCOL', 'the member sent an empty chunk');
     }
+  }
+}
+
+function* sectionOf(name: string, bytes: Uint8Array): Generator<SectionChunk, void> {
+  for (let offset = 0; offset < bytes.length; offset += CHUNK_BYTES) {
+    yield { name, length: bytes.length, offset, bytes: bytes.subarray(offset, offset + CHUNK_BYTES) };
   }
 }
 

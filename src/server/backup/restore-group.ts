@@ -2,7 +2,6 @@ import { dirname, join } from 'node:path';
 import { SILENT_LOG } from '../../base/log.js';
 import { promised } from '../../base/outcome.js';
 import type { Bundle } from '../../bundle/bundle.js';
-import { RECORD_KEY } from '../../failover/record.js';
 import type { GroupStorage, Identity } from '../../group/ports.js';
 import { encodeCommand } from '../../machine/group-codec.js';
 import type { GroupState } from '../../machine/group-state.js';
@@ -12,6 +11,7 @@ import { syncDirectory } from '../../storage/node/directory.js';
 import { FileGroupDisk, GROUP_FOLDER } from '../group-disk.js';
 import { DatabaseFolders } from '../sql/database-folders.js';
 import { extractSection } from './contents.js';
+import { removePrimaryRecord } from './primary-record.js';
 import type { BackedUpGroup } from './sections.js';
 
 /** Writes the group of a backup into a data directory, as dormant data. Everything is durable when this resolves. */
@@ -52,9 +52,5 @@ function dropTransientState(state: GroupState, index: number, databases: Readonl
       isDrop: true,
     });
   }
-  // The record names a PostgreSQL primary whose data is not in the backup.
-  if (state.nodes('keys').get(RECORD_KEY) === null) return;
-  const changes = [{ kind: 'remove', path: RECORD_KEY, version: null }] as const;
-  const action = { kind: 'change', space: 'keys', changes } as const;
-  state.apply(index, encodeCommand({ client: `restore-${index}`, clientTime: 1, answered: 0, action }));
+  removePrimaryRecord(state, index);
 }

@@ -8,6 +8,7 @@ import type { Log } from '../../base/log.js';
 import { type Done, promised, succeed } from '../../base/outcome.js';
 import type { PullBatch } from '../../bayou/messages.js';
 import type { PeerConnection } from '../../bayou/ports.js';
+import { readSection } from '../../bundle/bundle.js';
 import { type BundleReading, type CheckedBundle, readBundleIn } from '../../bundle/file.js';
 import { type BundleTarget, importBundle } from '../../bundle/import.js';
 import type { KvOperation } from '../../machine/kv.js';
@@ -18,6 +19,7 @@ import { RESTORING_FILE } from '../data.js';
 import { startReplica } from '../replica.js';
 import { systemClock } from '../system.js';
 import { type BackupContents, contentsOf, demandComplete } from './contents.js';
+import { restoreArchive } from './postgres-archive.js';
 import { restoreGroup } from './restore-group.js';
 import { readGroup } from './sections.js';
 
@@ -28,7 +30,8 @@ import { readGroup } from './sections.js';
 const BACKUP: Origin = originOf('\u0000backup' as ReplicaId, 1);
 
 /** The names that a restore creates in the data directory. It removes no others. */
-const RESTORED = /^(?:log|table|group|mark|mark-link|(?:replica|links)\.json(?:\.new)?|lock(?:[.-][\d-]+(?:\.new)?)?)$/;
+const RESTORED =
+  /^(?:log|table|group|postgres|mark|mark-link|(?:replica|links)\.json(?:\.new)?|lock(?:[.-][\d-]+(?:\.new)?)?)$/;
 
 /** The names that a file system or a desktop puts into a directory that is otherwise empty. */
 const IGNORED = /^(?:\..*|lost\+found|System Volume Information|\$RECYCLE\.BIN|Thumbs\.db|desktop\.ini)$/;
@@ -111,6 +114,11 @@ async function restoreBundle(bundle: CheckedBundle, options: RestoreOptions): Pr
       };
       await promised<void>((done) => importBundle(target, bundle, done));
       if (group !== null) await restoreGroup(bundle, group, dataDir);
+      const section = group?.baseBackup?.section;
+      if (section !== undefined) {
+        const onWritten = (bytes: number): void => onProgress(bytes, section.length, 'bytes of PostgreSQL');
+        await restoreArchive(readSection(bundle, section), dataDir, onWritten);
+      }
     } finally {
       await new Promise<void>((resolve) => replica.close(resolve));
     }

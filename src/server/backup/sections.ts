@@ -6,12 +6,16 @@ import { ORDERS, type OrderName } from '../../consensus/order.js';
 import { databaseNameError } from '../../machine/database-name.js';
 import { GroupState } from '../../machine/group-state.js';
 import { SNAPSHOT_BYTES_MAX } from '../../storage/group-log.js';
+import { checkArchive } from './postgres-archive.js';
+import { hasPrimaryRecord } from './primary-record.js';
+import { TarError } from './tar.js';
 
 /* The sections in which a backup holds the data of a group. docs/formats/backup.md describes them. */
 
 export const MANIFEST_SECTION = 'group';
 export const STATE_SECTION = 'group/state';
 export const DATABASE_SECTIONS = 'group/sql/';
+export const POSTGRES_SECTION = 'group/postgres';
 
 const MANIFEST_BYTES_MAX = 64 * 1024;
 
@@ -23,13 +27,20 @@ export interface GroupManifest {
   readonly index: number;
   /** False if no quorum was reachable, so that acknowledged writes may be missing. */
   readonly isConfirmed: boolean;
+  /** Present if the group runs PostgreSQL. `unconfirmed`: there was no primary, so acknowledged commits may be missing. */
+  readonly postgres?: PostgresOutcome | undefined;
 }
+
+const POSTGRES_OUTCOMES = ['confirmed', 'unconfirmed', 'omitted'] as const;
+export type PostgresOutcome = (typeof POSTGRES_OUTCOMES)[number];
 
 /** The group in a backup. */
 export interface BackedUpGroup extends GroupManifest {
   readonly state: GroupState;
   /** By name of the database. Each section is an SQLite file. */
   readonly databases: ReadonlyMap<string, Section>;
+  /** PostgreSQL's data, and its major version; null if the backup has none. */
+  readonly baseBackup: { readonly section: Section; readonly version: number } | null;
 }
 
 /** Decodes the group in a checked bundle; null if it has none. Rejects with ERR_BUNDLE if it has a section that cannot be used. */
@@ -37,14 +48,27 @@ export async function readGroup(bundle: Bundle): Promise<BackedUpGroup | null> {
   if (bundle.sections.size === 0) return null;
   const databases = new Map<string, Section>();
   for (const [name, section] of bundle.sections) {
-    if (name === MANIFEST_SECTION || name === STATE_SECTION) continue;
+    if ([MANIFEST_SECTION, STATE_SECTION, POSTGRES_SECTION].includes(name)) continue;
     const database = name.slice(DATABASE_SECTIONS.length);
     if (!name.startsWith(DATABASE_SECTIONS) || databaseNameError(database) !== null) throw unusable(name, 'is unknown');
     databases.set(database, section);
   }
   const manifest = await decode(bundle, MANIFEST_SECTION, MANIFEST_BYTES_MAX, parseManifest);
   const state = await decode(bundle, STATE_SECTION, SNAPSHOT_BYTES_MAX, decodeState);
-  return { ...manifest, state, databases };
+  // Backups of earlier versions have the primary record, and none of PostgreSQL's data.
+  const postgres = manifest.postgres ?? (hasPrimaryRecord(state) ? 'omitted' : undefined);
+  const baseBackup = postgres === undefined || postgres === 'omitted' ? null : await readBaseBackup(bundle);
+  return { ...manifest, postgres, state, databases, baseBackup };
+}
+
+async function readBaseBackup(bundle: Bundle): Promise<BackedUpGroup['baseBackup']> {
+  const section = bundle.sections.get(POSTGRES_SECTION);
+  if (section === undefined) throw unusable(POSTGRES_SECTION, 'is missing');
+  try {
+    return { section, version: await checkArchive(readSection(bundle, section)) };
+  } catch (thrown) {
+    throw thrown instanceof TarError ? unusable(POSTGRES_SECTION, thrown.message) : thrown;
+  }
 }
 
 export function decodeState(bytes: Uint8Array): GroupState {
@@ -54,10 +78,11 @@ export function decodeState(bytes: Uint8Array): GroupState {
 }
 
 function parseManifest(bytes: Buffer): GroupManifest {
-  const { name, id, order, index, isConfirmed } = JSON.parse(bytes.toString()) as GroupManifest;
+  const { name, id, order, index, isConfirmed, postgres } = JSON.parse(bytes.toString()) as GroupManifest;
   const isValid = typeof name === 'string' && typeof id === 'string' && Number.isSafeInteger(index) && index >= 0;
   if (!isValid || !Object.hasOwn(ORDERS, order)) throw new TypeError('a field is missing');
-  return { name, id, order, index, isConfirmed: isConfirmed === true };
+  if (postgres !== undefined && !POSTGRES_OUTCOMES.includes(postgres)) throw new TypeError('a field is invalid');
+  return { name, id, order, index, isConfirmed: isConfirmed === true, postgres };
 }
 
 async function decode<T>(bundle: Bundle, name: string, bytesMax: number, parse: (bytes: Buffer) => T): Promise<T> {

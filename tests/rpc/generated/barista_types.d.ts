@@ -1846,8 +1846,9 @@ declare class BackupRequest {
     public database?: string;
     public copy: Int64;
     public offset: Int64;
+    public isPostgres?: boolean;
 
-      constructor(args?: { database?: string; copy: Int64; offset: Int64; });
+      constructor(args?: { database?: string; copy: Int64; offset: Int64; isPostgres?: boolean; });
   }
 
 declare class BackupChunk {
@@ -1856,8 +1857,9 @@ declare class BackupChunk {
     public length: Int64;
     public bytes: Buffer;
     public isConfirmed?: boolean;
+    public omission?: string;
 
-      constructor(args?: { copy: Int64; index: Int64; length: Int64; bytes: Buffer; isConfirmed?: boolean; });
+      constructor(args?: { copy: Int64; index: Int64; length: Int64; bytes: Buffer; isConfirmed?: boolean; omission?: string; });
   }
 
 /**

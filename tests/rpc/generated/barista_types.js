@@ -16053,6 +16053,7 @@ const BackupRequest = module.exports.BackupRequest = class {
     this.database = null;
     this.copy = null;
     this.offset = null;
+    this.isPostgres = null;
     if (args) {
       if (args.database !== undefined && args.database !== null) {
         this.database = args.database;
@@ -16066,6 +16067,9 @@ const BackupRequest = module.exports.BackupRequest = class {
         this.offset = args.offset;
       } else {
         throw new Thrift.TProtocolException(Thrift.TProtocolExceptionType.UNKNOWN, 'Required field offset is unset!');
+      }
+      if (args.isPostgres !== undefined && args.isPostgres !== null) {
+        this.isPostgres = args.isPostgres;
       }
     }
   }
@@ -16101,6 +16105,13 @@ const BackupRequest = module.exports.BackupRequest = class {
           input.skip(ftype);
         }
         break;
+        case 4:
+        if (ftype == Thrift.Type.BOOL) {
+          this.isPostgres = input.readBool();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -16127,6 +16138,11 @@ const BackupRequest = module.exports.BackupRequest = class {
       output.writeI64(this.offset);
       output.writeFieldEnd();
     }
+    if (this.isPostgres !== null && this.isPostgres !== undefined) {
+      output.writeFieldBegin('isPostgres', Thrift.Type.BOOL, 4);
+      output.writeBool(this.isPostgres);
+      output.writeFieldEnd();
+    }
     output.writeFieldStop();
     output.writeStructEnd();
     return;
@@ -16140,6 +16156,7 @@ const BackupChunk = module.exports.BackupChunk = class {
     this.length = null;
     this.bytes = null;
     this.isConfirmed = null;
+    this.omission = null;
     if (args) {
       if (args.copy !== undefined && args.copy !== null) {
         this.copy = args.copy;
@@ -16163,6 +16180,9 @@ const BackupChunk = module.exports.BackupChunk = class {
       }
       if (args.isConfirmed !== undefined && args.isConfirmed !== null) {
         this.isConfirmed = args.isConfirmed;
+      }
+      if (args.omission !== undefined && args.omission !== null) {
+        this.omission = args.omission;
       }
     }
   }
@@ -16212,6 +16232,13 @@ const BackupChunk = module.exports.BackupChunk = class {
           input.skip(ftype);
         }
         break;
+        case 6:
+        if (ftype == Thrift.Type.STRING) {
+          this.omission = input.readString();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -16246,6 +16273,11 @@ const BackupChunk = module.exports.BackupChunk = class {
     if (this.isConfirmed !== null && this.isConfirmed !== undefined) {
       output.writeFieldBegin('isConfirmed', Thrift.Type.BOOL, 5);
       output.writeBool(this.isConfirmed);
+      output.writeFieldEnd();
+    }
+    if (this.omission !== null && this.omission !== undefined) {
+      output.writeFieldBegin('omission', Thrift.Type.STRING, 6);
+      output.writeString(this.omission);
       output.writeFieldEnd();
     }
     output.writeFieldStop();

@@ -44,9 +44,10 @@ const POSTGRES = {
   read: async ({ site, ids }) => (await site.postgres(ids[0], 'select mark from marks', 'here')).flat(),
 };
 
-/** PostgreSQL is slow to start, so only some sites run it. */
-function kindsOf(site) {
-  return site.words.includes('--postgres') ? { ...KINDS, PostgreSQL: POSTGRES } : KINDS;
+/** PostgreSQL is slow to start, so only some sites run it. `site.kinds` names those that a test is limited to. */
+function kindsOf({ words, kinds }) {
+  const all = Object.entries(words.includes('--postgres') ? { ...KINDS, PostgreSQL: POSTGRES } : KINDS);
+  return all.filter(([kind]) => kinds?.includes(kind) ?? true);
 }
 
 function sqlKind(name) {
@@ -66,7 +67,7 @@ function sqlKind(name) {
 /** Writes a marker as each kind of data, and waits until the replicas have it. */
 export async function writeAll(site, marker, ids = [...site.running.keys()]) {
   await site.withClient(ids, async (client) => {
-    for (const { write } of Object.values(kindsOf(site))) await write({ site, client, ids }, marker);
+    for (const [, { write }] of kindsOf(site)) await write({ site, client, ids }, marker);
   });
   for (const id of ids) await expectMarkers(site, id, expect.arrayContaining([marker]));
 }
@@ -76,8 +77,9 @@ export async function expectAll(site, markers) {
   for (const id of site.running.keys()) await expectMarkers(site, id, markers.toSorted());
 }
 
-export async function filledSite(words = [], options = {}) {
+export async function filledSite(words = [], { kinds, ...options } = {}) {
   const site = await new Site(words).begin(options);
+  site.kinds = kinds;
   await writeAll(site, 'one');
   return site;
 }
@@ -93,7 +95,7 @@ export async function expectWorking(site, markers) {
 
 function expectMarkers(site, id, expected) {
   return site.withClient([id], async (client) => {
-    for (const [kind, { read }] of Object.entries(kindsOf(site))) {
+    for (const [kind, { read }] of kindsOf(site)) {
       const markers = async () => [...(await read({ site, client, ids: [id] }))].sort();
       await expect.poll(markers, { timeout: 60_000, message: `${kind} at ${id}` }).toEqual(expected);
     }

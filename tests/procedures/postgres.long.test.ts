@@ -9,7 +9,9 @@ import { IDS } from './site.js';
 /* The procedures of docs/operating.md, with PostgreSQL beside the other kinds of data. */
 
 const WORDS = ['--postgres'];
-const CONTENTS = /^group-keys 1\n(?:database .*\n)+postgres \d+ \d{8}\n/m;
+/** The SQL databases start many processes, so only the first test has them too. */
+const kinds = ['keys', 'PostgreSQL'];
+const CONTENTS = /^group-keys 1\n(?:database .*\n)*postgres \d+ \d{8}\n/m;
 
 describe.skipIf(MISSING !== null)('with PostgreSQL', { timeout: 600_000 }, () => {
   test('one backup restores everything on empty machines', async () => {
@@ -36,7 +38,7 @@ describe.skipIf(MISSING !== null)('with PostgreSQL', { timeout: 600_000 }, () =>
   });
 
   test('a backup without a primary is partial and restores, and one with a tablespace omits PostgreSQL', async () => {
-    const site = await filledSite(WORDS);
+    const site = await filledSite(WORDS, { kinds });
     const [[isStandby]] = await site.postgres('a', 'select pg_is_in_recovery()', 'here');
     const left = isStandby ? 'a' : 'b';
     await site.lose(IDS.filter((id) => id !== left));
@@ -61,7 +63,7 @@ describe.skipIf(MISSING !== null)('with PostgreSQL', { timeout: 600_000 }, () =>
   });
 
   test('all members move to other machines', async () => {
-    const site = await filledSite(WORDS);
+    const site = await filledSite(WORDS, { kinds });
     await site.stop(IDS);
     await site.move(IDS);
     await site.start(IDS, { words: ['--new-incarnation'] });
@@ -70,7 +72,7 @@ describe.skipIf(MISSING !== null)('with PostgreSQL', { timeout: 600_000 }, () =>
   });
 
   test('a lost member is replaced', async () => {
-    const site = await filledSite(WORDS);
+    const site = await filledSite(WORDS, { kinds });
     await site.lose(['b']);
     await writeAll(site, 'two');
     await site.start(['b']);
@@ -80,7 +82,7 @@ describe.skipIf(MISSING !== null)('with PostgreSQL', { timeout: 600_000 }, () =>
   });
 
   test('a group is rescued from the member that is left', async () => {
-    const site = await filledSite(WORDS);
+    const site = await filledSite(WORDS, { kinds });
     await site.lose(['a', 'b']);
     const rescue = async () => (await site.run(['group', 'rescue', '--yes'], ['c'])).error;
     await expect.poll(rescue, { timeout: 60_000 }).toBe('');
@@ -94,7 +96,7 @@ describe.skipIf(MISSING !== null)('with PostgreSQL', { timeout: 600_000 }, () =>
   });
 
   test('members of the first release with groups are upgraded one at a time', async () => {
-    const site = await filledSite(WORDS, { program: releaseWithGroups() });
+    const site = await filledSite(WORDS, { kinds, program: releaseWithGroups() });
     const markers = ['one'];
     for (const id of IDS) {
       await site.stop([id]);

@@ -25,7 +25,8 @@ import { MemberFinder } from './group-members.js';
 import { asFormerMember, rescuePlan } from './group-rescue.js';
 import { endOf, type GroupReport, groupStatusJson, groupStatusLines } from './group-status.js';
 import { singleAddress } from './option-values.js';
-import { awaitedBeforeRemoval, hasPrimary } from './postgres-members.js';
+import { awaitedBeforeRemoval, hasPrimary, postgresPeersOf, successorOf } from './postgres-members.js';
+import { PostgresOperator } from './postgres-operator.js';
 
 type GroupTask = Extract<ClientTask, { kind: 'group' }>;
 
@@ -291,20 +292,29 @@ export class GroupWork {
       const advice = 'Add another one first: barista group add HOST:PORT.';
       throw new BaristaError('ERR_GROUP', `replica ${replica} is the last member that has data`, { advice });
     }
-    if (postgres !== undefined) await this.#checkPostgresCopies(replica);
+    const handedOver = postgres === undefined ? [] : await this.#releasePostgres(replica);
     await this.#change((others) => others.filter((member) => member.replica !== replica));
     const isServed = postgres === undefined || hasPrimary(await this.#pollPostgres(hasPrimary));
     return [
+      ...handedOver,
       `replica ${replica} is no member of group ${group} any more`,
       ...(isServed ? [] : ['PostgreSQL has no primary yet: see barista group status']),
     ];
   }
 
-  /** Throws if the removal would take a copy of the PostgreSQL database away while another voter lacks one. */
-  async #checkPostgresCopies(replica: string): Promise<void> {
+  /**
+   * Prepares PostgreSQL for the removal of a member. Throws if that would take a copy of the database away while another
+   * voter lacks one. A primary hands over first, because the election may need its position for a majority.
+   */
+  async #releasePostgres(replica: string): Promise<readonly string[]> {
     const report = await this.#pollPostgres((polled) => awaitedBeforeRemoval(polled, replica).length === 0);
     const awaited = awaitedBeforeRemoval(report, replica);
-    if (awaited.length === 0) return;
+    if (awaited.length === 0) {
+      const peers = postgresPeersOf(report);
+      const successor = successorOf(peers, replica);
+      if (successor === undefined) return [];
+      return new PostgresOperator(this, peers, Date.now() + this.#request.timeoutMs).switchOver(successor);
+    }
     const message = `replica ${replica} has the PostgreSQL database, and these voters do not follow yet: ${awaited.join(', ')}`;
     const advice = 'Nothing was changed. Wait until barista group status shows that they follow, or remove them first.';
     throw new BaristaError('ERR_GROUP', message, { advice });

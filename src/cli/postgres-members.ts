@@ -1,4 +1,5 @@
 import type { GroupMember, PostgresState } from '../group/calls.js';
+import { obeysCommands } from '../group/postgres-command.js';
 import type { GroupReport } from './group-status.js';
 
 /** A member that answered and runs PostgreSQL, with the address at which it answered. */
@@ -36,6 +37,17 @@ export function awaitedBeforeRemoval(report: GroupReport, replica: string): read
       return own?.id === state.id && own.number === number && (own.postgres?.role ?? 'prepares') === 'prepares';
     })
     .map((member) => member.replica);
+}
+
+/** Returns the standby to switch over to before `replica` is removed; undefined unless it is the primary and there is one. */
+export function successorOf(peers: readonly PostgresPeer[], replica: string): PostgresPeer | undefined {
+  const role = peers.find((peer) => peer.replica === replica)?.postgres.role;
+  if ((role !== 'serves' && role !== 'leads') || !peers.every(({ postgres }) => obeysCommands(postgres)))
+    return undefined;
+  const lagOf = ({ postgres }: PostgresPeer): number => postgres.behind?.bytes ?? 0;
+  return peers
+    .filter(({ part, postgres }) => part === 'voter' && postgres.role === 'follows')
+    .sort((a, b) => lagOf(a) - lagOf(b))[0];
 }
 
 export function hasPrimary(report: GroupReport): boolean {

@@ -12,9 +12,13 @@ export type PostgresCommand =
   | { readonly action: 'adopt'; readonly member: MemberNumber }
   | { readonly action: 'restart'; readonly member: MemberNumber };
 
+export function obeysCommands({ version = 1 }: MemberState): boolean {
+  return version >= COMMANDS_VERSION;
+}
+
 /** Throws if one of these replicas would ignore a command. */
 export function checkPostgresVersions(states: readonly (readonly [replica: string, state: MemberState])[]): void {
-  const old = states.filter(([, { version = 1 }]) => version < COMMANDS_VERSION).map(([replica]) => replica);
+  const old = states.filter(([, state]) => !obeysCommands(state)).map(([replica]) => replica);
   if (old.length === 0) return;
   throw new BaristaError('ERR_GROUP', `these members are too old for this command: ${old.join(', ')}`, {
     advice: 'Upgrade all members first.',

@@ -1,8 +1,9 @@
 import { randomBytes, randomInt } from 'node:crypto';
+import { setTimeout as pause } from 'node:timers/promises';
 import { BaristaError } from '../base/errors.js';
 import type { Log } from '../base/log.js';
 import { promised } from '../base/outcome.js';
-import type { Agent } from '../failover/agent.js';
+import { type Agent, TICK_MS } from '../failover/agent.js';
 import type { GroupView, MemberState, PeerReply } from '../failover/ports.js';
 import { adopt, type PrimaryRecord } from '../failover/record.js';
 import { checkPostgresVersions, type PostgresCommand } from '../group/postgres-command.js';
@@ -10,6 +11,8 @@ import type { MemberGroup } from './member-group.js';
 
 /** The most attempts to change a record that others change at the same time. */
 const WRITES_MAX = 10;
+/** The most milliseconds that a switchover waits for a new voter to count. */
+const COUNTED_MS = 3_000;
 const GENERATIONS = 2 ** 31;
 
 /** By number, the members that answered and run PostgreSQL. */
@@ -36,6 +39,8 @@ export class PostgresControl {
     const states = command.action === 'withdraw' ? new Map() : await this.#states(view);
     checkPostgresVersions([...states].map(([number, state]) => [this.#nameOf(number), state]));
     if (command.action === 'restart') return this.#restartHere(command.member, view);
+    if (command.action === 'switchover' && states.get(command.member)?.role === 'follows')
+      await this.#untilCounted(command.member);
     for (let writes = 0; writes < WRITES_MAX; writes++) {
       await promised<void>((done) => this.#group.confirm(done));
       const record = this.#group.read();
@@ -45,6 +50,12 @@ export class PostgresControl {
         return this.#log.info({ ...command }, `PostgreSQL: an operator has requested: ${command.action}`);
     }
     throw refusal('the state of PostgreSQL keeps changing: try again');
+  }
+
+  /** A new voter that streams is added to the record a moment later. */
+  async #untilCounted(member: number): Promise<void> {
+    const until = performance.now() + COUNTED_MS;
+    while (this.#group.read()?.voters.includes(member) === false && performance.now() < until) await pause(TICK_MS);
   }
 
   #restartHere(member: number, { self }: GroupView): Promise<void> {
@@ -81,9 +92,10 @@ export class PostgresControl {
     if (record.isPaused === true) throw refusal('failover is paused: run barista postgres resume first');
     if (record.primary === member) return null;
     const { role, epoch } = states.get(member) ?? {};
-    const isVoter = view.voters.includes(member) && record.voters.includes(member);
-    if (!isVoter || role !== 'follows' || epoch !== record.epoch)
+    if (!view.voters.includes(member) || role !== 'follows' || epoch !== record.epoch)
       throw refusal(`replica ${this.#nameOf(member)} is not a voter that streams from the primary`);
+    if (!record.voters.includes(member))
+      throw refusal(`commits do not count on replica ${this.#nameOf(member)} yet: try again`);
     if (record.switchTo !== undefined && record.switchTo !== member)
       throw refusal(`a switchover to replica ${this.#nameOf(record.switchTo)} is in progress`);
     return { ...record, switchTo: member };

@@ -295,6 +295,10 @@ test('a dead member is replaced, and successive removals keep the database', asy
   members.ids = [primary, other, 'd'];
   await members.untilAllServe();
   await succeeds('group', 'remove', primary);
+  members.ids = [other, 'd'];
+  await members.untilAllServe();
+  // One of two voters is no majority, so the primary must hand over while it is still a member.
+  await succeeds('postgres', 'switchover', other);
   await succeeds('group', 'remove', other);
   expect(await members.query('d', 'select count(*) from orders')).toEqual(rows);
 });

@@ -26,7 +26,8 @@ async function main(): Promise<void> {
   for (const clients of CLIENTS) {
     const rate = async (side: Side, seconds: number): Promise<number> => {
       const output = await pgbench(ports.get(side), ['-n', '-c', `${clients}`, '-T', `${seconds}`, '-M', 'prepared']);
-      return Number(/tps = ([\d.]+)/.exec(output)?.[1]);
+      // pgbench prints no rate if no transaction has finished.
+      return Number(/tps = ([\d.]+)/.exec(output)?.[1] ?? 0);
     };
     rows.push(...(await compareSides(`transactions of pgbench, ${clients} at a time`, [...ports.keys()], rate)));
   }

@@ -87,10 +87,18 @@ export async function filledSite(words = [], { kinds, ...options } = {}) {
 /** Checks that the site has these markers, takes new writes, and survives the loss of a member. */
 export async function expectWorking(site, markers) {
   await expectAll(site, markers);
+  if (site.words.includes('--postgres')) await untilPostgresIsRedundant(site);
   await site.stop(['a'], 'SIGKILL');
   await writeAll(site, 'last');
   await site.start(['a']);
   await expectAll(site, [...markers, 'last']);
+}
+
+/** PostgreSQL counts a new member some time after the group does: see docs/postgres-recovery.md. */
+function untilPostgresIsRedundant(site) {
+  const query = `select count(*) = 2 and current_setting('synchronous_standby_names') like 'ANY 1 %'
+    from pg_stat_replication where sync_state = 'quorum'`;
+  return expect.poll(() => site.postgres('a', query), { timeout: 60_000 }).toEqual([[true]]);
 }
 
 function expectMarkers(site, id, expected) {

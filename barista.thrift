@@ -1649,6 +1649,8 @@ struct PostgresState {
   13: optional list<string> pendingRestart
   /** A condition that needs an operator, and what to do about it. */
   14: optional string problem
+  /** At a primary that serves: the numbers of the members whose majority acknowledges its commits. */
+  15: optional list<i64> voters
 }
 
 enum PostgresAction {

@@ -25,7 +25,14 @@ import { MemberFinder } from './group-members.js';
 import { asFormerMember, rescuePlan } from './group-rescue.js';
 import { endOf, type GroupReport, groupStatusJson, groupStatusLines } from './group-status.js';
 import { singleAddress } from './option-values.js';
-import { awaitedBeforeRemoval, hasPrimary, postgresPeersOf, successorOf } from './postgres-members.js';
+import {
+  awaitedBeforeRemoval,
+  hasPrimary,
+  isQuorumChanging,
+  postgresPeersOf,
+  QUORUM_CHANGING,
+  successorOf,
+} from './postgres-members.js';
 import { PostgresOperator } from './postgres-operator.js';
 
 type GroupTask = Extract<ClientTask, { kind: 'group' }>;
@@ -59,7 +66,7 @@ export async function groupLines(request: ClientRequest, task: GroupTask): Promi
       case 'status':
         return await work.status(task.json);
       case 'add':
-        return await work.add(singleAddress(task.member ?? ''), task.part);
+        return [...(await work.add(singleAddress(task.member ?? ''), task.part)), ...(await work.untilQuorumChanges())];
       case 'lead':
         return await work.lead(task.member ?? '');
       case 'rescue':
@@ -70,7 +77,7 @@ export async function groupLines(request: ClientRequest, task: GroupTask): Promi
         const { by, member, part } = task;
         assert(by !== null && member !== null, 'the command line has checked the words');
         await work.checkSuccessor(member, by);
-        return [...(await work.remove(member)), ...(await work.add(by, part))];
+        return [...(await work.remove(member)), ...(await work.add(by, part)), ...(await work.untilQuorumChanges())];
       }
     }
   } finally {
@@ -302,6 +309,13 @@ export class GroupWork {
     ];
   }
 
+  /** Waits until PostgreSQL, if there is one, counts the voters of the group. Returns a notice if that takes too long. */
+  async untilQuorumChanges(): Promise<readonly string[]> {
+    if ((await this.#stateOfLeader()).postgres === undefined) return [];
+    const report = await this.#pollPostgres((polled) => !isQuorumChanging(polled), this.#request.timeoutMs);
+    return isQuorumChanging(report) ? [`${QUORUM_CHANGING}, as barista group status shows`] : [];
+  }
+
   /**
    * Prepares PostgreSQL for the removal of a member. Throws if that would take a copy of the database away while another
    * voter lacks one. A primary hands over first, because the election may need its position for a majority.
@@ -321,8 +335,8 @@ export class GroupWork {
   }
 
   /** Returns the first report that satisfies `isDone`, or the last one within the time limit. */
-  async #pollPostgres(isDone: (report: GroupReport) => boolean): Promise<GroupReport> {
-    const until = Date.now() + Math.min(this.#request.timeoutMs, POSTGRES_MS);
+  async #pollPostgres(isDone: (report: GroupReport) => boolean, limitMs = POSTGRES_MS): Promise<GroupReport> {
+    const until = Date.now() + Math.min(this.#request.timeoutMs, limitMs);
     for (; ; await pause()) {
       const report = await this.report();
       if (isDone(report) || Date.now() > until) return report;

@@ -53,3 +53,16 @@ export function successorOf(peers: readonly PostgresPeer[], replica: string): Po
 export function hasPrimary(report: GroupReport): boolean {
   return postgresPeersOf(report).some(({ postgres }) => postgres.role === 'serves');
 }
+
+/** True if a primary serves whose quorum is not yet that of the group's voters. */
+export function isQuorumChanging(report: GroupReport): boolean {
+  const counted = postgresPeersOf(report).find(({ postgres }) => postgres.voters !== undefined)?.postgres.voters;
+  const voters = report.state.members.filter(({ part }) => part === 'voter');
+  return (
+    counted !== undefined &&
+    (counted.length !== voters.length || voters.some(({ number }) => !counted.includes(number)))
+  );
+}
+
+export const QUORUM_CHANGING =
+  'PostgreSQL has not applied the change of members yet, which needs new members to follow: stop no other member until it has';

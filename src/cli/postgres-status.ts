@@ -2,7 +2,7 @@ import { nameAddress } from '../base/address.js';
 import { printable } from '../base/printable.js';
 import type { PostgresState } from '../group/calls.js';
 import type { GroupReport } from './group-status.js';
-import { postgresPeersOf } from './postgres-members.js';
+import { isQuorumChanging, postgresPeersOf, QUORUM_CHANGING } from './postgres-members.js';
 
 /* The part of `barista group status` that describes PostgreSQL. */
 
@@ -46,6 +46,7 @@ export function postgresNotices(report: GroupReport): readonly string[] {
   const isPaused = peers.some(({ postgres }) => postgres.isPaused === true);
   return [
     ...(isPaused ? ['automatic failover of PostgreSQL is paused: barista postgres resume'] : []),
+    ...(isQuorumChanging(report) ? [QUORUM_CHANGING] : []),
     ...peers.flatMap(({ replica, postgres: { problem, pendingRestart = [] } }) => [
       ...(problem === undefined ? [] : [`${replica}: ${problem}`]),
       ...(pendingRestart.length === 0

@@ -110,6 +110,7 @@ export class Agent {
       ...(behind === null || role !== 'follows' ? {} : { behind }),
       ...(this.#record?.isPaused === true ? { isPaused: true } : {}),
       ...(problem === null ? {} : { problem }),
+      ...(role === 'serves' && this.#record !== null ? { voters: this.#record.voters } : {}),
     };
   }
 

@@ -28,6 +28,8 @@ export interface MemberState {
   readonly pendingRestart?: readonly string[];
   /** A condition that needs an operator, and what to do about it. */
   readonly problem?: string;
+  /** At a primary that serves: the members whose majority acknowledges its commits. */
+  readonly voters?: readonly number[];
 }
 
 /** The group, as this member sees it. */

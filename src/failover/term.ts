@@ -126,7 +126,11 @@ export class Term {
     if (this.#isReplicated) return yield* this.#maintain(record, view, status);
     if (holds !== this.#holds) return;
     this.#barrier ??= status.flushed;
-    if (!isStored(this.#barrier, status, config)) return;
+    if (!isStored(this.#barrier, status, config)) {
+      // A new voter may complete the majority.
+      if (record.established === epoch) yield* this.#changeVoters(record, view, status);
+      return;
+    }
     if (record.leased.some((number) => number !== view.self) && clock.now() < since + LEASE_AND_DRIFT_MS) return;
     if (record.established !== epoch) {
       return yield* this.#write(record, { established: epoch, group: view.id, leased: [], adopter: undefined });
@@ -145,15 +149,23 @@ export class Term {
     if (status.xid > Math.max(this.#replicatedXid, record.xid ?? 0) + UNREPLICATED_XIDS_MAX) {
       return yield* this.#write(record, { xid: status.xid });
     }
-    // Voters change one at a time, so that each majority intersects the previous one. A new voter must be streaming.
+    yield* this.#changeVoters(record, view, status);
+  }
+
+  /**
+   * Voters change one at a time, so that each majority intersects the previous one. Commits of still earlier voters must be
+   * on a majority of the current or of the next ones. A new voter must be streaming.
+   */
+  *#changeVoters(record: StoredRecord, view: GroupView, status: PrimaryStatus): Task<void> {
     const added = view.voters.find((number) => !record.voters.includes(number) && status.standbys.has(number));
     const removed = record.voters.find((number) => !view.voters.includes(number) && number !== view.self);
     const key = record.voters.join();
     if (this.#reconfiguration?.voters !== key) this.#reconfiguration = { voters: key, lsn: status.flushed };
-    if (!isStored(this.#reconfiguration.lsn, status, config)) return;
-    if (added !== undefined) yield* this.#write(record, { voters: [...record.voters, added] });
-    else if (removed !== undefined)
-      yield* this.#write(record, { voters: record.voters.filter((number) => number !== removed) });
+    if (added === undefined && removed === undefined) return;
+    const { lsn } = this.#reconfiguration;
+    const next = added === undefined ? record.voters.filter((number) => number !== removed) : [...record.voters, added];
+    if ([record.voters, next].some((voters) => isStored(lsn, status, { ...configOf(record, view), voters })))
+      yield* this.#write(record, { voters: next });
   }
 
   *#write(record: StoredRecord, change: Partial<PrimaryRecord>): Task<void> {

@@ -246,9 +246,10 @@ export class ServedGroup implements GroupService {
     const identity = { group, id, number, ...(order === 'raft' ? {} : { order }) };
     if (this.#identity !== null) {
       if (this.#identity.id === id && this.#identity.number === number) return done(succeed(undefined));
-      const advice =
-        'Leave it out, or restart it with --new-incarnation first: joining then sets its group data aside.';
-      return refuse(`this replica is member ${this.#identity.number} of group ${name} already`, advice);
+      // The advice of an error does not cross the wire.
+      const remedy = this.#identity.id === id ? '' : ': to set its data aside, restart it with --new-incarnation';
+      const message = `this replica is member ${this.#identity.number} of group ${name} already${remedy}`;
+      return refuse(message, 'Leave it out.');
     }
     // No other call may found it meanwhile.
     this.#identity = identity;

@@ -61,7 +61,7 @@ export class Configuration {
       data_directory: data,
       hba_file: `${data}/${RULES_FILE}`,
       ident_file: `${data}/pg_ident.conf`,
-      external_pid_file: '',
+      external_pid_file: `${this.#workspace.sockets}/external.pid`,
     };
   }
 

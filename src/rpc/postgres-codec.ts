@@ -31,6 +31,7 @@ export const postgresState: Codec<MemberState> = structOf<MemberState>('Postgres
   .optional(12, 'isPaused', bool, (state) => state.isPaused ?? null)
   .optional(13, 'pendingRestart', list(key), (state) => state.pendingRestart ?? null)
   .optional(14, 'problem', message, (state) => state.problem ?? null)
+  .optional(15, 'voters', list(time), (state) => state.voters ?? null)
   .build(
     (
       port,
@@ -47,6 +48,7 @@ export const postgresState: Codec<MemberState> = structOf<MemberState>('Postgres
       isPaused,
       pendingRestart,
       problem,
+      voters,
     ) => ({
       port,
       epoch,
@@ -60,6 +62,7 @@ export const postgresState: Codec<MemberState> = structOf<MemberState>('Postgres
       ...(isPaused === null ? {} : { isPaused }),
       ...(pendingRestart === null ? {} : { pendingRestart }),
       ...(problem === null ? {} : { problem }),
+      ...(voters === null ? {} : { voters }),
     }),
   );
 

@@ -87,18 +87,17 @@ export async function filledSite(words = [], { kinds, ...options } = {}) {
 /** Checks that the site has these markers, takes new writes, and survives the loss of a member. */
 export async function expectWorking(site, markers) {
   await expectAll(site, markers);
-  if (site.words.includes('--postgres')) await untilPostgresIsRedundant(site);
+  if (site.words.includes('--postgres')) await untilPostgresFollows(site);
   await site.stop(['a'], 'SIGKILL');
   await writeAll(site, 'last');
   await site.start(['a']);
   await expectAll(site, [...markers, 'last']);
 }
 
-/** PostgreSQL counts a new member some time after the group does: see docs/postgres-recovery.md. */
-function untilPostgresIsRedundant(site) {
-  const query = `select count(*) = 2 and current_setting('synchronous_standby_names') like 'ANY 1 %'
-    from pg_stat_replication where sync_state = 'quorum'`;
-  return expect.poll(() => site.postgres('a', query), { timeout: 60_000 }).toEqual([[true]]);
+/** Members copy the database in the background, and `group status` shows when they are done. */
+function untilPostgresFollows(site) {
+  const status = () => site.must(['group', 'status'], ['a']);
+  return expect.poll(status, { timeout: 60_000 }).not.toMatch(/PostgreSQL (?:is not ready|has not applied)/);
 }
 
 function expectMarkers(site, id, expected) {

@@ -9,6 +9,6 @@ const FOLDER = fileURLToPath(new URL('seeds', import.meta.url));
 describe('a seed that failed once', () => {
   it.each(readdirSync(FOLDER).filter((name) => name.endsWith('.txt')))('is ok: %s', async (name) => {
     const { ok, output } = await replay(readFileSync(`${FOLDER}/${name}`, 'utf8'));
-    expect({ ok, output }).toMatchObject({ ok: true });
+    expect(ok, output.join('\n')).toBe(true);
   });
 });

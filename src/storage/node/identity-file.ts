@@ -166,8 +166,9 @@ export function isCopied(path: string, mark: Mark): boolean {
 
 function isOther(file: string, birth: Birth): boolean {
   try {
-    const now = new Date();
-    lutimesSync(file, now, now);
+    // rsync compares whole seconds, so each start moves the time by at least one.
+    const touched = new Date(Math.max(Date.now(), lstatSync(file).mtimeMs + 1_001));
+    lutimesSync(file, touched, touched);
     const { ino, birthtimeNs, ctimeNs } = lstatSync(file, { bigint: true });
     if (birth.inode !== `${ino}`) return true;
     // Some file systems that do not tell the creation time return the time of the last change, which is that of the

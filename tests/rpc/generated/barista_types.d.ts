@@ -1675,8 +1675,9 @@ declare class PostgresState {
     public isPaused?: boolean;
     public pendingRestart?: string[];
     public problem?: string;
+    public voters?: Int64[];
 
-      constructor(args?: { port: number; epoch: Int64; role: PostgresRole; followed?: Int64; position?: Int64; behindBytes?: Int64; behindMs?: Int64; version?: number; formerPosition?: WalPosition; hasData?: boolean; directPort?: number; isPaused?: boolean; pendingRestart?: string[]; problem?: string; });
+      constructor(args?: { port: number; epoch: Int64; role: PostgresRole; followed?: Int64; position?: Int64; behindBytes?: Int64; behindMs?: Int64; version?: number; formerPosition?: WalPosition; hasData?: boolean; directPort?: number; isPaused?: boolean; pendingRestart?: string[]; problem?: string; voters?: Int64[]; });
   }
 
 declare class PostgresCommand {

@@ -14076,6 +14076,7 @@ const PostgresState = module.exports.PostgresState = class {
     this.isPaused = null;
     this.pendingRestart = null;
     this.problem = null;
+    this.voters = null;
     if (args) {
       if (args.port !== undefined && args.port !== null) {
         this.port = args.port;
@@ -14124,6 +14125,9 @@ const PostgresState = module.exports.PostgresState = class {
       }
       if (args.problem !== undefined && args.problem !== null) {
         this.problem = args.problem;
+      }
+      if (args.voters !== undefined && args.voters !== null) {
+        this.voters = Thrift.copyList(args.voters, [null]);
       }
     }
   }
@@ -14245,6 +14249,21 @@ const PostgresState = module.exports.PostgresState = class {
           input.skip(ftype);
         }
         break;
+        case 15:
+        if (ftype == Thrift.Type.LIST) {
+          this.voters = [];
+          const _rtmp3375 = input.readListBegin();
+          const _size374 = _rtmp3375.size || 0;
+          for (let _i376 = 0; _i376 < _size374; ++_i376) {
+            let elem377 = null;
+            elem377 = input.readI64();
+            this.voters.push(elem377);
+          }
+          input.readListEnd();
+        } else {
+          input.skip(ftype);
+        }
+        break;
         default:
           input.skip(ftype);
       }
@@ -14319,10 +14338,10 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.pendingRestart !== null && this.pendingRestart !== undefined) {
       output.writeFieldBegin('pendingRestart', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.pendingRestart.length);
-      for (let iter374 in this.pendingRestart) {
-        if (this.pendingRestart.hasOwnProperty(iter374)) {
-          iter374 = this.pendingRestart[iter374];
-          output.writeString(iter374);
+      for (let iter378 in this.pendingRestart) {
+        if (this.pendingRestart.hasOwnProperty(iter378)) {
+          iter378 = this.pendingRestart[iter378];
+          output.writeString(iter378);
         }
       }
       output.writeListEnd();
@@ -14331,6 +14350,18 @@ const PostgresState = module.exports.PostgresState = class {
     if (this.problem !== null && this.problem !== undefined) {
       output.writeFieldBegin('problem', Thrift.Type.STRING, 14);
       output.writeString(this.problem);
+      output.writeFieldEnd();
+    }
+    if (this.voters !== null && this.voters !== undefined) {
+      output.writeFieldBegin('voters', Thrift.Type.LIST, 15);
+      output.writeListBegin(Thrift.Type.I64, this.voters.length);
+      for (let iter379 in this.voters) {
+        if (this.voters.hasOwnProperty(iter379)) {
+          iter379 = this.voters[iter379];
+          output.writeI64(iter379);
+        }
+      }
+      output.writeListEnd();
       output.writeFieldEnd();
     }
     output.writeFieldStop();
@@ -14529,13 +14560,13 @@ const GroupState = module.exports.GroupState = class {
         case 5:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3376 = input.readListBegin();
-          const _size375 = _rtmp3376.size || 0;
-          for (let _i377 = 0; _i377 < _size375; ++_i377) {
-            let elem378 = null;
-            elem378 = new ttypes.GroupMember();
-            elem378.read(input);
-            this.members.push(elem378);
+          const _rtmp3381 = input.readListBegin();
+          const _size380 = _rtmp3381.size || 0;
+          for (let _i382 = 0; _i382 < _size380; ++_i382) {
+            let elem383 = null;
+            elem383 = new ttypes.GroupMember();
+            elem383.read(input);
+            this.members.push(elem383);
           }
           input.readListEnd();
         } else {
@@ -14552,13 +14583,13 @@ const GroupState = module.exports.GroupState = class {
         case 7:
         if (ftype == Thrift.Type.LIST) {
           this.progress = [];
-          const _rtmp3380 = input.readListBegin();
-          const _size379 = _rtmp3380.size || 0;
-          for (let _i381 = 0; _i381 < _size379; ++_i381) {
-            let elem382 = null;
-            elem382 = new ttypes.MemberProgress();
-            elem382.read(input);
-            this.progress.push(elem382);
+          const _rtmp3385 = input.readListBegin();
+          const _size384 = _rtmp3385.size || 0;
+          for (let _i386 = 0; _i386 < _size384; ++_i386) {
+            let elem387 = null;
+            elem387 = new ttypes.MemberProgress();
+            elem387.read(input);
+            this.progress.push(elem387);
           }
           input.readListEnd();
         } else {
@@ -14604,12 +14635,12 @@ const GroupState = module.exports.GroupState = class {
         case 13:
         if (ftype == Thrift.Type.LIST) {
           this.copying = [];
-          const _rtmp3384 = input.readListBegin();
-          const _size383 = _rtmp3384.size || 0;
-          for (let _i385 = 0; _i385 < _size383; ++_i385) {
-            let elem386 = null;
-            elem386 = input.readString();
-            this.copying.push(elem386);
+          const _rtmp3389 = input.readListBegin();
+          const _size388 = _rtmp3389.size || 0;
+          for (let _i390 = 0; _i390 < _size388; ++_i390) {
+            let elem391 = null;
+            elem391 = input.readString();
+            this.copying.push(elem391);
           }
           input.readListEnd();
         } else {
@@ -14679,10 +14710,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 5);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter387 in this.members) {
-        if (this.members.hasOwnProperty(iter387)) {
-          iter387 = this.members[iter387];
-          iter387.write(output);
+      for (let iter392 in this.members) {
+        if (this.members.hasOwnProperty(iter392)) {
+          iter392 = this.members[iter392];
+          iter392.write(output);
         }
       }
       output.writeListEnd();
@@ -14696,10 +14727,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.progress !== null && this.progress !== undefined) {
       output.writeFieldBegin('progress', Thrift.Type.LIST, 7);
       output.writeListBegin(Thrift.Type.STRUCT, this.progress.length);
-      for (let iter388 in this.progress) {
-        if (this.progress.hasOwnProperty(iter388)) {
-          iter388 = this.progress[iter388];
-          iter388.write(output);
+      for (let iter393 in this.progress) {
+        if (this.progress.hasOwnProperty(iter393)) {
+          iter393 = this.progress[iter393];
+          iter393.write(output);
         }
       }
       output.writeListEnd();
@@ -14733,10 +14764,10 @@ const GroupState = module.exports.GroupState = class {
     if (this.copying !== null && this.copying !== undefined) {
       output.writeFieldBegin('copying', Thrift.Type.LIST, 13);
       output.writeListBegin(Thrift.Type.STRING, this.copying.length);
-      for (let iter389 in this.copying) {
-        if (this.copying.hasOwnProperty(iter389)) {
-          iter389 = this.copying[iter389];
-          output.writeString(iter389);
+      for (let iter394 in this.copying) {
+        if (this.copying.hasOwnProperty(iter394)) {
+          iter394 = this.copying[iter394];
+          output.writeString(iter394);
         }
       }
       output.writeListEnd();
@@ -14850,13 +14881,13 @@ const DormantState = module.exports.DormantState = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3391 = input.readListBegin();
-          const _size390 = _rtmp3391.size || 0;
-          for (let _i392 = 0; _i392 < _size390; ++_i392) {
-            let elem393 = null;
-            elem393 = new ttypes.GroupMember();
-            elem393.read(input);
-            this.members.push(elem393);
+          const _rtmp3396 = input.readListBegin();
+          const _size395 = _rtmp3396.size || 0;
+          for (let _i397 = 0; _i397 < _size395; ++_i397) {
+            let elem398 = null;
+            elem398 = new ttypes.GroupMember();
+            elem398.read(input);
+            this.members.push(elem398);
           }
           input.readListEnd();
         } else {
@@ -14913,10 +14944,10 @@ const DormantState = module.exports.DormantState = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter394 in this.members) {
-        if (this.members.hasOwnProperty(iter394)) {
-          iter394 = this.members[iter394];
-          iter394.write(output);
+      for (let iter399 in this.members) {
+        if (this.members.hasOwnProperty(iter399)) {
+          iter399 = this.members[iter399];
+          iter399.write(output);
         }
       }
       output.writeListEnd();
@@ -15096,13 +15127,13 @@ const FoundRequest = module.exports.FoundRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3396 = input.readListBegin();
-          const _size395 = _rtmp3396.size || 0;
-          for (let _i397 = 0; _i397 < _size395; ++_i397) {
-            let elem398 = null;
-            elem398 = new ttypes.GroupMember();
-            elem398.read(input);
-            this.members.push(elem398);
+          const _rtmp3401 = input.readListBegin();
+          const _size400 = _rtmp3401.size || 0;
+          for (let _i402 = 0; _i402 < _size400; ++_i402) {
+            let elem403 = null;
+            elem403 = new ttypes.GroupMember();
+            elem403.read(input);
+            this.members.push(elem403);
           }
           input.readListEnd();
         } else {
@@ -15145,10 +15176,10 @@ const FoundRequest = module.exports.FoundRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter399 in this.members) {
-        if (this.members.hasOwnProperty(iter399)) {
-          iter399 = this.members[iter399];
-          iter399.write(output);
+      for (let iter404 in this.members) {
+        if (this.members.hasOwnProperty(iter404)) {
+          iter404 = this.members[iter404];
+          iter404.write(output);
         }
       }
       output.writeListEnd();
@@ -15190,13 +15221,13 @@ const MembersRequest = module.exports.MembersRequest = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3401 = input.readListBegin();
-          const _size400 = _rtmp3401.size || 0;
-          for (let _i402 = 0; _i402 < _size400; ++_i402) {
-            let elem403 = null;
-            elem403 = new ttypes.GroupMember();
-            elem403.read(input);
-            this.members.push(elem403);
+          const _rtmp3406 = input.readListBegin();
+          const _size405 = _rtmp3406.size || 0;
+          for (let _i407 = 0; _i407 < _size405; ++_i407) {
+            let elem408 = null;
+            elem408 = new ttypes.GroupMember();
+            elem408.read(input);
+            this.members.push(elem408);
           }
           input.readListEnd();
         } else {
@@ -15220,10 +15251,10 @@ const MembersRequest = module.exports.MembersRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter404 in this.members) {
-        if (this.members.hasOwnProperty(iter404)) {
-          iter404 = this.members[iter404];
-          iter404.write(output);
+      for (let iter409 in this.members) {
+        if (this.members.hasOwnProperty(iter409)) {
+          iter409 = this.members[iter409];
+          iter409.write(output);
         }
       }
       output.writeListEnd();
@@ -15623,13 +15654,13 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.addresses = [];
-          const _rtmp3406 = input.readListBegin();
-          const _size405 = _rtmp3406.size || 0;
-          for (let _i407 = 0; _i407 < _size405; ++_i407) {
-            let elem408 = null;
-            elem408 = new ttypes.MemberAddress();
-            elem408.read(input);
-            this.addresses.push(elem408);
+          const _rtmp3411 = input.readListBegin();
+          const _size410 = _rtmp3411.size || 0;
+          for (let _i412 = 0; _i412 < _size410; ++_i412) {
+            let elem413 = null;
+            elem413 = new ttypes.MemberAddress();
+            elem413.read(input);
+            this.addresses.push(elem413);
           }
           input.readListEnd();
         } else {
@@ -15639,12 +15670,12 @@ const MemberProbe = module.exports.MemberProbe = class {
         case 3:
         if (ftype == Thrift.Type.LIST) {
           this.unreachable = [];
-          const _rtmp3410 = input.readListBegin();
-          const _size409 = _rtmp3410.size || 0;
-          for (let _i411 = 0; _i411 < _size409; ++_i411) {
-            let elem412 = null;
-            elem412 = input.readI64();
-            this.unreachable.push(elem412);
+          const _rtmp3415 = input.readListBegin();
+          const _size414 = _rtmp3415.size || 0;
+          for (let _i416 = 0; _i416 < _size414; ++_i416) {
+            let elem417 = null;
+            elem417 = input.readI64();
+            this.unreachable.push(elem417);
           }
           input.readListEnd();
         } else {
@@ -15684,10 +15715,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.addresses !== null && this.addresses !== undefined) {
       output.writeFieldBegin('addresses', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.STRUCT, this.addresses.length);
-      for (let iter413 in this.addresses) {
-        if (this.addresses.hasOwnProperty(iter413)) {
-          iter413 = this.addresses[iter413];
-          iter413.write(output);
+      for (let iter418 in this.addresses) {
+        if (this.addresses.hasOwnProperty(iter418)) {
+          iter418 = this.addresses[iter418];
+          iter418.write(output);
         }
       }
       output.writeListEnd();
@@ -15696,10 +15727,10 @@ const MemberProbe = module.exports.MemberProbe = class {
     if (this.unreachable !== null && this.unreachable !== undefined) {
       output.writeFieldBegin('unreachable', Thrift.Type.LIST, 3);
       output.writeListBegin(Thrift.Type.I64, this.unreachable.length);
-      for (let iter414 in this.unreachable) {
-        if (this.unreachable.hasOwnProperty(iter414)) {
-          iter414 = this.unreachable[iter414];
-          output.writeI64(iter414);
+      for (let iter419 in this.unreachable) {
+        if (this.unreachable.hasOwnProperty(iter419)) {
+          iter419 = this.unreachable[iter419];
+          output.writeI64(iter419);
         }
       }
       output.writeListEnd();
@@ -15979,13 +16010,13 @@ const ResumeRequest = module.exports.ResumeRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.members = [];
-          const _rtmp3416 = input.readListBegin();
-          const _size415 = _rtmp3416.size || 0;
-          for (let _i417 = 0; _i417 < _size415; ++_i417) {
-            let elem418 = null;
-            elem418 = new ttypes.GroupMember();
-            elem418.read(input);
-            this.members.push(elem418);
+          const _rtmp3421 = input.readListBegin();
+          const _size420 = _rtmp3421.size || 0;
+          for (let _i422 = 0; _i422 < _size420; ++_i422) {
+            let elem423 = null;
+            elem423 = new ttypes.GroupMember();
+            elem423.read(input);
+            this.members.push(elem423);
           }
           input.readListEnd();
         } else {
@@ -16028,10 +16059,10 @@ const ResumeRequest = module.exports.ResumeRequest = class {
     if (this.members !== null && this.members !== undefined) {
       output.writeFieldBegin('members', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.members.length);
-      for (let iter419 in this.members) {
-        if (this.members.hasOwnProperty(iter419)) {
-          iter419 = this.members[iter419];
-          iter419.write(output);
+      for (let iter424 in this.members) {
+        if (this.members.hasOwnProperty(iter424)) {
+          iter424 = this.members[iter424];
+          iter424.write(output);
         }
       }
       output.writeListEnd();
@@ -16846,13 +16877,13 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.columns = [];
-          const _rtmp3421 = input.readListBegin();
-          const _size420 = _rtmp3421.size || 0;
-          for (let _i422 = 0; _i422 < _size420; ++_i422) {
-            let elem423 = null;
-            elem423 = new ttypes.SqlColumn();
-            elem423.read(input);
-            this.columns.push(elem423);
+          const _rtmp3426 = input.readListBegin();
+          const _size425 = _rtmp3426.size || 0;
+          for (let _i427 = 0; _i427 < _size425; ++_i427) {
+            let elem428 = null;
+            elem428 = new ttypes.SqlColumn();
+            elem428.read(input);
+            this.columns.push(elem428);
           }
           input.readListEnd();
         } else {
@@ -16862,21 +16893,21 @@ const SqlAnswer = module.exports.SqlAnswer = class {
         case 2:
         if (ftype == Thrift.Type.LIST) {
           this.rows = [];
-          const _rtmp3425 = input.readListBegin();
-          const _size424 = _rtmp3425.size || 0;
-          for (let _i426 = 0; _i426 < _size424; ++_i426) {
-            let elem427 = null;
-            elem427 = [];
-            const _rtmp3429 = input.readListBegin();
-            const _size428 = _rtmp3429.size || 0;
-            for (let _i430 = 0; _i430 < _size428; ++_i430) {
-              let elem431 = null;
-              elem431 = new ttypes.SqlValue();
-              elem431.read(input);
-              elem427.push(elem431);
+          const _rtmp3430 = input.readListBegin();
+          const _size429 = _rtmp3430.size || 0;
+          for (let _i431 = 0; _i431 < _size429; ++_i431) {
+            let elem432 = null;
+            elem432 = [];
+            const _rtmp3434 = input.readListBegin();
+            const _size433 = _rtmp3434.size || 0;
+            for (let _i435 = 0; _i435 < _size433; ++_i435) {
+              let elem436 = null;
+              elem436 = new ttypes.SqlValue();
+              elem436.read(input);
+              elem432.push(elem436);
             }
             input.readListEnd();
-            this.rows.push(elem427);
+            this.rows.push(elem432);
           }
           input.readListEnd();
         } else {
@@ -16927,10 +16958,10 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.columns !== null && this.columns !== undefined) {
       output.writeFieldBegin('columns', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.columns.length);
-      for (let iter432 in this.columns) {
-        if (this.columns.hasOwnProperty(iter432)) {
-          iter432 = this.columns[iter432];
-          iter432.write(output);
+      for (let iter437 in this.columns) {
+        if (this.columns.hasOwnProperty(iter437)) {
+          iter437 = this.columns[iter437];
+          iter437.write(output);
         }
       }
       output.writeListEnd();
@@ -16939,14 +16970,14 @@ const SqlAnswer = module.exports.SqlAnswer = class {
     if (this.rows !== null && this.rows !== undefined) {
       output.writeFieldBegin('rows', Thrift.Type.LIST, 2);
       output.writeListBegin(Thrift.Type.LIST, this.rows.length);
-      for (let iter433 in this.rows) {
-        if (this.rows.hasOwnProperty(iter433)) {
-          iter433 = this.rows[iter433];
-          output.writeListBegin(Thrift.Type.STRUCT, iter433.length);
-          for (let iter434 in iter433) {
-            if (iter433.hasOwnProperty(iter434)) {
-              iter434 = iter433[iter434];
-              iter434.write(output);
+      for (let iter438 in this.rows) {
+        if (this.rows.hasOwnProperty(iter438)) {
+          iter438 = this.rows[iter438];
+          output.writeListBegin(Thrift.Type.STRUCT, iter438.length);
+          for (let iter439 in iter438) {
+            if (iter438.hasOwnProperty(iter439)) {
+              iter439 = iter438[iter439];
+              iter439.write(output);
             }
           }
           output.writeListEnd();
@@ -17101,13 +17132,13 @@ const SqlRequest = module.exports.SqlRequest = class {
         case 4:
         if (ftype == Thrift.Type.LIST) {
           this.parameters = [];
-          const _rtmp3436 = input.readListBegin();
-          const _size435 = _rtmp3436.size || 0;
-          for (let _i437 = 0; _i437 < _size435; ++_i437) {
-            let elem438 = null;
-            elem438 = new ttypes.SqlParameter();
-            elem438.read(input);
-            this.parameters.push(elem438);
+          const _rtmp3441 = input.readListBegin();
+          const _size440 = _rtmp3441.size || 0;
+          for (let _i442 = 0; _i442 < _size440; ++_i442) {
+            let elem443 = null;
+            elem443 = new ttypes.SqlParameter();
+            elem443.read(input);
+            this.parameters.push(elem443);
           }
           input.readListEnd();
         } else {
@@ -17228,10 +17259,10 @@ const SqlRequest = module.exports.SqlRequest = class {
     if (this.parameters !== null && this.parameters !== undefined) {
       output.writeFieldBegin('parameters', Thrift.Type.LIST, 4);
       output.writeListBegin(Thrift.Type.STRUCT, this.parameters.length);
-      for (let iter439 in this.parameters) {
-        if (this.parameters.hasOwnProperty(iter439)) {
-          iter439 = this.parameters[iter439];
-          iter439.write(output);
+      for (let iter444 in this.parameters) {
+        if (this.parameters.hasOwnProperty(iter444)) {
+          iter444 = this.parameters[iter444];
+          iter444.write(output);
         }
       }
       output.writeListEnd();
@@ -17760,13 +17791,13 @@ const SqlDatabases = module.exports.SqlDatabases = class {
         case 1:
         if (ftype == Thrift.Type.LIST) {
           this.databases = [];
-          const _rtmp3441 = input.readListBegin();
-          const _size440 = _rtmp3441.size || 0;
-          for (let _i442 = 0; _i442 < _size440; ++_i442) {
-            let elem443 = null;
-            elem443 = new ttypes.SqlDatabaseState();
-            elem443.read(input);
-            this.databases.push(elem443);
+          const _rtmp3446 = input.readListBegin();
+          const _size445 = _rtmp3446.size || 0;
+          for (let _i447 = 0; _i447 < _size445; ++_i447) {
+            let elem448 = null;
+            elem448 = new ttypes.SqlDatabaseState();
+            elem448.read(input);
+            this.databases.push(elem448);
           }
           input.readListEnd();
         } else {
@@ -17790,10 +17821,10 @@ const SqlDatabases = module.exports.SqlDatabases = class {
     if (this.databases !== null && this.databases !== undefined) {
       output.writeFieldBegin('databases', Thrift.Type.LIST, 1);
       output.writeListBegin(Thrift.Type.STRUCT, this.databases.length);
-      for (let iter444 in this.databases) {
-        if (this.databases.hasOwnProperty(iter444)) {
-          iter444 = this.databases[iter444];
-          iter444.write(output);
+      for (let iter449 in this.databases) {
+        if (this.databases.hasOwnProperty(iter449)) {
+          iter449 = this.databases[iter449];
+          iter449.write(output);
         }
       }
       output.writeListEnd();

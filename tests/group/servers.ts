@@ -40,12 +40,18 @@ export class Servers {
     const port = given || (await freePort());
     const data = join(this.folder, id);
     const words = ['server', '--id', id, '--port', `${port}`, '--group', 'shop', '--data-dir', data, '--lifeline'];
-    const child = execa(process.execPath, [CLI, ...words, ...this.words], { reject: false, stdin: 'pipe' });
+    const [file, ...rest] = [...this.launcherOf(id), process.execPath, CLI, ...words, ...this.words];
+    const child = execa(file, rest, { reject: false, stdin: 'pipe' });
     const [line] = await once(createInterface({ input: child.stdout }), 'line');
     const said = JSON.parse(line);
     if (said.event !== 'listening') throw new Error(`replica ${id} did not start: ${line}`);
     this.running.set(id, { ...said, child });
     return `127.0.0.1:${this.running.get(id).port}`;
+  }
+
+  /** The command through which a replica is executed. */
+  launcherOf(_id) {
+    return [];
   }
 
   kill(id) {

@@ -46,6 +46,10 @@ const REWOUND_BYTES_MIN = 256 * 1024 * 1024;
 /** A new primary skips this many transaction ids beyond the last that it knows of, so that `txid_status` is not misled. */
 const SKIPPED_XIDS = 5_000;
 
+/** A receiver whose WAL the primary has removed also has this status, for a moment of each attempt. */
+const IS_STREAMING = `status = 'streaming' and (written_lsn > receive_start_lsn or
+  pid in (select pid from pg_stat_activity where backend_start < clock_timestamp() - interval '250 ms'))`;
+
 /** The settings that the guarantees need, and that never change. The command line overrides every file. */
 const FIXED_SETTINGS = {
   unix_socket_permissions: '0700',
@@ -356,7 +360,7 @@ export class LocalServer implements Server {
       instance?.pin();
       const row =
         await instance?.rowIfOpen(`select pg_last_wal_replay_lsn()::text, pg_get_wal_replay_pause_state() = 'paused',
-          (select greatest(coalesce(latest_end_lsn - pg_last_wal_replay_lsn(), 0), 0)::float8 from pg_stat_wal_receiver where status = 'streaming'),
+          (select greatest(coalesce(latest_end_lsn - pg_last_wal_replay_lsn(), 0), 0)::float8 from pg_stat_wal_receiver where ${IS_STREAMING}),
           coalesce(extract(epoch from clock_timestamp() - pg_last_xact_replay_timestamp()) * 1000, 0)::float8`);
       const [lsn = '', isPaused, bytes = null, ms] = row ?? [];
       if (instance !== null) {

@@ -175,5 +175,8 @@ test('a member that missed two timelines follows one that has copied the databas
   powerOff(members, leader);
   await members.restart(late);
   expect(await members.query(late, 'select n from t order by n')).toEqual([[0], [1], [2]]);
+  // It copies the database after a few attempts to stream, although each of them connects.
+  const attempts = readFileSync(join(members.folder, late, 'postgres/postgresql.log'), 'utf8').match(/been removed/g);
+  expect(attempts?.length ?? 0).toBeLessThan(150);
   await members.restart(leader);
 });

@@ -79,7 +79,7 @@ export async function compareSides(
   rate: (side: Side, seconds: number) => Promise<number>,
   unit?: string,
 ): Promise<readonly Row[]> {
-  const [rounds, seconds] = IS_SHORT ? [3, 1] : [5, 5];
+  const [rounds, seconds] = IS_SHORT ? [3, 1] : [5, 3];
   const measured = new Map<Side, number[]>(sides.map((side) => [side, []]));
   for (let round = 0; round <= rounds; round++) {
     for (const [side, rates] of measured) {

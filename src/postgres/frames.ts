@@ -14,7 +14,7 @@ export class Frames {
   }
 
   /** Calls `onMessage` for each message that begins here, with as much of its content as is there. */
-  push(chunk: Buffer, onMessage: (type: number, content: Buffer, isWhole: boolean) => void): void {
+  push(chunk: Buffer, onMessage: (type: number, content: Buffer) => void): void {
     let bytes = chunk;
     let at = 0;
     if (this.#head.length > 0) {
@@ -33,7 +33,7 @@ export class Frames {
         return;
       }
       const end = from + length;
-      onMessage(bytes[at] as number, bytes.subarray(from, Math.min(end, bytes.length)), end <= bytes.length);
+      onMessage(bytes[at] as number, bytes.subarray(from, Math.min(end, bytes.length)));
       at = Math.min(end, bytes.length);
       this.#left = end - at;
     }

@@ -45,7 +45,7 @@ function segmentNumber(name: string, segmentBytes: number): number {
 
 /**
  * Unpacks an archive into the data directory of a replica, for its owner only. Everything is durable when this resolves.
- * It writes synchronously, so that no write is under way when a signal has the directory cleared.
+ * It writes synchronously, so that no write is in progress when a signal has the directory cleared.
  */
 export async function restoreArchive(
   chunks: AsyncIterable<Uint8Array>,

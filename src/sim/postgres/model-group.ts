@@ -6,7 +6,7 @@ import { majorityOf, type PrimaryRecord, type StoredRecord } from '../../failove
 import type { Machine, Process } from './machine.js';
 import type { FailoverWorld } from './world.js';
 
-const NO_QUORUM = new BaristaError('ERR_NO_MAJORITY', 'the group has no leader in reach');
+const NO_QUORUM = new BaristaError('ERR_NO_MAJORITY', 'the group has no reachable leader');
 
 /** A committed state of the group. */
 interface Entry {

@@ -54,6 +54,9 @@ export interface PrimaryRecord {
   readonly xid?: number | undefined;
 }
 
+/** Marks data that is not a state of the group's database, and is set aside. No adoption draws this generation. */
+export const FOREIGN = -1;
+
 /** A record, with the version of its key. */
 export interface StoredRecord extends PrimaryRecord {
   readonly version: number;

@@ -1,7 +1,7 @@
 import type { Log } from '../base/log.js';
 import type { Clock } from '../base/time.js';
 import type { GroupView, MemberState, Replayed, Server, StandbyStatus, Standing, Upstream } from './ports.js';
-import { type PrimaryRecord, timelineOf } from './record.js';
+import { FOREIGN, type PrimaryRecord, timelineOf } from './record.js';
 import { call, type Task } from './task.js';
 import { isAscending, isBehind, isPrefixOf, type Position } from './timeline.js';
 
@@ -12,9 +12,6 @@ const STALLED_MS = 2_000;
 /** The pause before a server that keeps exiting is started again. It doubles up to the maximum. */
 const RESTART_MS = 50;
 const RESTART_MS_MAX = 5_000;
-
-/** Marks data that has another system identifier than the group's database. No adoption draws this generation. */
-const FOREIGN = -1;
 
 export interface StandbyParts {
   readonly server: Server;

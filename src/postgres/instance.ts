@@ -3,7 +3,14 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type pg from 'pg';
 import { BaristaError } from '../base/errors.js';
 import { type Configuration, type Pinned, USER_FILES } from './configuration.js';
-import { CANNOT_CONNECT_NOW, ControlConnection, QueryError, type Row, sessionOptions } from './control-connection.js';
+import {
+  CANNOT_CONNECT_NOW,
+  ControlConnection,
+  OWN_ROLE,
+  QueryError,
+  type Row,
+  sessionOptions,
+} from './control-connection.js';
 import type { Postmaster } from './postmaster.js';
 import type { Workspace } from './workspace.js';
 
@@ -27,6 +34,10 @@ export class Instance {
   /** True once the server has accepted a connection. */
   hasOpened = false;
   hasExited = false;
+  /** True once Barista has asked the standby to end its recovery. */
+  isPromoting = false;
+  /** True if Barista's role lacks an attribute that it cannot grant itself. */
+  isRoleDamaged = false;
   /** The settings that take effect at the next restart. */
   pendingRestart: readonly string[] = [];
   /** An unused replication slot that retains much WAL; null if there is none. */
@@ -103,6 +114,17 @@ export class Instance {
     if (Number(loadedAt) < savedAt || this.#configuration.rulesSavedAt !== savedAt) return;
     this.#configuration.rulesSavedAt = null;
     this.postmaster.reload();
+  }
+
+  /** Restores the attributes of Barista's role through its open connection, before the next login needs them. */
+  async repairRole(): Promise<void> {
+    try {
+      await this.row(`alter role ${OWN_ROLE} superuser login replication`);
+      this.isRoleDamaged = false;
+    } catch (thrown) {
+      if (!(thrown instanceof QueryError)) throw thrown;
+      this.isRoleDamaged = true;
+    }
   }
 
   async untilOpen(): Promise<void> {

@@ -1,4 +1,4 @@
-import { rmSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { BaristaError, messageOf, toBaristaError } from '../base/errors.js';
@@ -13,7 +13,7 @@ import type {
   Standing,
   Upstream,
 } from '../failover/ports.js';
-import { majorityOf } from '../failover/record.js';
+import { FOREIGN, majorityOf } from '../failover/record.js';
 import { type History, type Lsn, parseLsn } from '../failover/timeline.js';
 import type { SecureDialer } from '../rpc/secure-dialer.js';
 import { adoptDatabase, createDatabase } from './bootstrap.js';
@@ -162,7 +162,9 @@ export class LocalServer implements Server {
 
   /** A condition that needs an operator; null if there is none. */
   get problem(): string | null {
-    const { hasOpened = false, staleSlot = null } = this.#instance ?? {};
+    const { hasOpened = false, staleSlot = null, isRoleDamaged = false } = this.#instance ?? {};
+    if (isRoleDamaged)
+      return `the role ${OWN_ROLE} was altered: run alter role ${OWN_ROLE} superuser login replication`;
     if (this.#exit !== null && !hasOpened) {
       return `PostgreSQL has exited: ${this.#exit}. Fix that, or move ${this.#workspace.data} away to have the database copied`;
     }
@@ -314,6 +316,7 @@ export class LocalServer implements Server {
       const instance = this.#instance;
       if (instance === null) return null;
       instance.pin();
+      await this.#checkRecovery(instance);
       if (!this.#source.isExhausted) {
         instance.postmaster.wake();
         this.#replayingSince ??= performance.now();
@@ -354,10 +357,22 @@ export class LocalServer implements Server {
     });
   }
 
+  /** Stops a standby that a user has promoted. Its timeline has no epoch, so its data must never stand for election. */
+  async #checkRecovery(instance: Instance): Promise<void> {
+    if (instance.isPromoting || existsSync(join(this.#workspace.data, 'standby.signal'))) return;
+    const { standing } = this.#directory;
+    const [isInRecovery] = (await instance.rowIfOpen('select pg_is_in_recovery()')) ?? [];
+    if (isInRecovery !== false || standing === null) return;
+    this.#directory.save({ ...standing, generation: FOREIGN });
+    await this.#stop('immediate');
+    throw new BaristaError('ERR_START', 'this standby was promoted by hand: its data is set aside, and copied again');
+  }
+
   standbyStatus(done: Done<StandbyStatus>): void {
     perform(done, async () => {
       const instance = this.#instance;
       instance?.pin();
+      if (instance !== null) await this.#checkRecovery(instance);
       const row =
         await instance?.rowIfOpen(`select pg_last_wal_replay_lsn()::text, pg_get_wal_replay_pause_state() = 'paused',
           (select greatest(coalesce(latest_end_lsn - pg_last_wal_replay_lsn(), 0), 0)::float8 from pg_stat_wal_receiver where ${IS_STREAMING}),
@@ -411,6 +426,7 @@ export class LocalServer implements Server {
       // Their sessions would become writable, and bypass the gate.
       await instance.endSessions('all');
       this.#timelines.fillBelow(config.epoch, []);
+      instance.isPromoting = true;
       const [isPromoted] = await instance.row(`select pg_promote(true, ${LONG_MS / 1_000})`, LONG_MS);
       if (isPromoted !== true) throw new BaristaError('ERR_CONN', 'the promotion did not finish');
       instance.role = 'primary';
@@ -436,9 +452,18 @@ export class LocalServer implements Server {
       const row =
         await instance.rowIfOpen(`select current_setting('synchronous_standby_names'), pg_current_wal_flush_lsn()::text,
           pg_snapshot_xmax(pg_current_snapshot())::text,
-          array(select application_name || ' ' || flush_lsn from pg_stat_replication where usename = '${OWN_ROLE}' and flush_lsn is not null)`);
+          array(select application_name || ' ' || flush_lsn from pg_stat_replication where usename = '${OWN_ROLE}' and flush_lsn is not null),
+          (select rolsuper and rolcanlogin and rolreplication from pg_roles where rolname = '${OWN_ROLE}')`);
       if (row === null) throw new BaristaError('ERR_CONN', 'PostgreSQL is shutting down');
-      const [names, flushed, xid, lines] = row as readonly [string, string, string, readonly string[]];
+      const [names, flushed, xid, lines, isRoleIntact] = row as readonly [
+        string,
+        string,
+        string,
+        readonly string[],
+        boolean,
+      ];
+      if (isRoleIntact) instance.isRoleDamaged = false;
+      else await instance.repairRole();
       const standbys = new Map<number, Lsn>();
       for (const line of lines) {
         const [, member, lsn = ''] = new RegExp(`^${STANDBY_PREFIX}(\\d+) (.*)`).exec(line) ?? [];

@@ -1,4 +1,4 @@
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
@@ -121,6 +121,30 @@ test('a database that is serializable by default fails over', async () => {
   await expectFailover();
   await members.query(standbys[0], 'alter database postgres reset all; alter role barista reset all');
   await members.restart(primary);
+});
+
+test('a standby that is promoted by hand sets its data aside, and follows again', async () => {
+  const [id] = standbys;
+  const setAside = () =>
+    readdirSync(join(members.folder, id, 'postgres')).filter((name) => name.startsWith('data-before'));
+  await members.query(id, 'select pg_promote(false)', HERE);
+  await members.query(primary, 'insert into t values (1)');
+  await expect.poll(setAside, SOON).toHaveLength(1);
+  await expect.poll(() => members.query(id, 'select n, pg_is_in_recovery() from t', HERE), SOON).toEqual([[1, true]]);
+});
+
+test('the role of Barista gets its login back, and reports what it cannot repair', async () => {
+  await members.query(primary, 'alter role barista nologin');
+  const canLogIn = () => members.query(primary, "select rolcanlogin from pg_roles where rolname = 'barista'");
+  await expect.poll(canLogIn, SOON).toEqual([[true]]);
+  const session = await members.connect(primary);
+  const problem = async () =>
+    (await members.ask(members.connections[members.ids.indexOf(primary)], 'groupState')).postgres.problem;
+  await session.query('alter role barista nosuperuser');
+  await expect.poll(problem, SOON).toContain('alter role barista superuser');
+  await session.query('alter role barista superuser');
+  await expect.poll(problem, SOON).toBe(undefined);
+  await session.end();
 });
 
 test('a primary whose processes hang is replaced', async () => {

@@ -178,12 +178,18 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
   openSession: { 1: text('c'), 2: i64(1), 3: i64(1), 4: i32(1), 5: i32(1) },
   endSession: { 1: text('c'), 2: i32(1) },
   keepSession: { 1: text('c'), 2: i32(1) },
-  readNode: { 1: i32(1), 2: text('/a'), 3: i32(1), 4: i32(1), 5: bool(true) },
-  watchNodes: { 1: i32(1), 2: text('/a'), 3: bool(true), 4: i64(1), 5: i32(1) },
+  readNode: { 1: i32(1), 2: text('/a'), 3: i32(1), 4: i32(1), 5: bool(true), 6: text('a'), 7: i32(1), 8: bool(true) },
+  watchNodes: { 1: i32(1), 2: text('/a'), 3: bool(true), 4: i64(1), 5: i32(1), 6: i32(0) },
   groupState: {},
-  found: { 1: text('g'), 2: text('id'), 3: i64(1), 4: list(WireType.struct, []) },
+  found: { 1: text('g'), 2: text('id'), 3: i64(1), 4: list(WireType.struct, []), 5: i32(1) },
   changeMembers: { 1: list(WireType.struct, []) },
-  tell: { 1: text('id'), 2: i64(1), 3: i64(1), 4: text('') },
+  tell: {
+    1: text('id'),
+    2: i64(1),
+    3: i64(1),
+    4: text(''),
+    5: struct({ 1: i32(2), 2: list(WireType.struct, []), 3: list(WireType.i64, []) }),
+  },
   confirm: {},
   sql: {
     1: text('shop'),
@@ -201,6 +207,7 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
     13: bool(false),
     14: bool(true),
     15: i64(0),
+    16: struct({ 1: text('s'), 2: i64(1), 3: text('0') }),
   },
   copySql: { 1: text('shop'), 2: i64(1), 3: i64(1) },
   sqlDatabases: { 1: text('s'), 2: i32(1) },
@@ -208,6 +215,8 @@ export const REQUESTS: Readonly<Record<MethodName, Fields>> = {
   controlPostgres: { 1: i32(1), 2: i64(1) },
   rescue: { 1: text('id'), 2: text('next') },
   leave: { 1: text('id') },
+  resume: { 1: text('id'), 2: text('next'), 3: i64(1), 4: list(WireType.struct, []), 5: i64(0) },
+  backup: { 1: text('shop'), 2: i64(0), 3: i64(0), 4: bool(false) },
 };
 
 /** What barista.thrift says of the method's request. */

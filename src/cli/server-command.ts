@@ -154,7 +154,7 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
       .option('--postgres-bin <dir>', "the folder of PostgreSQL's programs, if it is not found by itself")
       .option(
         '--postgres-tls-cert <file>',
-        "require TLS at --postgres-port, and present this certificate chain, which names the host",
+        'require TLS at --postgres-port, and present this certificate chain, which names the host',
       )
       .option('--postgres-tls-key <file>', 'the key of that certificate')
       .option(

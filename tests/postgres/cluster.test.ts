@@ -105,10 +105,10 @@ test('psql copies a table in and out, and a query is cancelled', async () => {
 });
 
 test('pgbench works as with any PostgreSQL', async () => {
-  const begun = await tool(doors[1], 'pgbench', ['-i', '-q', '-I', 'dtp']);
+  const begun = await tool(doors[1], 'pgbench', ['-i', '-q', '-I', 'dtGp']);
   expect(begun.stderr).toContain('done');
   const { stdout } = await tool(doors[1], 'pgbench', ['-c', '4', '-t', '20', '-M', 'prepared']);
-  expect(stdout).toContain('number of failed transactions: 0 ');
+  expect(stdout).toContain('actually processed: 80/80');
 });
 
 test.runIf(isLong)('psycopg works as with any PostgreSQL', async ({ skip }) => {

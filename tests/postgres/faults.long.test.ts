@@ -133,10 +133,15 @@ test('a standby that is promoted by hand sets its data aside, and follows again'
   await expect.poll(() => members.query(id, 'select n, pg_is_in_recovery() from t', HERE), SOON).toEqual([[1, true]]);
 });
 
-test('the role of Barista gets its login back, and reports what it cannot repair', async () => {
+test('the role of Barista gets its login back', async () => {
   await members.query(primary, 'alter role barista nologin');
   const canLogIn = () => members.query(primary, "select rolcanlogin from pg_roles where rolname = 'barista'");
   await expect.poll(canLogIn, SOON).toEqual([[true]]);
+});
+
+test('the status says how to repair the role of Barista when it is no superuser', async ({ skip }) => {
+  const [[version]] = await members.query(primary, 'show server_version_num');
+  if (Number(version) >= 160_000) skip('from version 16 on, the role that ran initdb stays a superuser');
   const session = await members.connect(primary);
   const problem = async () =>
     (await members.ask(members.connections[members.ids.indexOf(primary)], 'groupState')).postgres.problem;

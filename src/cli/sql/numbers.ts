@@ -3,7 +3,7 @@ import { badLine } from '../entry.js';
 
 export type DecimalMark = '.' | ',';
 
-/** The numbers that SQLite reads by itself. */
+/** The number formats that SQLite parses without conversion. */
 const PLAIN = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i;
 /** A number as it is written with each decimal mark: sign, integer part with or without grouping, fraction, exponent. */
 const FORMS: Readonly<Record<DecimalMark, RegExp>> = {

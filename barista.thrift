@@ -129,7 +129,7 @@ struct PutIfAbsentForOperation {
 /**
  * Sets the key to a value if the writer finds there what it expects. Else a merge procedure makes a value of both, or leaves the key as it
  * is. If neither `expected` nor `expectsAbsent` is set the procedure always decides. A replica that lacks the procedure refuses the write
- * (ERR_PROCEDURE). See docs/GUARANTEES.md, "Merge procedures".
+ * (ERR_PROCEDURE). See docs/reference/guarantees.md, "Merge procedures".
  */
 struct MergeOperation {
   /** `name@version`: lower-case letters, digits and hyphens, and a whole number from 1. */
@@ -177,7 +177,7 @@ union Operation {
   12: TotalUntilOperation totalUntil
 }
 
-/** A call that failed, with a code of docs/ERRORS.md. */
+/** A call that failed, with a code of docs/reference/errors.md. */
 exception Failure {
   /** Stable; for programs. */
   1: required string code
@@ -185,7 +185,7 @@ exception Failure {
   2: required string message
   /** Says what to do about it. */
   3: required string advice
-  /** The specific cause, for programs: a reason of docs/ERRORS.md. Clients ignore values that they do not know. */
+  /** The specific cause, for programs: a reason of docs/reference/errors.md. Clients ignore values that they do not know. */
   4: optional string reason
 }
 
@@ -1343,7 +1343,7 @@ struct ImportReply {
   2: optional PullRequest request
 }
 
-/** The first block of a bundle (docs/protocol/bundles.md). */
+/** The first block of a bundle (docs/internals/protocol/bundles.md). */
 struct BundleHead {
   1: required ClusterTerms terms
   /** The replica that made it. */
@@ -1352,14 +1352,14 @@ struct BundleHead {
   3: required VersionVector since
 }
 
-/** Says who made a bundle (docs/protocol/bundles.md). */
+/** Says who made a bundle (docs/internals/protocol/bundles.md). */
 struct BundleSignature {
   /** The certificate of the signer, then those between it and the authority, as DER. */
   1: required list<binary> certificates
   2: required binary signature
 }
 
-/** A chunk of a named section of a backup (docs/formats/backup.md). */
+/** A chunk of a named section of a backup (docs/reference/formats/backup.md). */
 struct SectionChunk {
   1: required string name
   /** The size of the whole section in bytes. A streamed section has 0 until its last chunk. */
@@ -1898,7 +1898,7 @@ struct MemberProbe {
   5: optional i32 dialedPort
 }
 
-/** Messages between members, in an encoding of their own: docs/protocol/groups.md says how versions of it meet. */
+/** Messages between members, in an encoding of their own: docs/internals/protocol/groups.md says how versions of it meet. */
 struct TellRequest {
   1: required string id
   2: required i64 sender
@@ -1914,7 +1914,7 @@ struct TellReply {
   2: optional MemberProbe probe
 }
 
-/** Makes dormant data a member of a new group (docs/protocol/groups.md). */
+/** Makes dormant data a member of a new group (docs/internals/protocol/groups.md). */
 struct ResumeRequest {
   /** The id of the group that the data came from. */
   1: required string id

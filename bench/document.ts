@@ -3,11 +3,11 @@ import { fileURLToPath } from 'node:url';
 import type { Row } from './measure.js';
 
 /*
- * `npm run bench -- document` puts the last results into two pages, and leaves a table whose results are not there. In docs/measurements.md the table of a measurement stands between
+ * `npm run bench -- document` puts the last results into two pages, and leaves a table whose results are not there. In docs/internals/measurements.md the table of a measurement stands between
  * the line `<!-- bench NAME -->` and the next `<!-- end -->`. docs/PERFORMANCE.md has a few rows, between `<!-- headlines -->` and `<!-- end -->`.
  */
 
-const ALL = fileURLToPath(new URL('../../docs/measurements.md', import.meta.url));
+const ALL = fileURLToPath(new URL('../../docs/internals/measurements.md', import.meta.url));
 const FEW = fileURLToPath(new URL('../../docs/PERFORMANCE.md', import.meta.url));
 
 /** The rows of docs/PERFORMANCE.md: how each is called there, the measurement, how its row begins, and how the peers begin that stand beside it. */

@@ -1,4 +1,4 @@
-// Writes docs/ERRORS.md and the advice of the Python client from the catalogue of errors. With --check changes nothing, and fails if what is
+// Writes docs/reference/errors.md and the advice of the Python client from the catalogue of errors. With --check changes nothing, and fails if what is
 // committed differs. Needs what `npm run build` makes.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -53,7 +53,7 @@ ${Object.entries(CATALOGUE)
 }
 `;
 
-const FILES = { 'docs/ERRORS.md': PAGE, 'clients/python/barista_client/advice.py': ADVICE };
+const FILES = { 'docs/reference/errors.md': PAGE, 'clients/python/barista_client/advice.py': ADVICE };
 
 for (const [name, text] of Object.entries(FILES)) {
   const path = fileURLToPath(new URL(`../${name}`, import.meta.url));

@@ -33,8 +33,8 @@ test.each([
   ['conflicts after', CORE_LIMITS.conflictsMax, CORE_LIMITS.conflictBytesMax / MIB],
   ['age of a conflict', CORE_LIMITS.conflictMsMax / 24 / HOUR_MS],
   ['keys that one pull compares', CORE_LIMITS.compareKeys],
-])('docs/limits.md has the limits of the code: %s', (name, ...limits) => {
-  const page = readFileSync(new URL('../docs/limits.md', import.meta.url), 'utf8');
+])('docs/reference/limits.md has the limits of the code: %s', (name, ...limits) => {
+  const page = readFileSync(new URL('../docs/reference/limits.md', import.meta.url), 'utf8');
   const row = page.split('\n').find((line) => line.startsWith(`| ${name}`));
   const numbers = row?.match(/\d[\d,]*/g)?.map((text) => Number(text.replaceAll(',', '')));
   expect(numbers).toEqual(expect.arrayContaining(limits));

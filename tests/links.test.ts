@@ -93,7 +93,7 @@ test('each page that a comment, a message or a page names exists', () => {
 
 test('each source file that a page of docs/ names exists', () => {
   const missing = [...pages]
-    .filter(([path]) => path.startsWith('docs/') && !path.startsWith('docs/guide/'))
+    .filter(([path]) => path.startsWith('docs/') && !/^docs\/(?:guide|start)\//.test(path))
     .flatMap(([path, prose]) =>
       [...prose.matchAll(/`([\w./-]+\.(?:ts|mjs|sh|thrift))`/g)]
         .filter(([, name]) => !files.some((file) => `/${file}`.endsWith(`/${name}`)))

@@ -58,7 +58,7 @@ describe('the package', () => {
     writeFileSync(join(project, 'package.json'), '{ "name": "project", "private": true, "type": "module" }');
     await run(project, 'npm', 'install', '--no-audit', '--no-fund', '--prefer-offline', '--loglevel=error', tarball);
 
-    const { program, prints } = readPage('quickstart');
+    const { program, prints } = readPage('quickstart', 'start');
     const { code } = await transformWithEsbuild(program, 'quickstart.ts', { sourcemap: false });
     writeFileSync(join(project, 'quickstart.js'), code);
     expect((await run(project, process.execPath, 'quickstart.js')).trimEnd().split('\n')).toEqual(prints);

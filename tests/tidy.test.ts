@@ -185,14 +185,14 @@ describe('the documents', () => {
     await execa(process.execPath, ['scripts/gen-errors.mjs', '--check'], { cwd: ROOT });
   });
 
-  test('docs/groups.md shows what the script about majorities prints', () => {
+  test('docs/operate/groups.md shows what the script about majorities prints', () => {
     const printed = readFileSync(join(ROOT, 'examples/majority.out'), 'utf8');
-    expect(readFileSync(join(ROOT, 'docs/groups.md'), 'utf8')).toContain(`\`\`\`\n${printed}\`\`\``);
+    expect(readFileSync(join(ROOT, 'docs/operate/groups.md'), 'utf8')).toContain(`\`\`\`\n${printed}\`\`\``);
   });
 
-  test('docs/scripts.md has every command of the master', async () => {
+  test('docs/reference/scripts.md has every command of the master', async () => {
     const { COMMANDS } = await import('../master/commands.js');
-    const page = readFileSync(join(ROOT, 'docs/scripts.md'), 'utf8');
+    const page = readFileSync(join(ROOT, 'docs/reference/scripts.md'), 'utf8');
     expect(COMMANDS.map(({ name }) => name).filter((name) => !page.includes(`\`${name}`))).toEqual([]);
   });
 });

@@ -13,7 +13,7 @@ interface Entry {
 /**
  * Every failure that a caller or the world can cause. Outcomes that the protocol expects (an absent key, a replica that
  * lacks what a session needs) are values, not errors, and our own mistakes are assertions. `npm run gen` writes
- * docs/ERRORS.md from this catalogue.
+ * docs/reference/errors.md from this catalogue.
  */
 export const CATALOGUE = {
   ERR_DEP: {
@@ -27,7 +27,8 @@ export const CATALOGUE = {
   },
   ERR_TLS: {
     when: 'One side of a connection speaks TLS and the other does not, or one refuses the certificate of the other.',
-    advice: 'Check the certificates and the clocks on both sides: docs/operating.md says which certificate goes where.',
+    advice:
+      'Check the certificates and the clocks on both sides: docs/operate/clusters.md says which certificate goes where.',
   },
   ERR_TIMEOUT: {
     when: 'No answer came in time.',
@@ -254,7 +255,7 @@ export const CATALOGUE = {
   },
   ERR_HISTORY: {
     when: 'A recorded history cannot be read: it is empty, or a line is cut off or not what it should be.',
-    advice: 'Record it again, or mend the line: docs/formats/recorded-history.md says what each holds.',
+    advice: 'Record it again, or mend the line: docs/reference/formats/recorded-history.md says what each holds.',
     several: true,
   },
   ERR_OUTPUT: {

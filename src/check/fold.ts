@@ -15,7 +15,7 @@ export interface Fold {
 }
 
 /**
- * Applies writes on one key in order and returns the result. It implements what docs/GUARANTEES.md says of each
+ * Applies writes on one key in order and returns the result. It implements what docs/reference/guarantees.md says of each
  * operation a second time, and in the plainest way.
  */
 export function fold(writes: readonly Place[], merges: Merges): Fold {

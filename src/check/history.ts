@@ -4,7 +4,7 @@ import type { TransactionEvent } from './transactions/events.js';
 /*
  * A recorded history: the requests of clients, their answers, and what replicas showed, as an observer wrote it down.
  * It has one JSON object per line: the header, then events in the order in which they ended.
- * docs/formats/recorded-history.md describes the format.
+ * docs/reference/formats/recorded-history.md describes the format.
  */
 
 /** (accept time, replica id, incarnation). */

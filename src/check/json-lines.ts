@@ -12,7 +12,8 @@ export function formatLine(line: Header | HistoryEvent): string {
 }
 
 /** Advice for a file that has no history. */
-const RECORD = '`barista sim --record FILE` records one; docs/formats/recorded-history.md says how to record your own.';
+const RECORD =
+  '`barista sim --record FILE` records one; docs/reference/formats/recorded-history.md says how to record your own.';
 
 const OF_GROUP: ReadonlySet<string> = new Set(['groupChange', 'groupRead', 'transaction']);
 
@@ -84,7 +85,7 @@ export class HistoryReader {
     const advice =
       this.#header === null
         ? RECORD
-        : 'Mend the line, or record the history again: docs/formats/recorded-history.md says what each line holds.';
+        : 'Mend the line, or record the history again: docs/reference/formats/recorded-history.md says what each line holds.';
     return new BaristaError('ERR_HISTORY', `line ${this.#lines} ${what}`, { cause, advice });
   }
 }

@@ -1,4 +1,4 @@
-/** Every check, in the order of a report. docs/GUARANTEES.md says what each one verifies. */
+/** Every check, in the order of a report. docs/reference/guarantees.md says what each one verifies. */
 export const CHECKS = [
   'operations',
   'stamps',

@@ -18,7 +18,7 @@ export function addCheckCommand(program: Command, run: (request: CheckRequest) =
     .summary('check a recorded history against all that Barista promises')
     .description(
       'Checks a record of what clients did and replicas showed, and says where it breaks a promise. `barista sim --record FILE` records one; ' +
-        'docs/formats/recorded-history.md says how to record your own.',
+        'docs/reference/formats/recorded-history.md says how to record your own.',
     )
     .argument('<FILE>', 'the history; - for standard input')
     .addOption(proceduresOption())
@@ -30,7 +30,7 @@ Prints a line for each violation (the first 20 of each check), then how much eac
   history READS reads, WRITES writes, STATES states
   check             looked at  violations
   ...
-A check that looked at nothing has shown nothing: the history lacks what it needs. docs/GUARANTEES.md describes each check.
+A check that looked at nothing has shown nothing: the history lacks what it needs. docs/reference/guarantees.md describes each check.
 For what clients asked of a group, "linearizable" says whether there was one copy, and one operation at a time;
 "serializable" says of transactions whether they took effect one after the other, each between its begin and its end.
 

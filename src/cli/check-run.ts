@@ -52,7 +52,7 @@ async function checkStream(stream: Readable, merges: Merges): Promise<CheckRepor
   for await (const line of new ScriptBytes(stream, LINE_BYTES_MAX)) {
     if (line.kind === 'refused') {
       const { message } = line.error;
-      const advice = `${line.error.advice} docs/formats/recorded-history.md says what a history holds.`;
+      const advice = `${line.error.advice} docs/reference/formats/recorded-history.md says what a history holds.`;
       const what = `the history cannot be read: line ${line.number}: ${message}`;
       throw new BaristaError('ERR_HISTORY', what, { cause: line.error, advice });
     }

@@ -29,7 +29,7 @@ const MERGE_HELP = `
 Every replica has the procedures first-wins@1, keep-both@1, highest@1, lowest@1, json-merge-patch@1, add-to-list@1 and
 first-free-slot@1; and if-there@1 and unless-there@1, which write the value if all keys of --reads are there, or none of them
 is. json-merge-patch-existing@1 patches like json-merge-patch@1, but leaves an absent or deleted key absent. A server has
-others with --procedures. docs/GUARANTEES.md describes each.
+others with --procedures. docs/reference/guarantees.md describes each.
 `;
 
 const ORDER_HELP = `

@@ -82,7 +82,7 @@ A line for each write that lost:
               late, applied after TIME@ID#INCARNATION CLIENT
                                                              it arrived after later writes were compacted; it still counts
   concurrent  yes: they were written apart; no: the later one's replica had the other; unknown: it cannot be told
-              (docs/GUARANTEES.md, "Conflicts")
+              (docs/reference/guarantees.md, "Conflicts")
 An ordinary update, which overwrites what its replica showed, is no conflict.
 A conflict is listed for 30 days after compaction, or until "barista dismiss KEY TIME@ID#INCARNATION". Beyond 10,000 conflicts
 or 32 MiB the oldest are dropped. "barista restore KEY TIME@ID#INCARNATION" puts back what was lost.

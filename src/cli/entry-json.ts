@@ -12,7 +12,7 @@ const HYBRID_FROM = 1e12 * HYBRID_TICKS_PER_MS;
 export type ValueFields = { readonly value: string } | { readonly base64: string };
 
 /**
- * A key with its value, as `keys`, `get`, `store` and `dump` print it and `load` reads it. docs/command-line.md
+ * A key with its value, as `keys`, `get`, `store` and `dump` print it and `load` reads it. docs/reference/command-line.md
  * documents it.
  */
 export type EntryFields = { readonly key: string } & ValueFields & { readonly until?: string };

@@ -5,7 +5,7 @@ import { host } from './option-values.js';
 
 const SHELL_HELP = `
 Without a script it reads commands at a prompt: create, set, get, list, remove, echo, help, exit. It speaks to the server that is
-named, and to no other: name the one that leads. Its output is that of metaDR's shell, byte by byte; docs/metadr.md has more.
+named, and to no other: name the one that leads. Its output is that of metaDR's shell, byte by byte; docs/reference/gateways/metadr.md has more.
 
 Exit status:
   0  the script or the input has ended, whatever its commands said
@@ -41,7 +41,7 @@ export interface MetadrServerRequest {
 
 const SERVER_HELP = `
 The file has the keys ClientPort, ReplicationPort, EndPoints and Recovering. Replica 0 begins the group and leads first; the leader
-adds the others as they come, and one that restarts. docs/metadr.md has more.
+adds the others as they come, and one that restarts. docs/reference/gateways/metadr.md has more.
 
 Example:
   barista metadr-server config0.cfg`;

@@ -4,7 +4,7 @@ import type { TlsOptions } from '../tls/credentials.js';
 
 const HELP = `
 It speaks to a server that answers ReSqlite's clients, by default to localhost:50051. A statement ends with a line that ends with a
-semicolon. Its output is that of ReSqlite's prompt, byte by byte; docs/resqlite.md has more. For everything else there is barista sql.
+semicolon. Its output is that of ReSqlite's prompt, byte by byte; docs/reference/gateways/resqlite.md has more. For everything else there is barista sql.
 
 Flags have one or two dashes, and a value behind = or a space (-interactive: behind = alone):
   -server=HOST:PORT   the server: any member of the group

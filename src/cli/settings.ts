@@ -78,7 +78,7 @@ export function addSettings(
     command.addOption(
       new Option(
         '--config <file>',
-        'a file with settings, which variables such as BARISTA_AT are too (docs/configuration.md)',
+        'a file with settings, which variables such as BARISTA_AT are too (docs/reference/configuration.md)',
       )
         .env('BARISTA_CONFIG')
         .argParser(takeFile),

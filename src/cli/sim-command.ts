@@ -198,7 +198,7 @@ Prints a fact a line:
   operations COUNT, ...             of clients, by how they ended; of a search also how many a minute of processor time,
                                     with all that its threads did: drawing, running, checking, compiling, shrinking
   faults COUNT: ...                 that took effect, by kind
-  checked ...                       how much each check looked at; docs/GUARANTEES.md says what each one verifies
+  checked ...                       how much each check looked at; docs/reference/guarantees.md says what each one verifies
   agreement after COUNT rounds      of anti-entropy, once the faults were over
   violation CHECK: WHAT             a line for each thing that was wrong
   script FILE: COUNT actions        for each seed that failed: what it was shrunk to

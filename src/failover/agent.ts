@@ -28,7 +28,7 @@ export interface AgentParts extends ControllerParts, TermParts {
 
 /**
  * The failover state machine of one member. It runs the member's PostgreSQL as the primary record demands, and takes
- * time, randomness, the group and the server as inputs. docs/protocol/postgres.md has its rules.
+ * time, randomness, the group and the server as inputs. docs/internals/protocol/postgres.md has its rules.
  */
 export class Agent {
   readonly #parts: AgentParts;

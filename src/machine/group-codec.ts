@@ -1,7 +1,7 @@
 import { ByteReader, ByteWriter } from '../base/byte-codec.js';
 import type { Changed, Node, NodeChange, NodeFault } from './nodes.js';
 
-/** The newest version of messages, commands and snapshots that this member reads. See docs/protocol/groups.md. */
+/** The newest version of messages, commands and snapshots that this member reads. See docs/internals/protocol/groups.md. */
 export const GROUP_VERSION = 2;
 
 /** The two sets of nodes that a group holds. */

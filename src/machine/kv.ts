@@ -72,7 +72,7 @@ export { kvOperationCodec };
 /**
  * Makes the key-value store with these merge procedures. A put and a delete are blind. All other operations read the
  * value at their place in the order, and change nothing if it is of the wrong kind or the result would exceed a limit
- * (docs/GUARANTEES.md, "Operations").
+ * (docs/reference/guarantees.md, "Operations").
  */
 export function kvMachineWith(procedures: Procedures): StateMachine<KvOperation, Uint8Array> {
   return {

@@ -262,7 +262,7 @@ export type Batch = AcceptedBatch | RefusedBatch;
 /**
  * Says what a write does to its key. All operations but `put` and `delete` read the value at the write's place in the
  * order of all writes, so each counts once, and has the same result at every replica. An operation that does not apply
- * to the value is accepted, and has no effect. See docs/GUARANTEES.md, "Operations".
+ * to the value is accepted, and has no effect. See docs/reference/guarantees.md, "Operations".
  */
 export type Operation<V> =
   | ({ readonly kind: 'put'; readonly value: V } & Lasting)
@@ -391,7 +391,7 @@ export interface Author {
   readonly client: string;
 }
 
-/** A write that lost to another. See docs/GUARANTEES.md, "Conflicts". */
+/** A write that lost to another. See docs/reference/guarantees.md, "Conflicts". */
 export interface Loss<V> {
   readonly key: string;
   readonly lost: Author;
@@ -511,7 +511,7 @@ export interface Session<V = string> {
    * same result at every replica: `first-wins@1`, `keep-both@1`, `highest@1`, `lowest@1`, `json-merge-patch@1`,
    * `json-merge-patch-existing@1`, `add-to-list@1`, `first-free-slot@1`, or one that the program has registered.
    * `if-there@1` and `unless-there@1` decide by other keys. Rejects with ERR_PROCEDURE if the replica lacks the
-   * procedure. See docs/GUARANTEES.md, "Merge procedures".
+   * procedure. See docs/reference/guarantees.md, "Merge procedures".
    */
   merge(key: string, value: V, procedure: string, options?: MergeOptions<V>): Promise<Write>;
   /** Writes any operation. */

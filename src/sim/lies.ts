@@ -8,7 +8,7 @@ import type { KvOperation } from '../machine/kv.js';
  * Lies that a peer may tell and that the receiver can detect. The receiver must refuse each, and change nothing.
  *
  * Lies that nobody could detect are left out: a peer that invents writes, of its own or of a third replica, or that
- * withholds writes which it claims. Replicas of a cluster trust each other that far (docs/testing/hostile-input.md).
+ * withholds writes which it claims. Replicas of a cluster trust each other that far (docs/internals/testing/hostile-input.md).
  */
 
 type Batch = PullBatch<KvOperation>;

@@ -36,13 +36,13 @@ test('there are pages', () => {
       'programs',
       'sessions',
       'reading',
-      'operations',
+      'atomic-operations',
       'merging',
       'watching',
       'conflicts',
       'offline',
       'bundles',
-      'errors',
+      'error-handling',
     ]),
   );
   for (const { name, prints } of PAGES) expect(prints.length, name).toBeGreaterThan(0);

@@ -89,7 +89,7 @@ export function badInput(method: MethodName, name: string, bytes: () => Uint8Arr
   return { name: `${method}: ${name}`, service: SERVICES[method], method, bytes, expected };
 }
 
-/** Only codes that docs/ERRORS.md has, which is held to the catalogue. */
+/** Only codes that docs/reference/errors.md has, which is held to the catalogue. */
 function knownCode(code: string): string {
   if (new BaristaError(code as never, '').advice === undefined) throw new Error(`${code} is no code`);
   return code;

@@ -158,7 +158,7 @@ function isCaught({ verdicts }: Trial): boolean {
   return verdicts.some(({ caught }) => caught);
 }
 
-/** What each check said, as a table for docs/TESTING.md. */
+/** What each check said, as a table for docs/internals/testing/README.md. */
 function report(trials: readonly Trial[]): void {
   say('\n| mutant | simulator | other check | time |\n|---|---|---|---|');
   for (const { mutant, verdicts, failure } of trials) {

@@ -6,7 +6,7 @@ import { blocksOf, pageOf, runAsPrinted } from '../as-printed.js';
 import { hasTool } from '../tools.js';
 import { MISSING } from './installed.js';
 
-/* The procedures of docs/postgres-recovery.md, run as they are printed. */
+/* The procedures of docs/operate/postgres-recovery.md, run as they are printed. */
 
 const NEWEST = process.env['BARISTA_POSTGRES_NEWEST'] ?? '';
 const hasNewest = hasTool(
@@ -18,7 +18,7 @@ const hasNewest = hasTool(
 const SCRIPT_SECONDS = 240;
 
 async function runSection(title) {
-  const [definitions, ...sections] = pageOf('postgres-recovery.md').split(/^## /m);
+  const [definitions, ...sections] = pageOf('operate/postgres-recovery.md').split(/^## /m);
   const blocks = blocksOf(sections.find((section) => section.startsWith(title)));
   expect(blocks.length).toBeGreaterThan(1);
   const { runsAs, program } = await findInstallation(null);

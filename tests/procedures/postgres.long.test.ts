@@ -6,7 +6,7 @@ import { MISSING } from '../postgres/installed.js';
 import { expectAll, expectWorking, filledSite, writeAll } from './kinds.js';
 import { IDS } from './site.js';
 
-/* The procedures of docs/operating.md, with PostgreSQL beside the other kinds of data. */
+/* The procedures of docs/operate/clusters.md, with PostgreSQL beside the other kinds of data. */
 
 const WORDS = ['--postgres'];
 /** The SQL databases start many processes, so only the first test has them too. */

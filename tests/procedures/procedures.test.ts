@@ -7,7 +7,7 @@ import { isLong, onlyShort } from '../length.js';
 import { expectWorking, filledSite, writeAll } from './kinds.js';
 import { IDS } from './site.js';
 
-/* The procedures of docs/operating.md, each with every kind of data. */
+/* The procedures of docs/operate/clusters.md, each with every kind of data. */
 
 const AS_COPY = { words: ['--new-incarnation'] };
 

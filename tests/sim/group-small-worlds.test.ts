@@ -34,7 +34,7 @@ test('a search names a shortest run in which a leader loses its entry to the nex
   const most = { 'time-out': 2, propose: 0, crash: 0 };
   const { replacing } = exploreGroup({ ...search, most });
   const run = replacing.map(({ event, members }) => `  ${event.padEnd(16)}${members.join('  ')}\n`);
-  const page = readFileSync(new URL('../../docs/testing/exhaustive-search.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../docs/internals/testing/exhaustive-search.md', import.meta.url), 'utf8');
   expect(page).toContain(`replaced after ${run.length} events\n${run.join('')}\`\`\``);
   expect(replacing.at(-1).members).toEqual(['1 [2]', '2 leads [2]', '3 []']);
   expect(exploreGroup({ ...search, most: { ...most, 'time-out': 1 } })).toMatchObject({ replaced: 0, replacing: null });

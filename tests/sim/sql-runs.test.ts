@@ -53,8 +53,8 @@ test('a group that no replica is a member of has no databases to compare', async
   expect((await judgeFor(plan))(plan, { checksum: (bytes) => crc32(bytes) }).violations).toEqual([]);
 });
 
-test('the script of docs/testing/simulation.md shows a lock that is lost, and a transaction', async () => {
-  const page = readFileSync(new URL('../../docs/testing/simulation.md', import.meta.url), 'utf8');
+test('the script of docs/internals/testing/simulation.md shows a lock that is lost, and a transaction', async () => {
+  const page = readFileSync(new URL('../../docs/internals/testing/simulation.md', import.meta.url), 'utf8');
   const [, lines] = /^```\n(simulate group .*?)\ncheck\n```$/ms.exec(page);
   const script = new PlanScript();
   for (const line of lines.split('\n')) {

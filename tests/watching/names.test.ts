@@ -20,8 +20,8 @@ const namesIn = (text: string): readonly string[] => text.match(/\b(barista|proc
 const alerts = parse(textOf('deploy/prometheus-alerts.yml')).groups.flatMap(({ rules }) => rules);
 const panels = JSON.parse(textOf('deploy/grafana-dashboard.json')).panels.filter(({ type }) => type !== 'row');
 
-test('docs/metrics.md has every metric, and no other', () => {
-  const documented = namesIn(textOf('docs/metrics.md'));
+test('docs/reference/metrics.md has every metric, and no other', () => {
+  const documented = namesIn(textOf('docs/reference/metrics.md'));
   expect(new Set(documented)).toEqual(new Set(exported));
 });
 

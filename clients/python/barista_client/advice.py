@@ -5,7 +5,7 @@ from typing import Mapping
 ADVICE: Mapping[str, str] = {
     "ERR_DEP": "Try again in a moment, or reach another replica: they pass writes on by themselves.",
     "ERR_CONN": "Check the address, and that a replica runs there. A write may have taken effect if the connection broke: look before you repeat one that adds to what is there.",
-    "ERR_TLS": "Check the certificates and the clocks on both sides: docs/operating.md says which certificate goes where.",
+    "ERR_TLS": "Check the certificates and the clocks on both sides: docs/operate/clusters.md says which certificate goes where.",
     "ERR_TIMEOUT": "The replica is busy, hangs or is out of reach. A write may have taken effect: look before you repeat one that adds to what is there.",
     "ERR_INVALID_ID": "Ids are 1 to 256 bytes of UTF-8 without control characters.",
     "ERR_INVALID_KEY": "Keys are 1 to 4,096 bytes of UTF-8.",
@@ -57,7 +57,7 @@ ADVICE: Mapping[str, str] = {
     "ERR_INVALID_LINK": "Link two different replicas, or a client and a replica.",
     "ERR_PAUSED": "Resume it first.",
     "ERR_OPTION": "Nothing was done. Correct the option: docs/guide has those of the library, --help those of a command.",
-    "ERR_HISTORY": "Record it again, or mend the line: docs/formats/recorded-history.md says what each holds.",
+    "ERR_HISTORY": "Record it again, or mend the line: docs/reference/formats/recorded-history.md says what each holds.",
     "ERR_OUTPUT": "Write them to another place.",
     "ERR_STORAGE": "Make room on the disk of the replica, or mend it; the replica tries again by itself. A write that was refused may take effect all the same.",
     "ERR_CORRUPT": "`barista repair DIR` says what is damaged, and with --apply keeps what is before the damage; the replica then fetches from its peers what they hold.",

@@ -28,7 +28,7 @@ LIST_SIZE_MAX = 65_536
 _PROGRESS = 1024
 #: What is sent at once.
 _PIECE = 64 * 1024
-#: In the first word of a message: the caller wants to be told while its frame is arriving (docs/protocol/replication.md, "Slow links").
+#: In the first word of a message: the caller wants to be told while its frame is arriving (docs/internals/protocol/replication.md, "Slow links").
 _TELLS_ARRIVAL = 0x100
 
 

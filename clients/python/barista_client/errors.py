@@ -1,4 +1,4 @@
-"""Errors, by the codes of docs/ERRORS.md."""
+"""Errors, by the codes of docs/reference/errors.md."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class BaristaError(Exception):
         super().__init__(code, message)
         self.code = code
         self.message = message
-        self.advice = advice if advice is not None else ADVICE.get(code, "See docs/ERRORS.md.")
+        self.advice = advice if advice is not None else ADVICE.get(code, "See docs/reference/errors.md.")
         self.write: Optional[Write] = None
 
     def __str__(self) -> str:

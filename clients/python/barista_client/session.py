@@ -62,7 +62,7 @@ class Session:
 
     It asks its replicas in order, and takes the first answer that meets the session. It raises ``MissingError``
     (ERR_DEP) if some answered and none could serve it, ``UnreachableError`` (ERR_CONN) if none answered, and else
-    ``BaristaError`` with a code of docs/ERRORS.md. Threads may share a session: calls go one after the other.
+    ``BaristaError`` with a code of docs/reference/errors.md. Threads may share a session: calls go one after the other.
     """
 
     def __init__(

@@ -31,7 +31,7 @@ class Stamp(NamedTuple):
 
 
 class Operation(NamedTuple):
-    """Says what a write does to its key. See docs/GUARANTEES.md, "Operations"."""
+    """Says what a write does to its key. See docs/reference/guarantees.md, "Operations"."""
 
     #: The name of its field of ``Operation`` in barista.thrift: "put", "remove", "increment" and so on.
     kind: str

@@ -1,6 +1,6 @@
 /*
  * The lines of a history that tell of a group: changes that it agreed on, and reads of its tree and keys.
- * docs/formats/recorded-history.md describes them.
+ * docs/reference/formats/recorded-history.md describes them.
  */
 
 export type GroupSpace = 'tree' | 'keys';

@@ -10,7 +10,7 @@ export interface ListRead {
   readonly items: readonly string[];
 }
 
-/** The line of a history that tells of a transaction over lists. docs/formats/recorded-history.md describes it. */
+/** The line of a history that tells of a transaction over lists. docs/reference/formats/recorded-history.md describes it. */
 export interface TransactionEvent {
   readonly type: 'transaction';
   readonly client: string;

@@ -299,7 +299,7 @@ declare class PutIfAbsentForOperation {
 /**
  * Sets the key to a value if the writer finds there what it expects. Else a merge procedure makes a value of both, or leaves the key as it
  * is. If neither `expected` nor `expectsAbsent` is set the procedure always decides. A replica that lacks the procedure refuses the write
- * (ERR_PROCEDURE). See docs/GUARANTEES.md, "Merge procedures".
+ * (ERR_PROCEDURE). See docs/reference/guarantees.md, "Merge procedures".
  */
 declare class MergeOperation {
     public procedure: string;
@@ -352,7 +352,7 @@ declare class Operation {
   }
 
 /**
- * A call that failed, with a code of docs/ERRORS.md.
+ * A call that failed, with a code of docs/reference/errors.md.
  */
 declare class Failure extends Thrift.TException {
     public code: string;
@@ -1408,7 +1408,7 @@ declare class ImportReply {
   }
 
 /**
- * The first block of a bundle (docs/protocol/bundles.md).
+ * The first block of a bundle (docs/internals/protocol/bundles.md).
  */
 declare class BundleHead {
     public terms: ClusterTerms;
@@ -1419,7 +1419,7 @@ declare class BundleHead {
   }
 
 /**
- * Says who made a bundle (docs/protocol/bundles.md).
+ * Says who made a bundle (docs/internals/protocol/bundles.md).
  */
 declare class BundleSignature {
     public certificates: Buffer[];
@@ -1429,7 +1429,7 @@ declare class BundleSignature {
   }
 
 /**
- * A chunk of a named section of a backup (docs/formats/backup.md).
+ * A chunk of a named section of a backup (docs/reference/formats/backup.md).
  */
 declare class SectionChunk {
     public name: string;
@@ -1868,7 +1868,7 @@ declare class MemberProbe {
   }
 
 /**
- * Messages between members, in an encoding of their own: docs/protocol/groups.md says how versions of it meet.
+ * Messages between members, in an encoding of their own: docs/internals/protocol/groups.md says how versions of it meet.
  */
 declare class TellRequest {
     public id: string;
@@ -1888,7 +1888,7 @@ declare class TellReply {
   }
 
 /**
- * Makes dormant data a member of a new group (docs/protocol/groups.md).
+ * Makes dormant data a member of a new group (docs/internals/protocol/groups.md).
  */
 declare class ResumeRequest {
     public id: string;

@@ -9,7 +9,7 @@ const NEEDED = [
   ...['src', 'master', 'tests', 'examples', 'clients', 'dist/src', 'dist/master', 'dist/tests'],
   ...['package.json', 'tsconfig.base.json', 'vitest.config.ts', 'barista.thrift'],
 ];
-const PROJECTS = ['src/cli', 'tests/mutants'];
+const PROJECTS = ['src', 'tests/mutants'];
 const COMPILE_SECONDS_MAX = 300;
 
 /** Copies the source tree, with what was compiled of it, so that only what changes is compiled again. */

@@ -2,7 +2,7 @@
 
 source scripts/step.sh
 
-# With CI set, a test whose tool is missing fails instead of being skipped (tests/tools.ts).
+# With CI set, a test whose tool is missing fails instead of being skipped (tests/support/tools.ts).
 export CI=${CI:-true}
 
 # Debian packages that `npm test` and `npm run gen` need.

@@ -1,9 +1,9 @@
 import { closeSync, openSync, writeSync } from 'node:fs';
 import { seededRandom } from '../src/base/random.js';
-import type { GroupHistoryEvent } from '../src/check/group/events.js';
-import type { HistoryEvent, Stamp, Vector } from '../src/check/history.js';
-import { formatLine } from '../src/check/json-lines.js';
-import { runCheck } from '../src/cli/check-run.js';
+import { runCheck } from '../src/cli/lab/check-run.js';
+import type { GroupHistoryEvent } from '../src/lab/check/group/events.js';
+import type { HistoryEvent, Stamp, Vector } from '../src/lab/check/history.js';
+import { formatLine } from '../src/lab/check/json-lines.js';
 import { type Row, report, seconds } from './measure.js';
 import { freshPath } from './scratch.js';
 

@@ -2,9 +2,9 @@ import { connect, type Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Address } from '../src/base/address.js';
 import type { ClientId } from '../src/base/ids.js';
-import { FRAME_BYTES_MAX } from '../src/rpc/limits.js';
+import { FRAME_BYTES_MAX } from '../src/net/limits.js';
+import { BinaryWriter } from '../src/net/thrift.js';
 import { METHODS, type Method } from '../src/rpc/services.js';
-import { BinaryWriter } from '../src/rpc/thrift.js';
 import { eachFrame } from './round-trips.js';
 
 /*

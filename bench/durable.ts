@@ -5,10 +5,10 @@ import { promisify } from 'node:util';
 import { open } from 'lmdb';
 import { type ClientId, originOf, type ReplicaId } from '../src/base/ids.js';
 import { promised } from '../src/base/outcome.js';
-import { Replica } from '../src/bayou/replica.js';
-import { FlushGate } from '../src/driver/loop/flush-gate.js';
-import { type KvOperation, kvMachine, kvOperationCodec } from '../src/machine/kv.js';
-import { DataDirectory } from '../src/storage/node/data-directory.js';
+import { Replica } from '../src/kv/core/replica.js';
+import { FlushGate } from '../src/kv/driver/loop/flush-gate.js';
+import { type KvOperation, kvMachine, kvOperationCodec } from '../src/kv/machine/kv.js';
+import { DataDirectory } from '../src/kv/storage/node/data-directory.js';
 import { median, type Row, rateRow, report, seconds } from './measure.js';
 import { notInstalled, peerPackage } from './peers.js';
 

@@ -1,8 +1,8 @@
 import type { Address } from '../src/base/address.js';
-import { GroupWork } from '../src/cli/group-run.js';
+import { GroupWork } from '../src/cli/group/group-run.js';
 import { connect } from '../src/client/connect.js';
+import { binary } from '../src/client/session/arguments.js';
 import { openReplica } from '../src/server/embedded.js';
-import { binary } from '../src/session/arguments.js';
 import { type EtcdGroup, startEtcdGroup } from './etcd-group.js';
 import { KEY_BYTES, keyOf, VALUE_BYTES, valueFor } from './load.js';
 import { type Row, rateRows, report } from './measure.js';

@@ -1,4 +1,4 @@
-import type { KvOperation } from '../src/machine/kv.js';
+import type { KvOperation } from '../src/kv/machine/kv.js';
 import { get, keyOf, put, putRequest, valueFor } from './load.js';
 import { median, type Row, report, seconds } from './measure.js';
 import { freshPath } from './scratch.js';

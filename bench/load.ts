@@ -1,7 +1,7 @@
 import type { ClientId } from '../src/base/ids.js';
 import { promised } from '../src/base/outcome.js';
-import type { ReadReply, WriteReply, WriteRequest } from '../src/bayou/messages.js';
-import type { KvOperation } from '../src/machine/kv.js';
+import type { ReadReply, WriteReply, WriteRequest } from '../src/kv/core/messages/messages.js';
+import type { KvOperation } from '../src/kv/machine/kv.js';
 import type { ReplicaConnection } from '../src/rpc/client.js';
 
 /* The keys and values of every measurement: 16 bytes and 100 bytes. */

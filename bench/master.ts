@@ -7,7 +7,7 @@ import type { Output } from '../master/command.js';
 import { openCluster } from '../master/open-cluster.js';
 import { Runner, runScript } from '../master/runner.js';
 import { seededRandom } from '../src/base/random.js';
-import { ScriptBytes } from '../src/cli/script-bytes.js';
+import { ScriptBytes } from '../src/formats/script-bytes.js';
 import { pingPong, startEcho } from './echo.js';
 import { median, type Row, report, seconds } from './measure.js';
 

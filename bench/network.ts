@@ -1,5 +1,5 @@
+import { initFolder } from '../src/net/tls/authority.js';
 import { ReplicaConnection } from '../src/rpc/client.js';
-import { initFolder } from '../src/tls/authority.js';
 import { pingPong, startEcho } from './echo.js';
 import { type KeyValuePeer, startEtcd, startRedis } from './key-value-peers.js';
 import { KEY_BYTES, keyOf, putRequest, VALUE_BYTES, valueFor } from './load.js';

@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { findInstallation } from '../src/postgres/installation.js';
+import { findInstallation } from '../src/group/postgres/server/installation.js';
 import { printRows, type Row, report } from './measure.js';
 import { compareSides, IS_SHORT, type Side, startPostgresPeers } from './postgres-peers.js';
 

@@ -6,7 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import pg from 'pg';
-import type { Installation } from '../src/postgres/installation.js';
+import type { Installation } from '../src/group/postgres/server/installation.js';
 import { type Row, rateRow } from './measure.js';
 import { freePort, freshPath, killed, minded } from './scratch.js';
 

@@ -5,10 +5,10 @@ import { fileURLToPath } from 'node:url';
 import type { Address } from '../src/base/address.js';
 import type { ReplicaId } from '../src/base/ids.js';
 import { promised } from '../src/base/outcome.js';
-import type { StabilizeReply, Status } from '../src/bayou/admin-messages.js';
+import type { StabilizeReply, Status } from '../src/kv/core/messages/admin.js';
+import { secureDialer } from '../src/net/secure-dialer.js';
+import { optionsOfReplica } from '../src/net/tls/folder.js';
 import { ReplicaConnection } from '../src/rpc/client.js';
-import { secureDialer } from '../src/rpc/secure-dialer.js';
-import { optionsOfReplica } from '../src/tls/folder.js';
 import { freshPath, killed, minded } from './scratch.js';
 
 /* Replicas as processes of their own, started by the command that operators use. */

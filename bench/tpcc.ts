@@ -1,6 +1,6 @@
 import pg from 'pg';
 import { seededRandom } from '../src/base/random.js';
-import { findInstallation } from '../src/postgres/installation.js';
+import { findInstallation } from '../src/group/postgres/server/installation.js';
 import { printRows, type Row, report } from './measure.js';
 import { compareSides, IS_SHORT, type Side, startPostgresPeers } from './postgres-peers.js';
 import { brokenConditions } from './tpcc-conditions.js';

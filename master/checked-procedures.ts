@@ -1,7 +1,7 @@
 import { SILENT_LOG } from '../src/base/log.js';
-import { loadProcedures } from '../src/session/procedure-files.js';
-import { type AnyProcedure, mergeOf, nameOfProcedure, ProgramProcedures } from '../src/session/procedures.js';
-import { DeterminismChecker } from '../src/sim/merging.js';
+import { loadProcedures } from '../src/client/session/procedure-files.js';
+import { type AnyProcedure, mergeOf, nameOfProcedure, ProgramProcedures } from '../src/client/session/procedures.js';
+import { DeterminismChecker } from '../src/lab/sim/merging.js';
 
 /**
  * Loads the built-in merge procedures and those of the files, for a simulation that tests whether they are

@@ -1,12 +1,12 @@
 import type { Origin } from '../src/base/ids.js';
 import type { Done } from '../src/base/outcome.js';
-import type { BatchPart } from '../src/bayou/messages.js';
-import type { Guarantee } from '../src/bayou/session.js';
-import type { VersionVector, Write } from '../src/bayou/write.js';
-import type { KvOperation } from '../src/machine/kv.js';
-import type { Plan } from '../src/sim/plan.js';
-import type { Judge } from '../src/sim/verdict.js';
-import type { TlsOptions } from '../src/tls/credentials.js';
+import type { BatchPart } from '../src/kv/core/messages/messages.js';
+import type { Guarantee } from '../src/kv/core/session.js';
+import type { VersionVector, Write } from '../src/kv/core/write.js';
+import type { KvOperation } from '../src/kv/machine/kv.js';
+import type { Plan } from '../src/lab/sim/plan.js';
+import type { Judge } from '../src/lab/sim/verdict.js';
+import type { TlsOptions } from '../src/net/tls/credentials.js';
 import type { ScriptedGroup } from './scripted-group.js';
 import type { Simulation } from './simulation.js';
 

@@ -1,13 +1,13 @@
 import { BaristaError } from '../src/base/errors.js';
 import { compareOrigins } from '../src/base/ids.js';
+import { didYouMean } from '../src/base/nearest.js';
 import { unwrap } from '../src/base/outcome.js';
 import { printable } from '../src/base/printable.js';
-import { actionRestAt } from '../src/sim/actions.js';
+import { actionRestAt } from '../src/lab/sim/actions.js';
 import type { GetResult } from './cluster.js';
 import { CLIENT, type Command, define, type Ended, KEY, type Output, type Parameter, SERVER } from './command.js';
 import { formatClock, formatEntry, formatGet, formatMember, formatWrite, quoted } from './format.js';
 import { GROUP_COMMANDS } from './group-commands.js';
-import { didYouMean } from './nearest.js';
 import { byNames } from './operation-words.js';
 import { describeVerdict } from './simulation.js';
 import { WRITE_COMMANDS } from './write-commands.js';

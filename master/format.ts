@@ -1,10 +1,10 @@
 import { isUtf8 } from 'node:buffer';
 import type { Origin } from '../src/base/ids.js';
 import { printable } from '../src/base/printable.js';
-import type { VersionVector, Write } from '../src/bayou/write.js';
-import type { ToldEvent } from '../src/group/events.js';
-import type { KvOperation } from '../src/machine/kv.js';
-import { dismissed } from '../src/machine/kv-conflicts.js';
+import type { ToldEvent } from '../src/group/host/events.js';
+import type { VersionVector, Write } from '../src/kv/core/write.js';
+import type { KvOperation } from '../src/kv/machine/kv.js';
+import { dismissed } from '../src/kv/machine/kv-conflicts.js';
 import type { GetResult } from './cluster.js';
 import type { NodeResult } from './scripted-group.js';
 

@@ -1,7 +1,7 @@
 import { BaristaError } from '../src/base/errors.js';
 import { printable } from '../src/base/printable.js';
-import type { Space } from '../src/machine/group-codec.js';
-import type { NodeChange } from '../src/machine/nodes.js';
+import type { Space } from '../src/group/machine/group-codec.js';
+import type { NodeChange } from '../src/group/machine/nodes.js';
 import type { Cluster } from './cluster.js';
 import { CLIENT, type Command, define, type Ended, KEY, type Output, type Parameter, SERVER } from './command.js';
 import { describeMisfit, formatChange, formatEntry, formatNode, quoted } from './format.js';

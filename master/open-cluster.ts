@@ -1,7 +1,7 @@
 import type { BaristaError } from '../src/base/errors.js';
 import { COMPACT_PERIOD_MS } from '../src/base/limits.js';
-import { PROTOCOL_VERSION } from '../src/bayou/messages.js';
-import { DEFAULT_SETTINGS } from '../src/driver/settings.js';
+import { PROTOCOL_VERSION } from '../src/kv/core/messages/messages.js';
+import { DEFAULT_SETTINGS } from '../src/kv/driver/settings.js';
 import { checkedProcedures } from './checked-procedures.js';
 import type { Cluster, ClusterOptions } from './cluster.js';
 import { LinkedCluster } from './linked-cluster.js';

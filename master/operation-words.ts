@@ -1,9 +1,9 @@
 import { BaristaError } from '../src/base/errors.js';
 import { TTL_MS_MAX } from '../src/base/limits.js';
-import type { BatchPart } from '../src/bayou/messages.js';
-import type { KvOperation } from '../src/machine/kv.js';
+import { didYouMean } from '../src/base/nearest.js';
+import type { BatchPart } from '../src/kv/core/messages/messages.js';
+import type { KvOperation } from '../src/kv/machine/kv.js';
 import { quoted } from './format.js';
-import { didYouMean } from './nearest.js';
 import { lexLine } from './script.js';
 
 const encoder = new TextEncoder();

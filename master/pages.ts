@@ -1,6 +1,6 @@
-import type { LogReply, LogRequest, StoreReply, StoreRequest } from '../src/bayou/admin-messages.js';
-import type { AcceptStamp, Write } from '../src/bayou/write.js';
-import type { KvOperation } from '../src/machine/kv.js';
+import type { LogReply, LogRequest, StoreReply, StoreRequest } from '../src/kv/core/messages/admin.js';
+import type { AcceptStamp, Write } from '../src/kv/core/write.js';
+import type { KvOperation } from '../src/kv/machine/kv.js';
 
 const PAGE_ITEMS_MAX = 10_000;
 

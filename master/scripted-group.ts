@@ -3,12 +3,12 @@ import { fail, succeed } from '../src/base/outcome.js';
 import { Failover, UNTIMED } from '../src/base/retry/failover.js';
 import { isUnreachable } from '../src/base/retry/failures.js';
 import { GroupRetry, type MemberResponse } from '../src/base/retry/group-retry.js';
-import { isBehind, type Position } from '../src/consensus/entry.js';
-import type { AgreeRequest, GroupCallName, GroupCalls, GroupStatus, NodeReply } from '../src/group/calls.js';
-import type { ToldEvent } from '../src/group/events.js';
-import type { Space } from '../src/machine/group-codec.js';
-import { type NodeChange, pathError } from '../src/machine/nodes.js';
-import { NodeError } from '../src/session/group/node-error.js';
+import { NodeError } from '../src/client/group/node-error.js';
+import type { AgreeRequest, GroupCallName, GroupCalls, GroupStatus, NodeReply } from '../src/group/host/calls.js';
+import type { ToldEvent } from '../src/group/host/events.js';
+import type { Space } from '../src/group/machine/group-codec.js';
+import { type NodeChange, pathError } from '../src/group/machine/nodes.js';
+import { isBehind, type Position } from '../src/group/raft/entry.js';
 import type { Admin, ClientLine, GroupLine, World } from './world.js';
 
 /** Milliseconds that a group may take until the members in reach of each other agree on who leads. */

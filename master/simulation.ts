@@ -1,6 +1,6 @@
-import type { Plan } from '../src/sim/plan.js';
-import { PlanScript } from '../src/sim/script.js';
-import type { Counts, Verdict, Violation } from '../src/sim/verdict.js';
+import type { Plan } from '../src/lab/sim/plan.js';
+import { PlanScript } from '../src/lab/sim/script.js';
+import type { Counts, Verdict, Violation } from '../src/lab/sim/verdict.js';
 
 /** Runs a plan to its end and checks the result. */
 export type RunAndCheck = (plan: Plan) => Promise<Verdict>;

@@ -2,9 +2,9 @@ import type { Address } from '../src/base/address.js';
 import type { BaristaError } from '../src/base/errors.js';
 import type { ReplicaId } from '../src/base/ids.js';
 import type { Done } from '../src/base/outcome.js';
-import type { AdminConnection, ClientConnection } from '../src/bayou/ports.js';
-import type { GroupCallName } from '../src/group/calls.js';
-import type { KvOperation } from '../src/machine/kv.js';
+import type { GroupCallName } from '../src/group/host/calls.js';
+import type { AdminConnection, ClientConnection } from '../src/kv/core/ports.js';
+import type { KvOperation } from '../src/kv/machine/kv.js';
 import type { Simulation } from './simulation.js';
 
 /** Carries the calls about groups. */

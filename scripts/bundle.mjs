@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { dirname, join } from 'node:path';
+import { dirname, join, relative, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 /** Packages that the command line needs at each start. */
@@ -38,14 +38,14 @@ if (isDue) {
     entryPoints: {
       library: 'src/server/library.ts',
       client: 'src/client/library.ts',
-      kysely: 'src/orm/kysely.ts',
-      drizzle: 'src/orm/drizzle.ts',
+      kysely: 'src/client/orm/kysely.ts',
+      drizzle: 'src/client/orm/drizzle.ts',
     },
   });
   // Programs, which find each other by their names in this folder.
   await build({
     ...split,
-    entryPoints: ['src/cli/sim-worker.ts', 'src/server/check-table.ts', 'src/sql/sql-process.ts'],
+    entryPoints: ['src/cli/lab/sim-worker.ts', 'src/server/check-table.ts', 'src/group/sqlite/process/sql-process.ts'],
     entryNames: '[name]',
   });
   // Programs that run from a code cache: the whole command line; and a replica of a master that keeps its data in memory, and has only the ready merge procedures. Many of these are started at once, so it lacks the storage on disks and all that needs it.
@@ -124,10 +124,13 @@ function wrap(path) {
   writeFileSync(path, `(function (module, require, __load, __filename, __fileUrl) {${code}\n})`, 'latin1');
 }
 
-/** Leaves out what a replica of a master never loads. As a pattern of `external` these paths would also match a checkout in a folder of that name. */
+/** Omits the modules that an in-memory replica of the master never loads. */
 function leaveOut({ onResolve }) {
-  const filter = /^(?:\.\.\/(?:storage\/node|gateways|postgres)|\.\/(?:watching|sql))\//;
-  onResolve({ filter }, ({ path }) => ({ path, external: true }));
+  const omitted =
+    /^src\/(?:kv\/storage\/node|disk\/node|gateways|group\/(?:postgres(?!\/failover)|sqlite)|server\/metrics)\//;
+  onResolve({ filter: /^\./ }, ({ path, resolveDir }) =>
+    omitted.test(relative(root, join(resolveDir, path)).replaceAll(sep, '/')) ? { path, external: true } : undefined,
+  );
 }
 
 /** Has the programs do what is done most, and save what was compiled for it. */

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { parseArgs } from 'node:util';
 
 /*
- * `npm run chaos -- --minutes 60 --seed 3`: the test of tests/chaos for as long as one likes. It is run by Vitest, which
+ * `npm run chaos -- --minutes 60 --seed 3`: the test of tests/system/chaos for as long as one likes. It is run by Vitest, which
  * has it end whatever it started.
  */
 
@@ -54,7 +54,7 @@ try {
 }
 const vitest = spawn(
   'npx',
-  ['vitest', 'run', '--mode', 'long', 'tests/chaos/chaos.long.test.ts', '--disable-console-intercept'],
+  ['vitest', 'run', '--mode', 'long', 'tests/system/chaos/chaos.long.test.ts', '--disable-console-intercept'],
   {
     stdio: 'inherit',
     env: { ...process.env, ...settings },

@@ -20,7 +20,7 @@ console.log(values.frame === undefined ? `${frames} frames, seed ${seed}` : 'one
 const env = { ...process.env, BARISTA_FUZZ_FRAMES: frames, BARISTA_FUZZ_SEED: seed };
 if (values.frame !== undefined) env.BARISTA_FUZZ_FRAME = values.frame;
 const root = fileURLToPath(new URL('..', import.meta.url));
-const run = spawnSync('npx', ['vitest', 'run', '--mode', 'long', 'tests/hostile/fuzz'], {
+const run = spawnSync('npx', ['vitest', 'run', '--mode', 'long', 'tests/system/hostile/fuzz'], {
   cwd: root,
   env,
   stdio: 'inherit',

@@ -29,7 +29,7 @@ barista() {
 
 past_failures() {
   local script
-  for script in tests/sim/seeds/*.txt; do
+  for script in tests/lab/sim/seeds/*.txt; do
     echo "$script"
     barista master --world simulated "$script"
   done

@@ -15,7 +15,7 @@ export const screen: Screen = {
 /** The commands as processes run them. */
 export const actions: Actions = {
   async master(request) {
-    const { runMaster } = await import('./run-master.js');
+    const { runMaster } = await import('./lab/run-master.js');
     await runMaster(request);
   },
   async server(options) {
@@ -23,29 +23,29 @@ export const actions: Actions = {
     await startServer(options);
   },
   async cluster(request) {
-    const { runCluster } = await import('./cluster-run.js');
+    const { runCluster } = await import('./server/cluster-run.js');
     await runCluster(request);
   },
   async certs(request) {
-    const { makeCertificates } = await import('./certs-run.js');
+    const { makeCertificates } = await import('./admin/certs-run.js');
     process.stdout.write(makeCertificates(request));
   },
   async repair(request) {
-    const { runRepair } = await import('./repair-run.js');
+    const { runRepair } = await import('./server/repair-run.js');
     return runRepair(request);
   },
   async sim(request) {
-    const { runSim } = await import('./sim-run.js');
+    const { runSim } = await import('./lab/sim-run.js');
     return runSim(request);
   },
   async check(request) {
-    const { runCheck } = await import('./check-run.js');
+    const { runCheck } = await import('./lab/check-run.js');
     return runCheck(request);
   },
   async metadr(words) {
     const { runShell } = await import('../gateways/metadr/shell.js');
     const { forStandardOutput } = await import('./terminal-output.js');
-    const { asUtf8 } = await import('./text-encoding.js');
+    const { asUtf8 } = await import('../formats/text-encoding.js');
     endWhenOutputFails();
     return runShell(words, {
       input: asUtf8(process.stdin),
@@ -55,15 +55,15 @@ export const actions: Actions = {
     });
   },
   async resqlite(words) {
-    const { runResqlite } = await import('./resqlite-run.js');
+    const { runResqlite } = await import('./gateways/resqlite-run.js');
     return runResqlite(words);
   },
   async client(request) {
-    const { runClient } = await import('./client-run.js');
+    const { runClient } = await import('./kv/client-run.js');
     return runClient(request);
   },
   async metadrServer(request) {
-    const { runMetadrServer } = await import('./metadr-server-run.js');
+    const { runMetadrServer } = await import('./gateways/metadr-server-run.js');
     return runMetadrServer(request, (words) => runProgram(words, actions, screen));
   },
 };

@@ -2,7 +2,7 @@ import { type AsyncCompleter, createInterface, type Interface } from 'node:readl
 import type { Readable } from 'node:stream';
 import type { ReadStream, WriteStream } from 'node:tty';
 import type { ScriptLine } from '../../master/runner.js';
-import { ScriptBytes } from './script-bytes.js';
+import { ScriptBytes } from '../formats/script-bytes.js';
 
 /** Gives the lines that are typed, or those of a stream. */
 export interface LineInput {

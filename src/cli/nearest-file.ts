@@ -1,7 +1,7 @@
 import { readdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { nearestOf } from '../../master/nearest.js';
 import type { BaristaError } from '../base/errors.js';
+import { nearestOf } from '../base/nearest.js';
 
 /** Suggests a file with a similar name if the named one does not exist. */
 export function withNearestFile(error: BaristaError): BaristaError {

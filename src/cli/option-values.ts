@@ -1,12 +1,12 @@
 import type { EventEmitter } from 'node:events';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { quoted } from '../../master/format.js';
-import { didYouMean } from '../../master/nearest.js';
 import { type Address, readAddress } from '../base/address.js';
 import { checkId } from '../base/checks.js';
 import { RETRY_WINDOW_MS_DEFAULT, RETRY_WINDOW_MS_MAX, TTL_MS_MAX } from '../base/limits.js';
-import type { AcceptStamp } from '../bayou/write.js';
-import { readStamp } from '../session/stamp.js';
+import { didYouMean } from '../base/nearest.js';
+import { readStamp } from '../client/session/stamp.js';
+import type { AcceptStamp } from '../kv/core/write.js';
 
 /** Parsers for the values of options. For an invalid value each throws a sentence that says what is valid. */
 

@@ -2,26 +2,26 @@ import { Command, CommanderError } from 'commander';
 import { BaristaError } from '../base/errors.js';
 import type { ServerOptions } from '../server/start.js';
 import { version } from '../server/version.js';
-import { addCertsCommand, type CertsRequest } from './certs-command.js';
-import { addCheckCommand, type CheckRequest } from './check-command.js';
-import { addClientCommands } from './client-commands.js';
-import type { ClientRequest } from './client-request.js';
-import { addClusterCommand, type ClusterRequest } from './cluster-command.js';
-import { advisedAt } from './command-advice.js';
+import { addCertsCommand, type CertsRequest } from './admin/certs-command.js';
 import { addCompletionCommands } from './completion-command.js';
-import type { FileSetting } from './config-file.js';
 import { describeFailure } from './failure.js';
-import { addMasterCommand } from './master-command.js';
-import type { MasterRequest } from './master-request.js';
-import { addMetadrCommand, addMetadrServerCommand, type MetadrServerRequest } from './metadr-command.js';
+import { addMetadrCommand, addMetadrServerCommand, type MetadrServerRequest } from './gateways/metadr-command.js';
+import { addResqliteCommand } from './gateways/resqlite-command.js';
+import { addClientCommands } from './kv/client-commands.js';
+import type { ClientRequest } from './kv/client-request.js';
+import { advisedAt } from './kv/command-advice.js';
+import { addCheckCommand, type CheckRequest } from './lab/check-command.js';
+import { addMasterCommand } from './lab/master-command.js';
+import type { MasterRequest } from './lab/master-request.js';
+import { addSimCommand } from './lab/sim-command.js';
+import type { SimRequest } from './lab/sim-request.js';
 import { withNearestFile } from './nearest-file.js';
 import { withCurrentName } from './old-names.js';
-import { addRepairCommand, type RepairRequest } from './repair-command.js';
-import { addResqliteCommand } from './resqlite-command.js';
-import { addServerCommand } from './server-command.js';
-import { addSettings } from './settings.js';
-import { addSimCommand } from './sim-command.js';
-import type { SimRequest } from './sim-request.js';
+import { addClusterCommand, type ClusterRequest } from './server/cluster-command.js';
+import type { FileSetting } from './server/config-file.js';
+import { addRepairCommand, type RepairRequest } from './server/repair-command.js';
+import { addServerCommand } from './server/server-command.js';
+import { addSettings } from './server/settings.js';
 import { wrongWords } from './wrong-words.js';
 
 /** The implementations of the commands. Each loads its modules when it is called, since a replica must start fast. */
@@ -103,7 +103,7 @@ export async function runProgram(typed: readonly string[], actions: Actions, scr
   );
   addSettings(program, process.env, await fileReader(words), (text) => screen.out(text));
   if (words.includes('master')) {
-    const { masterHelp } = await import('./master-help.js');
+    const { masterHelp } = await import('./lab/master-help.js');
     master.addHelpText('after', masterHelp);
   }
   const commandNamed = (word = ''): Command | undefined =>
@@ -139,5 +139,5 @@ export async function runProgram(typed: readonly string[], actions: Actions, scr
 /** Returns the reader of configuration files. Its modules are loaded only if there may be such a file. */
 async function fileReader(words: readonly string[]): Promise<(path: string) => readonly FileSetting[]> {
   const isNamed = words.some((word) => word.startsWith('--config')) || (process.env['BARISTA_CONFIG'] ?? '') !== '';
-  return isNamed ? (await import('./config-file.js')).readConfigFile : () => [];
+  return isNamed ? (await import('./server/config-file.js')).readConfigFile : () => [];
 }

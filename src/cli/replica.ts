@@ -1,7 +1,7 @@
 import { toBaristaError } from '../base/errors.js';
 import { startServer } from '../server/start.js';
 import { describeFailure } from './failure.js';
-import { optionsOf } from './replica-options.js';
+import { optionsOf } from './server/replica-options.js';
 
 /*
  * A replica that a master starts: `barista server` without the rest of the command line, which would take as long to

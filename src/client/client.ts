@@ -4,16 +4,16 @@ import { compareIds, type ReplicaId } from '../base/ids.js';
 import { RETRY_WINDOW_MS_DEFAULT } from '../base/limits.js';
 import { type Done, fail, promised, succeed } from '../base/outcome.js';
 import { type CallTime, Failover, type FailoverStep, UNTIMED } from '../base/retry/failover.js';
-import { partsOf, type Submission } from '../bayou/calls.js';
-import type { BatchPart, ReadReply, WriteReply } from '../bayou/messages.js';
-import type { ClientConnection } from '../bayou/ports.js';
-import type { ReadManyReply } from '../bayou/read-messages.js';
-import type { Session } from '../bayou/session.js';
-import { type AcceptStamp, hasSameStamp } from '../bayou/write.js';
-import { checkOperation, type KvOperation, kvMachine } from '../machine/kv.js';
-import { checkParts } from '../machine/kv-batch.js';
-import { mayMisfit, misfitOf } from '../machine/misfits.js';
-import { startStopwatch } from '../session/arguments.js';
+import { partsOf, type Submission } from '../kv/core/calls.js';
+import type { BatchPart, ReadReply, WriteReply } from '../kv/core/messages/messages.js';
+import type { ReadManyReply } from '../kv/core/messages/read.js';
+import type { ClientConnection } from '../kv/core/ports.js';
+import type { Session } from '../kv/core/session.js';
+import { type AcceptStamp, hasSameStamp } from '../kv/core/write.js';
+import { checkOperation, type KvOperation, kvMachine } from '../kv/machine/kv.js';
+import { checkParts } from '../kv/machine/kv-batch.js';
+import { mayMisfit, misfitOf } from '../kv/machine/misfits.js';
+import { startStopwatch } from './session/arguments.js';
 
 type Connection = ClientConnection<KvOperation, Uint8Array>;
 

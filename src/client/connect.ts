@@ -2,16 +2,16 @@
 import { readAddress } from '../base/address.js';
 import { checkId } from '../base/checks.js';
 import { BaristaError, type ErrorCode } from '../base/errors.js';
-import type { Bundles } from '../bundle/library.js';
-import { RoutedStore } from '../bundle/routed-store.js';
-import { secureDialer } from '../rpc/secure-dialer.js';
-import { checkedMs, checkOptions, Deadline, type OptionNames } from '../session/arguments.js';
-import type { Group, GroupCallOptions } from '../session/group/group.js';
-import type { Sessions } from '../session/session.js';
-import { type ClientTlsOptions, TLS_OPTIONS } from '../tls/credentials.js';
+import { secureDialer } from '../net/secure-dialer.js';
+import { type ClientTlsOptions, TLS_OPTIONS } from '../net/tls/credentials.js';
+import type { Bundles } from './bundle/library.js';
+import { RoutedStore } from './bundle/routed-store.js';
 import { EndpointPool } from './endpoint-pool.js';
-import { foundGroup } from './found-group.js';
+import { foundGroup } from './group/found-group.js';
+import type { Group, GroupCallOptions } from './group/group.js';
 import { ATTEMPT_MS, CONNECT_MS, ENDPOINTS_MAX } from './limits.js';
+import { checkedMs, checkOptions, Deadline, type OptionNames } from './session/arguments.js';
+import type { Sessions } from './session/session.js';
 
 export interface ConnectOptions {
   /**

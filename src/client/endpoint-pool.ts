@@ -5,17 +5,17 @@ import { fail, type Outcome, promised, succeed } from '../base/outcome.js';
 import { Backoff } from '../base/retry/backoff.js';
 import { courseAfter } from '../base/retry/failures.js';
 import { expiredError, lastErrorOf, Routing, type RoutingTime, waitMsFor } from '../base/retry/routing.js';
-import type { Status } from '../bayou/admin-messages.js';
-import type { ClusterTerms } from '../bayou/messages.js';
-import type { HoldsReply } from '../bayou/read-messages.js';
-import { acceptTimeSpan, type ClockKind, VersionVector } from '../bayou/write.js';
+import type { Status } from '../kv/core/messages/admin.js';
+import type { ClusterTerms } from '../kv/core/messages/messages.js';
+import type { HoldsReply } from '../kv/core/messages/read.js';
+import { acceptTimeSpan, type ClockKind, VersionVector } from '../kv/core/write.js';
+import type { SecureDialer } from '../net/secure-dialer.js';
 import { ReplicaConnection } from '../rpc/client.js';
-import type { SecureDialer } from '../rpc/secure-dialer.js';
-import { type Deadline, startStopwatch } from '../session/arguments.js';
-import { CALLS_MAX, WATCHES_MAX } from '../session/limits.js';
-import type { Ask, AskOptions, Route } from '../session/route.js';
-import { tooManyCalls } from '../session/too-many-calls.js';
 import { AHEAD_MS_MAX, MEASURE_MS } from './limits.js';
+import { type Deadline, startStopwatch } from './session/arguments.js';
+import { CALLS_MAX, WATCHES_MAX } from './session/limits.js';
+import type { Ask, AskOptions, Route } from './session/route.js';
+import { tooManyCalls } from './session/too-many-calls.js';
 
 interface PoolOptions {
   readonly addresses: readonly Address[];

@@ -1,9 +1,9 @@
 import type { Address } from '../base/address.js';
-import type { AcceptStamp } from '../bayou/write.js';
-import type { SecureDialer } from '../rpc/secure-dialer.js';
-import { Deadline } from '../session/arguments.js';
-import { waitUntil } from '../session/replica-session.js';
+import type { AcceptStamp } from '../kv/core/write.js';
+import type { SecureDialer } from '../net/secure-dialer.js';
 import { EndpointPool } from './endpoint-pool.js';
+import { Deadline } from './session/arguments.js';
+import { waitUntil } from './session/replica-session.js';
 
 /** Says how far a write must have spread. */
 export interface WriteGoal {

@@ -3,13 +3,11 @@ import { type Address, nameAddress } from '../base/address.js';
 import { BaristaError, toBaristaError } from '../base/errors.js';
 import { type Done, fail, type Outcome } from '../base/outcome.js';
 import { RingMap } from '../base/ring-map.js';
-import { Caller, type CallName } from '../bayou/calls.js';
-import type { GroupCallName } from '../group/calls.js';
-import type { KvOperation } from '../machine/kv.js';
-import { Deltas } from './deltas.js';
-import { type DialOptions, dial } from './dial.js';
-import { applicationException } from './failure-codec.js';
-import { FrameSplitter, Outbound, Patience } from './frames.js';
+import type { GroupCallName } from '../group/host/calls.js';
+import { Caller, type CallName } from '../kv/core/calls.js';
+import type { KvOperation } from '../kv/machine/kv.js';
+import { type DialOptions, dial } from '../net/dial.js';
+import { FrameSplitter, Outbound, Patience } from '../net/frames.js';
 import {
   BATCH_BYTES_MAX,
   CALLS_IN_FLIGHT_MAX,
@@ -20,9 +18,8 @@ import {
   SILENT_TIMEOUTS_MAX,
   STALL_MS_MAX,
   UNSENT_REQUESTS_BYTES_MAX,
-} from './limits.js';
-import type { SecureDialer } from './secure-dialer.js';
-import { type Method, methodOf } from './services.js';
+} from '../net/limits.js';
+import type { SecureDialer } from '../net/secure-dialer.js';
 import {
   BinaryReader,
   BinaryWriter,
@@ -32,7 +29,10 @@ import {
   MessageType,
   malformed,
   TELLS_ARRIVAL,
-} from './thrift.js';
+} from '../net/thrift.js';
+import { Deltas } from './deltas.js';
+import { applicationException } from './failure-codec.js';
+import { type Method, methodOf } from './services.js';
 
 const NO_NAME = new Uint8Array();
 /** How long a server may take to answer a token. */

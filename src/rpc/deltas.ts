@@ -1,6 +1,6 @@
 import { ByteReader, ByteWriter } from '../base/byte-codec.js';
-import { deflated, inflated } from './compression.js';
-import { DELTA_TABLES_MAX, FRAME_BYTES_MAX } from './limits.js';
+import { deflated, inflated } from '../net/compression.js';
+import { DELTA_TABLES_MAX, FRAME_BYTES_MAX } from '../net/limits.js';
 import {
   deltaBetween,
   emptyTable,
@@ -9,9 +9,9 @@ import {
   type TableDelta,
   type TableKind,
   writeDelta,
-} from './origin-table.js';
+} from '../net/origin-table.js';
+import { type BinaryReader, type BinaryWriter, HAS_DELTAS, malformed } from '../net/thrift.js';
 import type { Codec } from './schema.js';
-import { type BinaryReader, type BinaryWriter, HAS_DELTAS, malformed } from './thrift.js';
 
 /** The kind of table in each slot. A message may hold several vectors that differ widely, so vectors have four slots. */
 const SLOT_KINDS: readonly TableKind[] = ['vector', 'vector', 'vector', 'vector', 'attestations', 'origins'];

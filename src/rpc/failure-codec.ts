@@ -1,8 +1,8 @@
 import { BaristaError, type ErrorCode, type ErrorReason, isErrorCode, isErrorReason } from '../base/errors.js';
-import { UNFOUNDED } from '../group/calls.js';
-import { TAKES_LONGER } from '../machine/sql-values.js';
+import { UNFOUNDED } from '../group/host/calls.js';
+import { TAKES_LONGER } from '../group/machine/sql-values.js';
+import { ExceptionType } from '../net/thrift.js';
 import { type Codec, errorCodeText, exceptionType, message, structOf } from './schema.js';
-import { ExceptionType } from './thrift.js';
 
 /**
  * Encodes the error of a call. The advice is for clients in other languages; this client takes it from its own

@@ -4,10 +4,10 @@ import { type ErrorCode, isErrorCode } from '../base/errors.js';
 import { type ClientId, incarnationOf, type Origin, originOf, type ReplicaId, replicaIdOf } from '../base/ids.js';
 import { ARCHIVE_KEYS, DEFAULT_LIMITS } from '../base/limits.js';
 import { assert } from '../base/outcome.js';
-import { type AcceptStamp, VersionVector } from '../bayou/write.js';
-import { LIST_SIZE_MAX } from './limits.js';
+import { type AcceptStamp, VersionVector } from '../kv/core/write.js';
+import { LIST_SIZE_MAX } from '../net/limits.js';
+import { type BinaryReader, type BinaryWriter, FieldError, located, malformed, STOP, WireType } from '../net/thrift.js';
 import { tabular } from './table-codec.js';
-import { type BinaryReader, type BinaryWriter, FieldError, located, malformed, STOP, WireType } from './thrift.js';
 
 /** Encodes one type of value. In both directions it throws a FieldError for anything that is not such a value. */
 export interface Codec<T> {

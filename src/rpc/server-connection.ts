@@ -4,14 +4,12 @@ import type { Log } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
 import { type Done, fail, type Outcome } from '../base/outcome.js';
 import type { Principal } from '../base/principal.js';
-import { type Answering, type AuthenticateReply, answerCall } from '../bayou/calls.js';
-import { type GroupService, isGroupCall } from '../group/calls.js';
-import type { KvOperation } from '../machine/kv.js';
-import { type CompressReplies, isLoopback } from './compression.js';
-import { Deltas } from './deltas.js';
-import { DESCRIPTORS, type Evictable, NO_DESCRIPTORS } from './descriptors.js';
-import { applicationException } from './failure-codec.js';
-import { FrameSplitter, Outbound, StallTimer } from './frames.js';
+import { type GroupService, isGroupCall } from '../group/host/calls.js';
+import { type Answering, type AuthenticateReply, answerCall } from '../kv/core/calls.js';
+import type { KvOperation } from '../kv/machine/kv.js';
+import { type CompressReplies, isLoopback } from '../net/compression.js';
+import { DESCRIPTORS, type Evictable, NO_DESCRIPTORS } from '../net/descriptors.js';
+import { FrameSplitter, Outbound, StallTimer } from '../net/frames.js';
 import {
   BATCH_BYTES_MAX,
   LINGER_MS_MAX,
@@ -19,8 +17,7 @@ import {
   SERVED_ROWS_MAX,
   UNSENT_REPLIES_BYTES_MAX,
   WAITING_BYTES_MAX,
-} from './limits.js';
-import { METHODS, type Method, type ReplyForm } from './services.js';
+} from '../net/limits.js';
 import {
   ACCEPTS_DELTAS,
   BinaryReader,
@@ -34,8 +31,11 @@ import {
   malformed,
   messageHead,
   TELLS_ARRIVAL,
-} from './thrift.js';
-import type { Turns } from './turns.js';
+} from '../net/thrift.js';
+import type { Turns } from '../net/turns.js';
+import { Deltas } from './deltas.js';
+import { applicationException } from './failure-codec.js';
+import { METHODS, type Method, type ReplyForm } from './services.js';
 
 /**
  * The head of the message that tells a client how much of its frame has arrived. Its sequence id holds the number of

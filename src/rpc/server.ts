@@ -5,11 +5,10 @@ import { type Log, type LogFields, SILENT_LOG } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
 import { type Done, fail, succeed } from '../base/outcome.js';
 import { ANYBODY } from '../base/principal.js';
-import type { ReplicaService } from '../bayou/ports.js';
-import { type GroupService, NO_GROUP } from '../group/calls.js';
-import type { KvOperation } from '../machine/kv.js';
-import type { CredentialFiles } from '../tls/credential-files.js';
-import { type CompressReplies, isLoopback } from './compression.js';
+import { type GroupService, NO_GROUP } from '../group/host/calls.js';
+import type { ReplicaService } from '../kv/core/ports.js';
+import type { KvOperation } from '../kv/machine/kv.js';
+import { type CompressReplies, isLoopback } from '../net/compression.js';
 import {
   BACKLOG,
   CONNECTIONS_MAX,
@@ -18,10 +17,11 @@ import {
   IDLE_MS_MIN,
   STALL_MS_MAX,
   WAIT_MS_MAX,
-} from './limits.js';
-import { type Admitted, type Arrival, SecureListener } from './secure-listener.js';
+} from '../net/limits.js';
+import { type Admitted, type Arrival, SecureListener } from '../net/secure-listener.js';
+import type { CredentialFiles } from '../net/tls/credential-files.js';
+import { Turns } from '../net/turns.js';
 import { ConnectionTable, type Load, ServerConnection, servedMethods } from './server-connection.js';
-import { Turns } from './turns.js';
 
 export interface ListenOptions {
   readonly host: string;

@@ -1,12 +1,20 @@
 import { assert, fail, type Outcome, succeed } from '../base/outcome.js';
+import type { AgreeRequest, GroupCallName } from '../group/host/calls.js';
 import {
   type AuthenticateReply,
   type AuthenticateRequest,
   type CallName,
   isBatch,
   type Submission,
-} from '../bayou/calls.js';
-import type { BatchPart, BatchRequest, ReadReply, ReadRequest, WriteReply, WriteRequest } from '../bayou/messages.js';
+} from '../kv/core/calls.js';
+import type {
+  BatchPart,
+  BatchRequest,
+  ReadReply,
+  ReadRequest,
+  WriteReply,
+  WriteRequest,
+} from '../kv/core/messages/messages.js';
 import {
   type FoundValue,
   type HoldsReply,
@@ -19,29 +27,20 @@ import {
   type ScanRequest,
   type WriteState,
   type WriteStateRequest,
-} from '../bayou/read-messages.js';
-import type { AgreeRequest, GroupCallName } from '../group/calls.js';
-import type { KvOperation } from '../machine/kv.js';
-import { checkParts } from '../machine/kv-batch.js';
+} from '../kv/core/messages/read.js';
+import type { KvOperation } from '../kv/machine/kv.js';
+import { checkParts } from '../kv/machine/kv-batch.js';
 import {
-  digestReply,
-  digestRequest,
-  empty,
-  linkRequest,
-  logReply,
-  logRequest,
-  retireRequest,
-  stabilizeReply,
-  stabilizeRequest,
-  statusReply,
-  storeReply,
-  storeRequest,
-  unlinkRequest,
-} from './admin-codec.js';
-import { backupChunk, backupRequest } from './backup-codec.js';
-import { exportReply, exportRequest, importBatch, importReply, importRequest } from './bundle-codec.js';
-import { conflictsReply, conflictsRequest } from './conflict-codec.js';
+  ACCEPTS_DELTAS,
+  FieldError,
+  IS_QUICK,
+  MessageType,
+  malformed,
+  messageHead,
+  TELLS_ARRIVAL,
+} from '../net/thrift.js';
 import { failure } from './failure-codec.js';
+import { backupChunk, backupRequest } from './group/backup-codec.js';
 import {
   changeReply,
   changeRequest,
@@ -62,11 +61,37 @@ import {
   tellRequest,
   watchNodesReply,
   watchNodesRequest,
-} from './group-codec.js';
-import { historyReply, historyRequest } from './history-codec.js';
-import { sentOperation } from './operation-codec.js';
-import { postgresCommand } from './postgres-codec.js';
-import { newsRequest, pullBatch, pullRequest } from './pull-codec.js';
+} from './group/group-codec.js';
+import { postgresCommand } from './group/postgres-codec.js';
+import {
+  sqlCopyPiece,
+  sqlCopyRequest,
+  sqlDatabases,
+  sqlDatabasesRequest,
+  sqlReply,
+  sqlRequest,
+} from './group/sql-codec.js';
+import {
+  digestReply,
+  digestRequest,
+  empty,
+  linkRequest,
+  logReply,
+  logRequest,
+  retireRequest,
+  stabilizeReply,
+  stabilizeRequest,
+  statusReply,
+  storeReply,
+  storeRequest,
+  unlinkRequest,
+} from './kv/admin-codec.js';
+import { exportReply, exportRequest, importBatch, importReply, importRequest } from './kv/bundle-codec.js';
+import { conflictsReply, conflictsRequest } from './kv/conflict-codec.js';
+import { historyReply, historyRequest } from './kv/history-codec.js';
+import { sentOperation } from './kv/operation-codec.js';
+import { newsRequest, pullBatch, pullRequest } from './kv/pull-codec.js';
+import { watchReply, watchRequest } from './kv/watch-codec.js';
 import {
   acceptStamp,
   bool,
@@ -90,9 +115,6 @@ import {
   value,
   versionVector,
 } from './schema.js';
-import { sqlCopyPiece, sqlCopyRequest, sqlDatabases, sqlDatabasesRequest, sqlReply, sqlRequest } from './sql-codec.js';
-import { ACCEPTS_DELTAS, FieldError, IS_QUICK, MessageType, malformed, messageHead, TELLS_ARRIVAL } from './thrift.js';
-import { watchReply, watchRequest } from './watch-codec.js';
 
 /* The messages of service KeyValue. A put and a delete are one kind of request here, and two methods on the wire. */
 

@@ -1,17 +1,17 @@
-import { type GuardedGroup, guardedGroup } from '../access/group-guard.js';
-import { guarded } from '../access/guard.js';
-import { isEmpty } from '../access/record.js';
-import { Rights, type RightsParts } from '../access/rights.js';
 import { BaristaError } from '../base/errors.js';
 import type { ReplicaId } from '../base/ids.js';
 import { fail, succeed } from '../base/outcome.js';
 import type { Principal } from '../base/principal.js';
 import { printable } from '../base/printable.js';
-import { type Answering, withAnswers } from '../bayou/calls.js';
-import type { Trust } from '../bayou/trust.js';
-import type { GroupService } from '../group/calls.js';
-import type { KvOperation } from '../machine/kv.js';
-import type { CredentialFiles } from '../tls/credential-files.js';
+import type { GroupService } from '../group/host/calls.js';
+import type { Trust } from '../kv/core/anti-entropy/trust.js';
+import { type Answering, withAnswers } from '../kv/core/calls.js';
+import type { KvOperation } from '../kv/machine/kv.js';
+import type { CredentialFiles } from '../net/tls/credential-files.js';
+import { type GuardedGroup, guardedGroup } from './access/group-guard.js';
+import { guarded } from './access/guard.js';
+import { isEmpty } from './access/record.js';
+import { Rights, type RightsParts } from './access/rights.js';
 
 type Service = Answering<KvOperation, Uint8Array>;
 

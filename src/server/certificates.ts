@@ -1,10 +1,10 @@
 import { BaristaError } from '../base/errors.js';
 import { givenNameOf, type ReplicaId } from '../base/ids.js';
 import type { Log } from '../base/log.js';
-import { CredentialFiles } from '../tls/credential-files.js';
-import type { TlsOptions } from '../tls/credentials.js';
-import { optionsOfReplica } from '../tls/folder.js';
-import { holderOf, subjectOf } from '../tls/subject.js';
+import { CredentialFiles } from '../net/tls/credential-files.js';
+import type { TlsOptions } from '../net/tls/credentials.js';
+import { optionsOfReplica } from '../net/tls/folder.js';
+import { holderOf, subjectOf } from '../net/tls/subject.js';
 
 /** How often the files are looked at, and the time that is left. */
 const LOOK_MS = 60_000;

@@ -1,8 +1,8 @@
 import { crc32 } from 'node:zlib';
 import { messageOf } from '../base/errors.js';
-import { kvOperationCodec } from '../machine/kv.js';
-import { LmdbTable } from '../storage/node/lmdb-table.js';
-import { inspectTable, type TableFindings } from '../storage/repair.js';
+import { kvOperationCodec } from '../kv/machine/kv.js';
+import { LmdbTable } from '../kv/storage/node/lmdb-table.js';
+import { inspectTable, type TableFindings } from '../kv/storage/repair.js';
 
 /*
  * Runs as a process of its own, since LMDB may crash the process that reads a damaged file. Checks the table in the

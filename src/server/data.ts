@@ -4,12 +4,12 @@ import { BaristaError } from '../base/errors.js';
 import type { ReplicaId } from '../base/ids.js';
 import type { Log } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
-import type { HistoryKind } from '../bayou/messages.js';
-import type { FlushedStorage, LinkStore } from '../bayou/ports.js';
-import type { ClockKind, TieBreak } from '../bayou/write.js';
-import { type KvOperation, kvOperationCodec } from '../machine/kv.js';
-import { MemoryStorage } from '../storage/memory.js';
-import { systemClock } from './system.js';
+import type { HistoryKind } from '../kv/core/messages/messages.js';
+import type { FlushedStorage, LinkStore } from '../kv/core/ports.js';
+import type { ClockKind, TieBreak } from '../kv/core/write.js';
+import { type KvOperation, kvOperationCodec } from '../kv/machine/kv.js';
+import { MemoryStorage } from '../kv/storage/memory.js';
+import { systemClock } from '../net/system.js';
 
 /** The file in a data directory that says that a backup is being restored to it. */
 export const RESTORING_FILE = 'restoring';
@@ -82,8 +82,8 @@ async function dataOnDisk(
   metrics: Metrics | undefined,
 ): Promise<Data> {
   // Replicas in memory do not load these modules.
-  const { DataDirectory } = await import('../storage/node/data-directory.js');
-  const { linksFile } = await import('../storage/node/links-file.js');
+  const { DataDirectory } = await import('../kv/storage/node/data-directory.js');
+  const { linksFile } = await import('../kv/storage/node/links-file.js');
   if (options.isRestoring !== true && existsSync(join(path, RESTORING_FILE))) {
     const message = `a backup was being restored to ${path}, and is not whole`;
     throw new BaristaError('ERR_CORRUPT', message, { advice: 'Run `barista restore` again.' });

@@ -1,2 +1,2 @@
 /** Locks of files, for commands. */
-export { type FileLock, lockFile } from '../storage/node/file-lock.js';
+export { type FileLock, lockFile } from '../disk/node/file-lock.js';

@@ -4,10 +4,10 @@ import { crc32 } from 'node:zlib';
 import { BaristaError, messageOf, toBaristaError } from '../base/errors.js';
 import type { Log } from '../base/log.js';
 import { type Done, fail, promised, succeed } from '../base/outcome.js';
-import type { GroupRecords } from '../consensus/member.js';
-import type { GroupDisk, GroupStorage, Identity } from '../group/ports.js';
-import { GroupLog } from '../storage/group-log.js';
-import { setAside } from '../storage/node/set-aside.js';
+import { setAside } from '../disk/node/set-aside.js';
+import { GroupLog } from '../group/host/group-log.js';
+import type { GroupDisk, GroupStorage, Identity } from '../group/host/ports.js';
+import type { GroupRecords } from '../group/raft/member.js';
 
 /** The folder of a data directory that holds the log of the group. */
 export const GROUP_FOLDER = 'group';
@@ -92,12 +92,12 @@ export class FileGroupDisk implements GroupDisk {
   }
 
   async #write(identity: Identity): Promise<void> {
-    const { replaceFile } = await import('../storage/node/replace-file.js');
+    const { replaceFile } = await import('../disk/node/replace-file.js');
     replaceFile(join(this.#folder, MEMBER_FILE), `${JSON.stringify({ ...identity, reopenedAs: this.#reopenedAs })}\n`);
   }
 
   async #openLog(): Promise<ReturnType<typeof GroupLog.open>> {
-    const { FileLogDirectory } = await import('../storage/node/file-log-directory.js');
+    const { FileLogDirectory } = await import('../disk/node/file-log-directory.js');
     return GroupLog.open(new FileLogDirectory(this.#folder), crc32);
   }
 }

@@ -2,8 +2,8 @@ import type { Socket } from 'node:net';
 import { type Address, nameAddress } from '../base/address.js';
 import { BaristaError } from '../base/errors.js';
 import { type Done, fail, type Outcome, succeed } from '../base/outcome.js';
-import { isLoopback } from '../rpc/compression.js';
-import { dial } from '../rpc/dial.js';
+import { isLoopback } from '../net/compression.js';
+import { dial } from '../net/dial.js';
 
 /** How long a peer may take to accept a connection. */
 const TIMEOUT_MS = 15_000;

@@ -1,11 +1,11 @@
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { kvOperationCodec } from '../machine/kv.js';
-import { type RepairReport, repairDirectory } from '../storage/node/repair-directory.js';
-import type { TableFindings } from '../storage/repair.js';
-import { systemClock } from './system.js';
+import { kvOperationCodec } from '../kv/machine/kv.js';
+import { type RepairReport, repairDirectory } from '../kv/storage/node/repair-directory.js';
+import type { TableFindings } from '../kv/storage/repair.js';
+import { systemClock } from '../net/system.js';
 
-export type { RepairReport } from '../storage/node/repair-directory.js';
+export type { RepairReport } from '../kv/storage/node/repair-directory.js';
 
 /** The program that checks a table in a process of its own. It stands beside the built form of this file. */
 const CHECK_TABLE = new URL('./check-table.js', import.meta.url);

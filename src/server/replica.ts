@@ -1,5 +1,4 @@
 import { randomInt } from 'node:crypto';
-import { withoutReserved } from '../access/reserved.js';
 import type { Address } from '../base/address.js';
 import { checkId } from '../base/checks.js';
 import { BaristaError, toBaristaError } from '../base/errors.js';
@@ -8,36 +7,37 @@ import { COMPACT_PERIOD_MS, HEARTBEAT_MS } from '../base/limits.js';
 import type { Log } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
 import { type Done, fail, promised, succeed } from '../base/outcome.js';
-import type { Status } from '../bayou/admin-messages.js';
-import type { Answering } from '../bayou/calls.js';
-import { PROTOCOL_VERSION } from '../bayou/messages.js';
-import { Replica } from '../bayou/replica.js';
-import type { OrderName } from '../consensus/order.js';
-import { Driver, served } from '../driver/driver.js';
-import { LinkKeeper, type Peer } from '../driver/link-keeper.js';
-import { StallWatch } from '../driver/loop/flush-gate.js';
-import { DEFAULT_SETTINGS } from '../driver/settings.js';
+import { openGroup } from '../client/group/group-session.js';
+import { LocalRoute } from '../client/session/local-route.js';
 import type { BaristaSqlPorts, RunningBaristaSql } from '../gateways/barista-sql/start.js';
-import { type GroupService, type GroupStatus, NO_GROUP } from '../group/calls.js';
-import type { GroupDatabases, Locate } from '../group/ports.js';
-import { ServedGroup } from '../group/served-group.js';
-import { type KvOperation, kvMachineWith } from '../machine/kv.js';
-import type { Procedures } from '../machine/procedures.js';
-import type { RunningPostgres } from '../postgres/postgres.js';
-import type { CallListener } from '../rpc/call-listener.js';
+import { type GroupService, type GroupStatus, NO_GROUP } from '../group/host/calls.js';
+import type { GroupDatabases, Locate } from '../group/host/ports.js';
+import { ServedGroup } from '../group/host/served-group.js';
+import type { RunningPostgres } from '../group/postgres/postgres.js';
+import type { OrderName } from '../group/raft/order.js';
+import type { Answering } from '../kv/core/calls.js';
+import type { Status } from '../kv/core/messages/admin.js';
+import { PROTOCOL_VERSION } from '../kv/core/messages/messages.js';
+import { Replica } from '../kv/core/replica.js';
+import { Driver, served } from '../kv/driver/driver.js';
+import { LinkKeeper, type Peer } from '../kv/driver/link-keeper.js';
+import { StallWatch } from '../kv/driver/loop/flush-gate.js';
+import { DEFAULT_SETTINGS } from '../kv/driver/settings.js';
+import { type KvOperation, kvMachineWith } from '../kv/machine/kv.js';
+import type { Procedures } from '../kv/machine/procedures.js';
+import type { CallListener } from '../net/call-listener.js';
+import { SecureDialer } from '../net/secure-dialer.js';
+import { steadyMs, systemClock, systemTimers } from '../net/system.js';
+import type { TlsOptions } from '../net/tls/credentials.js';
 import { ReplicaConnection } from '../rpc/client.js';
-import { SecureDialer } from '../rpc/secure-dialer.js';
 import { type Listener, listen } from '../rpc/server.js';
-import { openGroup } from '../session/group/group-session.js';
-import { LocalRoute } from '../session/local-route.js';
-import type { TlsOptions } from '../tls/credentials.js';
+import { withoutReserved } from './access/reserved.js';
 import { AccessControl } from './access-control.js';
 import { CertificateWatch, ownCertificates } from './certificates.js';
 import { type DataOptions, openData } from './data.js';
 import { FileGroupDisk } from './group-disk.js';
+import type { DiskWatch } from './metrics/disk-watch.js';
 import { reachedFrom } from './reached-from.js';
-import { steadyMs, systemClock, systemTimers } from './system.js';
-import type { DiskWatch } from './watching/disk-watch.js';
 
 /**
  * If the clock is behind the last incarnation, the next one is at most this much higher, so that the clock soon passes
@@ -285,7 +285,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
         metadr = await listenToMetadr({ host, port: options.metadrPort }, group, log);
       }
       if (group !== null && options.postgres !== undefined) {
-        const { startPostgres } = await import('../postgres/postgres.js');
+        const { startPostgres } = await import('../group/postgres/postgres.js');
         const { port: postgresPort, programs } = options.postgres;
         postgres = await startPostgres(
           {
@@ -369,11 +369,11 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
 
 async function watchDisk(dataDir: string, onGone: (error: BaristaError) => void): Promise<DiskWatch> {
   // Replicas in memory do not load this module.
-  const { DiskWatch } = await import('./watching/disk-watch.js');
+  const { DiskWatch } = await import('./metrics/disk-watch.js');
   return new DiskWatch(dataDir, onGone);
 }
 
 async function openDatabases(dataDir: string | null, log: Log): Promise<GroupDatabases> {
-  const { openMemberDatabases } = await import('./sql/databases.js');
+  const { openMemberDatabases } = await import('../group/sqlite/databases.js');
   return openMemberDatabases(dataDir, log);
 }

@@ -3,22 +3,22 @@ import { checkId } from '../base/checks.js';
 import { BaristaError } from '../base/errors.js';
 import type { ReplicaId } from '../base/ids.js';
 import type { Log } from '../base/log.js';
-import type { OrderName } from '../consensus/order.js';
+import { loadProcedures } from '../client/session/procedure-files.js';
+import { ProgramProcedures } from '../client/session/procedures.js';
 import type { BaristaSqlPorts } from '../gateways/barista-sql/start.js';
-import { Procedures } from '../machine/procedures.js';
+import type { OrderName } from '../group/raft/order.js';
+import { Procedures } from '../kv/machine/procedures.js';
+import type { TlsOptions } from '../net/tls/credentials.js';
 import type { Listener } from '../rpc/server.js';
-import { loadProcedures } from '../session/procedure-files.js';
-import { ProgramProcedures } from '../session/procedures.js';
-import type { TlsOptions } from '../tls/credentials.js';
 import type { DataOptions } from './data.js';
 import { tuneEngine } from './engine.js';
 import { greeting } from './greeting.js';
 import { Hangups } from './hangups.js';
 import { endWithParent } from './lifeline.js';
 import { type LogLevel, openLog } from './log.js';
+import type { Watching } from './metrics/watching.js';
 import { type PostgresRequest, type RunningReplica, startReplica } from './replica.js';
 import { tellServiceManager } from './service-manager.js';
-import type { Watching } from './watching/watching.js';
 
 /** The longest time that an orderly end takes, in milliseconds. Docker kills a container after ten seconds. */
 const STOP_MS_MAX = 8_000;
@@ -131,7 +131,7 @@ export async function startServer(options: ServerOptions): Promise<void> {
 /** Loads what watching takes only if it is asked for. */
 async function startWatching({ metricsAt, cluster, dataDir }: ServerOptions, log: Log): Promise<Watching | null> {
   if (metricsAt === null) return null;
-  const { Watching } = await import('./watching/watching.js');
+  const { Watching } = await import('./metrics/watching.js');
   return Watching.start({ ...metricsAt, cluster, dataDir, log });
 }
 

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ByteReader, ByteWriter } from '../../src/base/byte-codec.js';
-import { BinaryWriter } from '../../src/rpc/thrift.js';
+import { BinaryWriter } from '../../src/net/thrift.js';
 
 const HEAD = new Uint8Array();
 /** Texts around the lengths from which they are written otherwise, some with characters that are no ASCII. */

@@ -2,8 +2,8 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, utimesSync, 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
+import { initFolder } from '../../src/net/tls/authority.js';
 import { openReplica } from '../../src/server/library.js';
-import { initFolder } from '../../src/tls/authority.js';
 import { runHere } from './here.js';
 
 /* `barista backup` of a replica in this process, and `barista restore` to a data directory. */

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { BaristaError } from '../../src/base/errors.js';
-import { advisedFor } from '../../src/cli/command-advice.js';
+import { advisedFor } from '../../src/cli/kv/command-advice.js';
 
 const at = [{ host: '10.0.0.1', port: 7070 }];
 const late = new BaristaError('ERR_TIMEOUT', 'set took more than 5000 ms');

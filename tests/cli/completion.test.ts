@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execa, execaSync } from 'execa';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { CLI } from '../barista.js';
-import { isLong } from '../length.js';
-import { hasTool } from '../tools.js';
+import { CLI } from '../support/barista.js';
+import { isLong } from '../support/length.js';
+import { hasTool } from '../support/tools.js';
 import { run } from './running.js';
 
 /* The Tab key, in the shells themselves. A shell that is not installed is skipped, by name. */

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { initFolder } from '../../src/tls/authority.js';
-import { addressOf, Shop } from '../access/shop.js';
-import { freshFolder } from '../tls/certificates.js';
+import { initFolder } from '../../src/net/tls/authority.js';
+import { freshFolder } from '../net/tls/certificates.js';
+import { addressOf, Shop } from '../server/access/shop.js';
 import { runHere } from './here.js';
 
 const TEXT = 'one\u001b[2J\u009b2J\u007f\r\ntwo';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { rescuePlan } from '../../src/cli/group-rescue.js';
-import { groupStatusJson, groupStatusLines } from '../../src/cli/group-status.js';
+import { rescuePlan } from '../../src/cli/group/group-rescue.js';
+import { groupStatusJson, groupStatusLines } from '../../src/cli/group/group-status.js';
 
 const members = ['a', 'b', 'c'].map((replica, i) => ({
   number: i + 1,

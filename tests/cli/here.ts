@@ -4,10 +4,10 @@ import { vi } from 'vitest';
 import { SILENT_LOG } from '../../src/base/log.js';
 import { actions } from '../../src/cli/actions.js';
 import { runProgram } from '../../src/cli/program.js';
-import { Procedures } from '../../src/machine/procedures.js';
+import { loadProcedures } from '../../src/client/session/procedure-files.js';
+import { ProgramProcedures } from '../../src/client/session/procedures.js';
+import { Procedures } from '../../src/kv/machine/procedures.js';
 import { type RunningReplica, startReplica } from '../../src/server/replica.js';
-import { loadProcedures } from '../../src/session/procedure-files.js';
-import { ProgramProcedures } from '../../src/session/procedures.js';
 
 /*
  * Commands and replicas in the process of the tests, one command at a time: it takes a thirtieth of the time that a process for each does.

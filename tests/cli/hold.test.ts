@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest';
-import { Job } from '../../src/cli/hold-run.js';
+import { Job } from '../../src/cli/group/hold-run.js';
 
 test('a program that missed the end of its command is ended behind the shell', async () => {
   const kill = process.kill.bind(process);

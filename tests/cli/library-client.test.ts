@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { libraryClient } from '../../src/cli/library-client.js';
+import { libraryClient } from '../../src/cli/kv/library-client.js';
 import { replica } from './running.js';
 
 const address = (text) => ({ host: text.split(':')[0], port: Number(text.split(':')[1]) });

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { groupStatusJson, groupStatusLines } from '../../src/cli/group-status.js';
-import { awaitedBeforeRemoval } from '../../src/cli/postgres-members.js';
-import { checkPostgresVersions } from '../../src/group/postgres-command.js';
+import { groupStatusJson, groupStatusLines } from '../../src/cli/group/group-status.js';
+import { awaitedBeforeRemoval } from '../../src/cli/postgres/postgres-members.js';
+import { checkPostgresVersions } from '../../src/group/host/postgres-command.js';
 
 const members = ['a', 'b', 'c'].map((replica, i) => ({
   number: i + 1,

@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from 'vitest';
-import { initFolder } from '../../src/tls/authority.js';
-import { Shop } from '../access/shop.js';
-import { freshFolder } from '../tls/certificates.js';
+import { initFolder } from '../../src/net/tls/authority.js';
+import { freshFolder } from '../net/tls/certificates.js';
+import { Shop } from '../server/access/shop.js';
 import { runHere } from './here.js';
 
 /* `barista user` and `barista limit`, to people who mistype. */

@@ -1,6 +1,6 @@
 import { execa } from 'execa';
 import { onTestFinished } from 'vitest';
-import { CLI } from '../barista.js';
+import { CLI } from '../support/barista.js';
 import { replicaHere, runHere } from './here.js';
 
 /* Commands, and replicas for them, which end with their test. */

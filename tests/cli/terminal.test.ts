@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { expect, onTestFinished, test } from 'vitest';
-import { CLI } from '../barista.js';
-import { hasTool } from '../tools.js';
+import { CLI } from '../support/barista.js';
+import { hasTool } from '../support/tools.js';
 
 /* A person reads this output in a terminal. `script` of util-linux makes one; elsewhere it takes other options. */
 

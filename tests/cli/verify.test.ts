@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { SILENT_LOG } from '../../src/base/log.js';
 import { promised } from '../../src/base/outcome.js';
-import { Procedures } from '../../src/machine/procedures.js';
+import { Procedures } from '../../src/kv/machine/procedures.js';
 import { startReplica } from '../../src/server/replica.js';
 import { run } from './running.js';
 

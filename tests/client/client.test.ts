@@ -4,14 +4,14 @@ import { BaristaError, ERROR_CODES, type ErrorCode } from '../../src/base/errors
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../src/base/ids.js';
 import { type Done, fail, type Outcome, promised, succeed } from '../../src/base/outcome.js';
 import { courseAfter } from '../../src/base/retry/failures.js';
-import { isBatch, type Submission } from '../../src/bayou/calls.js';
-import type { ReadReply, ReadRequest, WriteReply } from '../../src/bayou/messages.js';
-import type { ClientConnection } from '../../src/bayou/ports.js';
-import type { ReadManyReply, ReadManyRequest } from '../../src/bayou/read-messages.js';
-import { Session } from '../../src/bayou/session.js';
-import { VersionVector } from '../../src/bayou/write.js';
 import { Client, type RetryLimit } from '../../src/client/client.js';
-import type { KvOperation } from '../../src/machine/kv.js';
+import { isBatch, type Submission } from '../../src/kv/core/calls.js';
+import type { ReadReply, ReadRequest, WriteReply } from '../../src/kv/core/messages/messages.js';
+import type { ReadManyReply, ReadManyRequest } from '../../src/kv/core/messages/read.js';
+import type { ClientConnection } from '../../src/kv/core/ports.js';
+import { Session } from '../../src/kv/core/session.js';
+import { VersionVector } from '../../src/kv/core/write.js';
+import type { KvOperation } from '../../src/kv/machine/kv.js';
 
 const A: Origin = originOf('a' as ReplicaId, 1);
 

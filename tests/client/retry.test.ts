@@ -6,7 +6,7 @@ import { Failover, UNTIMED } from '../../src/base/retry/failover.js';
 import { GroupRetry } from '../../src/base/retry/group-retry.js';
 import { pauseAfter } from '../../src/base/retry/repeat.js';
 import { Routing } from '../../src/base/retry/routing.js';
-import { retrying } from '../../src/session/retrying.js';
+import { retrying } from '../../src/client/session/retrying.js';
 
 const error = (code, particulars = {}) => BaristaError.of(code, 'failed', particulars);
 const systemError = (code, syscall) => error('ERR_CONN', { cause: Object.assign(new Error(), { code, syscall }) });

@@ -1,8 +1,8 @@
 import { createServer, connect as dial, type Server, type Socket } from 'node:net';
 import { afterEach, expect, test, vi } from 'vitest';
 import { connect } from '../../src/client/library.js';
+import { startStopwatch } from '../../src/client/session/arguments.js';
 import { openReplica } from '../../src/server/library.js';
-import { startStopwatch } from '../../src/session/arguments.js';
 
 const MINUTE = 60_000;
 const real = Date.now;

@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { History, historyFile } from '../../src/cli/history.js';
+import { History, historyFile } from '../../src/cli/lab/history.js';
 
 let folder: string;
 beforeEach(() => {

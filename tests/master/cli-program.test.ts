@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { COMMANDS } from '../../master/commands.js';
 import { runProgram } from '../../src/cli/program.js';
-import { ACTION_USAGES, SETTING_USAGES } from '../../src/sim/script.js';
+import { ACTION_USAGES, SETTING_USAGES } from '../../src/lab/sim/script.js';
 
 async function barista(...words: string[]) {
   const asked: unknown[] = [];

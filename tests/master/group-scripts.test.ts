@@ -3,9 +3,9 @@ import { LinkedCluster } from '../../master/linked-cluster.js';
 import { Runner } from '../../master/runner.js';
 import { SimulatedWorld } from '../../master/simulated-world.js';
 import { pickOf, seededRandom } from '../../src/base/random.js';
-import { PROTOCOL_VERSION } from '../../src/bayou/messages.js';
-import { DEFAULT_SETTINGS } from '../../src/driver/settings.js';
-import { isLong } from '../length.js';
+import { PROTOCOL_VERSION } from '../../src/kv/core/messages/messages.js';
+import { DEFAULT_SETTINGS } from '../../src/kv/driver/settings.js';
+import { isLong } from '../support/length.js';
 
 /* Elections go by chance, and what a script prints must not: random scripts print the same whatever the chance. */
 

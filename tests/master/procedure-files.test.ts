@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { loadProcedures } from '../../src/session/procedure-files.js';
+import { loadProcedures } from '../../src/client/session/procedure-files.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'barista-procedures-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

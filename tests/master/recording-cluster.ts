@@ -2,10 +2,10 @@ import type { Cluster, GetResult } from '../../master/cluster.js';
 import { Simulation } from '../../master/simulation.js';
 import type { BaristaError } from '../../src/base/errors.js';
 import { originOf, type ReplicaId } from '../../src/base/ids.js';
-import type { BatchPart } from '../../src/bayou/messages.js';
-import { VersionVector } from '../../src/bayou/write.js';
-import type { KvOperation } from '../../src/machine/kv.js';
-import type { Plan } from '../../src/sim/plan.js';
+import type { BatchPart } from '../../src/kv/core/messages/messages.js';
+import { VersionVector } from '../../src/kv/core/write.js';
+import type { KvOperation } from '../../src/kv/machine/kv.js';
+import type { Plan } from '../../src/lab/sim/plan.js';
 
 /** A cluster that does nothing but note what it is asked, and answers as a test tells it. */
 export class RecordingCluster implements Cluster {

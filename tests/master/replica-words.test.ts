@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { type ReplicaWords, wordsOf } from '../../master/replica-words.js';
 import { runProgram } from '../../src/cli/program.js';
-import { optionsOf } from '../../src/cli/replica-options.js';
+import { optionsOf } from '../../src/cli/server/replica-options.js';
 
 const WORDS: ReplicaWords = {
   id: 'till 7',

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { searchLength } from '../length.js';
-import { runSimulated } from '../property/run-simulated.js';
+import { runSimulated } from '../search/property/run-simulated.js';
+import { searchLength } from '../support/length.js';
 
 const SERVERS_MAX = searchLength('BARISTA_RETIRED_SERVERS', 4, 6);
 

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { nodeReply } from '../../src/rpc/group-codec.js';
-import { FieldError } from '../../src/rpc/thrift.js';
-import { cases } from '../length.js';
+import { FieldError } from '../../src/net/thrift.js';
+import { nodeReply } from '../../src/rpc/group/group-codec.js';
+import { cases } from '../support/length.js';
 import './equality.js';
 import { MESSAGES } from './messages.js';
 import { stockDecode, stockEncode } from './stock.js';

@@ -6,15 +6,10 @@ import { BaristaError } from '../../src/base/errors.js';
 import { type Origin, originOf, type ReplicaId } from '../../src/base/ids.js';
 import { ORIGINS_MAX } from '../../src/base/limits.js';
 import { type Done, fail, succeed } from '../../src/base/outcome.js';
-import type { PullBatch, PullRequest, Report } from '../../src/bayou/messages.js';
-import { HYBRID_TICKS_PER_MS, VersionVector } from '../../src/bayou/write.js';
-import type { KvOperation } from '../../src/machine/kv.js';
-import type { ReplicaConnection } from '../../src/rpc/client.js';
-import { Deltas } from '../../src/rpc/deltas.js';
-import { FRAME_BYTES_MAX, SERVED_ROWS_MAX } from '../../src/rpc/limits.js';
-import { report as reportCodec } from '../../src/rpc/pull-codec.js';
-import { type Codec, list, versionVector } from '../../src/rpc/schema.js';
-import { METHODS } from '../../src/rpc/services.js';
+import type { PullBatch, PullRequest, Report } from '../../src/kv/core/messages/messages.js';
+import { HYBRID_TICKS_PER_MS, VersionVector } from '../../src/kv/core/write.js';
+import type { KvOperation } from '../../src/kv/machine/kv.js';
+import { FRAME_BYTES_MAX, SERVED_ROWS_MAX } from '../../src/net/limits.js';
 import {
   BinaryReader,
   BinaryWriter,
@@ -22,7 +17,12 @@ import {
   MessageHeader,
   MessageType,
   messageHead,
-} from '../../src/rpc/thrift.js';
+} from '../../src/net/thrift.js';
+import type { ReplicaConnection } from '../../src/rpc/client.js';
+import { Deltas } from '../../src/rpc/deltas.js';
+import { report as reportCodec } from '../../src/rpc/kv/pull-codec.js';
+import { type Codec, list, versionVector } from '../../src/rpc/schema.js';
+import { METHODS } from '../../src/rpc/services.js';
 import './equality.js';
 import { memoryService, ORIGIN, STANDING, TERMS } from './memory-service.js';
 import { RawClient, readReply } from './raw-client.js';

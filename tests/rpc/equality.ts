@@ -1,5 +1,5 @@
 import { expect } from 'vitest';
-import { VersionVector } from '../../src/bayou/write.js';
+import { VersionVector } from '../../src/kv/core/write.js';
 
 // Vectors keep their entries private, so that to vitest any two are equal.
 expect.addEqualityTesters([

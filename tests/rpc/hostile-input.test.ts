@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { Address } from '../../src/base/address.js';
+import { MessageType, WireType } from '../../src/net/thrift.js';
 import { METHODS } from '../../src/rpc/services.js';
-import { MessageType, WireType } from '../../src/rpc/thrift.js';
 import { CALLS } from './method-cases.js';
 import { RawClient, readReply } from './raw-client.js';
 import { connectTo, get, startServer } from './replica.js';

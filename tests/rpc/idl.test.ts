@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { keyBy, mapValues, sortBy } from 'lodash';
 import { describe, expect, test } from 'vitest';
-import { bundleEnd, bundleHead, bundlePart } from '../../src/rpc/bundle-codec.js';
+import { bundleEnd, bundleHead, bundlePart } from '../../src/rpc/kv/bundle-codec.js';
 import type { FieldShape, Shape } from '../../src/rpc/schema.js';
 import { METHODS } from '../../src/rpc/services.js';
 

@@ -1,15 +1,15 @@
 import { type Origin, originOf, type ReplicaId } from '../../src/base/ids.js';
 import { succeed } from '../../src/base/outcome.js';
-import type { Status } from '../../src/bayou/admin-messages.js';
-import type { Conflict } from '../../src/bayou/conflict-messages.js';
-import type { Fate, WriteName } from '../../src/bayou/fates.js';
-import type { PastWrite } from '../../src/bayou/history-messages.js';
-import { type ClusterTerms, PROTOCOL_VERSION, type Standing } from '../../src/bayou/messages.js';
-import type { ReplicaService } from '../../src/bayou/ports.js';
-import type { FoundValue } from '../../src/bayou/read-messages.js';
-import { writesOf } from '../../src/bayou/replica.js';
-import { VersionVector, type Write } from '../../src/bayou/write.js';
-import type { KvOperation } from '../../src/machine/kv.js';
+import type { Fate, WriteName } from '../../src/kv/core/fates.js';
+import type { Status } from '../../src/kv/core/messages/admin.js';
+import type { Conflict } from '../../src/kv/core/messages/conflict.js';
+import type { PastWrite } from '../../src/kv/core/messages/history.js';
+import { type ClusterTerms, PROTOCOL_VERSION, type Standing } from '../../src/kv/core/messages/messages.js';
+import type { FoundValue } from '../../src/kv/core/messages/read.js';
+import type { ReplicaService } from '../../src/kv/core/ports.js';
+import { writesOf } from '../../src/kv/core/replica.js';
+import { VersionVector, type Write } from '../../src/kv/core/write.js';
+import type { KvOperation } from '../../src/kv/machine/kv.js';
 
 /** Of a replica that has folded nothing and knows others. */
 export const STANDING: Standing = { base: 0, floor: 0, clock: 0, members: 2 };

@@ -1,13 +1,13 @@
 import type fc from 'fast-check';
-import * as admin from '../../src/rpc/admin-codec.js';
-import * as bundle from '../../src/rpc/bundle-codec.js';
-import { conflictsReply, conflictsRequest } from '../../src/rpc/conflict-codec.js';
 import { failure } from '../../src/rpc/failure-codec.js';
-import { historyReply, historyRequest } from '../../src/rpc/history-codec.js';
-import * as pull from '../../src/rpc/pull-codec.js';
+import * as admin from '../../src/rpc/kv/admin-codec.js';
+import * as bundle from '../../src/rpc/kv/bundle-codec.js';
+import { conflictsReply, conflictsRequest } from '../../src/rpc/kv/conflict-codec.js';
+import { historyReply, historyRequest } from '../../src/rpc/kv/history-codec.js';
+import * as pull from '../../src/rpc/kv/pull-codec.js';
+import { watchReply, watchRequest } from '../../src/rpc/kv/watch-codec.js';
 import type { Codec } from '../../src/rpc/schema.js';
 import * as client from '../../src/rpc/services.js';
-import { watchReply, watchRequest } from '../../src/rpc/watch-codec.js';
 import * as arbitrary from './arbitraries.js';
 
 /** A message of barista.thrift: its codec, and arbitrary values of it. */

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { Patience } from '../../src/rpc/frames.js';
-import { STALL_MS_MAX } from '../../src/rpc/limits.js';
+import { Patience } from '../../src/net/frames.js';
+import { STALL_MS_MAX } from '../../src/net/limits.js';
 
 const T = 2_000;
 

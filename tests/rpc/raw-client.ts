@@ -1,8 +1,8 @@
 import { connect, type Socket } from 'node:net';
 import type { Address } from '../../src/base/address.js';
+import { BinaryReader, MessageHeader, MessageType } from '../../src/net/thrift.js';
 import { applicationException } from '../../src/rpc/failure-codec.js';
 import type { ReplyForm } from '../../src/rpc/services.js';
-import { BinaryReader, MessageHeader, MessageType } from '../../src/rpc/thrift.js';
 
 /** A TCP connection that sends any bytes and cuts what comes back into frames. */
 export class RawClient {

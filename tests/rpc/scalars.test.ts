@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import type { ClientId, ReplicaId } from '../../src/base/ids.js';
-import { VersionVector } from '../../src/bayou/write.js';
-import { linkRequest } from '../../src/rpc/admin-codec.js';
-import { pullRequest } from '../../src/rpc/pull-codec.js';
+import { VersionVector } from '../../src/kv/core/write.js';
+import { WireType } from '../../src/net/thrift.js';
+import { linkRequest } from '../../src/rpc/kv/admin-codec.js';
+import { pullRequest } from '../../src/rpc/kv/pull-codec.js';
 import { type Codec, versionVector } from '../../src/rpc/schema.js';
 import { getReply, getRequest, putRequest } from '../../src/rpc/services.js';
-import { WireType } from '../../src/rpc/thrift.js';
 import './equality.js';
 import { ORIGIN, TERMS } from './memory-service.js';
 import { putRequest as put } from './replica.js';

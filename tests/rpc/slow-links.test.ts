@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { succeed } from '../../src/base/outcome.js';
-import { secureDialer } from '../../src/rpc/secure-dialer.js';
-import { CredentialFiles } from '../../src/tls/credential-files.js';
-import { TestAuthority } from '../tls/certificates.js';
+import { secureDialer } from '../../src/net/secure-dialer.js';
+import { CredentialFiles } from '../../src/net/tls/credential-files.js';
+import { TestAuthority } from '../net/tls/certificates.js';
 import { memoryService } from './memory-service.js';
 import { connectTo, errorOf, get, putRequest, reply, startServer } from './replica.js';
 import { slowLink } from './slow-link.js';

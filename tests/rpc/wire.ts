@@ -1,7 +1,7 @@
-import { FRAME_BYTES_MAX } from '../../src/rpc/limits.js';
+import { FRAME_BYTES_MAX } from '../../src/net/limits.js';
+import { BinaryReader, BinaryWriter, FieldError, MessageType, malformed, messageHead } from '../../src/net/thrift.js';
 import type { Codec } from '../../src/rpc/schema.js';
 import type { Method } from '../../src/rpc/services.js';
-import { BinaryReader, BinaryWriter, FieldError, MessageType, malformed, messageHead } from '../../src/rpc/thrift.js';
 
 /** The bytes of one value, without message or frame. */
 export function encode<T>(codec: Codec<T>, value: T): Buffer {

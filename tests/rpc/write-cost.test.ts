@@ -4,11 +4,11 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import type { Address } from '../../src/base/address.js';
 import { type ClientId, originOf, type ReplicaId } from '../../src/base/ids.js';
 import { succeed } from '../../src/base/outcome.js';
-import type { StabilizeReply } from '../../src/bayou/admin-messages.js';
-import type { ExportReply } from '../../src/bayou/bundle-messages.js';
-import { turnedPull } from '../../src/bayou/turned-pull.js';
-import { HYBRID_TICKS_PER_MS, VersionVector } from '../../src/bayou/write.js';
-import type { KvOperation } from '../../src/machine/kv.js';
+import { turnedPull } from '../../src/kv/core/anti-entropy/turned-pull.js';
+import type { StabilizeReply } from '../../src/kv/core/messages/admin.js';
+import type { ExportReply } from '../../src/kv/core/messages/bundle.js';
+import { HYBRID_TICKS_PER_MS, VersionVector } from '../../src/kv/core/write.js';
+import type { KvOperation } from '../../src/kv/machine/kv.js';
 import { type EmbeddedReplica, openReplica } from '../../src/server/library.js';
 import { connectTo, PATIENCE_MS, reply } from './replica.js';
 

@@ -19,7 +19,7 @@ DEFAULT_GUARANTEES: Tuple[str, ...] = (READ_YOUR_WRITES, MONOTONIC_READS)
 
 
 class SessionState:
-    """The bookkeeping of a session, which speaks to nobody; the rules are those of src/bayou/session.ts.
+    """The bookkeeping of a session, which speaks to nobody; the rules are those of src/kv/core/session.ts.
 
     The read guarantees are kept per key, and only what that key needs; the write guarantees over the whole session.
     Reads of a session that asks for all four need all that it has read and written. Whatever the guarantees, a write is

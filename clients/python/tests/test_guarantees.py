@@ -1,4 +1,4 @@
-"""The bookkeeping of a session; the cases are those of tests/bayou/session.test.ts."""
+"""The bookkeeping of a session; the cases are those of tests/kv/core/session.test.ts."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-import { didYouMean } from '../../../master/nearest.js';
 import { BaristaError } from '../../base/errors.js';
+import { didYouMean } from '../../base/nearest.js';
 import { MODES } from './modes.js';
 
 /** A command, as `.help` shows it. */

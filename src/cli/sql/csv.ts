@@ -1,7 +1,7 @@
 import { type CsvError, type InfoRecord, type Options, type Parser, parse } from 'csv-parse';
 import type { BaristaError } from '../../base/errors.js';
-import { badLine } from '../entry.js';
-import { ScriptBytes } from '../script-bytes.js';
+import { badLine } from '../../formats/entry.js';
+import { ScriptBytes } from '../../formats/script-bytes.js';
 import { withoutDatabase } from './parts.js';
 
 /** The longest row, in bytes: more than a statement may have. */

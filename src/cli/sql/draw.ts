@@ -1,6 +1,6 @@
 import { printable } from '../../base/printable.js';
 import type { SqlResult, SqlValue } from '../../client/library.js';
-import { asText } from '../entry-text.js';
+import { asText } from '../../formats/entry-text.js';
 import { printableLines } from '../printable-lines.js';
 import type { Form } from './modes.js';
 import { finiteReal, literalOf, nameInSql } from './schema.js';

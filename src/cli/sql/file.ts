@@ -1,9 +1,9 @@
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { printable } from '../../base/printable.js';
 import { SqlError } from '../../client/library.js';
-import { QUOTED } from '../../machine/split-sql.js';
-import { formatCount } from '../client-format.js';
-import { advisedAt } from '../command-advice.js';
+import { QUOTED } from '../../group/machine/split-sql.js';
+import { formatCount } from '../kv/client-format.js';
+import { advisedAt } from '../kv/command-advice.js';
 import type { TerminalLine } from '../terminal-line.js';
 import { commandWithin } from './commands.js';
 import { CsvImport, type ImportOptions, SAVEPOINT } from './import.js';

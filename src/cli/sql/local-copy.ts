@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { SqlDatabase } from '../../client/library.js';
-import { TIMEOUT_MS_MAX } from '../../session/limits.js';
+import { TIMEOUT_MS_MAX } from '../../client/session/limits.js';
 import type { Query } from './schema.js';
 
 /** Does work on a copy of a database, of one moment, while the group goes on. */

@@ -1,5 +1,5 @@
-import { didYouMean } from '../../../master/nearest.js';
 import { BaristaError } from '../../base/errors.js';
+import { didYouMean } from '../../base/nearest.js';
 
 /** The forms in which rows are printed. */
 export const MODES = ['table', 'csv', 'json', 'lines', 'list', 'tabs', 'markdown', 'insert'] as const;

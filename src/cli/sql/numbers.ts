@@ -1,5 +1,5 @@
-import { formatCount } from '../client-format.js';
-import { badLine } from '../entry.js';
+import { badLine } from '../../formats/entry.js';
+import { formatCount } from '../kv/client-format.js';
 
 export type DecimalMark = '.' | ',';
 

@@ -1,6 +1,6 @@
 import { BaristaError } from '../../base/errors.js';
 import { splitSql } from '../../client/library.js';
-import { asUtf8 } from '../text-encoding.js';
+import { asUtf8 } from '../../formats/text-encoding.js';
 
 /** A statement of a text, or a command such as `.tables`. */
 export interface TextPart {

@@ -8,7 +8,7 @@ import {
   messageHead,
   STOP,
   WireType,
-} from '../../rpc/thrift.js';
+} from '../../net/thrift.js';
 import type { DatabaseError } from './database-error.js';
 
 /* The calls of the service `Barista`, in Thrift's binary protocol. */

@@ -1,5 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { BinaryReader, BinaryWriter, malformed, STOP, VERSION_1, WireType } from '../../rpc/thrift.js';
+import { BinaryReader, BinaryWriter, malformed, STOP, VERSION_1, WireType } from '../../net/thrift.js';
 import type { Head } from './calls.js';
 
 /*

@@ -1,6 +1,6 @@
-import type { CallSplitter } from '../../rpc/call-listener.js';
-import { SKIP_DEPTH_MAX } from '../../rpc/limits.js';
-import { bytesMinOf, malformed, STOP, WireType } from '../../rpc/thrift.js';
+import type { CallSplitter } from '../../net/call-listener.js';
+import { SKIP_DEPTH_MAX } from '../../net/limits.js';
+import { bytesMinOf, malformed, STOP, WireType } from '../../net/thrift.js';
 
 /** The longest message to this service, in bytes. In a frame, the first byte of a longer one would not be 0. */
 export const MESSAGE_BYTES_MAX = 16 * 1024 * 1024 - 1;

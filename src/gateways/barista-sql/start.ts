@@ -1,6 +1,6 @@
 import { type Address, nameAddress } from '../../base/address.js';
 import type { Log } from '../../base/log.js';
-import type { CallListener } from '../../rpc/call-listener.js';
+import type { CallListener } from '../../net/call-listener.js';
 import { listenToBaristaSql } from './listener.js';
 import { BaristaSql } from './service.js';
 

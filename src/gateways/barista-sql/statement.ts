@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import type pg from 'pg';
-import { BinaryWriter } from '../../rpc/thrift.js';
+import { BinaryWriter } from '../../net/thrift.js';
 import { type CellForm, type Content, resultContent, writeTuple } from './calls.js';
 import { BYTEA, cellOf } from './cells.js';
 import { DatabaseError } from './database-error.js';

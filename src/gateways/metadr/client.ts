@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import type { Address } from '../../base/address.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
-import { SLOWEST_BYTES_PER_MS } from '../../rpc/limits.js';
+import { SLOWEST_BYTES_PER_MS } from '../../net/limits.js';
 import { type Call, KEY_BYTES_MAX, procedureNamed, type Result, readResult, writeArgument } from './calls.js';
 import { type Received, RecordSplitter } from './records.js';
 import { type End, readReply, writeCall } from './rpc.js';

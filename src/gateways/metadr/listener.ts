@@ -1,7 +1,7 @@
 import type { Address } from '../../base/address.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
 import type { Log } from '../../base/log.js';
-import { type CallListener, listenToCalls } from '../../rpc/call-listener.js';
+import { type CallListener, listenToCalls } from '../../net/call-listener.js';
 import { nameOf, PROGRAM, readArgument, VERSION, writeResult } from './calls.js';
 import { type Received, RecordSplitter } from './records.js';
 import { readCall, writeReply } from './rpc.js';

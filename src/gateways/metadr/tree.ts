@@ -3,9 +3,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { BaristaError } from '../../base/errors.js';
 import { type Done, promised } from '../../base/outcome.js';
 import { isUnreachable } from '../../base/retry/failures.js';
-import type { GroupService, GroupStatus, NodeReply } from '../../group/calls.js';
-import type { Answer } from '../../machine/group-state.js';
-import type { NodeChange, NodeFault } from '../../machine/nodes.js';
+import type { GroupService, GroupStatus, NodeReply } from '../../group/host/calls.js';
+import type { Answer } from '../../group/machine/group-state.js';
+import type { NodeChange, NodeFault } from '../../group/machine/nodes.js';
 import type { Call, ErrorName, Result } from './calls.js';
 
 /** The calls of a group that the gateway needs. */

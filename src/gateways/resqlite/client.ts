@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { type ClientHttp2Session, connect, constants } from 'node:http2';
 import { type Address, nameAddress, readAddress } from '../../base/address.js';
 import { messageOf } from '../../base/errors.js';
-import { SLOWEST_BYTES_PER_MS, STALL_MS_MAX } from '../../rpc/limits.js';
+import { SLOWEST_BYTES_PER_MS, STALL_MS_MAX } from '../../net/limits.js';
 import { decodeMessage, endWhenSilent, framed, GrpcError, MessageSplitter, SESSION_MEMORY_MB, STATUS } from './grpc.js';
 import { type Content, decode, encode } from './protobuf.js';
 import { COMMAND_REQUEST, COMMAND_RESPONSE, RAFT } from './schema.js';

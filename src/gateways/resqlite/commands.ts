@@ -1,7 +1,7 @@
 import { BaristaError, type ErrorCode } from '../../base/errors.js';
-import { statementsOf } from '../../machine/split-sql.js';
-import type { SqlDatabase } from '../../session/group/sql.js';
-import { SqlConnection } from '../../session/group/sql-connection.js';
+import type { SqlDatabase } from '../../client/sql/sql.js';
+import { SqlConnection } from '../../client/sql/sql-connection.js';
+import { statementsOf } from '../../group/machine/split-sql.js';
 import { STATUS } from './grpc.js';
 import { type Content, decode, encode } from './protobuf.js';
 import { printRows } from './rows.js';

@@ -1,8 +1,8 @@
 import type { Address } from '../../base/address.js';
 import { messageOf } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
-import type { CallListener } from '../../rpc/call-listener.js';
-import type { SqlDatabase } from '../../session/group/sql.js';
+import type { SqlDatabase } from '../../client/sql/sql.js';
+import type { CallListener } from '../../net/call-listener.js';
 import { Commands } from './commands.js';
 import { reflectionOf } from './reflection.js';
 import { RAFT } from './schema.js';

@@ -1,5 +1,5 @@
-import type { SqlValue } from '../../machine/sql-values.js';
-import type { SqlResult } from '../../session/group/sql.js';
+import type { SqlResult } from '../../client/sql/sql.js';
+import type { SqlValue } from '../../group/machine/sql-values.js';
 
 /*
  * Rows as ReSqlite's servers print them. They were written in Go, so numbers, truth values and times have the forms of

@@ -2,8 +2,8 @@ import { createServer, type ServerHttp2Session, type ServerHttp2Stream } from 'n
 import type { Address } from '../../base/address.js';
 import { messageOf } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
-import type { CallListener } from '../../rpc/call-listener.js';
-import { HELD_BYTES_MAX, IDLE_MS_MIN, STALL_MS_MAX } from '../../rpc/limits.js';
+import type { CallListener } from '../../net/call-listener.js';
+import { HELD_BYTES_MAX, IDLE_MS_MIN, STALL_MS_MAX } from '../../net/limits.js';
 import { listenAt, seldom } from '../../rpc/server.js';
 import { ConnectionTable, type TableEntry } from '../../rpc/server-connection.js';
 import { encodeMessage, endWhenSilent, framed, GrpcError, MessageSplitter, SESSION_MEMORY_MB, STATUS } from './grpc.js';

@@ -1,6 +1,6 @@
 import { readAddress } from '../../base/address.js';
 import { messageOf } from '../../base/errors.js';
-import { splitSql } from '../../machine/split-sql.js';
+import { splitSql } from '../../group/machine/split-sql.js';
 import { CommandError, ResqliteClient, UnreachableError } from './client.js';
 import { FlagError, type Flags, readFlags, USAGE } from './flags.js';
 import { GrpcError } from './grpc.js';

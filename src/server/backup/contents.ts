@@ -6,10 +6,10 @@ import { pipeline } from 'node:stream/promises';
 import { BaristaError, messageOf } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
 import type { Origin } from '../../base/ids.js';
-import { type Bundle, readSection } from '../../bundle/bundle.js';
-import { type BundleReading, type CheckedBundle, readBundleIn } from '../../bundle/file.js';
-import type { Section } from '../../bundle/section-index.js';
-import type { SignerName } from '../../tls/signer.js';
+import { type Bundle, readSection } from '../../client/bundle/bundle.js';
+import { type BundleReading, type CheckedBundle, readBundleIn } from '../../client/bundle/file.js';
+import type { Section } from '../../client/bundle/section-index.js';
+import type { SignerName } from '../../net/tls/signer.js';
 import { hasPrimaryRecord } from './primary-record.js';
 import { type BackedUpGroup, readGroup } from './sections.js';
 

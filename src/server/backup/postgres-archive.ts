@@ -1,7 +1,7 @@
 import { appendFileSync, closeSync, fsyncSync, mkdirSync, openSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { syncDirectory } from '../../storage/node/directory.js';
+import { syncDirectory } from '../../disk/node/directory.js';
 import { readTar, TarError } from './tar.js';
 
 /* The base backup of PostgreSQL in a backup: a tar archive of the data directory, with the WAL that makes it consistent. */

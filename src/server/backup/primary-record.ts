@@ -1,6 +1,6 @@
-import { RECORD_KEY } from '../../failover/record.js';
-import { encodeCommand } from '../../machine/group-codec.js';
-import type { GroupState } from '../../machine/group-state.js';
+import { encodeCommand } from '../../group/machine/group-codec.js';
+import type { GroupState } from '../../group/machine/group-state.js';
+import { RECORD_KEY } from '../../group/postgres/failover/record.js';
 
 export function hasPrimaryRecord(state: GroupState): boolean {
   return state.nodes('keys').get(RECORD_KEY) !== null;

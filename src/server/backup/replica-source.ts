@@ -2,12 +2,12 @@ import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { type Done, fail, promised, succeed } from '../../base/outcome.js';
 import { isTransient } from '../../base/retry/failures.js';
 import type { RepeatLimits } from '../../base/retry/repeat.js';
-import type { ExportReply, ExportRequest, SectionChunk } from '../../bayou/bundle-messages.js';
-import type { BundleSource } from '../../bundle/export.js';
-import type { BackupChunk, BackupRequest, GroupStatus } from '../../group/calls.js';
-import type { KvOperation } from '../../machine/kv.js';
+import type { BundleSource } from '../../client/bundle/export.js';
+import { retrying } from '../../client/session/retrying.js';
+import type { BackupChunk, BackupRequest, GroupStatus } from '../../group/host/calls.js';
+import type { ExportReply, ExportRequest, SectionChunk } from '../../kv/core/messages/bundle.js';
+import type { KvOperation } from '../../kv/machine/kv.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
-import { retrying } from '../../session/retrying.js';
 import { hasPrimaryRecord, removePrimaryRecord } from './primary-record.js';
 import {
   DATABASE_SECTIONS,

@@ -1,11 +1,11 @@
 import { BaristaError } from '../../base/errors.js';
 import { printable } from '../../base/printable.js';
-import { type Bundle, readSection } from '../../bundle/bundle.js';
-import type { Section } from '../../bundle/section-index.js';
-import { ORDERS, type OrderName } from '../../consensus/order.js';
-import { databaseNameError } from '../../machine/database-name.js';
-import { GroupState } from '../../machine/group-state.js';
-import { SNAPSHOT_BYTES_MAX } from '../../storage/group-log.js';
+import { type Bundle, readSection } from '../../client/bundle/bundle.js';
+import type { Section } from '../../client/bundle/section-index.js';
+import { SNAPSHOT_BYTES_MAX } from '../../group/host/group-log.js';
+import { databaseNameError } from '../../group/machine/database-name.js';
+import { GroupState } from '../../group/machine/group-state.js';
+import { ORDERS, type OrderName } from '../../group/raft/order.js';
 import { checkArchive } from './postgres-archive.js';
 import { hasPrimaryRecord } from './primary-record.js';
 import { TarError } from './tar.js';

@@ -1,0 +1,122 @@
+import { SILENT_LOG } from '../../base/log.js';
+import { printable } from '../../base/printable.js';
+import { removeUnfinished } from '../../client/bundle/file.js';
+import type { TlsOptions } from '../../net/tls/credentials.js';
+import type { ReplicaConnection } from '../../rpc/client.js';
+import { backUp } from '../../server/backup/back-up.js';
+import { type BackupContents, type GroupContents, verifyBackup } from '../../server/backup/contents.js';
+import { removeUnfinishedRestore, restoreData } from '../../server/backup/restore.js';
+import { formatCount } from '../kv/client-format.js';
+import type { ClientTask } from '../kv/client-request.js';
+import { whenStopped } from '../stopping.js';
+import { tell } from '../tell.js';
+import { TerminalLine } from '../terminal-line.js';
+import { readingOf, signedLines, writingOf } from './bundle-run.js';
+
+type Task<Kind> = Extract<ClientTask, { kind: Kind }>;
+type OnProgress = (done: number, total: number, what: string) => void;
+
+const POSTGRES_OMITTED = 'omitted PostgreSQL';
+
+/** Backs up a replica. Returns the lines to print. */
+export async function backupLines(
+  replica: ReplicaConnection,
+  timeoutMs: number,
+  { path, keep, isStoreOnly, writing }: Task<'backup'>,
+): Promise<readonly string[]> {
+  const options = { path, keep, isStoreOnly, timeoutMs, writing: writingOf(writing) };
+  const { file, bytes, contents, omission, removed } = await withProgress(removeUnfinished, (onProgress) =>
+    backUp(replica, { ...options, onProgress }),
+  );
+  if (omission !== null && !isStoreOnly) tell(printable(`warning: the backup omits ${omission}`));
+  warnIfUnconfirmed(contents);
+  return [
+    `file ${file}`,
+    `from ${contents.from}`,
+    `entries ${contents.entries}`,
+    `bytes ${bytes}`,
+    ...contentLines(contents).filter((line) => line !== POSTGRES_OMITTED),
+    ...(omission === null ? [] : [printable(`omitted ${omission}`)]),
+    ...removed.map((old) => `removed ${old}`),
+  ];
+}
+
+/** Verifies a backup. Returns the lines to print. */
+export async function verifyLines(
+  { path, reading }: Task<'verify-backup'>,
+  tls: TlsOptions | null,
+): Promise<readonly string[]> {
+  const contents = await verifyBackup(path, readingOf(reading, tls));
+  warnIfUnconfirmed(contents);
+  const { from, cluster, entries } = contents;
+  return [`verified ${path}`, `from ${from}`, `cluster ${cluster}`, `entries ${entries}`, ...contentLines(contents)];
+}
+
+/** Makes a data directory from a backup. Returns the lines to print. */
+export async function restoreLines(
+  { path, dataDir, id, isStoreOnly, reading }: Task<'restore-data'>,
+  tls: TlsOptions | null,
+): Promise<readonly string[]> {
+  let isBegun = false;
+  const undo = (): void => {
+    if (isBegun) removeUnfinishedRestore(dataDir);
+  };
+  const onBegin = (): void => {
+    isBegun = true;
+  };
+  const options = { path, dataDir, id, isStoreOnly, reading: readingOf(reading, tls), log: SILENT_LOG, onBegin };
+  const { origin, contents } = await withProgress(undo, (onProgress) => restoreData({ ...options, onProgress }));
+  const { cluster, entries, group } = contents;
+  warnIfUnconfirmed(contents);
+  const lines = [`replica ${origin}`, `cluster ${cluster}`, `entries ${entries}`, ...contentLines(contents)];
+  if (group === null) return lines;
+  const postgres = baseBackupOf(group);
+  const postgresFlag = postgres === null ? '' : ` --postgres (PostgreSQL ${postgres.version})`;
+  const flags = printable(`--group ${group.name}${group.databases.size > 0 ? ' --sql' : ''}${postgresFlag}`);
+  return [...lines, `next start the replicas with ${flags}, then run: barista group found --at HOST:PORT,HOST:PORT`];
+}
+
+function contentLines({ principals, group, signer }: BackupContents): readonly string[] {
+  const groupLines =
+    group === null
+      ? []
+      : [
+          `group ${printable(group.name)}`,
+          `tree-nodes ${group.nodes}`,
+          `group-keys ${group.keys}`,
+          ...[...group.databases].map(([name, bytes]) => `database ${name} ${bytes}`),
+          ...postgresLines(group),
+        ];
+  return [`permissions ${principals}`, ...groupLines, ...signedLines(signer)];
+}
+
+function postgresLines({ postgres }: GroupContents): readonly string[] {
+  if (postgres === null) return [];
+  return [postgres === 'omitted' ? POSTGRES_OMITTED : `postgres ${postgres.version} ${postgres.bytes}`];
+}
+
+function baseBackupOf({ postgres }: GroupContents): Exclude<GroupContents['postgres'], 'omitted'> {
+  return postgres === 'omitted' ? null : postgres;
+}
+
+function warnIfUnconfirmed({ group }: BackupContents): void {
+  if (group === null) return;
+  if (!group.isConfirmed) {
+    const warning = `group ${group.name} had no quorum when it was backed up, so the backup may lack acknowledged writes`;
+    tell(printable(`warning: ${warning}`));
+  }
+  if (baseBackupOf(group)?.isConfirmed === false)
+    tell('warning: PostgreSQL had no primary when it was backed up, so the backup may lack acknowledged commits');
+}
+
+/** Shows the progress of `work` in a terminal. If a signal stops the process, `undo` runs first. */
+async function withProgress<T>(undo: () => void, work: (onProgress: OnProgress) => Promise<T>): Promise<T> {
+  const line = new TerminalLine(process.stderr);
+  const restoreSignals = whenStopped(undo);
+  try {
+    return await work((done, total, what) => line.show(() => `${formatCount(done)} of ${formatCount(total)} ${what}`));
+  } finally {
+    line.clear();
+    restoreSignals();
+  }
+}

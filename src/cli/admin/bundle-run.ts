@@ -1,0 +1,93 @@
+import { BaristaError } from '../../base/errors.js';
+import { promised } from '../../base/outcome.js';
+import { printable } from '../../base/printable.js';
+import type { Bundle } from '../../client/bundle/bundle.js';
+import type { Made } from '../../client/bundle/export.js';
+import {
+  type BundleReading,
+  type BundleWriting,
+  type CheckedBundle,
+  exportBundleTo,
+  importBundleFrom,
+  inspectBundleIn,
+} from '../../client/bundle/file.js';
+import { ReachedReplica } from '../../client/bundle/reached-replica.js';
+import { wrongPassphrase } from '../../client/bundle/sealed.js';
+import { demandOf, wordOfSigner } from '../../client/bundle/signature.js';
+import { isVectorText, readVector } from '../../kv/core/vector-text.js';
+import { VersionVector } from '../../kv/core/write.js';
+import { authorityFileOf, type TlsOptions } from '../../net/tls/credentials.js';
+import { loadSigner, type SignerName } from '../../net/tls/signer.js';
+import type { ReplicaConnection } from '../../rpc/client.js';
+import type { BundleReadingWords, BundleWritingWords, ClientTask } from '../kv/client-request.js';
+import { secretIn } from './secret-file.js';
+
+/** Exports a bundle from a replica. Returns the lines to print. */
+export async function makeBundle(
+  replica: ReplicaConnection,
+  timeoutMs: number,
+  { path, since, writing }: Extract<ClientTask, { kind: 'export' }>,
+): Promise<readonly string[]> {
+  const how = writingOf(writing);
+  const vector = await vectorIn(since, how.passphrase);
+  const source = new ReachedReplica(replica, timeoutMs);
+  const { from, entries, bytes } = await promised<Made>((done) => exportBundleTo(path, source, vector, done, how));
+  return [`from ${from}`, `entries ${entries}`, `bytes ${bytes}`];
+}
+
+/** Imports a bundle at a replica. Returns the lines to print. */
+export async function takeBundle(
+  replica: ReplicaConnection,
+  timeoutMs: number,
+  { path, reading }: Extract<ClientTask, { kind: 'import' }>,
+  tls: TlsOptions | null,
+): Promise<readonly string[]> {
+  const how = readingOf(reading, tls);
+  const target = new ReachedReplica(replica, timeoutMs);
+  const { head, end, signer } = await promised<CheckedBundle>((done) => importBundleFrom(path, target, done, how));
+  return [`from ${head.from}`, `entries ${end.entries}`, ...signedLines(signer)];
+}
+
+/** Says who signed a bundle, if a signature was demanded. */
+export function signedLines(signer: SignerName | null): readonly string[] {
+  return signer === null ? [] : [`signed-by ${printable(wordOfSigner(signer))}`];
+}
+
+/** Reads the passphrase and the signer of a bundle that is to be written. */
+export function writingOf({
+  encrypt,
+  sign,
+}: BundleWritingWords): BundleWriting & { readonly passphrase: string | null } {
+  const signer = sign === undefined ? null : loadSigner({ cert: sign }, Date.now());
+  return { passphrase: passphraseIn(encrypt), signer };
+}
+
+/** Reads the passphrase of a bundle, and who must have signed it. `tls` has the authority of the command, if it has one. */
+export function readingOf({ decrypt, signedBy, signedCa }: BundleReadingWords, tls: TlsOptions | null): BundleReading {
+  const passphrase = passphraseIn(decrypt);
+  if (signedBy === undefined) {
+    if (signedCa === undefined) return { passphrase };
+    const advice = 'Add --signed-by any, or the names of those whose signature you take.';
+    throw new BaristaError('ERR_OPTION', '--signed-ca demands no signature', { advice });
+  }
+  const ca = signedCa ?? (tls === null ? undefined : authorityFileOf(tls));
+  if (ca === undefined) {
+    const advice = 'Name the file of the authority that issued their certificates: --signed-ca ca.crt.';
+    throw new BaristaError('ERR_OPTION', '--signed-by needs the certificate of an authority', { advice });
+  }
+  return { passphrase, signed: demandOf(signedBy.includes('any') ? { ca } : { ca, by: signedBy }) };
+}
+
+function passphraseIn(path: string | undefined): string | null {
+  const passphrase = path === undefined ? null : secretIn(path, 'passphrase');
+  const wrong = passphrase === null ? null : wrongPassphrase(passphrase);
+  if (wrong !== null) throw new BaristaError('ERR_OPTION', `the passphrase in ${path} ${wrong}`);
+  return passphrase;
+}
+
+/** Parses a vector, or reads the vector at the end of the bundle with that name. */
+async function vectorIn(since: string | null, passphrase: string | null): Promise<VersionVector> {
+  if (since === null) return new VersionVector();
+  if (isVectorText(since)) return readVector(since);
+  return (await promised<Bundle>((done) => inspectBundleIn(since, done, { passphrase }))).end.seen;
+}

@@ -1,0 +1,43 @@
+import { join } from 'node:path';
+import { refuseReservedName } from '../../base/principal.js';
+import { addToFolder, initFolder, type Member } from '../../net/tls/authority.js';
+import { fileNameOf } from '../../net/tls/folder.js';
+import { barista } from '../../server/greeting.js';
+import type { CertsRequest } from './certs-command.js';
+
+/** Makes certificates. Returns the text that says what to type next. */
+export function makeCertificates({ folder, cluster, members, days }: CertsRequest): string {
+  const pathOf = ({ kind, name }: Member): string => word(join(folder, `${fileNameOf(kind, name)}.crt`));
+  for (const { kind, name } of members) if (kind === 'user') refuseReservedName(name);
+  if (cluster !== null) initFolder(folder, cluster, members, days);
+  const own = cluster ?? addToFolder(folder, members[0] as Member, days);
+  const [replica] = members.filter(({ kind }) => kind === 'replica');
+  const [user] = members.filter(({ kind }) => kind === 'user');
+  const named = own === 'default' ? '' : ` --cluster ${word(own)}`;
+  const made = members.map((member) => `  ${pathOf(member)}`);
+  return [
+    cluster === null
+      ? 'Made, with its key beside it:'
+      : `${folder} has the certificates of cluster ${own}, each with its key beside it:`,
+    ...(cluster === null ? made : [`  ${word(join(folder, 'ca.crt'))}, the authority`, ...made]),
+    ...(cluster === null ? [] : ['', `Keep ca.key apart: with it anybody can make certificates. All need ca.crt.`]),
+    '',
+    'Type next:',
+    ...(replica === undefined
+      ? []
+      : [`  ${barista()} server --id ${word(replica.name)}${named} --port 7070 --tls-cert ${pathOf(replica)}`]),
+    ...(user === undefined
+      ? []
+      : [
+          `  ${barista()} user add ${word(user.name)} --read --write --authority ${word(folder)} --at 127.0.0.1:7070`,
+          `  ${barista()} status --at 127.0.0.1:7070 --tls-cert ${pathOf(user)}`,
+        ]),
+    ...(cluster === null || user !== undefined ? [] : [`  ${barista()} certs add ${word(folder)} user NAME`]),
+    '',
+  ].join('\n');
+}
+
+/** Quotes a word for the shell if it needs that. */
+function word(text: string): string {
+  return /^[\w./:=@%+-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+}

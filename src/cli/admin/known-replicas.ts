@@ -1,0 +1,20 @@
+import { givenNameOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { promised } from '../../base/outcome.js';
+import { printable } from '../../base/printable.js';
+import type { Status } from '../../kv/core/messages/admin.js';
+import type { ReplicaConnection } from '../../rpc/client.js';
+
+/** Says that a replica knows nothing of an id; null if it knows the id, as a member, by a link, or of old. */
+export async function strangerNote(replica: ReplicaConnection, timeoutMs: number, id: string): Promise<string | null> {
+  const { origin, seen, links, retired } = await promised<Status>((done) => replica.status(timeoutMs, done));
+  const known = new Set([
+    ...[...seen.entries()].map(([one]) => replicaIdOf(one)),
+    ...retired.map(replicaIdOf),
+    ...links.map(({ peer }) => peer),
+  ]);
+  const names = new Set([...known].map(givenNameOf));
+  if (known.has(id as ReplicaId) || names.has(id)) return null;
+  const own = replicaIdOf(origin);
+  const others = [...names].filter((name) => name !== givenNameOf(own)).sort();
+  return printable(`replica ${own} knows no replica ${id}, only ${others.length === 0 ? 'itself' : others.join(', ')}`);
+}

@@ -1,0 +1,291 @@
+import { randomBytes, randomUUID } from 'node:crypto';
+import { BaristaError } from '../../base/errors.js';
+import type { ClientId } from '../../base/ids.js';
+import { endOfPrefix } from '../../base/key-prefix.js';
+import { promised } from '../../base/outcome.js';
+import { AUTHORITY_NAME } from '../../base/principal.js';
+import { printable } from '../../base/printable.js';
+import type { GroupStatus } from '../../group/host/calls.js';
+import type { WriteReply } from '../../kv/core/messages/messages.js';
+import type { ScanReply } from '../../kv/core/messages/read.js';
+import { authorityIn } from '../../net/tls/authority.js';
+import { type ClientTlsOptions, loadCredentials } from '../../net/tls/credentials.js';
+import { type Issued, issue } from '../../net/tls/issue.js';
+import { subjectOf } from '../../net/tls/subject.js';
+import type { ReplicaConnection } from '../../rpc/client.js';
+import { currentRecords, type StoredRecord, storedRecord, subjectKey } from '../../server/access/current-records.js';
+import {
+  type AccessRecord,
+  describeGrants,
+  type Grants,
+  isEmpty,
+  type Kind,
+  keyOf,
+  NO_GRANTS,
+  RECORD_BYTES_MAX,
+  RESERVED,
+} from '../../server/access/record.js';
+import { hashOfToken } from '../../server/access/rights.js';
+import { signRecord, verifyRecord } from '../../server/access/signature.js';
+import type { ClientTask, GrantWords } from '../kv/client-request.js';
+import { tell } from '../tell.js';
+
+type UserTask = Extract<ClientTask, { kind: 'user' }>;
+type LimitTask = Extract<ClientTask, { kind: 'limit' }>;
+
+/** The record in effect for a subject, with its signed value. */
+type Listed = StoredRecord & { readonly value: Uint8Array };
+
+const REISSUE_ADVICE = 'Run barista user reissue, with --tls-ca FILE where FILE has the old authority and the new one.';
+const PAGE_ENTRIES = 1_000;
+const NAMES_SHOWN_MAX = 10;
+const SECRET_BYTES = 24;
+/** For how long the certificate is valid with which this command speaks to replicas. */
+const CERTIFICATE_MS = 3_600_000;
+
+/**
+ * Returns the certificates with which a command speaks to replicas that changes rights: one of its own, which the
+ * authority signs for the hour. It may read and write records of rights, and nothing else.
+ */
+export function credentialsOf(
+  task: UserTask | LimitTask,
+  tls: ClientTlsOptions | null,
+  kind: Kind = 'user',
+): ClientTlsOptions | null {
+  if (task.authority === null) return tls;
+  const authority = authorityIn(task.authority);
+  const holder = { kind, name: AUTHORITY_NAME };
+  const { certificate, key } = issue(clusterOf(authority), holder, Date.now() + CERTIFICATE_MS, authority);
+  return {
+    cert: [certificate, ...authority.intermediates].join(''),
+    key: key.export({ type: 'pkcs8', format: 'pem' }).toString(),
+    ca: tls?.ca ?? authority.trusted.filter(({ ca }) => ca).join(''),
+  };
+}
+
+/** Does what a command says about users. Returns the lines to print. */
+export async function manageUsers(
+  replica: ReplicaConnection,
+  timeoutMs: number,
+  task: UserTask,
+  tls: ClientTlsOptions | null,
+): Promise<readonly string[]> {
+  const records = await readRecords(replica, timeoutMs, tls);
+  if (task.deed === 'list' || task.deed === 'reissue') {
+    const named = [...records.values()].filter(({ record }) => task.name === null || record.name === task.name);
+    if (task.name !== null && named.length === 0) {
+      throw new BaristaError('ERR_OPTION', `nobody of the name ${printable(task.name)} has ever had rights`, {
+        advice: 'See who has some: barista user list.',
+      });
+    }
+    return task.deed === 'list'
+      ? named.map(task.json ? asJson : asLine)
+      : reissue(replica, timeoutMs, task.authority, named);
+  }
+  const { name } = task;
+  const stored = records.get(subjectKey('user', name));
+  const before = stored?.isTrusted === true ? stored.record : undefined;
+  const isThere = before !== undefined && !isEmpty(before.grants);
+  const shown = printable(name);
+  if (task.deed === 'add' && isThere) {
+    const advice = `Change the rights: barista user change ${shown}, or remove the user first.`;
+    throw new BaristaError('ERR_OPTION', `user ${shown} has rights already: ${describeGrants(before)}`, { advice });
+  }
+  // Replicas may still trust the authority that signed it, so such a user can be removed.
+  const isUnverified = stored?.isTrusted === false;
+  if (task.deed === 'change' && isUnverified) {
+    const message = `the permissions of user ${shown} were signed by another authority`;
+    throw new BaristaError('ERR_OPTION', message, { advice: REISSUE_ADVICE });
+  }
+  if (task.deed !== 'add' && !isThere && !isUnverified) {
+    const advice = `See who has some: barista user list. To give some: barista user add ${shown}.`;
+    throw new BaristaError('ERR_OPTION', `user ${shown} has no rights`, { advice });
+  }
+  if (task.deed === 'remove') {
+    const none = { grants: NO_GRANTS, token: null, expires: null, note: task.note };
+    await write(replica, timeoutMs, task.authority, 'user', name, before, none);
+    tell(`user ${shown} has no rights any more`);
+    return [];
+  }
+  const token = task.newToken ? `${name}:${randomBytes(SECRET_BYTES).toString('base64url')}` : null;
+  const record = await write(replica, timeoutMs, task.authority, 'user', name, before, {
+    grants: task.grants === null ? (before?.grants ?? NO_GRANTS) : grantsOf(task.grants),
+    token: token === null ? (task.deed === 'add' ? null : (before?.token ?? null)) : hashOfToken(token),
+    expires: task.forMs === null ? (task.grants === null ? (before?.expires ?? null) : null) : Date.now() + task.forMs,
+    note: task.note,
+  });
+  tell(`the rights of user ${shown}: ${describeGrants(record)}`);
+  if (task.grants?.read?.includes('') === true && task.grants.write?.includes('') === false) {
+    tell('--read without a prefix covers all keys; to restrict it, repeat the prefix after --read');
+  }
+  if (token === null) return [];
+  tell('this is the token, which is not shown again; a file with it is for --token-file:');
+  return [token];
+}
+
+/** Signs the records again with the authority in `folder`. Records that it has signed already are left alone. */
+async function reissue(
+  replica: ReplicaConnection,
+  timeoutMs: number,
+  folder: string,
+  records: readonly Listed[],
+): Promise<readonly string[]> {
+  const authority = authorityIn(folder);
+  const trusted = records.filter(({ isTrusted }) => isTrusted);
+  const due = trusted.filter(({ value }) => verifyRecord(value, [authority.certificate]) === null);
+  // The next version, rather than the time, lets a concurrent change win.
+  for (const { record } of due) await submit(replica, timeoutMs, authority, { ...record, version: record.version + 1 });
+  tell(`reissued ${due.length} of ${records.length} permission records`);
+  const unverified = records
+    .filter(({ isTrusted }) => !isTrusted)
+    .map(({ record }) => subjectKey(record.kind, record.name));
+  if (unverified.length === 0) return [];
+  const names = `${unverified.slice(0, NAMES_SHOWN_MAX).join(', ')}${unverified.length > NAMES_SHOWN_MAX ? ', ...' : ''}`;
+  throw new BaristaError(
+    'ERR_OPTION',
+    `no trusted authority signed the records of ${names}, so they were not reissued`,
+    {
+      advice: `${REISSUE_ADVICE} Or replace them: barista user add, barista user remove, barista limit.`,
+    },
+  );
+}
+
+/** Changes the limits of a replica. `strange` says that nobody knows one of that id; null if one is known. */
+export async function limitReplica(
+  replica: ReplicaConnection,
+  timeoutMs: number,
+  task: LimitTask,
+  tls: ClientTlsOptions | null,
+  strange: string | null,
+): Promise<void> {
+  const stored = (await readRecords(replica, timeoutMs, tls)).get(subjectKey('replica', task.replica));
+  const before = stored?.isTrusted === true ? stored.record : undefined;
+  if (strange !== null && stored === undefined) {
+    const isRevoked = task.prefixes.length === 0;
+    if (isRevoked || task.prefixes.includes('')) {
+      const advice = `Nothing was changed. Check the id.${isRevoked ? ' To lock out one that has yet to come, limit it first: --to PREFIX.' : ''}`;
+      throw new BaristaError('ERR_UNKNOWN_ID', strange, { advice });
+    }
+    tell(`${strange}; the limits count when it comes`);
+  }
+  const record = await write(replica, timeoutMs, task.authority, 'replica', task.replica, before, {
+    grants: { ...NO_GRANTS, replicate: task.prefixes },
+    token: null,
+    expires: null,
+    note: task.note,
+  });
+  tell(`the rights of replica ${printable(task.replica)}: ${describeGrants(record)}`);
+}
+
+/** Reads the records that count, by kind and name. */
+async function readRecords(
+  replica: ReplicaConnection,
+  timeoutMs: number,
+  tls: ClientTlsOptions | null,
+): Promise<ReadonlyMap<string, Listed>> {
+  if (tls === null) {
+    const advice = 'Name --authority DIR or --tls-cert FILE. Replicas without certificates serve everybody.';
+    throw new BaristaError('ERR_OPTION', 'only replicas with certificates know users', { advice });
+  }
+  const { token: _, ...files } = tls;
+  const { signers } = loadCredentials(files);
+  const records: Listed[] = [];
+  const range = { from: RESERVED, before: endOfPrefix(RESERVED) };
+  const position = { range, reverse: false, entriesMax: PAGE_ENTRIES, hold: false, snapshot: null, needs: null };
+  for (let after: string | null = null; ; ) {
+    const request = { ...position, after };
+    const page: ScanReply<Uint8Array> = await promised((done) => replica.scan(request, timeoutMs, done));
+    if (page.kind === 'missing') throw new BaristaError('ERR_DEP', 'the replica lacks what was read before');
+    for (const { key, value } of page.entries) {
+      const stored = storedRecord(key, value, null, signers);
+      if (stored !== null) records.push({ value, ...stored });
+    }
+    after = page.upTo;
+    if (after === null) return currentRecords(records);
+  }
+}
+
+async function write(
+  replica: ReplicaConnection,
+  timeoutMs: number,
+  folder: string,
+  kind: Kind,
+  name: string,
+  before: AccessRecord | undefined,
+  rights: Pick<AccessRecord, 'grants' | 'token' | 'expires' | 'note'>,
+): Promise<AccessRecord> {
+  const authority = authorityIn(folder);
+  // The clock sees to it that of two changes that know nothing of each other the later one counts.
+  const version = Math.max(Date.now(), (before?.version ?? 0) + 1);
+  const record = { cluster: clusterOf(authority), kind, name, version, ...rights };
+  await submit(replica, timeoutMs, authority, record);
+  return record;
+}
+
+async function submit(
+  replica: ReplicaConnection,
+  timeoutMs: number,
+  authority: Issued,
+  record: AccessRecord,
+): Promise<void> {
+  const value = signRecord(record, authority.key);
+  if (value.length > RECORD_BYTES_MAX) {
+    const message = `the permissions take ${value.length} bytes, where ${RECORD_BYTES_MAX} are allowed`;
+    throw new BaristaError('ERR_OPTION', message, { advice: 'Name fewer prefixes, or shorten the note.' });
+  }
+  const request = {
+    client: randomUUID() as ClientId,
+    clientTime: 1,
+    key: keyOf(record, value),
+    operation: { kind: 'put', value } as const,
+    after: 0,
+    needs: null,
+  };
+  await promised<WriteReply>((done) => replica.write(request, timeoutMs, done));
+}
+
+function clusterOf({ certificate }: Issued): string {
+  return subjectOf(certificate).cluster ?? 'default';
+}
+
+function grantsOf({ read = [], write = [], replicate, admin, ...exact }: GrantWords): Grants {
+  const { readDatabase = [], writeDatabase = [], readTree = [], writeTree = [] } = exact;
+  const named = {
+    // A statement that changes rows can also return them, so writing includes reading.
+    readDatabases: [...new Set([...readDatabase, ...writeDatabase])],
+    writeDatabases: writeDatabase,
+    readSubtrees: readTree,
+    writeSubtrees: writeTree,
+  };
+  return {
+    read,
+    write,
+    replicate: replicate === true ? [''] : [],
+    admin: admin === true ? [''] : [],
+    ...Object.fromEntries(Object.entries(named).filter(([, names]) => names.length > 0)),
+  };
+}
+
+function asLine({ record, isTrusted }: StoredRecord): string {
+  const note = record.note === null ? '' : ` (${printable(record.note)})`;
+  const mark = isTrusted ? '' : ' [signed by an untrusted authority]';
+  return `${record.kind} ${printable(record.name)}: ${describeGrants(record)}${note}${mark}`;
+}
+
+function asJson({ record: { kind, name, grants, expires, note }, isTrusted }: StoredRecord): string {
+  return JSON.stringify({ kind, name, ...grants, expires, note, ...(isTrusted ? {} : { trusted: false }) });
+}
+
+/** Warns that limits do not restrict a member within its group. A replica that cannot answer gives no warning. */
+export async function warnOfMembership(replica: ReplicaConnection, timeoutMs: number, task: LimitTask): Promise<void> {
+  if (task.prefixes.includes('')) return;
+  const state = await promised<GroupStatus>((done) => replica.call('groupState', undefined, timeoutMs, done)).catch(
+    () => null,
+  );
+  if (state?.members.some((member) => member.replica === task.replica) !== true) return;
+  const effect = task.prefixes.length === 0 ? 'it still counts toward the quorum' : 'limits do not restrict it there';
+  const id = printable(task.replica);
+  tell(
+    `replica ${id} is a member of group ${printable(state.group)}, and ${effect}. To remove it: barista group remove ${id}`,
+  );
+}

@@ -1,0 +1,193 @@
+import { randomUUID } from 'node:crypto';
+import { setTimeout as pause } from 'node:timers/promises';
+import { type Address, nameAddress } from '../../base/address.js';
+import { BaristaError, messageOf } from '../../base/errors.js';
+import { type Done, fail } from '../../base/outcome.js';
+import { readUtf8 } from '../../formats/text-encoding.js';
+import { ConfigError, isLocal, type MetadrConfig, readConfig } from '../../gateways/metadr/config.js';
+import { listenToMetadr } from '../../gateways/metadr/listener.js';
+import type { Tree } from '../../gateways/metadr/tree.js';
+import type { GroupCallName, GroupCalls, GroupStatus } from '../../group/host/calls.js';
+import { isBehind, isSamePosition } from '../../group/raft/entry.js';
+import { ReplicaConnection } from '../../rpc/client.js';
+import { openLog } from '../../server/log.js';
+import { askGroup, GroupWork } from '../group/group-run.js';
+import { endOf } from '../group/group-status.js';
+import { tell } from '../tell.js';
+import type { MetadrServerRequest } from './metadr-command.js';
+
+const CONFIG_BYTES_MAX = 256 * 1024;
+
+const GROUP = 'metadr';
+/** The pause between two looks at the other replicas. */
+const LOOK_MS = 100;
+/** How long a call to a replica may take, in milliseconds. */
+const CALL_MS = 5_000;
+/** How long a replica waits for more than a majority of the others before it answers clients. */
+const GATHER_MS = 3_000;
+/** How long a client waits for a group that begins, in milliseconds. */
+const BEGIN_MS = 10_000;
+
+/**
+ * Runs a server from one of metaDR's configuration files: a replica on its ReplicationPort, and metaDR's clients on its
+ * ClientPort. `start` runs `barista` with other words. Returns the exit status.
+ */
+export async function runMetadrServer(
+  { path, host, dataDir }: MetadrServerRequest,
+  start: (words: readonly string[]) => Promise<number>,
+): Promise<number> {
+  let config: MetadrConfig;
+  try {
+    if (path === null) throw new ConfigError('Please provide config file');
+    config = readConfig(`${await readUtf8(path, CONFIG_BYTES_MAX)}`);
+  } catch (thrown) {
+    process.stderr.write(`${messageOf(thrown)}\n`);
+    return 1;
+  }
+  const { endPoints, self, clientPort } = config;
+  const listenAt = host ?? (endPoints.every(isLocal) ? '127.0.0.1' : '0.0.0.0');
+  const own = endPoints[self] as Address;
+  const peers = endPoints.flatMap((at, n) => (n === self ? [] : ['--peer', `${n}=${nameAddress(at)}`]));
+  const data = dataDir === null ? [] : ['--data-dir', dataDir];
+  const places = ['--host', listenAt, '--port', `${own.port}`, ...peers, ...data];
+  const status = await start(['server', '--id', `${self}`, '--cluster', GROUP, '--group', GROUP, ...places]);
+  if (status !== 0) return status;
+  const members = new Members(config);
+  const log = openLog(`${self}`, { level: 'warn', inWords: process.stderr.isTTY === true });
+  const { address } = await listenToMetadr({ host: listenAt, port: clientPort }, members.tree(), log);
+  tell(`metaDR's clients are answered at ${nameAddress(address)}`);
+  void members.gather();
+  return 0;
+}
+
+/**
+ * Brings the replicas of the configuration together. Replica 0 begins the group once a majority of them is there, and so
+ * leads first. From then on the leader adds every replica that comes, and replaces one that has lost its data. If so many
+ * have lost it that no majority can return, the best of the others goes on alone.
+ */
+class Members {
+  readonly #config: MetadrConfig;
+  readonly #replicas: readonly ReplicaConnection[];
+  readonly #begun = performance.now();
+  /** True once so many replicas take part that clients can be answered. */
+  #isReady = false;
+
+  constructor(config: MetadrConfig) {
+    this.#config = config;
+    this.#replicas = config.endPoints.map((address) => new ReplicaConnection({ address }));
+  }
+
+  /** The tree of the group, whose first callers wait until it has begun. */
+  tree(): Tree {
+    const ask =
+      <Name extends GroupCallName>(name: Name) =>
+      (request: GroupCalls[Name][0], done: Done<GroupCalls[Name][1]>): void =>
+        this.#own.call(name, request, CALL_MS, done as Done<never>);
+    const groupState = ask('groupState');
+    return {
+      confirm: ask('confirm'),
+      agree: ask('agree'),
+      readNode: ask('readNode'),
+      groupState: (request, done) => {
+        const until = performance.now() + (performance.now() - this.#begun < BEGIN_MS ? BEGIN_MS : LOOK_MS);
+        const look = (): void => {
+          if (this.#isReady) groupState(request, done);
+          else if (performance.now() < until) setTimeout(look, LOOK_MS);
+          else done(fail(new BaristaError('ERR_TIMEOUT', 'no majority of the replicas has come')));
+        };
+        look();
+      },
+    };
+  }
+
+  async gather(): Promise<never> {
+    let last = '';
+    for (;;) {
+      try {
+        await this.#look();
+        last = '';
+      } catch (thrown) {
+        // The next look tries again.
+        const why = messageOf(thrown);
+        if (why !== last) tell(`the group waits: ${why}`);
+        last = why;
+      }
+      await pause(LOOK_MS);
+    }
+  }
+
+  get #own(): ReplicaConnection {
+    return this.#replicas[this.#config.self] as ReplicaConnection;
+  }
+
+  async #look(): Promise<void> {
+    const { endPoints, self, isRecovering } = this.#config;
+    const own = await stateOf(this.#own);
+    if (own === null) return;
+    const voters = own.members.filter(({ part }) => part === 'voter').length;
+    const hasWaited = performance.now() - this.#begun > GATHER_MS;
+    if (voters === endPoints.length || (hasWaited && voters > endPoints.length / 2)) this.#isReady = true;
+    const isLeader = own.leader !== null && own.leader === own.number;
+    if (own.id === null ? self !== 0 : own.leader !== null && !isLeader) return;
+    const states = await Promise.all(this.#replicas.map(stateOf));
+    const work = new GroupWork({ at: [endPoints[self] as Address], timeoutMs: CALL_MS, tls: null });
+    try {
+      if (own.id === null) {
+        const present = states.filter((state) => state !== null);
+        const isEnough = hasWaited && !isRecovering && present.length > endPoints.length / 2;
+        const isNew = present.every(({ id }) => id === null);
+        // One that is away may have a group already.
+        if (!isNew || !(isEnough || present.length === endPoints.length)) return;
+        // metaDR uses Viewstamped Replication. A replica of version 1 supports only Raft.
+        await work.found(present.every(({ version = 1 }) => version > 1) ? 'vr' : 'raft');
+        return;
+      }
+      if (own.leader === null) {
+        if (isLastHolder(own, states))
+          await askGroup(this.#own, 'rescue', { id: own.id, newId: randomUUID() }, CALL_MS);
+        return;
+      }
+      for (const [n, address] of endPoints.entries()) {
+        const other = states[n]?.id ?? null;
+        // Its group can have no majority, since this one has.
+        if (this.#isReady && other !== null && other !== own.id) {
+          await askGroup(this.#replicas[n] as ReplicaConnection, 'leave', other, CALL_MS);
+        }
+        const member = own.members.find(({ replica }) => replica === `${n}`);
+        if (member?.part === 'learner') await work.promote(member);
+        if (states[n]?.id !== null) continue;
+        if (member !== undefined) await work.remove(`${n}`);
+        await work.add(address, 'voter');
+      }
+    } finally {
+      work.close();
+    }
+  }
+}
+
+/**
+ * Returns true if so many voters have lost their data that no majority can return, and none of the others holds more than
+ * this one. A voter that does not answer may still have its data.
+ */
+function isLastHolder(own: GroupStatus, states: readonly (GroupStatus | null)[]): boolean {
+  const voters = own.members.filter(({ part }) => part === 'voter');
+  const answers = voters.map(({ replica }) => states[Number(replica)] ?? null);
+  const holders = answers.filter((state) => state !== null && state.id === own.id) as readonly GroupStatus[];
+  if (answers.includes(null) || holders.length > voters.length / 2) return false;
+  const isBetter = (other: GroupStatus): boolean =>
+    isBehind(endOf(own), endOf(other)) || (isSamePosition(endOf(own), endOf(other)) && isBefore(other, own));
+  return !holders.some(isBetter);
+}
+
+function isBefore(a: GroupStatus, b: GroupStatus): boolean {
+  return (a.number ?? 0) < (b.number ?? 0);
+}
+
+/** Returns what a replica says of the group; null if it cannot be reached. */
+async function stateOf(replica: ReplicaConnection): Promise<GroupStatus | null> {
+  try {
+    return await askGroup(replica, 'groupState', undefined, CALL_MS);
+  } catch {
+    return null;
+  }
+}

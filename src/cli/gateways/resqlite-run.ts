@@ -1,0 +1,63 @@
+import { isUtf8 } from 'node:buffer';
+import { getSystemErrorMap } from 'node:util';
+import { messageOf } from '../../base/errors.js';
+import { readUtf8 } from '../../formats/text-encoding.js';
+import { runShell } from '../../gateways/resqlite/shell.js';
+import { endWhenOutputFails } from '../failure.js';
+import { type LineInput, StreamInput, TerminalInput } from '../line-input.js';
+import { printableLines } from '../printable-lines.js';
+import { forStandardOutput } from '../terminal-output.js';
+
+const FILE_BYTES_MAX = 256 * 1024 * 1024;
+
+/** Runs ReSqlite's prompt at the standard streams. Returns the exit status. */
+export async function runResqlite(words: readonly string[]): Promise<number> {
+  const { stdin, stdout, stderr } = process;
+  endWhenOutputFails();
+  const out = (text: string): Promise<void> =>
+    new Promise((resolve) => {
+      // A terminal gets no control characters that stand in the rows.
+      stdout.write(forStandardOutput(text), () => resolve());
+    });
+  // Nothing of a line that was begun is carried out, and the server hears that nobody waits any longer.
+  const interrupt = (): void => process.exit(0);
+  const open = (): LineInput => {
+    process.once('SIGINT', interrupt);
+    if (!stdin.isTTY || !stdout.isTTY) return new StreamInput(stdin, out);
+    const onInterrupt = (): void => {
+      terminal.end();
+      interrupt();
+    };
+    const terminal: TerminalInput = new TerminalInput({ input: stdin, output: stdout, onInterrupt });
+    return terminal;
+  };
+  // A terminal is read from the first prompt on. Before it, Ctrl-C ends a file as it ends any program.
+  let lines = null as LineInput | null;
+  try {
+    return await runShell(words, {
+      ask: (prompt) => {
+        lines ??= open();
+        return lines.ask(prompt);
+      },
+      out,
+      error: (text) => void stderr.write(printableLines(text)),
+      read,
+    });
+  } finally {
+    process.off('SIGINT', interrupt);
+    lines?.close();
+  }
+}
+
+/** Reads a file as text. The message of an error is that of Go: `open FILE: no such file or directory`. */
+async function read(path: string): Promise<string> {
+  try {
+    const text = await readUtf8(path, FILE_BYTES_MAX);
+    if (!isUtf8(text)) throw new Error('it is no text in UTF-8');
+    return text.toString();
+  } catch (thrown) {
+    const { errno, syscall } = thrown as { readonly errno?: number; readonly syscall?: string };
+    const [, said] = getSystemErrorMap().get(errno ?? 0) ?? ['', messageOf(thrown)];
+    throw new Error(syscall === undefined ? `${path}: ${said}` : `${syscall} ${path}: ${said}`);
+  }
+}

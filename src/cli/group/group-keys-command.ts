@@ -1,0 +1,71 @@
+import { type Command, Option } from 'commander';
+import { BaristaError } from '../../base/errors.js';
+import { refuseIdleOptions } from '../deeds.js';
+import { addCommand, onAction, PRINTING_HELP, type Run } from '../kv/client-command.js';
+import type { GroupKeysTask } from '../kv/client-request.js';
+import { count, oneOf, ttl } from '../option-values.js';
+
+const SUBCOMMANDS = ['put', 'get', 'list', 'delete', 'watch'] as const;
+
+const HELP = `
+These keys are committed by a quorum of the group. They are separate from its tree and from the store (barista put, barista keys).
+
+  put KEY VALUE    set a key; with --ttl the group removes it after that time, unless it is written again
+  get KEY          print the value
+  list [PREFIX]    print the keys that begin with PREFIX, one per line; with --values as KEY, a tab, and VALUE
+  delete KEY       remove a key
+  watch [PREFIX]   print a line for each change: VERSION KEY, with version 0 once the key is removed or has expired
+
+A value "-" is standard input. With --json, get and list --values print {"path", "value", "version", "created", "changed",
+"session"}, and "ttlMs" for a key that expires; list prints {"path"}, and watch {"path", "value", "version", "index"}.
+${PRINTING_HELP}
+Examples:
+  barista group-keys put table/7 Ana --if-version 0 --ttl 15m --at 127.0.0.1:7070
+  barista group-keys list table/ --values --at 127.0.0.1:7070`;
+
+export function addGroupKeysCommand(program: Command, run: Run): void {
+  const command = addCommand(program, 'group-keys', 'first', [5_000, '5s'])
+    .summary('read and change the keys of a group')
+    .description('Works on the strongly consistent keys of a group.')
+    .argument('<put|get|list|delete|watch>', 'what to do', oneOf(SUBCOMMANDS))
+    .argument('[KEY]', 'the key, or a prefix')
+    .argument('[VALUE]', 'the value; "-" takes the bytes of standard input')
+    .option('--ttl <duration>', 'of put: the time to live, like 90s or 24h; default: the key does not expire', ttl)
+    .addOption(
+      new Option(
+        '--if-version <n>',
+        'of put and delete: only if the key has this version; 0: only if it is absent',
+      ).argParser(count(Number.MAX_SAFE_INTEGER, 0)),
+    )
+    .option('--values', 'of list: also print the values')
+    .option('--here', 'read what the replica has, also without a majority')
+    .option('--json', 'of get, list and watch: a line of JSON each')
+    .addHelpText('after', HELP);
+  onAction<readonly [GroupKeysTask['deed'], string?, string?]>(command, 'first', run, ([deed, key, value], options) => {
+    const isPrefix = deed === 'list' || deed === 'watch';
+    if ((key === undefined && !isPrefix) || (value === undefined) === (deed === 'put')) {
+      const words = deed === 'put' ? 'a key and a value' : isPrefix ? 'at most a prefix' : 'one key';
+      throw new BaristaError('ERR_OPTION', `group-keys ${deed} takes ${words}`, {
+        advice: 'See barista group-keys --help.',
+      });
+    }
+    refuseIdleOptions(command, deed, {
+      ttl: ['put'],
+      ifVersion: ['put', 'delete'],
+      values: ['list'],
+      here: ['get', 'list'],
+      json: ['get', 'list', 'watch'],
+    });
+    return {
+      kind: 'group-keys',
+      deed,
+      path: key ?? '',
+      value: value === undefined ? null : value === '-' ? { kind: 'standard-input' } : { kind: 'word', text: value },
+      ttlMs: (options['ttl'] as number | undefined) ?? null,
+      version: (options['ifVersion'] as number | undefined) ?? null,
+      hasValues: options['values'] === true,
+      isHere: options['here'] === true,
+      json: options['json'] === true,
+    };
+  });
+}

@@ -1,0 +1,89 @@
+import { type Address, nameAddress } from '../../base/address.js';
+import type { GroupMember, GroupStatus } from '../../group/host/calls.js';
+import type { GroupReport } from './group-status.js';
+
+interface Found {
+  readonly address: Address;
+  readonly own: GroupStatus;
+}
+
+/**
+ * Finds the members of a group from the command's machine. A member is looked for at the address that the group has
+ * for it and at the addresses of `--at`, since the group's address may be stale or private.
+ */
+export class MemberFinder {
+  readonly #given: readonly Address[];
+  readonly #stateAt: (address: Address) => Promise<GroupStatus>;
+  /** By group id and member number. */
+  readonly #known = new Map<string, Address>();
+
+  constructor(given: readonly Address[], stateAt: (address: Address) => Promise<GroupStatus>) {
+    this.#given = given;
+    this.#stateAt = stateAt;
+  }
+
+  /** An address at which the member answers. Rejects with the error at its own address if there is none. */
+  async addressOf(member: GroupMember, id: string | null): Promise<Address> {
+    const key = `${id} ${member.number}`;
+    const known = this.#known.get(key);
+    if (known !== undefined) return known;
+    const found = await this.#firstOf([member.address, ...this.#given], member, id);
+    if (found === null) {
+      await this.#stateAt(member.address);
+      return member.address;
+    }
+    this.#known.set(key, found.address);
+    return found.address;
+  }
+
+  /** Asks all members that `state` lists. */
+  async report(state: GroupStatus): Promise<GroupReport> {
+    const first = await this.#ask(state);
+    // Only the leader knows the progress of the others, and it may know newer addresses.
+    const leader = [...first.answers.values()].find(
+      ({ id, leader, number }) => id === state.id && leader !== null && leader === number,
+    );
+    if (leader === undefined) return first;
+    return addressesOf(leader) === addressesOf(state) ? { ...first, state: leader } : this.#ask(leader);
+  }
+
+  async #ask(state: GroupStatus): Promise<GroupReport> {
+    const answers = new Map<number, GroupStatus>();
+    const elsewhere = new Map<number, Address>();
+    const foreign = new Map<string, Address>();
+    const stateAt = async (address: Address): Promise<GroupStatus | null> => {
+      const own = await this.#stateAt(address).catch(() => null);
+      if (own?.group === state.group && own.id !== null && own.id !== state.id && state.id !== null)
+        foreign.set(nameAddress(address), address);
+      return own;
+    };
+    const ask = async (member: GroupMember): Promise<void> => {
+      const given = this.#firstOf(this.#given, member, state.id);
+      const own = await stateAt(member.address);
+      const isThere = own?.id === state.id && own.number === member.number;
+      const found = isThere ? null : await given;
+      if (found !== null) {
+        answers.set(member.number, found.own);
+        elsewhere.set(member.number, found.address);
+      } else if (own !== null && (isThere || !isMemberOf(own, state))) answers.set(member.number, own);
+    };
+    await Promise.all([...state.members.map(ask), ...this.#given.map(stateAt)]);
+    return { state, answers, elsewhere, foreign: [...foreign.values()] };
+  }
+
+  #firstOf(addresses: readonly Address[], { number }: GroupMember, id: string | null): Promise<Found | null> {
+    const check = async (address: Address): Promise<Found> => {
+      const own = await this.#stateAt(address);
+      return own.id === id && own.number === number ? { address, own } : Promise.reject();
+    };
+    return Promise.any(addresses.map(check)).catch(() => null);
+  }
+}
+
+function isMemberOf({ id, number }: GroupStatus, group: GroupStatus): boolean {
+  return id === group.id && group.members.some((member) => member.number === number);
+}
+
+function addressesOf({ members }: GroupStatus): string {
+  return members.map(({ number, address }) => `${number}=${nameAddress(address)}`).join();
+}

@@ -1,0 +1,54 @@
+import { nameAddress } from '../../base/address.js';
+import { BaristaError } from '../../base/errors.js';
+import type { GroupStatus } from '../../group/host/calls.js';
+import { isBehind } from '../../group/raft/entry.js';
+import { endOf, type GroupReport } from './group-status.js';
+
+export interface RescuePlan {
+  /** The id of the group as it is now. */
+  readonly id: string;
+  /** Lines that say what a rescue does, and what may be lost. */
+  readonly plan: readonly string[];
+}
+
+/** Presents a dormant copy as the member that it was copied from, so that a group can be rescued from it. */
+export function asFormerMember(status: GroupStatus): GroupStatus {
+  if (status.dormant === undefined || status.dormant.isBackup) return status;
+  const { id, number, members, last, lastEpoch } = status.dormant;
+  return { ...status, id, number, members, last, lastEpoch };
+}
+
+/** Plans a rescue from one member. Throws if the group needs none, or if another member is the better one. */
+export function rescuePlan(own: GroupStatus, { state, answers }: GroupReport): RescuePlan {
+  const { group, id, number, members } = own;
+  const refuse = (message: string, advice: string): never => {
+    throw new BaristaError('ERR_GROUP', message, { advice: `Nothing was changed. ${advice}` });
+  };
+  const self = members.find((member) => member.number === number);
+  if (id === null || self === undefined)
+    return refuse(`this replica is no member of group ${group}`, 'Ask one that is.');
+  if (self.part === 'witness') return refuse('a witness holds no data', 'Name another member with --at.');
+  const present = members.filter((member) => answers.get(member.number)?.id === id);
+  const counted = members.filter(({ part }) => part !== 'learner');
+  if (state.leader !== null || present.filter(({ part }) => part !== 'learner').length > counted.length / 2) {
+    return refuse(`a majority of group ${group} is there, and goes on by itself`, 'Look at barista group status.');
+  }
+  const last = endOf(own);
+  const better = present.find(({ number: other, part }) => {
+    const state = answers.get(other);
+    return state !== undefined && part !== 'witness' && isBehind(last, endOf(state));
+  });
+  if (better !== undefined) {
+    return refuse(`${better.replica} holds more than ${self.replica}`, `Type --at ${nameAddress(better.address)}`);
+  }
+  const others = members.filter((member) => member !== self).map(({ replica }) => replica);
+  return {
+    id,
+    plan: [
+      `a rescue has group ${group} go on from ${self.replica} alone`,
+      `  kept: all that ${self.replica} holds, which is the log up to ${last.index}`,
+      `  lost: the changes on which ${others.join(' and ')} agreed without ${self.replica}, if there are any`,
+      `  no members any more: ${others.join(', ')}. If one still runs somewhere, stop it first: what it agrees on is lost`,
+    ],
+  };
+}

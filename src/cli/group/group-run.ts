@@ -1,0 +1,470 @@
+import { randomUUID } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
+import { type Address, nameAddress } from '../../base/address.js';
+import { BaristaError } from '../../base/errors.js';
+import { givenNameOf, replicaIdOf } from '../../base/ids.js';
+import { assert, type Done, promised } from '../../base/outcome.js';
+import { foundGroup } from '../../client/group/found-group.js';
+import { Deadline } from '../../client/session/arguments.js';
+import {
+  DORMANT_ADVICE,
+  type GroupCallName,
+  type GroupCalls,
+  type GroupMember,
+  type GroupStatus,
+} from '../../group/host/calls.js';
+import { joinError } from '../../group/host/joining.js';
+import type { PostgresCommand } from '../../group/host/postgres-command.js';
+import { isBehind } from '../../group/raft/entry.js';
+import type { OrderName } from '../../group/raft/order.js';
+import type { Status } from '../../kv/core/messages/admin.js';
+import { secureDialer } from '../../net/secure-dialer.js';
+import { ReplicaConnection } from '../../rpc/client.js';
+import type { ClientRequest, ClientTask } from '../kv/client-request.js';
+import { singleAddress } from '../option-values.js';
+import {
+  awaitedBeforeRemoval,
+  hasPrimary,
+  isQuorumChanging,
+  postgresPeersOf,
+  QUORUM_CHANGING,
+  successorOf,
+} from '../postgres/postgres-members.js';
+import { PostgresOperator } from '../postgres/postgres-operator.js';
+import { MemberFinder } from './group-members.js';
+import { asFormerMember, rescuePlan } from './group-rescue.js';
+import { endOf, type GroupReport, groupStatusJson, groupStatusLines } from './group-status.js';
+
+type GroupTask = Extract<ClientTask, { kind: 'group' }>;
+
+/** Milliseconds within which a member that works answers. */
+const ANSWER_MS = 2_000;
+/** Milliseconds until a leader that has not handed over is asked again. */
+const LEAD_AGAIN_MS = 2_000;
+/** Milliseconds between two looks at a member that is catching up. */
+const LOOK_MS = 50;
+/** The most milliseconds that a removal waits for PostgreSQL: for the other voters before it, and for a primary after it. */
+const POSTGRES_MS = 10_000;
+
+/** Sends a call about a group to a replica. */
+export function askGroup<Name extends GroupCallName>(
+  replica: ReplicaConnection,
+  name: Name,
+  request: GroupCalls[Name][0],
+  timeoutMs: number,
+): Promise<GroupCalls[Name][1]> {
+  return promised((done) => replica.call(name, request, timeoutMs, done as Done<never>));
+}
+
+/** Carries out a command for groups. Returns the lines to print. */
+export async function groupLines(request: ClientRequest, task: GroupTask): Promise<readonly string[]> {
+  const work = new GroupWork(request);
+  try {
+    switch (task.deed) {
+      case 'found':
+        return await work.found();
+      case 'status':
+        return await work.status(task.json);
+      case 'add':
+        return [...(await work.add(singleAddress(task.member ?? ''), task.part)), ...(await work.untilQuorumChanges())];
+      case 'lead':
+        return await work.lead(task.member ?? '');
+      case 'rescue':
+        return await work.rescue(task.isSure);
+      case 'remove':
+        return await work.remove(task.member ?? '');
+      case 'replace': {
+        const { by, member, part } = task;
+        assert(by !== null && member !== null, 'the command line has checked the words');
+        await work.checkSuccessor(member, by);
+        return [...(await work.remove(member)), ...(await work.add(by, part)), ...(await work.untilQuorumChanges())];
+      }
+    }
+  } finally {
+    work.close();
+  }
+}
+
+/** The work of one command on a group. */
+export class GroupWork {
+  readonly #request: Pick<ClientRequest, 'at' | 'timeoutMs' | 'tls'>;
+  readonly #connections = new Map<string, ReplicaConnection>();
+  readonly #finder: MemberFinder;
+  /** Whether a member has answered. Only then is it worth waiting for a leader. */
+  #isHeard = false;
+
+  readonly #tlsAt: (at: string) => ClientRequest['tls'];
+
+  /** `tlsAt` returns the certificates to show at an address; absent: those of the request. */
+  constructor(
+    request: Pick<ClientRequest, 'at' | 'timeoutMs' | 'tls'>,
+    tlsAt: (at: string) => ClientRequest['tls'] = () => request.tls,
+  ) {
+    this.#request = request;
+    this.#tlsAt = tlsAt;
+    this.#finder = new MemberFinder(request.at, (address) => this.#promptStateAt(address));
+  }
+
+  close(): void {
+    for (const connection of this.#connections.values()) connection.close();
+  }
+
+  /** Founds the group, unless its members have gone on by themselves. Returns the id of its leader. */
+  async leaderOfAll(): Promise<string> {
+    const states = await Promise.all(this.#request.at.map((address) => this.#stateAt(address)));
+    if (states.some(({ id }) => id === null)) await this.found();
+    return (await this.#leader()).replica;
+  }
+
+  /** Waits until one member leads PostgreSQL, and the others follow. */
+  async untilPostgresServes(timeoutMs: number): Promise<void> {
+    const until = Date.now() + timeoutMs;
+    for (;;) {
+      const states = await Promise.all(this.#request.at.map((address) => this.#stateAt(address)));
+      const roles = states.map(({ postgres }) => postgres?.role);
+      if (roles.includes('serves') && roles.every((role) => role === 'serves' || role === 'follows')) return;
+      if (Date.now() > until) {
+        throw new BaristaError('ERR_TIMEOUT', `PostgreSQL does not serve: its members are ${roles.join(', ')}`);
+      }
+      await pause();
+    }
+  }
+
+  /** `order` applies unless a replica was started with `--order`. */
+  async found(order?: OrderName): Promise<readonly string[]> {
+    const { at, timeoutMs } = this.#request;
+    const replicas = at.map((address) => ({ address, connection: this.#to(address) }));
+    const group = await foundGroup(replicas, new Deadline(timeoutMs, undefined), order);
+    const leader = await this.#leader();
+    return [`group ${group} has ${at.length} members; ${leader.replica} leads`];
+  }
+
+  async untilLeader(): Promise<void> {
+    await this.#leader();
+  }
+
+  /** Asks all members for their state. */
+  async report(): Promise<GroupReport> {
+    return this.#finder.report(await this.#latestState());
+  }
+
+  controlPostgres(address: Address, command: PostgresCommand, timeoutMs: number): Promise<void> {
+    return askGroup(this.#to(address), 'controlPostgres', command, timeoutMs);
+  }
+
+  async status(json: boolean): Promise<readonly string[]> {
+    const report = await this.report();
+    return json ? [JSON.stringify(groupStatusJson(report))] : groupStatusLines(report);
+  }
+
+  /** Hands the leadership to a member, and waits until it leads. */
+  async lead(replica: string): Promise<readonly string[]> {
+    const { members, group, id } = await this.#stateOfLeader();
+    const member = memberNamed(replica, members, group);
+    const { number } = member;
+    // While the leader hands over it takes no changes, so it must not wait for one that is away.
+    await this.#promptStateAt(await this.#finder.addressOf(member, id));
+    const until = Date.now() + this.#request.timeoutMs;
+    for (let asked = 0; ; await pause()) {
+      const leader = await this.#leader();
+      if (leader.number === number) return [`${replica} leads group ${group}`];
+      if (Date.now() > until) throw new BaristaError('ERR_TIMEOUT', `${leader.replica} still leads group ${group}`);
+      if (Date.now() - asked < LEAD_AGAIN_MS) continue;
+      asked = Date.now();
+      // The leader may have changed by now, or have yet to begin.
+      await this.#ask(leader.address, 'handOver', number).catch((thrown: unknown) => {
+        if (!(thrown instanceof BaristaError) || thrown.code !== 'ERR_GROUP' || Date.now() > until) throw thrown;
+      });
+    }
+  }
+
+  /** Has the member at an address go on alone. Without `isSure` it only says what would be lost. */
+  async rescue(isSure: boolean): Promise<readonly string[]> {
+    const { address, own } = await this.#bestOfAll();
+    const report = await this.#finder.report(own);
+    const { plan, id } = rescuePlan(own, report);
+    if (!isSure) return [...plan, 'Nothing was changed. To do it, type the same with --yes.'];
+    const { dormant } = own;
+    if (dormant === undefined) await this.#ask(address, 'rescue', { id, newId: randomUUID() });
+    else {
+      const members = [await this.#memberAt(address, dormant.number, 'voter')];
+      await this.#ask(address, 'resume', { id, newId: randomUUID(), epoch: dormant.epoch + 1, members, index: 0 });
+    }
+    const leader = await this.#leader();
+    return [
+      `group ${own.group} goes on from ${leader.replica} alone`,
+      'Add others, each empty or as it is: barista group add HOST:PORT',
+    ];
+  }
+
+  /** Returns the state of the replica that holds most, of those that answer. */
+  async #bestOfAll(): Promise<{ readonly address: Address; readonly own: GroupStatus }> {
+    const answers = await Promise.allSettled(
+      this.#request.at.map(async (address) => ({ address, own: asFormerMember(await this.#stateAt(address)) })),
+    );
+    const states = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
+    const isWitness = ({ members, number }: GroupStatus): boolean =>
+      members.find((member) => member.number === number)?.part === 'witness';
+    const holders = states.filter(({ own }) => !isWitness(own));
+    const [first, ...others] = holders.length > 0 ? holders : states;
+    if (first === undefined) throw (answers[0] as PromiseRejectedResult).reason;
+    return others.reduce((best, other) => (isBehind(endOf(best.own), endOf(other.own)) ? other : best), first);
+  }
+
+  async add(address: Address, part: 'voter' | 'witness'): Promise<readonly string[]> {
+    const state = await this.#stateOfLeader();
+    // A number is never given twice, and nobody knows those of members that are gone: so it comes from the time.
+    const number = Math.max(Date.now(), ...state.members.map((member) => member.number + 1));
+    const added = await this.#memberAt(address, number, part === 'voter' ? 'learner' : part);
+    const known = state.members.find(({ replica }) => replica === added.replica);
+    // An earlier command may have ended before the member had caught up.
+    if (known?.part === 'learner' && part === 'voter' && (await this.#stateAt(address)).number === known.number) {
+      await this.promote(known);
+      return [`replica ${known.replica} takes part in group ${state.group}`];
+    }
+    if (known !== undefined) {
+      const message = `replica ${added.replica} is a member already`;
+      throw new BaristaError('ERR_GROUP', message, { advice: 'Remove it first, if it has lost its data.' });
+    }
+    const joiner = await this.#checkJoiner(state, address);
+    if (joiner.id !== null && joiner.id === state.id) await this.#resetRemoved(address, joiner.id, joiner.number);
+    // It needs the addresses of the others to answer them.
+    const { group, id, members, order = 'raft' } = state;
+    await this.#ask(address, 'found', { group, id: id ?? '', number, members, order });
+    await this.#change((others) => (others.some((other) => other.number === number) ? others : [...others, added]));
+    if (part === 'voter') await this.promote(added);
+    return [`replica ${added.replica} takes part in group ${group}`];
+  }
+
+  /** Returns the state of a replica that is to join. Throws if it cannot take part in the group. */
+  async #checkJoiner(state: GroupStatus, address: Address): Promise<GroupStatus> {
+    const joiner = await this.#stateAt(address);
+    const name = `the replica at ${nameAddress(address)}`;
+    if (joiner.group !== state.group) {
+      const message = `${name} was started for group ${joiner.group}, not ${state.group}`;
+      throw new BaristaError('ERR_GROUP', message, { advice: `Start it with --group ${state.group}.` });
+    }
+    const error = joinError(state, joiner, name);
+    if (error !== null) throw error;
+    return joiner;
+  }
+
+  /** Has a removed member set its log aside, so that it can join under a new number. */
+  async #resetRemoved(address: Address, id: string, number: number | null): Promise<void> {
+    // Until the removal is committed the group may still need this member's log and vote.
+    const { last = 0 } = await this.#stateOfLeader();
+    await this.#until(
+      ({ applied, last: end = last }) => applied >= Math.min(last, end),
+      'the removal is not committed',
+    );
+    const leader = await this.#leader();
+    await this.#ask(leader.address, 'confirm', undefined);
+    if ((await this.#stateAt(leader.address)).members.some((member) => member.number === number)) {
+      const advice = 'Remove it first, if it has lost its data.';
+      throw new BaristaError('ERR_GROUP', `the replica at ${nameAddress(address)} is a member already`, { advice });
+    }
+    await this.#ask(address, 'leave', id);
+  }
+
+  /** Checks that a replica can be added, before the member that it replaces is removed. Both may have the same id. */
+  async checkSuccessor(member: string, address: Address): Promise<void> {
+    const state = await this.#stateOfLeader();
+    const { members } = state;
+    await this.#checkJoiner(state, address);
+    const { replica } = await this.#memberAt(address, 0, 'learner');
+    if (replica === member || !members.some((other) => other.replica === replica)) return;
+    const advice = 'Nothing was changed. Name a replica that is no member.';
+    throw new BaristaError('ERR_GROUP', `replica ${replica} is a member already`, { advice });
+  }
+
+  /** Counts a learner as a voter once it holds what the others hold, so that the group never waits for it. */
+  async promote({ number, replica, address }: GroupMember): Promise<void> {
+    await this.#until(
+      ({ members, progress, applied }) => {
+        const index = progress.find((other) => other.number === number)?.index ?? 0;
+        return members.some((other) => other.number === number) && index >= applied;
+      },
+      `replica ${replica} is catching up, and is not counted yet`,
+      `To have it counted: barista group add ${nameAddress(address)}. For longer, say --timeout.`,
+    );
+    await this.#change((members) =>
+      members.map((member) => (member.number === number ? { ...member, part: 'voter' } : member)),
+    );
+  }
+
+  async remove(replica: string): Promise<readonly string[]> {
+    const { members, group, postgres } = await this.#stateOfLeader();
+    memberNamed(replica, members, group);
+    if (!members.some((other) => other.replica !== replica && other.part === 'voter')) {
+      const advice = 'Add another one first: barista group add HOST:PORT.';
+      throw new BaristaError('ERR_GROUP', `replica ${replica} is the last member that has data`, { advice });
+    }
+    const handedOver = postgres === undefined ? [] : await this.#releasePostgres(replica);
+    await this.#change((others) => others.filter((member) => member.replica !== replica));
+    const isServed = postgres === undefined || hasPrimary(await this.#pollPostgres(hasPrimary));
+    return [
+      ...handedOver,
+      `replica ${replica} is no member of group ${group} any more`,
+      ...(isServed ? [] : ['PostgreSQL has no primary yet: see barista group status']),
+    ];
+  }
+
+  /** Waits until PostgreSQL, if there is one, counts the voters of the group. Returns a notice if that takes too long. */
+  async untilQuorumChanges(): Promise<readonly string[]> {
+    if ((await this.#stateOfLeader()).postgres === undefined) return [];
+    const report = await this.#pollPostgres((polled) => !isQuorumChanging(polled), this.#request.timeoutMs);
+    return isQuorumChanging(report) ? [`${QUORUM_CHANGING}, as barista group status shows`] : [];
+  }
+
+  /**
+   * Prepares PostgreSQL for the removal of a member. Throws if that would take a copy of the database away while another
+   * voter lacks one. A primary hands over first, because the election may need its position for a majority.
+   */
+  async #releasePostgres(replica: string): Promise<readonly string[]> {
+    const report = await this.#pollPostgres((polled) => awaitedBeforeRemoval(polled, replica).length === 0);
+    const awaited = awaitedBeforeRemoval(report, replica);
+    if (awaited.length === 0) {
+      const peers = postgresPeersOf(report);
+      const successor = successorOf(peers, replica);
+      if (successor === undefined) return [];
+      return new PostgresOperator(this, peers, Date.now() + this.#request.timeoutMs).switchOver(successor);
+    }
+    const message = `replica ${replica} has the PostgreSQL database, and these voters do not follow yet: ${awaited.join(', ')}`;
+    const advice = 'Nothing was changed. Wait until barista group status shows that they follow, or remove them first.';
+    throw new BaristaError('ERR_GROUP', message, { advice });
+  }
+
+  /** Returns the first report that satisfies `isDone`, or the last one within the time limit. */
+  async #pollPostgres(isDone: (report: GroupReport) => boolean, limitMs = POSTGRES_MS): Promise<GroupReport> {
+    const until = Date.now() + Math.min(this.#request.timeoutMs, limitMs);
+    for (; ; await pause()) {
+      const report = await this.report();
+      if (isDone(report) || Date.now() > until) return report;
+    }
+  }
+
+  /**
+   * Changes the members once the change before is agreed, and waits until the group has agreed. A change that was lost with its
+   * leader is made again, on the members that there are by then.
+   */
+  async #change(change: (members: readonly GroupMember[]) => readonly GroupMember[]): Promise<void> {
+    const until = Date.now() + this.#request.timeoutMs;
+    for (let index = 0; ; ) {
+      await this.#until(
+        ({ applied, last = index }) => applied >= Math.min(index, last),
+        'the group has yet to agree on the change',
+      );
+      const { address } = await this.#leader();
+      const { members } = await this.#stateAt(address);
+      const next = change(members);
+      if (index > 0 && isDeepStrictEqual(next, members)) return;
+      try {
+        index = await this.#ask(address, 'changeMembers', next);
+      } catch (thrown) {
+        if (!(thrown instanceof BaristaError) || thrown.code !== 'ERR_GROUP' || Date.now() > until) throw thrown;
+        await pause();
+      }
+    }
+  }
+
+  async #until(
+    isDone: (state: GroupStatus) => boolean,
+    waitsFor: string,
+    advice = 'It may still come: look with barista group status. For longer, say --timeout.',
+  ): Promise<void> {
+    const until = Date.now() + this.#request.timeoutMs;
+    while (!isDone(await this.#stateOfLeader())) {
+      if (Date.now() > until) throw new BaristaError('ERR_TIMEOUT', waitsFor, { advice });
+      await pause();
+    }
+  }
+
+  /** The state of the replica that has applied most. One that was removed may not have heard of that. */
+  async #latestState(): Promise<GroupStatus> {
+    const answers = await Promise.allSettled(this.#request.at.map((address) => this.#promptStateAt(address)));
+    const states = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
+    const [latest] = states.sort((a, b) => b.applied - a.applied);
+    if (latest !== undefined) return latest;
+    throw (answers[0] as PromiseRejectedResult).reason;
+  }
+
+  async #stateOfLeader(): Promise<GroupStatus> {
+    return this.#stateAt((await this.#leader()).address);
+  }
+
+  /** Waits for a leader, and returns it with an address at which it answers. */
+  async #leader(): Promise<GroupMember> {
+    const until = Date.now() + this.#request.timeoutMs;
+    let last: unknown = null;
+    for (;;) {
+      for (const address of this.#request.at) {
+        try {
+          const { members, leader, group, id, dormant, number: asked } = await this.#promptStateAt(address);
+          if (id === null) {
+            const advice =
+              dormant === undefined ? 'Found it with all its replicas: barista group found.' : DORMANT_ADVICE;
+            throw new BaristaError('ERR_GROUP', `group ${group} is not founded at ${nameAddress(address)}`, { advice });
+          }
+          this.#isHeard = true;
+          const found = members.find(({ number }) => number === leader);
+          if (found === undefined) continue;
+          return { ...found, address: leader === asked ? address : await this.#finder.addressOf(found, id) };
+        } catch (thrown) {
+          last = thrown;
+        }
+      }
+      if (!this.#isHeard || Date.now() > until) {
+        const advice = '`barista group status` says whom it waits for, and what to do if they are lost.';
+        const message = 'the group has no leader: a majority of its members must run';
+        throw last ?? new BaristaError('ERR_CONN', message, { advice });
+      }
+      await pause();
+    }
+  }
+
+  async #memberAt(address: Address, number: number, part: GroupMember['part']): Promise<GroupMember> {
+    const { timeoutMs } = this.#request;
+    const { origin } = await promised<Status>((done) => this.#to(address).status(timeoutMs, done));
+    return { number, part, replica: givenNameOf(replicaIdOf(origin)), address };
+  }
+
+  /** Returns the state of a replica that may be silent, and is not waited for long. */
+  #promptStateAt(address: Address): Promise<GroupStatus> {
+    return this.#stateAt(address, Math.min(this.#request.timeoutMs, ANSWER_MS));
+  }
+
+  #stateAt(address: Address, timeoutMs = this.#request.timeoutMs): Promise<GroupStatus> {
+    return askGroup(this.#to(address), 'groupState', undefined, timeoutMs);
+  }
+
+  #ask<Name extends GroupCallName>(
+    address: Address,
+    name: Name,
+    request: GroupCalls[Name][0],
+  ): Promise<GroupCalls[Name][1]> {
+    return askGroup(this.#to(address), name, request, this.#request.timeoutMs);
+  }
+
+  #to(address: Address): ReplicaConnection {
+    const name = nameAddress(address);
+    let connection = this.#connections.get(name);
+    if (connection === undefined) {
+      connection = new ReplicaConnection({ address, secure: secureDialer(this.#tlsAt(name)) });
+      this.#connections.set(name, connection);
+    }
+    return connection;
+  }
+}
+
+export function memberNamed(replica: string, members: readonly GroupMember[], group: string): GroupMember {
+  const member = members.find((each) => each.replica === replica);
+  if (member !== undefined) return member;
+  const known = members.map((each) => each.replica).join(', ');
+  throw new BaristaError('ERR_GROUP', `replica ${replica} is no member of group ${group}`, {
+    advice: `Its members are ${known}.`,
+  });
+}
+
+function pause(): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, LOOK_MS));
+}

@@ -1,0 +1,232 @@
+import { type Address, nameAddress } from '../../base/address.js';
+import { printable } from '../../base/printable.js';
+import { DORMANT_ADVICE, type GroupMember, type GroupStatus } from '../../group/host/calls.js';
+import { isBehind, type Position } from '../../group/raft/entry.js';
+import { describePostgres, postgresJson, postgresNotices } from '../postgres/postgres-status.js';
+
+/** A flush that takes this many milliseconds is slow: after twice as many a leader resigns. */
+const SLOW_FLUSH_MS = 250;
+/** A member that is this many entries behind is worth a word, if it does not catch up. */
+const FAR_BEHIND = 1_000;
+/** A member whose last message reached the leader within this many milliseconds is alive. */
+const ALIVE_MS = 200;
+/** After this many milliseconds without a message the leader has lost a member. */
+const LOST_MS = 2_000;
+
+/** All that members have said of a group at one time. */
+export interface GroupReport {
+  /** The state at the leader; without one, at the member that has applied most. */
+  readonly state: GroupStatus;
+  /** By number, the members that answered, each with its own state. */
+  readonly answers: ReadonlyMap<number, GroupStatus>;
+  /** By number, the address of each member that answered at another address than `state` has for it. */
+  readonly elsewhere?: ReadonlyMap<number, Address>;
+  /** The addresses at which members of another group of the same name answered. */
+  readonly foreign?: readonly Address[];
+}
+
+interface MemberReport extends GroupMember {
+  readonly isLeader: boolean;
+  /** The index up to which it holds the log; null if nobody knows. */
+  readonly holds: number | null;
+  readonly behind: number | null;
+  /** The milliseconds since the leader heard it; null if that is not known. */
+  readonly silentMs: number | null;
+  readonly trouble: Trouble | null;
+  /** The SQL databases that it has yet to copy. */
+  readonly copying: readonly string[];
+}
+
+/** `lost`: the replica runs, and is not this member. */
+type Trouble = 'no answer' | 'lost' | 'disk fails' | 'copying' | 'disk is slow' | 'far behind';
+
+interface GroupSummary {
+  readonly members: readonly MemberReport[];
+  /** The members that must return before the group takes changes; none if it does. */
+  readonly waitsFor: readonly string[];
+  readonly notices: readonly string[];
+}
+
+export function groupStatusLines(report: GroupReport): readonly string[] {
+  const { group, id, applied, order, dormant } = report.state;
+  if (dormant !== undefined) {
+    const origin = dormant.isBackup ? 'a backup' : 'a copied data directory';
+    return [`group ${group} has dormant data here, from ${origin}`, `notice  ${DORMANT_ADVICE}`];
+  }
+  if (id === null) return [`group ${group} is not founded here yet: see barista group --help`];
+  const { members, notices } = summaryOf(report);
+  return [
+    `group ${group}, agreed up to ${applied}${order === undefined ? '' : `, order ${order}`}`,
+    ...members.map(({ number, replica, address, part, isLeader, holds, behind, trouble }) => {
+      const lag = behind === null || behind === 0 ? '' : `, ${behind} behind`;
+      const place = isLeader ? 'leads' : holds === null ? '' : `holds ${holds}${lag}`;
+      const sql = describePostgres(report.answers.get(number)?.postgres);
+      const facts = [place, trouble === 'far behind' ? null : trouble, sql].filter(
+        (fact) => fact !== null && fact !== '',
+      );
+      return printable(`  ${replica}  ${nameAddress(address)}  ${part}  ${facts.join('; ')}`.trimEnd());
+    }),
+    ...notices.map((notice) => `notice  ${printable(notice)}`),
+  ];
+}
+
+export function groupStatusJson(report: GroupReport): unknown {
+  const { group, id, applied, leader, order = 'raft' } = report.state;
+  const { members, waitsFor, notices } = summaryOf(report);
+  return {
+    group,
+    id,
+    order,
+    leader: members.find(({ number }) => number === leader)?.replica ?? null,
+    applied,
+    ...(report.state.dormant === undefined ? {} : { dormant: report.state.dormant.isBackup ? 'backup' : 'copy' }),
+    waitsFor,
+    members: members.map(({ replica, number, part, address, holds, behind, silentMs, trouble, copying }) => {
+      const own = report.answers.get(number);
+      const disk = { fault: own?.fault ?? null, flushMs: own?.flushMs ?? null };
+      const postgres = postgresJson(address.host, own?.postgres);
+      return {
+        id: replica,
+        number,
+        part,
+        at: nameAddress(address),
+        holds,
+        behind,
+        silentMs,
+        ...disk,
+        trouble,
+        copying,
+        ...postgres,
+      };
+    }),
+    notices,
+  };
+}
+
+function summaryOf(report: GroupReport): GroupSummary {
+  const { state, answers } = report;
+  const { leader, progress, applied } = state;
+  const last = Math.max(applied, state.last ?? 0);
+  const members = state.members.map((member): MemberReport => {
+    const own = answers.get(member.number);
+    const known = progress.find(({ number }) => number === member.number);
+    const isLeader = member.number === leader;
+    const holds = known?.index ?? own?.last ?? null;
+    const behind = holds === null || isLeader ? null : Math.max(last - holds, 0);
+    const trouble = troubleOf(own, state.id, behind);
+    return {
+      ...member,
+      address: report.elsewhere?.get(member.number) ?? member.address,
+      isLeader,
+      holds,
+      behind,
+      silentMs: known?.silentMs ?? null,
+      trouble,
+      copying: own?.copying ?? [],
+    };
+  });
+  const away = members.filter(
+    ({ trouble }) => trouble === 'no answer' || trouble === 'lost' || trouble === 'disk fails',
+  );
+  const waitsFor = leader === null ? away.filter(({ part }) => part !== 'learner').map(({ replica }) => replica) : [];
+  return {
+    members,
+    waitsFor,
+    notices: [
+      ...(report.foreign ?? []).map(
+        (address) =>
+          `the replica at ${nameAddress(address)} belongs to another group ${state.group}, as after a restore: restart the members of the unwanted group with --new-incarnation, then barista group add them`,
+      ),
+      ...noticeOfLeader(report, members, waitsFor),
+      ...members.flatMap((member) => noticesOfConfiguration(report, member)),
+      ...members.flatMap((member) => noticeOf(member, leader !== null)),
+      ...postgresNotices(report),
+    ],
+  };
+}
+
+/** Returns the end of a member's log. */
+export function endOf(own: GroupStatus | undefined): Position {
+  return { index: own?.last ?? own?.applied ?? 0, epoch: own?.lastEpoch ?? 0 };
+}
+
+function troubleOf(own: GroupStatus | undefined, id: string | null, behind: number | null): Trouble | null {
+  if (own === undefined) return 'no answer';
+  if (own.id !== id) return 'lost';
+  if (own.fault !== undefined) return 'disk fails';
+  if (own.copying !== undefined) return 'copying';
+  if ((own.flushMs ?? 0) >= SLOW_FLUSH_MS) return 'disk is slow';
+  return behind !== null && behind >= FAR_BEHIND ? 'far behind' : null;
+}
+
+function noticeOfLeader(
+  { state: { leader }, answers }: GroupReport,
+  members: readonly MemberReport[],
+  waitsFor: readonly string[],
+): readonly string[] {
+  if (leader !== null) return [];
+  const counted = members.filter(({ part }) => part !== 'learner').length;
+  if (waitsFor.length < counted / 2) return ['no member leads: a new leader is found within a second or two'];
+  const [best] = members
+    .filter(({ replica, part }) => part !== 'witness' && !waitsFor.includes(replica))
+    .sort((a, b) => (isBehind(endOf(answers.get(a.number)), endOf(answers.get(b.number))) ? 1 : -1));
+  const rescue =
+    best === undefined ? '' : ` If a majority is lost for good: barista group rescue --at ${nameAddress(best.address)}`;
+  return [`the group takes no changes: it waits for ${waitsFor.join(', ')}.${rescue}`];
+}
+
+/** Reports a member that runs, but with an address or an order that keeps it out of the group. */
+function noticesOfConfiguration(
+  { state, answers, elsewhere }: GroupReport,
+  { number, replica, address, silentMs }: MemberReport,
+): readonly string[] {
+  const notices: string[] = [];
+  const own = answers.get(number);
+  const [order, ownOrder] = [state.order ?? 'raft', own?.order ?? 'raft'];
+  if (own?.id === state.id && (ownOrder !== order || (own.version ?? 1) < (state.requiredVersion ?? 1))) {
+    const cause = ownOrder === order ? 'is too old to read the log' : `uses --order ${ownOrder}, not ${order}`;
+    notices.push(`${replica} ${cause}: upgrade it, or replace it`);
+  }
+  const asker = state.members.find((member) => member.number === state.number);
+  const isLost = state.leader === null || (silentMs ?? 0) >= LOST_MS;
+  if (elsewhere?.has(number) === true && isLost && asker !== undefined && asker.number !== number) {
+    const at = nameAddress(elsewhere.get(asker.number) ?? asker.address);
+    const link = `barista link ${replica}=${nameAddress(address)} --at ${at}`;
+    notices.push(`${replica} has moved, and ${asker.replica} does not know its new address: ${link}`);
+  }
+  return notices;
+}
+
+/** Says what to do about a member. Only a leader can replace it. */
+function noticeOf(
+  { replica, address, part, isLeader, trouble, behind, silentMs, copying }: MemberReport,
+  hasLeader: boolean,
+): readonly string[] {
+  const since = silentMs === null ? '' : `, silent for ${Math.round(silentMs / 1_000)} s`;
+  const replace = (by: string): string => `barista group replace ${replica} --by ${by}`;
+  const orReplace = hasLeader ? `, or if it is lost for good: ${replace('HOST:PORT')}` : '';
+  switch (trouble) {
+    case null:
+      if (part !== 'learner') return [];
+      return [`${replica} is not counted yet: barista group add ${nameAddress(address)} waits until it is`];
+    case 'no answer':
+      if (isLeader || (silentMs ?? ALIVE_MS) < ALIVE_MS) {
+        return [
+          `${replica} does not answer at ${nameAddress(address)}, but its peers receive its messages: check the address and the firewall`,
+        ];
+      }
+      return [`${replica} does not answer${since}: start it${orReplace}`];
+    case 'lost':
+      return [`${replica} has lost its data${hasLeader ? `: ${replace(nameAddress(address))}` : ''}`];
+    case 'disk fails':
+      return [
+        `${replica} takes no part, since its disk is full or broken, and goes on by itself once that works: see barista status --at ${nameAddress(address)}`,
+      ];
+    case 'copying':
+      return [`${replica} is copying ${copying.join(', ')} from another member: its log says what that waits for`];
+    case 'disk is slow':
+      return [`${replica} has a slow disk: a leader whose disk takes 1.5 seconds resigns`];
+    case 'far behind':
+      return [`${replica} is ${behind} entries behind: if that number does not fall, look at its network and disk`];
+  }
+}

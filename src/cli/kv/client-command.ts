@@ -1,0 +1,152 @@
+import { type Command, Option } from 'commander';
+import type { Address } from '../../base/address.js';
+import { BaristaError } from '../../base/errors.js';
+import type { ClientTlsOptions, TlsOptions } from '../../net/tls/credentials.js';
+import { addresses, count, duration } from '../option-values.js';
+import { type TlsWords, tlsCaOption, tlsCertOption, tlsKeyOption, tlsOf } from '../tls-options.js';
+import type { ClientRequest, ClientTask } from './client-request.js';
+
+interface Options extends TlsWords {
+  readonly tokenFile?: string;
+  readonly at?: readonly Address[];
+  readonly timeout: number;
+  readonly replicated?: number;
+  readonly stable?: boolean;
+  readonly patience?: number;
+}
+
+export type Run = (request: ClientRequest) => Promise<void>;
+
+/**
+ * The replicas that a command speaks to: the first of several that can serve it, the nearest of them, each, or the only
+ * one.
+ */
+type Audience = 'first' | 'nearest' | 'each' | 'one';
+
+const AT_HELP: Readonly<Record<Audience, string>> = {
+  first: 'a replica; may be repeated, they are tried in that order',
+  nearest: 'a replica; may be repeated, the nearest that answers is asked',
+  each: 'a replica; may be repeated',
+  one: 'the replica',
+};
+
+export const SILENT_HELP = `
+Exit status:
+  0  done
+  1  a replica cannot be reached, or refuses
+  2  a wrong option
+
+Environment:
+  BARISTA_AT  the replicas, if there is no --at; several addresses have commas between
+`;
+
+export const PRINTING_HELP = `
+Exit status:
+  0    done
+  1    a replica cannot be reached, or refuses
+  2    a wrong option
+  141  nobody reads the results
+
+Environment:
+  BARISTA_AT  the replicas, if there is no --at; several addresses have commas between
+`;
+
+export function addCommand(
+  program: Command,
+  name: ClientTask['kind'],
+  audience: Audience,
+  timeout: readonly [ms: number, words: string] = [2000, '2s'],
+): Command {
+  return program
+    .command(name)
+    .helpGroup('Commands that speak to running replicas:')
+    .addOption(
+      new Option('--at <HOST:PORT>', AT_HELP[audience]).argParser<readonly Address[]>((text, before) =>
+        addresses(text, before),
+      ),
+    )
+    .addOption(
+      new Option('--timeout <duration>', 'how long a replica may be silent before the command gives it up')
+        .argParser(duration)
+        .default(...timeout),
+    )
+    .addOption(tlsCertOption('user'))
+    .addOption(tlsKeyOption())
+    .addOption(tlsCaOption())
+    .addOption(
+      new Option(
+        '--token-file <file>',
+        'the token of a user, in place of a certificate; needs --tls-ca (- is standard input)',
+      ),
+    );
+}
+
+/** Adds a command that writes, with options for how far the write must have spread before the command ends. */
+export function addWriteCommand(program: Command, name: ClientTask['kind'], audience: Audience = 'first'): Command {
+  return addCommand(program, name, audience)
+    .addOption(
+      new Option('--replicated <n>', 'wait until this many replicas have the write on disk').argParser(
+        count(1_000_000),
+      ),
+    )
+    .option('--stable', 'wait until every replica of the cluster has the write')
+    .addOption(
+      new Option('--patience <duration>', 'how long to wait for that').argParser(duration).default(60_000, '1m'),
+    );
+}
+
+/** Adds the token of `--token-file` or BARISTA_TOKEN, unless a certificate says who calls. */
+async function withToken(tls: TlsOptions | null, { tokenFile, tlsCert }: Options): Promise<ClientTlsOptions | null> {
+  if (tokenFile !== undefined) {
+    if (tls === null) {
+      const advice = 'Name the certificate of the authority: --tls-ca ca.crt.';
+      throw new BaristaError('ERR_OPTION', 'a token is sent only to replicas that speak TLS', { advice });
+    }
+    const { secretIn } = await import('../admin/secret-file.js');
+    return { ...tls, token: secretIn(tokenFile, 'token') };
+  }
+  const { BARISTA_TOKEN: token = '' } = process.env;
+  return tls === null || token === '' || tlsCert !== undefined ? tls : { ...tls, token };
+}
+
+/**
+ * Sets the action of a command. `taskOf` gets the words of the command, as their parsers returned them, and its
+ * options.
+ */
+export function onAction<Words extends readonly unknown[] = readonly string[]>(
+  command: Command,
+  audience: Audience,
+  run: Run,
+  taskOf: (words: Words, options: Readonly<Record<string, unknown>>) => ClientTask,
+): void {
+  command.action(() => runAt(command, audience, run, taskOf));
+}
+
+/** Runs a command that speaks to replicas. */
+export async function runAt<Words extends readonly unknown[] = readonly string[]>(
+  command: Command,
+  audience: Audience,
+  run: Run,
+  taskOf: (words: Words, options: Readonly<Record<string, unknown>>) => ClientTask,
+): Promise<void> {
+  const { at = [], timeout: timeoutMs, replicated = 0, stable = false, patience = 0 } = command.opts<Options>();
+  if (at.length === 0) {
+    const advice =
+      'Say --at HOST:PORT, or set BARISTA_AT. `barista cluster` starts three replicas to try, and says where.';
+    throw new BaristaError('ERR_OPTION', `${command.name()} needs a replica to speak to`, { advice });
+  }
+  if (audience === 'one' && at.length > 1) {
+    const message = `${command.name()} speaks to one replica, and was given ${at.length}`;
+    throw new BaristaError('ERR_OPTION', message, {
+      advice: 'Give one address with --at, which replaces those of BARISTA_AT.',
+    });
+  }
+  const goal = replicated === 0 && !stable ? null : { replicas: replicated, stable, patienceMs: patience };
+  await run({
+    at,
+    timeoutMs,
+    tls: await withToken(tlsOf(command.opts<Options>()), command.opts<Options>()),
+    goal,
+    task: taskOf(command.processedArgs as unknown as Words, command.opts()),
+  });
+}

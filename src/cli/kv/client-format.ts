@@ -1,0 +1,173 @@
+import { isUtf8 } from 'node:buffer';
+import { formatClock, formatGet, formatMember, formatValue } from '../../../master/format.js';
+import type { Address } from '../../base/address.js';
+import { grouped } from '../../base/checks.js';
+import { adviceOf } from '../../base/errors.js';
+import { incarnationOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { printable } from '../../base/printable.js';
+import type { Change, Stamp } from '../../client/library.js';
+import { exactFields } from '../../formats/entry-json.js';
+import type { Progress, Status } from '../../kv/core/messages/admin.js';
+import { printableLines } from '../printable-lines.js';
+
+/**
+ * Formats the output of commands that speak to replicas. `barista status --help` documents the two forms of a status.
+ */
+
+/** Formats a status with one fact per line, its name first, so that grep and awk find it. */
+export function formatStatus(status: Status): readonly string[] {
+  const { origin, terms, seen, writes, base, stable, waitsFor, unmet, retired, links, lacks, notices = [] } = status;
+  const { open, certificatesEnd, horizon } = status;
+  return [
+    `replica ${formatMember(origin)}`,
+    `cluster ${printable(terms.cluster)}`,
+    `protocol ${terms.protocol}`,
+    `tie-break ${terms.tieBreak}`,
+    `clock ${terms.clock}`,
+    `retry-window ${terms.retryWindowMs}ms`,
+    `history ${terms.history ?? 'pruned'}`,
+    ...(horizon === undefined ? [] : [`horizon ${formatHorizon(horizon.ms)}`]),
+    `writes ${writes}`,
+    `base ${base}`,
+    `stable ${stable}`,
+    ...waitsFor.map((member) => `waits-for ${formatMember(member)}`),
+    ...unmet.map((peer) => `unmet ${printable(peer)}`),
+    ...retired.map((member) => `retired ${formatMember(member)}`),
+    ...lacks.map((procedure) => `lacks ${procedure}`),
+    ...formatClock(seen).map((entry) => `seen ${entry}`),
+    ...links.map(({ peer, address, lastError }) => {
+      return `link ${printable(peer)}=${formatAddress(address)} ${lastError ?? '-'}`;
+    }),
+    ...links.flatMap(({ peer, oneWay }) => (oneWay === undefined ? [] : [`one-way ${printable(peer)} ${oneWay}`])),
+    ...links.flatMap(({ peer, progress }) =>
+      progress === null ? [] : [`progress ${printable(peer)} ${formatProgress(progress)}`],
+    ),
+    ...links.flatMap(({ peer, drift }) =>
+      drift === null ? [] : [`drift ${printable(peer)} ${formatMember(drift.origin)} ${drift.aheadMs}`],
+    ),
+    ...(open === true ? ['access anyone'] : []),
+    ...(certificatesEnd === undefined ? [] : [`certificates-end ${new Date(certificatesEnd).toISOString()}`]),
+    ...notices.map((notice) => `notice ${printable(notice)}`),
+  ];
+}
+
+/** Formats a horizon as --horizon takes it, in the largest unit that divides it. */
+function formatHorizon(ms: number | null): string {
+  if (ms === null) return 'never';
+  const units = Object.entries({ d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000 });
+  const [unit, size] = units.find(([, size]) => ms % size === 0) ?? ['ms', 1];
+  return `${ms / size}${unit}`;
+}
+
+export function formatStatusJson(status: Status): string {
+  const { origin, terms, seen, writes, base, stable, waitsFor, unmet, retired, links, lacks, notices = [] } = status;
+  const { open, certificatesEnd, horizon } = status;
+  return JSON.stringify({
+    id: replicaIdOf(origin),
+    incarnation: incarnationOf(origin),
+    cluster: terms.cluster,
+    protocol: terms.protocol,
+    tieBreak: terms.tieBreak,
+    clock: terms.clock,
+    retryWindowMs: terms.retryWindowMs,
+    history: terms.history ?? 'pruned',
+    ...(horizon === undefined ? {} : { horizonMs: horizon.ms }),
+    writes,
+    base,
+    stable,
+    waitsFor: waitsFor.map(memberOf),
+    unmet,
+    retired: retired.map(memberOf),
+    lacks,
+    seen: seen.sorted().map(([member, time]) => ({ ...memberOf(member), time })),
+    links: links.map(({ peer, address, lastError, drift, progress, oneWay }) => ({
+      id: peer,
+      host: address.host,
+      port: address.port,
+      lastError,
+      drift: drift === null ? null : { ...memberOf(drift.origin), aheadMs: drift.aheadMs },
+      progress,
+      ...(oneWay === undefined ? {} : { oneWay }),
+    })),
+    ...(notices.length === 0 ? {} : { notices }),
+    ...(open === true ? { open } : {}),
+    ...(certificatesEnd === undefined ? {} : { certificatesEnd }),
+  });
+}
+
+/** Explains why a new link carries no writes yet; null if no problem is known. */
+export function linkNote({ origin, links }: Status, peer: ReplicaId): string | null {
+  const link = links.find((one) => one.peer === peer);
+  if (link === undefined || link.lastError === null) return null;
+  const [own, other, where] = [printable(replicaIdOf(origin)), printable(peer), formatAddress(link.address)];
+  switch (link.lastError) {
+    case 'ERR_CONN':
+    case 'ERR_TIMEOUT':
+      return `${other} does not answer at ${where} yet. The link is kept, and works as soon as ${other} does.`;
+    case 'ERR_NOT_LINKED':
+      return `${other} gives ${own} nothing, since it has no link back. Make it: barista link ${own}=HOST:PORT --at ${where}`;
+    default:
+      return `the link is made, but ${own} gets nothing from ${other} yet: ${link.lastError}. ${adviceOf(link.lastError)}`;
+  }
+}
+
+/** Formats the present value of the key of a change. */
+export function formatChange({ key, value }: Change<Uint8Array>): string {
+  return formatGet(key, value === undefined ? { kind: 'ERR_KEY' } : { kind: 'found', value });
+}
+
+/** Formats a change as JSON. `barista watch --help` documents it. */
+export function formatChangeJson(change: Change<Uint8Array>, cursor: string | null): string {
+  const { key, value, stamp, client, standing, stands, reordered, lost, expires = null } = change;
+  const text = (bytes: Uint8Array | undefined): string | null => (bytes === undefined ? null : textOf(bytes));
+  return JSON.stringify({
+    key,
+    value: text(value),
+    ...exactFields(value),
+    ...stampFields(stamp),
+    client,
+    stands,
+    standing: stampFields(standing),
+    reordered,
+    lost: text(lost),
+    expires,
+    cursor,
+  });
+}
+
+/** Decodes UTF-8, and keeps a byte-order mark at the beginning of a value. */
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
+
+/** Returns a value as text, or as `0x` and hexadecimal digits if it is not UTF-8. */
+export function textOf(value: Uint8Array): string {
+  return isUtf8(value) ? decoder.decode(value) : formatValue(value);
+}
+
+export function stampFields({ acceptTime, origin }: Stamp): object {
+  return { time: acceptTime, ...memberOf(origin) };
+}
+
+function memberOf(member: Origin): { readonly id: string; readonly incarnation: number } {
+  return { id: replicaIdOf(member), incarnation: incarnationOf(member) };
+}
+
+/** Formats progress like `12,000 of 1,000,000 writes, 350,000/s`. */
+export function formatProgress({ done, total, perSecond }: Progress): string {
+  return `${formatCount(done)} of ${formatCount(total)} writes, ${formatCount(perSecond)}/s`;
+}
+
+/** Formats a number like `1,000,000`. */
+export function formatCount(number: number): string {
+  return grouped(Math.round(number));
+}
+
+/** Formats an address in the form that `--at` accepts. */
+export function formatAddress({ host, port }: Address): string {
+  return `${host.includes(':') ? `[${host}]` : printable(host)}:${port}`;
+}
+
+/** Formats a value for a person: with its lines and tabs, but without control characters that affect the terminal. */
+export function formatForTerminal(value: Uint8Array): string {
+  if (!isUtf8(value)) return formatValue(value);
+  return printableLines(Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString('utf8'));
+}

@@ -1,0 +1,61 @@
+import { BaristaError } from '../../base/errors.js';
+import { binary, type Missing, type Stamp } from '../../client/library.js';
+import { readStamp } from '../../client/session/stamp.js';
+import type { WriteReply } from '../../kv/core/messages/messages.js';
+import { nameStamp } from '../../kv/core/write.js';
+import type { ClientRequest, ClientTask } from './client-request.js';
+import { formatConflict, formatConflictJson, formatPastBase, formatPastWrite } from './conflict-format.js';
+import { callMs, libraryClient } from './library-client.js';
+
+/** Yields the lines of a key's history, page by page. */
+export async function* historyLines(
+  request: ClientRequest,
+  { key, json }: Extract<ClientTask, { kind: 'history' }>,
+): AsyncGenerator<readonly string[], undefined> {
+  await using client = await libraryClient(request);
+  const session = client.session({ codec: binary, timeoutMs: callMs(request) });
+  for (let after: Stamp | null = null, isFirst = true; isFirst || after !== null; isFirst = false) {
+    const page = await session.history(key, after === null ? {} : { after });
+    if (page.kind === 'missing') throw lacking(page);
+    const base = page.base === null ? [] : [formatPastBase(key, page.base, json)];
+    yield [...base, ...page.writes.map((write) => formatPastWrite(key, write, json))];
+    after = page.cursor;
+  }
+  return undefined;
+}
+
+/** Yields a line for each conflict. */
+export async function* conflictLines(
+  request: ClientRequest,
+  { prefix, since, json }: Extract<ClientTask, { kind: 'conflicts' }>,
+): AsyncGenerator<string, undefined> {
+  await using client = await libraryClient(request);
+  const conflicts = client.conflicts({
+    prefix,
+    since: readStamp(since) ?? since,
+    codec: binary,
+    timeoutMs: callMs(request),
+  });
+  for await (const conflict of conflicts) {
+    yield json ? formatConflictJson(conflict, conflicts.cursor) : formatConflict(conflict);
+  }
+  if (json) yield JSON.stringify({ cursor: conflicts.cursor });
+  return undefined;
+}
+
+/** Restores a lost write, or dismisses its conflict. */
+export async function resolve(
+  request: ClientRequest,
+  { kind, key, stamp }: Extract<ClientTask, { kind: 'restore' | 'dismiss' }>,
+): Promise<WriteReply> {
+  await using client = await libraryClient(request);
+  const session = client.session({ codec: binary, timeoutMs: callMs(request), onMissing: 'try-another' });
+  const write = await session[kind](key, stamp);
+  if (write.kind === 'missing') throw lacking(write);
+  return write;
+}
+
+function lacking({ missing }: Missing): BaristaError {
+  const stamps = missing.map(nameStamp).join(', ');
+  return new BaristaError('ERR_DEP', `no replica that answered has the write ${stamps}`);
+}

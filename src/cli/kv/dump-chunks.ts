@@ -1,0 +1,62 @@
+import { BaristaError } from '../../base/errors.js';
+import type { Scan, Session } from '../../client/library.js';
+import { untilOf } from '../../formats/entry-json.js';
+import { entryText, type WrittenForm } from '../../formats/entry-text.js';
+import { tell } from '../tell.js';
+import { formatCount } from './client-format.js';
+
+/** The size, in characters, at which text is written. */
+const CHUNK_CHARS = 64 * 1024;
+
+/** Entries in the form of a file. */
+interface Chunk {
+  readonly text: string;
+  readonly entries: number;
+  readonly lastKey: string;
+  /** The cursor of the scan after the last entry. */
+  readonly cursor: string;
+}
+
+/**
+ * Yields the entries of a scan as text. If too much changes in the meantime for the replica to hold the state with
+ * which the scan began, the rest comes from a later state.
+ */
+export async function* chunksOf(
+  session: Pick<Session<Uint8Array>, 'scan'>,
+  scan: Scan<Uint8Array>,
+  form: WrittenForm & { readonly after: string | null },
+): AsyncGenerator<Chunk> {
+  let text = '';
+  let entries = 0;
+  let lastKey = '';
+  let lasting = 0;
+  for (let rest: Scan<Uint8Array> | null = scan; rest !== null; ) {
+    const current: Scan<Uint8Array> = rest;
+    rest = null;
+    try {
+      for await (const { key, value, expires } of current) {
+        if (key === form.after) continue;
+        text += entryText(form, key, value, expires);
+        entries += 1;
+        lastKey = key;
+        if (expires !== undefined && untilOf(expires) === null) lasting += 1;
+        if (text.length < CHUNK_CHARS) continue;
+        yield { text, entries, lastKey, cursor: current.cursor };
+        text = '';
+        entries = 0;
+      }
+    } catch (thrown) {
+      if (!(thrown instanceof BaristaError) || thrown.code !== 'ERR_SNAPSHOT') throw thrown;
+      const next = await session.scan({ cursor: current.cursor });
+      if (next.kind === 'missing') throw thrown;
+      tell('too much changes meanwhile for a dump of one state: what follows is as it is by now');
+      rest = next;
+    }
+    if (entries > 0) yield { text, entries, lastKey, cursor: current.cursor };
+    text = '';
+    entries = 0;
+  }
+  if (lasting > 0) {
+    tell(`${formatCount(lasting)} entries expire, but not at a time of day: the cluster has a logical clock`);
+  }
+}

@@ -1,0 +1,165 @@
+import { realpathSync, statSync } from 'node:fs';
+import { quoted } from '../../../master/format.js';
+import { BaristaError } from '../../base/errors.js';
+import { newFileError } from '../../base/file-error.js';
+import { binary, type Client, type Scan, type ScanOptions, type Session } from '../../client/library.js';
+import { DumpFile } from '../../formats/dump-file.js';
+import { headerText } from '../../formats/entry-text.js';
+import { furtherAdvised } from '../failure.js';
+import { whenStopped } from '../stopping.js';
+import { tell } from '../tell.js';
+import { TerminalLine } from '../terminal-line.js';
+import { formatCount } from './client-format.js';
+import type { ClientRequest, ClientTask } from './client-request.js';
+import { chunksOf } from './dump-chunks.js';
+import { FileProgress } from './file-progress.js';
+import { beginScan, callMs, libraryClient } from './library-client.js';
+
+type DumpTask = Extract<ClientTask, { kind: 'dump' }>;
+
+/** The progress of a dump. */
+interface Dumped {
+  readonly entries: number;
+  readonly bytes: number;
+  /** The cursor from which the scan continues. */
+  readonly cursor: string;
+  /** The token of the session that read, so that a replica can tell whether it holds everything that was read. */
+  readonly token: string;
+  /** The options that determine the file. A command with other options begins again. */
+  readonly form: string;
+}
+
+const BEGINNING = { entries: 0, bytes: 0, cursor: '' };
+
+/** Yields the store as text for standard output. */
+export async function* dumpText(request: ClientRequest, task: DumpTask): AsyncGenerator<string, undefined> {
+  await using client = await libraryClient(request);
+  const session = client.session({ codec: binary, timeoutMs: callMs(request) });
+  const { after } = task;
+  let lastKey: string | null = null;
+  try {
+    const scan = await beginScan(session, rangeOf(task));
+    if (after === null) yield headerText(task);
+    for await (const chunk of chunksOf(session, scan, task)) {
+      yield chunk.text;
+      lastKey = chunk.lastKey;
+    }
+  } catch (thrown) {
+    if (!(thrown instanceof BaristaError) || lastKey === null) throw thrown;
+    throw furtherAdvised(thrown, `The same command with --after ${quoted(lastKey)} prints what follows.`);
+  }
+  return undefined;
+}
+
+/** Writes the store to a file, which gets its name when it is complete. Returns the lines to print. */
+export async function dumpTo(path: string, request: ClientRequest, task: DumpTask): Promise<readonly string[]> {
+  const target = targetOf(path);
+  const unfinished = `${target}.part`;
+  await using client = await libraryClient(request);
+  const file = DumpFile.open(unfinished);
+  const progress = new FileProgress<Dumped>(unfinished);
+  const form = JSON.stringify([task.format, task.separator, task.prefix, task.after]);
+  const kept = progress.read(isDumped);
+  const earlier = kept?.form === form && file.size >= kept.bytes ? await goingOn(client, request, kept) : null;
+  if (kept !== null && earlier !== null) {
+    tell(`${formatCount(kept.entries)} entries were written before: going on behind them, with what is there by now`);
+  }
+  const session = earlier?.session ?? client.session({ codec: binary, timeoutMs: callMs(request) });
+  const scan = earlier?.scan ?? (await beginScan(session, rangeOf(task)));
+  // The old progress does not apply to a file that begins again.
+  if (earlier === null) progress.forget();
+  // The place after the last chunk that was written completely.
+  let place: Pick<Dumped, 'entries' | 'bytes' | 'cursor'> = earlier === null || kept === null ? BEGINNING : kept;
+  file.cutTo(place.bytes);
+  const dumped = (): Dumped => {
+    file.sync();
+    const { entries, bytes, cursor } = place;
+    return { entries, bytes, cursor, token: session.token(), form };
+  };
+  const stands = (): string =>
+    place.entries > 0 && keptNow(progress, dumped)
+      ? `${formatCount(place.entries)} entries are written. Run the same command again: it goes on there.`
+      : 'Run the same command again.';
+  const line = new TerminalLine(process.stderr);
+  const leaveSignals = whenStopped(() => {
+    line.clear();
+    tell(`stopped. ${stands()}`);
+  });
+  const [begunMs, begunAt] = [performance.now(), place.entries];
+  try {
+    if (earlier === null && task.after === null) {
+      // Excel takes a CSV file without a byte-order mark for one in the encoding of the system.
+      if (task.format === 'csv') file.write('\ufeff');
+      file.write(headerText(task));
+    }
+    for await (const { text, entries, cursor } of chunksOf(session, scan, task)) {
+      file.write(text);
+      place = { entries: place.entries + entries, bytes: file.bytes, cursor };
+      progress.keep(dumped);
+      line.show(() => {
+        const perSecond = ((place.entries - begunAt) * 1000) / (performance.now() - begunMs);
+        return `wrote ${formatCount(place.entries)} entries, ${formatCount(perSecond)}/s`;
+      });
+    }
+    file.end(target);
+  } catch (thrown) {
+    throw thrown instanceof BaristaError ? furtherAdvised(thrown, stands()) : thrown;
+  } finally {
+    leaveSignals();
+    line.clear();
+  }
+  progress.forget();
+  return [`entries ${place.entries}`, `bytes ${file.bytes}`];
+}
+
+/** Saves the progress. Returns false if that fails, since the disk may have caused the first failure. */
+function keptNow(progress: FileProgress<Dumped>, dumped: () => Dumped): boolean {
+  try {
+    return progress.keepNow(dumped());
+  } catch {
+    return false;
+  }
+}
+
+function isDumped(read: unknown): read is Dumped {
+  const { entries, bytes, cursor, token, form } = (read ?? {}) as Partial<Dumped>;
+  return (
+    [entries, bytes].every(Number.isSafeInteger) && [cursor, token, form].every((text) => typeof text === 'string')
+  );
+}
+
+/**
+ * Returns the session and the scan with which an interrupted dump continues. Null if the replica lacks something that
+ * the dump has read, or is of another cluster.
+ */
+async function goingOn(
+  client: Client,
+  request: ClientRequest,
+  { cursor, token }: Dumped,
+): Promise<{ readonly session: Session<Uint8Array>; readonly scan: Scan<Uint8Array> } | null> {
+  try {
+    const session = client.session({ codec: binary, timeoutMs: callMs(request), token });
+    const scan = await session.scan({ cursor });
+    return scan.kind === 'scan' ? { session, scan } : null;
+  } catch (thrown) {
+    if (thrown instanceof BaristaError && thrown.code === 'ERR_TOKEN') return null;
+    throw thrown;
+  }
+}
+
+function rangeOf({ prefix, after }: DumpTask): ScanOptions {
+  return { prefix, ...(after === null ? {} : { from: after }) };
+}
+
+/** Returns the path of the final file, following a symbolic link. Throws for a folder or a device. */
+function targetOf(path: string): string {
+  try {
+    const there = statSync(path, { throwIfNoEntry: false });
+    if (there === undefined) return path;
+    if (there.isFile()) return realpathSync(path);
+  } catch (thrown) {
+    throw newFileError('ERR_OUTPUT', thrown, path);
+  }
+  const advice = 'Name a file, or leave it out for standard output.';
+  throw new BaristaError('ERR_OPTION', `${path} is no file`, { advice });
+}

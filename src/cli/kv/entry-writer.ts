@@ -1,0 +1,117 @@
+import { BATCH_BYTES_MAX, BATCH_PARTS_MAX } from '../../base/limits.js';
+import type { BatchPart, Session } from '../../client/library.js';
+import type { Entry } from '../../formats/entry.js';
+
+/** The most batches in progress at a time. With values of 1 MiB each takes 1 MiB. */
+const BATCHES_MAX = 8;
+
+/** The most bytes that an operation takes in addition to its value. */
+const OPERATION_BYTES = 32;
+
+/** Entries of one batch, and the place in the file after the last of them. */
+interface Group<Place> {
+  readonly parts: Map<string, BatchPart<Uint8Array>>;
+  bytes: number;
+  place: Place;
+  isWritten: boolean;
+}
+
+/**
+ * Writes entries in atomic batches, several at a time, so that no entry waits for the answer to the one before. Entries
+ * with the same key take effect in order.
+ */
+export class EntryWriter<Place> {
+  readonly #session: Session<Uint8Array>;
+  readonly #ifAbsent: boolean;
+  /** The groups in the order of the file, until they and all before them are written. */
+  readonly #groups: Group<Place>[] = [];
+  /** The last group, if it was not sent yet. */
+  #filling: Group<Place> | null = null;
+  readonly #underWay = new Set<Promise<void>>();
+  #failure: { readonly thrown: unknown } | null = null;
+  /** The place before which every entry is written, or had expired. */
+  #written: Place;
+
+  constructor(session: Session<Uint8Array>, ifAbsent: boolean, begin: Place) {
+    this.#session = session;
+    this.#ifAbsent = ifAbsent;
+    this.#written = begin;
+  }
+
+  get written(): Place {
+    return this.#written;
+  }
+
+  /**
+   * Adds an entry. `place` is the place after it. Returns a promise only if it must wait. The promise rejects with the
+   * error of an earlier entry.
+   */
+  add(entry: Entry, ttlMs: number | null, place: Place): Promise<void> | null {
+    const { key, value } = entry;
+    const group = this.#groupFor(place);
+    const bytes = Buffer.byteLength(key) + value.length + OPERATION_BYTES;
+    if (group.parts.size >= BATCH_PARTS_MAX || (group.parts.size > 0 && group.bytes + bytes > BATCH_BYTES_MAX)) {
+      return this.#send(group).then(() => this.add(entry, ttlMs, place) ?? undefined);
+    }
+    // The order in which two requests take effect is not certain.
+    if (this.#groups.some((other) => other !== group && other.parts.has(key))) {
+      return this.#settled().then(() => this.add(entry, ttlMs, place) ?? undefined);
+    }
+    group.place = place;
+    if (this.#ifAbsent && group.parts.has(key)) return null;
+    const kind = this.#ifAbsent ? 'putIfAbsent' : 'put';
+    group.parts.set(key, { key, kind, value, ...(ttlMs === null ? {} : { ttlMs }) });
+    group.bytes += bytes;
+    return null;
+  }
+
+  /** Skips an entry. */
+  pass(place: Place): void {
+    this.#groupFor(place).place = place;
+  }
+
+  /** Resolves when all entries are written. Rejects with the error of one that is not. */
+  async end(): Promise<void> {
+    if (this.#filling !== null) await this.#send(this.#filling);
+    await this.#settled();
+  }
+
+  #groupFor(place: Place): Group<Place> {
+    if (this.#filling !== null) return this.#filling;
+    this.#filling = { parts: new Map(), bytes: 0, place, isWritten: false };
+    this.#groups.push(this.#filling);
+    return this.#filling;
+  }
+
+  async #send(group: Group<Place>): Promise<void> {
+    if (this.#failure !== null) throw this.#failure.thrown;
+    this.#filling = null;
+    const write: Promise<void> = this.#write([...group.parts.values()])
+      .then(() => {
+        group.isWritten = true;
+        while (this.#groups[0]?.isWritten === true) this.#written = (this.#groups.shift() as Group<Place>).place;
+      })
+      .catch((thrown: unknown) => {
+        this.#failure ??= { thrown };
+      })
+      .finally(() => this.#underWay.delete(write));
+    this.#underWay.add(write);
+    if (this.#underWay.size >= BATCHES_MAX) await Promise.race(this.#underWay);
+  }
+
+  async #write(parts: readonly BatchPart<Uint8Array>[]): Promise<void> {
+    const [only] = parts;
+    if (only === undefined) return;
+    // The largest values do not fit into a batch.
+    if (parts.length > 1) await this.#session.batch(parts);
+    else {
+      const { key, ...operation } = only;
+      await this.#session.write(key, operation);
+    }
+  }
+
+  async #settled(): Promise<void> {
+    await Promise.all(this.#underWay);
+    if (this.#failure !== null) throw this.#failure.thrown;
+  }
+}

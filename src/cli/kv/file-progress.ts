@@ -1,0 +1,60 @@
+import { closeSync, fsyncSync, openSync, renameSync, rmSync, writeSync } from 'node:fs';
+import { readLimited } from '../../net/tls/limited-file.js';
+
+/** Milliseconds between saves of the state. After an interruption the work since the last one is repeated. */
+const KEPT_EVERY_MS = 1_000;
+/** A larger file of progress counts as damaged. */
+const STATE_BYTES_MAX = 16 * 1024 * 1024;
+
+/**
+ * Saves the progress of a command on a file, beside that file, so that the same command continues there after an
+ * interruption. Without a file, or in a folder that cannot be written, nothing is saved.
+ */
+export class FileProgress<State> {
+  readonly #path: string | null;
+  #nextMs = performance.now() + KEPT_EVERY_MS;
+
+  constructor(file: string | null) {
+    this.#path = file === null ? null : `${file}.progress`;
+  }
+
+  /** Reads the saved state; null if there is none, or if it is damaged. */
+  read(isState: (read: unknown) => read is State): State | null {
+    if (this.#path === null) return null;
+    try {
+      const read: unknown = JSON.parse(readLimited(this.#path, STATE_BYTES_MAX).toString());
+      return isState(read) ? read : null;
+    } catch {
+      return null;
+    }
+  }
+
+  /** Saves the state, unless it was saved less than a second ago. */
+  keep(state: () => State): void {
+    if (this.#path === null || performance.now() < this.#nextMs) return;
+    this.keepNow(state());
+  }
+
+  /** Saves the state at once. Returns false if that fails. */
+  keepNow(state: State): boolean {
+    this.#nextMs = performance.now() + KEPT_EVERY_MS;
+    if (this.#path === null) return false;
+    try {
+      const descriptor = openSync(`${this.#path}.new`, 'w', 0o600);
+      try {
+        writeSync(descriptor, `${JSON.stringify(state)}\n`);
+        fsyncSync(descriptor);
+      } finally {
+        closeSync(descriptor);
+      }
+      renameSync(`${this.#path}.new`, this.#path);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  forget(): void {
+    if (this.#path !== null) rmSync(this.#path, { force: true });
+  }
+}

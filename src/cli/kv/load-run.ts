@@ -1,0 +1,228 @@
+import { accessSync, constants, createReadStream, statSync } from 'node:fs';
+import { crc32 } from 'node:zlib';
+import { BaristaError } from '../../base/errors.js';
+import { fileError } from '../../base/file-error.js';
+import { TTL_MS_MAX } from '../../base/limits.js';
+import { binary, type Client, type Session } from '../../client/library.js';
+import { badLine, type Entry } from '../../formats/entry.js';
+import { readEntries } from '../../formats/entry-reader.js';
+import { furtherAdvised } from '../failure.js';
+import { whenStopped } from '../stopping.js';
+import { tell } from '../tell.js';
+import { TerminalLine } from '../terminal-line.js';
+import { formatCount } from './client-format.js';
+import type { ClientRequest, ClientTask } from './client-request.js';
+import { EntryWriter } from './entry-writer.js';
+import { FileProgress } from './file-progress.js';
+import { callMs, libraryClient } from './library-client.js';
+
+type LoadTask = Extract<ClientTask, { kind: 'load' }>;
+
+/** A place in a file, after an entry. */
+interface Place {
+  readonly entries: number;
+  /** The checksum of these entries, which identifies the file even if its rest was corrected. */
+  readonly checksum: number;
+  /** The line at which the last of them begins. */
+  readonly line: number;
+}
+
+/** The progress of a load. */
+interface Loaded extends Place {
+  /** The token of the session that wrote, so that a replica can tell whether it holds everything that was written. */
+  readonly token: string;
+}
+
+const BEGINNING: Place = { entries: 0, checksum: 0, line: 0 };
+
+/**
+ * Writes the entries of a file to the store. Returns the lines to print. Rejects with an error that says how much is
+ * written, and how to continue.
+ */
+export async function load(request: ClientRequest, task: LoadTask): Promise<readonly string[]> {
+  const isFile = task.path !== null && checkFile(task.path);
+  if (task.path === null && process.stdin.isTTY) tell('reading what you type; Ctrl-D ends it');
+  await using client = await libraryClient(request);
+  const progress = new FileProgress<Loaded>(task.fromLine === null && isFile ? task.path : null);
+  const kept = progress.read(isLoaded);
+  const earlier = kept === null ? null : await sessionOf(client, request, kept);
+  if (kept !== null) {
+    if (earlier !== null && (await beginsAlike(task, kept))) {
+      tell(`${formatCount(kept.entries)} entries were loaded before: going on behind line ${formatCount(kept.line)}`);
+      return await loadFrom(kept, earlier, task, progress);
+    }
+    const why = earlier === null ? 'the replica does not hold what was loaded' : 'the file was changed there';
+    tell(`an earlier load came to line ${formatCount(kept.line)}, but ${why}: beginning again`);
+    progress.forget();
+  }
+  const session = client.session({ codec: binary, timeoutMs: callMs(request) });
+  return await loadFrom(BEGINNING, session, task, progress);
+}
+
+/**
+ * Returns true for a file beside which progress can be saved, false for a pipe, which can be read only once. Throws
+ * ERR_OPTION if the path cannot be read.
+ */
+function checkFile(path: string): boolean {
+  try {
+    const there = statSync(path);
+    accessSync(path, constants.R_OK);
+    if (!there.isDirectory()) return there.isFile();
+  } catch (thrown) {
+    throw fileError('ERR_OPTION', thrown, 'read', path);
+  }
+  throw fileError('ERR_OPTION', null, 'read', path, 'EISDIR');
+}
+
+function isLoaded(read: unknown): read is Loaded {
+  const { entries, checksum, line, token } = (read ?? {}) as Partial<Loaded>;
+  return [entries, checksum, line].every(Number.isSafeInteger) && typeof token === 'string';
+}
+
+/** Returns the session of an earlier load. Null if the replica lacks some of its writes, or is of another cluster. */
+async function sessionOf(
+  client: Client,
+  request: ClientRequest,
+  { token }: Loaded,
+): Promise<Session<Uint8Array> | null> {
+  try {
+    const session = client.session({ codec: binary, timeoutMs: callMs(request), token });
+    // A scan of all keys requires every write of the session.
+    return (await session.scan({ limit: 1 })).kind === 'missing' ? null : session;
+  } catch (thrown) {
+    if (thrown instanceof BaristaError && thrown.code === 'ERR_TOKEN') return null;
+    throw thrown;
+  }
+}
+
+/** True if the file still begins with the entries that were loaded. */
+async function beginsAlike(task: LoadTask, kept: Place): Promise<boolean> {
+  let place = BEGINNING;
+  try {
+    for await (const entries of readEntries(
+      bytesOf(task.path, () => {}),
+      task,
+    )) {
+      for (const entry of entries) {
+        place = behind(place, entry);
+        if (place.entries === kept.entries) return place.checksum === kept.checksum;
+      }
+    }
+  } catch {
+    // The load reads the same file next, and reports the error.
+  }
+  return false;
+}
+
+function behind({ entries, checksum }: Place, { key, value, line }: Entry): Place {
+  return { entries: entries + 1, checksum: crc32(value, crc32(key, checksum)), line };
+}
+
+async function loadFrom(
+  from: Place,
+  session: Session<Uint8Array>,
+  task: LoadTask,
+  progress: FileProgress<Loaded>,
+): Promise<readonly string[]> {
+  const writer = new EntryWriter<Place>(session, task.ifAbsent, from);
+  const loaded = (): Loaded => ({ ...writer.written, token: session.token() });
+  const shown = new Shown(task.path, from.entries);
+  const kept = (): string => {
+    const { entries, line } = writer.written;
+    if (entries === 0) return 'Nothing was loaded.';
+    const again = progress.keepNow(loaded())
+      ? 'Run the same command again: it goes on there.'
+      : `To go on there run the command again with --from-line ${line + 1}.`;
+    return `Loaded are ${formatCount(entries)} entries, to line ${formatCount(line)}. ${again}`;
+  };
+  const leaveSignals = whenStopped(() => {
+    shown.end();
+    tell(`stopped. ${kept()}`);
+  });
+  let place = BEGINNING;
+  let expired = 0;
+  try {
+    for await (const entries of readEntries(
+      bytesOf(task.path, (bytes) => shown.read(bytes)),
+      task,
+    )) {
+      for (const entry of entries) {
+        place = behind(place, entry);
+        if (place.entries <= from.entries) continue;
+        if (task.fromLine !== null && entry.line < task.fromLine) continue;
+        const ttlMs = entry.untilMs === null ? null : entry.untilMs - Date.now();
+        if (ttlMs !== null && ttlMs > TTL_MS_MAX) {
+          throw badLine(entry.line, 'it is to stay longer than ten years', 'Leave out until: then it stays for ever.');
+        }
+        if (ttlMs !== null && ttlMs <= 0) {
+          expired += 1;
+          writer.pass(place);
+          continue;
+        }
+        const full = writer.add(entry, ttlMs, place);
+        if (full === null) continue;
+        await full;
+        shown.entries(place.entries);
+        progress.keep(loaded);
+      }
+    }
+    await writer.end();
+  } catch (thrown) {
+    // The entries before an invalid line are written all the same.
+    await writer.end().catch(() => undefined);
+    throw thrown instanceof BaristaError ? furtherAdvised(named(thrown, task), kept()) : thrown;
+  } finally {
+    leaveSignals();
+    shown.end();
+  }
+  progress.forget();
+  return [`entries ${place.entries}`, ...(expired === 0 ? [] : [`expired ${expired}`])];
+}
+
+/** Puts the name of the file before the line in an error. */
+function named(error: BaristaError, { path }: LoadTask): BaristaError {
+  if (error.reason !== 'invalid-line') return error;
+  return error.told(`${path ?? 'standard input'}, ${error.message}`);
+}
+
+async function* bytesOf(path: string | null, onBytes: (bytes: number) => void): AsyncGenerator<Uint8Array> {
+  try {
+    const stream = path === null ? process.stdin : createReadStream(path, { highWaterMark: 256 * 1024 });
+    for await (const chunk of stream as AsyncIterable<Uint8Array>) {
+      onBytes(chunk.length);
+      yield chunk;
+    }
+  } catch (thrown) {
+    throw fileError('ERR_OPTION', thrown, 'read', path ?? 'standard input');
+  }
+}
+
+/** Shows the progress of a load in a terminal. */
+class Shown {
+  readonly #line = new TerminalLine(process.stderr);
+  readonly #begunMs = performance.now();
+  readonly #from: number;
+  readonly #size: number | null;
+  #bytes = 0;
+
+  constructor(path: string | null, from: number) {
+    this.#from = from;
+    this.#size = path === null ? null : (statSync(path, { throwIfNoEntry: false })?.size ?? null);
+  }
+
+  read(bytes: number): void {
+    this.#bytes += bytes;
+  }
+
+  entries(count: number): void {
+    this.#line.show(() => {
+      const perSecond = ((count - this.#from) * 1000) / (performance.now() - this.#begunMs);
+      const part = this.#size === null ? '' : `${Math.floor((100 * this.#bytes) / this.#size)} %, `;
+      return `loaded ${formatCount(count)} entries, ${part}${formatCount(perSecond)}/s`;
+    });
+  }
+
+  end(): void {
+    this.#line.clear();
+  }
+}

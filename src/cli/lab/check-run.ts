@@ -1,0 +1,83 @@
+import { createReadStream } from 'node:fs';
+import type { Readable } from 'node:stream';
+import { checkedProcedures } from '../../../master/checked-procedures.js';
+import { BaristaError } from '../../base/errors.js';
+import { fileError } from '../../base/file-error.js';
+import { printable } from '../../base/printable.js';
+import { ScriptBytes } from '../../formats/script-bytes.js';
+import { HistoryChecker } from '../../lab/check/check.js';
+import { HistoryReader } from '../../lab/check/json-lines.js';
+import type { Merges } from '../../lab/check/merge.js';
+import type { CheckReport } from '../../lab/check/report.js';
+import { mergesOf } from '../../lab/sim/merging.js';
+import { describeFailure } from '../failure.js';
+import { formatCount } from '../kv/client-format.js';
+import { withNearestFile } from '../nearest-file.js';
+import { printableLines } from '../printable-lines.js';
+import type { CheckRequest } from './check-command.js';
+
+const SOUND = 0;
+const VIOLATED = 1;
+const UNREADABLE = 2;
+
+/** The longest line, in bytes. A line may have the whole store of a replica. */
+const LINE_BYTES_MAX = 256 * 1024 * 1024;
+
+/** Checks a recorded history and prints the findings. Returns the exit status. */
+export async function runCheck({ path, procedureFiles }: CheckRequest): Promise<number> {
+  let report: CheckReport;
+  try {
+    const { procedures } = await checkedProcedures(procedureFiles);
+    report = await checkStream(path === '-' ? process.stdin : createReadStream(path), mergesOf(procedures));
+  } catch (thrown) {
+    process.stderr.write(describeFailure('barista: ', withNearestFile(fileError('ERR_HISTORY', thrown, 'read', path))));
+    return UNREADABLE;
+  }
+  await show(`${formatReport(report).join('\n')}\n`);
+  const [client, ...others] = report.withoutSession;
+  if (client !== undefined) {
+    const who = `client ${client}${others.length === 0 ? '' : ` and ${formatCount(others.length)} more`}`;
+    const line = JSON.stringify({ type: 'session', client, guarantees: ['read-your-writes'] });
+    process.stderr.write(
+      printable(`barista: no line says what the session of ${who} was promised, so that was not checked`),
+    );
+    process.stderr.write(`\n  Add one before the client's first operation, like ${line}\n`);
+  }
+  return report.ok ? SOUND : VIOLATED;
+}
+
+async function checkStream(stream: Readable, merges: Merges): Promise<CheckReport> {
+  const reader = new HistoryReader();
+  let checker: HistoryChecker | null = null;
+  for await (const line of new ScriptBytes(stream, LINE_BYTES_MAX)) {
+    if (line.kind === 'refused') {
+      const { message } = line.error;
+      const advice = `${line.error.advice} docs/reference/formats/recorded-history.md says what a history holds.`;
+      const what = `the history cannot be read: line ${line.number}: ${message}`;
+      throw new BaristaError('ERR_HISTORY', what, { cause: line.error, advice });
+    }
+    const event = reader.take(line.text);
+    if (reader.header !== null) checker ??= new HistoryChecker(reader.header, merges);
+    if (event !== null) checker?.take(event);
+  }
+  return (checker ?? new HistoryChecker(reader.end(), merges)).report();
+}
+
+/** Formats the report as `barista check --help` documents it. */
+function formatReport({ reads, writes, states, checks, violations }: CheckReport): readonly string[] {
+  const width = Math.max(...checks.map(({ check }) => check.length));
+  const row = (check: string, looked: string, found: string): string =>
+    `${check.padEnd(width)}  ${looked.padStart(12)}  ${found.padStart(10)}`;
+  return [
+    ...violations.map(({ check, message }) => printable(`violation ${check}: ${message}`)),
+    `history ${formatCount(reads)} reads, ${formatCount(writes)} writes, ${formatCount(states)} states`,
+    row('check', 'looked at', 'violations'),
+    ...checks.map(({ check, looked, violations: found }) => row(check, formatCount(looked), formatCount(found))),
+  ];
+}
+
+/** Prints text. Resolves when it has left the process, or if nobody reads it: the exit status says the same. */
+function show(text: string): Promise<void> {
+  process.stdout.on('error', () => {});
+  return new Promise((resolve) => process.stdout.write(printableLines(text), () => resolve()));
+}

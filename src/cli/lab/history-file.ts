@@ -1,0 +1,39 @@
+import { closeSync, openSync, writeFileSync } from 'node:fs';
+import { fileError } from '../../base/file-error.js';
+import type { Header, HistoryEvent } from '../../lab/check/history.js';
+import { formatLine } from '../../lab/check/json-lines.js';
+
+const WRITTEN_CHARS_MIN = 1024 * 1024;
+
+/** Writes a history to a file as JSON lines. It gathers them, since every write is a system call. */
+export class HistoryFile {
+  readonly #file: number;
+  #gathered = '';
+
+  constructor(path: string) {
+    this.#file = written(() => openSync(path, 'w', 0o600));
+  }
+
+  add(line: Header | HistoryEvent): void {
+    this.#gathered += `${formatLine(line)}\n`;
+    if (this.#gathered.length >= WRITTEN_CHARS_MIN) this.#write();
+  }
+
+  close(): void {
+    this.#write();
+    closeSync(this.#file);
+  }
+
+  #write(): void {
+    written(() => writeFileSync(this.#file, this.#gathered));
+    this.#gathered = '';
+  }
+}
+
+function written<T>(write: () => T): T {
+  try {
+    return write();
+  } catch (thrown) {
+    throw fileError('ERR_OUTPUT', thrown, 'write', 'the record');
+  }
+}

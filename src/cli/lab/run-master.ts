@@ -1,0 +1,118 @@
+import { open } from 'node:fs/promises';
+import { openCluster } from '../../../master/open-cluster.js';
+import { Runner, runScript } from '../../../master/runner.js';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
+import { fileError } from '../../base/file-error.js';
+import { printable } from '../../base/printable.js';
+import { ScriptBytes } from '../../formats/script-bytes.js';
+import type { Plan } from '../../lab/sim/plan.js';
+import { describeFailure, PIPE_CLOSED_STATUS } from '../failure.js';
+import { advisedAt } from '../kv/command-advice.js';
+import { ResultStream } from '../result-stream.js';
+import { GracefulShutdown } from '../server/graceful-shutdown.js';
+import { judgeFor, recordingJudgeFor } from './judge-for.js';
+import type { MasterRequest, ScriptOrigin } from './master-request.js';
+
+/** Runs a script or a prompt against a cluster of its own, and ends the process. */
+export async function runMaster(request: MasterRequest): Promise<void> {
+  // The script is opened first, since one that cannot be read is refused like an invalid option.
+  const chunks = request.script.kind === 'file' ? await openScript(request.script.path) : process.stdin;
+
+  const output = new ResultStream(process.stdout);
+  const tell = (text: string): void => {
+    if (shutdown.begun) return;
+    // In a terminal both streams are mixed. The flush keeps the order.
+    output.flush();
+    process.stderr.write(text);
+  };
+  const { world, cluster: options, historyFile } = request;
+  const judging = historyFile === undefined ? judgeFor : (plan: Plan) => recordingJudgeFor(plan, historyFile);
+  const opening = openCluster(
+    world,
+    { ...options, judgeFor: judging },
+    {
+      report: (error) => tell(describeFailure('barista: ', error)),
+      warn: (message) => tell(`barista: ${message}\n`),
+    },
+  );
+  const shutdown: GracefulShutdown = new GracefulShutdown(async () => {
+    await Promise.allSettled([output.end(), opening.then((cluster) => cluster.close())]);
+  });
+  shutdown.onSignals();
+  shutdown.onUncaught((thrown) => tell(describeCrash(thrown)));
+  process.stdout.on('error', () => void shutdown.exit(PIPE_CLOSED_STATUS));
+  // If nobody reads standard error the results may still matter.
+  process.stderr.on('error', () => {});
+
+  try {
+    const cluster = await opening;
+    if (request.script.kind === 'terminal' && process.stdin.isTTY) {
+      await prompt(cluster, output, tell);
+      await shutdown.exit(0);
+    } else {
+      const report = (line: number, error: BaristaError): void =>
+        tell(describeFailure(`${placeOf(request.script, line)}: `, advisedAt('master', error)));
+      const remark = (line: number, text: string): void => tell(`${placeOf(request.script, line)}: ${text}\n`);
+      const runner = new Runner(cluster, output, report, remark);
+      const status = await runScript(new ScriptBytes(readable(chunks)), runner, output);
+      await shutdown.exit(status);
+    }
+  } catch (thrown) {
+    const expected = thrown instanceof BaristaError;
+    tell(expected ? describeFailure('barista: ', thrown) : describeCrash(thrown));
+    await shutdown.exit(expected && thrown.code === 'ERR_OPTION' ? 2 : 1);
+  }
+}
+
+async function prompt(
+  cluster: Awaited<ReturnType<typeof openCluster>>,
+  output: ResultStream,
+  tell: (text: string) => void,
+): Promise<void> {
+  const [{ runPrompt }, { History, historyFile }] = await Promise.all([
+    import('../../../master/prompt.js'),
+    import('./history.js'),
+  ]);
+  const history = new History(historyFile(process.env));
+  // The results may go to a file while the user types.
+  const screen = process.stdout.isTTY ? process.stdout : process.stderr;
+  await runPrompt({
+    cluster,
+    input: process.stdin,
+    screen,
+    terminal: screen.isTTY,
+    output,
+    report: (error) => tell(describeFailure('', advisedAt('master', error))),
+    remark: (text) => tell(`${text}\n`),
+    history: history.lines,
+    remember: (line) => history.add(line),
+  });
+}
+
+async function openScript(path: string): Promise<AsyncIterable<Uint8Array>> {
+  try {
+    const file = await open(path);
+    if ((await file.stat()).isDirectory()) throw fileError('ERR_OPTION', null, 'read the script', path, 'EISDIR');
+    return file.createReadStream();
+  } catch (thrown) {
+    throw fileError('ERR_OPTION', thrown, 'read the script', path);
+  }
+}
+
+/** Yields the chunks, and converts a failure to read them to a BaristaError. */
+async function* readable(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  try {
+    yield* chunks;
+  } catch (thrown) {
+    throw fileError('ERR_OPTION', thrown, 'read the rest of', 'the script');
+  }
+}
+
+function placeOf(script: ScriptOrigin, line: number): string {
+  return script.kind === 'file' ? `${printable(script.path)}:${line}` : `line ${line}`;
+}
+
+function describeCrash(thrown: unknown): string {
+  const stack = thrown instanceof Error ? `${thrown.stack ?? ''}\n` : '';
+  return describeFailure('barista: ', toBaristaError(thrown)) + stack;
+}

@@ -1,0 +1,53 @@
+import type { GenerateOptions } from '../../lab/sim/generate.js';
+import type { ExploreRequest } from './explore-command.js';
+import type { FailoverSimRequest } from './failover-sim-run.js';
+import type { ReportRequest } from './report-run.js';
+import type { SmallGroupsRequest } from './small-groups-run.js';
+
+/** Limits the number of smaller plans that are tried, and the time for that. */
+export interface ShrinkLimits {
+  readonly runsMax: number;
+  readonly minutesMax: number;
+}
+
+/** Says what happens with a seed that fails. */
+export interface SimKeeping {
+  /** The folder for its script. */
+  readonly out: string;
+  readonly shrinking: ShrinkLimits;
+}
+
+/** The options from which all runs are drawn, in addition to their seeds. */
+export interface SimWorld extends GenerateOptions {
+  /** Modules of merge procedures. If there are any, all clients write with these. */
+  readonly procedureFiles: readonly string[];
+}
+
+export interface SimRunRequest {
+  readonly kind: 'run';
+  readonly world: SimWorld;
+  readonly keeping: SimKeeping;
+  readonly seed: number;
+  /** The file for the recorded history; null: none. */
+  readonly historyFile: string | null;
+}
+
+export interface SimSearchRequest {
+  readonly kind: 'search';
+  readonly world: SimWorld;
+  readonly keeping: SimKeeping;
+  readonly firstSeed: number;
+  /** The search ends at the limit that is reached first. One of them is given. */
+  readonly seedsMax: number | null;
+  readonly minutesMax: number | null;
+  readonly jobs: number;
+}
+
+/** The request of `barista sim`. */
+export type SimRequest =
+  | SimRunRequest
+  | SimSearchRequest
+  | ExploreRequest
+  | SmallGroupsRequest
+  | ReportRequest
+  | FailoverSimRequest;

@@ -1,0 +1,53 @@
+import { Worker } from 'node:worker_threads';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
+import type { SimMessage, SimNote, SimResult, SimTask } from './sim-task.js';
+
+/** Runs seeds: in a thread, so that signals are handled and progress is shown in the meantime. */
+export interface SimRunner {
+  /** Runs one task at a time. Resolves with null if it was stopped. */
+  run(task: SimTask, hear: (note: SimNote) => void): Promise<SimResult | null>;
+  /** Stops the present task at once. */
+  stop(): void;
+}
+
+export class SimThread implements SimRunner {
+  readonly #worker = new Worker(new URL('./sim-worker.js', import.meta.url), {
+    // Most objects live only for one step. With this much room the garbage collector hardly ever copies them.
+    resourceLimits: { maxYoungGenerationSizeMb: 96 },
+  });
+  #stopped = false;
+
+  run(task: SimTask, hear: (note: SimNote) => void): Promise<SimResult | null> {
+    if (this.#stopped) return Promise.resolve(null);
+    const worker = this.#worker;
+    return new Promise((resolve, reject) => {
+      const onMessage = (message: SimMessage): void => {
+        if (message.kind === 'note') hear(message.note);
+        else if (message.kind === 'result') settle(() => resolve(message.result));
+        else settle(() => reject(BaristaError.of(message.code, message.message, { advice: message.advice })));
+      };
+      // An error of the program itself, or a lack of memory, is not a finding.
+      const onError = (thrown: unknown): void => settle(() => reject(toBaristaError(thrown)));
+      const onExit = (): void =>
+        settle(() => {
+          if (this.#stopped) resolve(null);
+          else reject(new BaristaError('ERR_INTERNAL', `the thread that ran seed ${task.seed} ended`));
+        });
+      const settle = (answer: () => void): void => {
+        worker.off('message', onMessage);
+        worker.off('error', onError);
+        worker.off('exit', onExit);
+        answer();
+      };
+      worker.on('message', onMessage);
+      worker.on('error', onError);
+      worker.on('exit', onExit);
+      worker.postMessage(task);
+    });
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    void this.#worker.terminate();
+  }
+}

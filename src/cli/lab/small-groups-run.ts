@@ -1,0 +1,42 @@
+import { printable } from '../../base/printable.js';
+import { exploreGroup } from '../../lab/sim/group/small-world.js';
+import { SEARCHED_ORDERS, SMALL_WORLDS } from '../../lab/sim/group/small-worlds.js';
+import type { GroupOrder } from '../../lab/sim/plan.js';
+import { formatCount } from '../kv/client-format.js';
+import type { SimScreen } from './sim-screen.js';
+
+/** The request to go through every run of small groups. */
+export interface SmallGroupsRequest {
+  readonly kind: 'small-groups';
+  readonly order: GroupOrder;
+  /** The most events of a run; null: as many as each world needs to show what it is for. */
+  readonly eventsMax: number | null;
+  readonly statesMax: number;
+}
+
+const EVENT_WIDTH = 16;
+
+/** Goes through the worlds, and says what it saw of each. Returns the exit status. */
+export async function runSmallGroups(request: SmallGroupsRequest, screen: SimScreen): Promise<number> {
+  let status = 0;
+  for (const { name, ...world } of SMALL_WORLDS) {
+    const eventsMax = request.eventsMax ?? world.eventsMax;
+    const order = SEARCHED_ORDERS[request.order];
+    const result = exploreGroup({ ...world, order, eventsMax, statesMax: request.statesMax });
+    const { states, transitions, depth, complete, led, agreed, replaced, replacing, violation } = result;
+    screen.print(`world 3 members; ${name}`);
+    screen.print(
+      `states ${formatCount(states)}, transitions ${formatCount(transitions)}, all runs of up to ${depth} events${complete ? '' : ', not complete'}; with a leader ${formatCount(led)}, with an agreed command ${formatCount(agreed)}, with a replaced entry ${formatCount(replaced)}`,
+    );
+    if (replacing !== null) {
+      screen.print(`replaced after ${replacing.length} events`);
+      for (const { event, members } of replacing) screen.print(`  ${event.padEnd(EVENT_WIDTH)}${members.join('  ')}`);
+    }
+    screen.print(printable(`violation ${violation?.what ?? 'none'}`));
+    if (violation === null) continue;
+    screen.print(`path ${violation.path.join(' ')}`);
+    status = 1;
+  }
+  await screen.end();
+  return status;
+}

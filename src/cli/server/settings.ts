@@ -1,0 +1,189 @@
+import { type Command, CommanderError, InvalidArgumentError, Option } from 'commander';
+import { quoted } from '../../../master/format.js';
+import { BaristaError } from '../../base/errors.js';
+import { didYouMean } from '../../base/nearest.js';
+import { RepeatedOption } from '../option-values.js';
+import type { FileSetting } from './config-file.js';
+
+/*
+ * An option can be set in a configuration file, in the environment or on the command line. Each overrides the one
+ * before. Options have the same names and the same parsers in all three.
+ */
+
+/** Commands whose options are all settings. */
+const RUNNING = ['server', 'cluster'];
+/**
+ * The settings of commands that speak to replicas. Their other options belong to one run, and are accepted only on the
+ * command line.
+ */
+const SHARED = ['at', 'timeout', 'replicated', 'stable', 'patience', 'tls-cert', 'tls-key', 'tls-ca', 'token-file'];
+
+const YES = ['true', 'yes', '1'];
+const NO = ['false', 'no', '0'];
+
+/** The source of an option's value. */
+interface Origin {
+  readonly texts: readonly string[];
+  readonly where: string;
+}
+
+const COMMAND_LINE = 'the command line';
+
+/**
+ * Adds the settings to a program. `readFile` returns the settings of the file that --config or BARISTA_CONFIG names.
+ */
+export function addSettings(
+  program: Command,
+  env: NodeJS.ProcessEnv,
+  readFile: (path: string) => readonly FileSetting[],
+  print: (text: string) => void,
+): void {
+  const commands = program.commands.filter((command) => settingsOf(command).length > 0);
+  const known = new Set(commands.flatMap((command) => settingsOf(command).map(nameOf)));
+  const origins = new Map<Option, Origin>();
+  const parsers = new Map<Option, Parser>();
+
+  const set = (command: Command, option: Option, { texts, where }: Origin, source: string): void => {
+    const value = valueFrom(option, parsers.get(option) ?? asItIs, texts, `${where}: ${nameOf(option)}`);
+    command.setOptionValueWithSource(option.attributeName(), value, source);
+    origins.set(option, { texts, where });
+  };
+
+  for (const command of commands) {
+    const settings = settingsOf(command);
+    for (const option of settings) {
+      parsers.set(option, replacing(command, option));
+      command.on(`option:${option.name()}`, (text: string | null) => {
+        const before =
+          option instanceof RepeatedOption && origins.get(option)?.where === COMMAND_LINE ? origins.get(option) : null;
+        origins.set(option, { texts: [...(before?.texts ?? []), text ?? 'true'], where: COMMAND_LINE });
+      });
+    }
+    const takeFile = (path: string): string => {
+      const given = path === '' ? [] : readFile(path);
+      for (const { name, where } of given) {
+        if (!known.has(name))
+          throw new BaristaError(
+            'ERR_OPTION',
+            `${where}: there is no setting ${quoted(name)}${didYouMean(name, [...known])}`,
+          );
+      }
+      for (const option of settings) {
+        const setting = given.find(({ name }) => name === nameOf(option));
+        const source = command.getOptionValueSource(option.attributeName()) ?? 'default';
+        if (setting !== undefined && source === 'default') set(command, option, setting, 'config');
+      }
+      return path;
+    };
+    command.addOption(
+      new Option(
+        '--config <file>',
+        'a file with settings, which variables such as BARISTA_AT are too (docs/reference/configuration.md)',
+      )
+        .env('BARISTA_CONFIG')
+        .argParser(takeFile),
+    );
+    if (RUNNING.includes(command.name())) {
+      command.option('--print-config', 'print the settings there are, and where each comes from, instead');
+      // A replica needs an id, but a user who asks for the list of settings may not have one yet.
+      command.on('option:print-config', () => {
+        for (const option of settings) option.mandatory = false;
+      });
+    }
+  }
+
+  program.hook('preSubcommand', (_program, command) => {
+    for (const option of settingsOf(command)) {
+      const name = variableOf(option);
+      const text = env[name];
+      if (text === undefined || text === '' || isOfKubernetes(text)) continue;
+      const texts = option instanceof RepeatedOption ? text.split(',').map((one) => one.trim()) : [text];
+      set(command, option, { texts, where: name }, 'environment');
+    }
+  });
+  program.hook('preAction', (_program, command) => {
+    if (command.opts()['printConfig'] !== true) return;
+    print(
+      settingsOf(command)
+        .map((option) => `${describe(option, origins.get(option))}\n`)
+        .join(''),
+    );
+    throw new CommanderError(0, 'barista.printConfig', '');
+  });
+}
+
+function settingsOf(command: Command): readonly Option[] {
+  const isRunning = RUNNING.includes(command.name());
+  const isClient = command.options.some((option) => nameOf(option) === 'at');
+  return command.options.filter((option) => {
+    const name = nameOf(option);
+    if (option.hidden || name === 'config' || name === 'print-config') return false;
+    return isRunning || (isClient && SHARED.includes(name));
+  });
+}
+
+function nameOf({ long }: Option): string {
+  return (long ?? '').replace(/^--/, '');
+}
+
+/** Returns the environment variable of an option, such as `BARISTA_DATA_DIR`. */
+function variableOf(option: Option): string {
+  return `BARISTA_${nameOf(option).toUpperCase().replaceAll('-', '_')}`;
+}
+
+/**
+ * True for a variable that Kubernetes sets. It gives every container BARISTA_PORT=tcp://10.0.0.1:7070 if a service has
+ * the name barista.
+ */
+function isOfKubernetes(text: string): boolean {
+  return text.startsWith('tcp://');
+}
+
+type Parser = (text: string, before: unknown) => unknown;
+
+const asItIs: Parser = (text) => text;
+
+/**
+ * Makes the first of several values on the command line replace values from elsewhere. Returns the original parser,
+ * which adds values.
+ */
+function replacing(command: Command, option: Option): Parser {
+  const parse = option.parseArg;
+  if (parse === undefined) return asItIs;
+  const replace = (text: string, before: unknown): unknown => {
+    const isAdding = command.getOptionValueSource(option.attributeName()) === 'cli';
+    return parse(text, isAdding ? before : option.defaultValue);
+  };
+  // A parser may have `choices`, for completion.
+  option.parseArg = Object.assign(replace, parse) as typeof parse;
+  return parse;
+}
+
+function valueFrom(option: Option, parse: Parser, texts: readonly string[], where: string): unknown {
+  const [text = ''] = texts;
+  try {
+    if (option.isBoolean()) {
+      if (YES.includes(text.toLowerCase())) return true;
+      if (NO.includes(text.toLowerCase())) return undefined;
+      throw new InvalidArgumentError('It takes true or false.');
+    }
+    if (!(option instanceof RepeatedOption)) return parse(texts.join(','), option.defaultValue);
+    return texts.reduce((before: unknown, one) => parse(one, before), option.defaultValue);
+  } catch (thrown) {
+    if (!(thrown instanceof InvalidArgumentError)) throw thrown;
+    throw new BaristaError('ERR_OPTION', `${where} is ${quoted(texts.join(', '))}. ${thrown.message}`, {
+      cause: thrown,
+    });
+  }
+}
+
+/** Returns the setting as a line of a configuration file. */
+function describe(option: Option, origin: Origin | undefined): string {
+  const name = nameOf(option);
+  if (origin === undefined) {
+    const value = option.defaultValueDescription ?? option.defaultValue;
+    return value === undefined ? `# ${name}:` : `# ${name}: ${value}`;
+  }
+  const texts = origin.texts.map((text) => (/^[\w./][\w./:=@-]*$/.test(text) ? text : JSON.stringify(text)));
+  return `${name}: ${option instanceof RepeatedOption ? `[${texts.join(', ')}]` : texts.join(',')}  # ${origin.where}`;
+}

@@ -1,0 +1,215 @@
+import { BaristaError, toBaristaError } from '../../base/errors.js';
+import type { Origin } from '../../base/ids.js';
+import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
+import type {
+  BundlePart,
+  BundleSignature,
+  ExportReply,
+  ExportRequest,
+  SectionChunk,
+} from '../../kv/core/messages/bundle.js';
+import type { StoreCursor, StorePage } from '../../kv/core/messages/messages.js';
+import type { BundleService } from '../../kv/core/ports.js';
+import { VersionVector } from '../../kv/core/write.js';
+import type { KvOperation } from '../../kv/machine/kv.js';
+import { bundleEnd, bundleHead, bundlePart, encoded } from '../../rpc/kv/bundle-codec.js';
+import { type BlockKind, makeBlock, type Place, START } from './format.js';
+
+/** A part ends at the limit that is reached first. */
+const PART_WRITES_MAX = 4_096;
+const PART_BYTES_MAX = 1024 * 1024;
+
+/** Limits how often an export may restart because the replica folded writes meanwhile, or took another incarnation. */
+const BEGINNINGS_MAX = 8;
+
+/** Supplies the content of a bundle: a replica in this process, or one that is reached over a connection. */
+export interface BundleSource extends Pick<BundleService<KvOperation>, 'exportBatch'> {
+  /** Supplies the sections of a backup, which follow the writes. Absent: there are none. */
+  readonly sections?: AsyncIterator<SectionChunk, void> | undefined;
+}
+
+/** Receives the bytes of a bundle. */
+export interface BundleSink {
+  /** Discards everything that was appended. */
+  restart(done: Done<void>): void;
+  append(bytes: Uint8Array, done: Done<void>): void;
+}
+
+/** Signs a bundle. */
+export interface BundleSigner {
+  /** Notes that the bundle begins anew. */
+  restart(): void;
+  /** Takes bytes of the bundle that come before the signature. */
+  add(bytes: Uint8Array): void;
+  /** Signs those, and the content of the last block. */
+  sign(end: Uint8Array): BundleSignature;
+}
+
+/** Summarizes a finished bundle. */
+export interface Made {
+  readonly from: Origin;
+  readonly seen: VersionVector;
+  /** Counts writes and keys of the base store. */
+  readonly entries: number;
+  readonly bytes: number;
+}
+
+/**
+ * Makes a bundle of what a replica holds and `since` does not cover. Any replica that covers `since` can import it. If
+ * `since` is empty, or lacks a part of what the replica has folded, any replica of the cluster can. An export is a pull
+ * that is written down, so the replica goes on serving, and memory holds one part at a time.
+ */
+export function exportBundle(
+  source: BundleSource,
+  sink: BundleSink,
+  since: VersionVector,
+  done: Done<Made>,
+  signer: BundleSigner | null = null,
+): void {
+  new Export(source, sink, since, signer, done).ask();
+}
+
+class Export {
+  readonly #source: BundleSource;
+  readonly #sink: BundleSink;
+  #since: VersionVector;
+  readonly #signer: BundleSigner | null;
+  readonly #done: Done<Made>;
+  /** The reply that this attempt began with; null before the first. */
+  #first: ExportReply<KvOperation> | null = null;
+  #beginnings = 0;
+  #received: VersionVector;
+  #target: VersionVector | null = null;
+  #store: StoreCursor | null = null;
+  #entries = 0;
+  #place: Place = START.next;
+
+  constructor(
+    source: BundleSource,
+    sink: BundleSink,
+    since: VersionVector,
+    signer: BundleSigner | null,
+    done: Done<Made>,
+  ) {
+    this.#source = source;
+    this.#sink = sink;
+    this.#since = since;
+    this.#signer = signer;
+    this.#done = done;
+    this.#received = since.clone();
+  }
+
+  ask(): void {
+    const target = this.#target;
+    const request: ExportRequest = {
+      since: this.#since,
+      resume: target === null ? null : { received: this.#received.clone(), target },
+      store: this.#store,
+      writesMax: PART_WRITES_MAX,
+      bytesMax: PART_BYTES_MAX,
+    };
+    this.#source.exportBatch(request, (reply) => {
+      if (!reply.ok) return this.#done(reply);
+      if (this.#goesOn(reply.value)) return this.#take(reply.value);
+      this.#begin(reply.value);
+    });
+  }
+
+  /** False if the reply does not continue this bundle but begins another. */
+  #goesOn({ batch }: ExportReply<KvOperation>): boolean {
+    if (this.#first === null || batch.from !== this.#first.batch.from) return false;
+    if (batch.store !== null) {
+      const isSame = this.#first.batch.store?.vector.equals(batch.store.vector) === true;
+      return isSame && batch.store.after !== null && batch.store.after === this.#store?.after;
+    }
+    return this.#store === null && batch.resumed === (this.#target !== null);
+  }
+
+  #begin(reply: ExportReply<KvOperation>): void {
+    const { terms, batch } = reply;
+    // Any other reply continues the attempt that ended here, so the first part must be requested again.
+    const isFirst = batch.store === null ? !batch.resumed : batch.store.after === null;
+    this.#first = reply;
+    // A bundle with a base store serves every replica.
+    if (batch.store !== null) this.#since = new VersionVector();
+    this.#received = this.#since.clone();
+    this.#target = null;
+    this.#store = null;
+    this.#entries = 0;
+    this.#place = START.next;
+    if (++this.#beginnings > BEGINNINGS_MAX) {
+      const message = `${batch.from} changes more quickly than a bundle of it is made`;
+      return this.#done(fail(new BaristaError('ERR_OVERLOADED', message)));
+    }
+    const head = encoded(bundleHead, { terms, from: batch.from, since: this.#since });
+    const goOn = (): void => (isFirst ? this.#take(reply) : this.ask());
+    const start = this.#then(() => this.#append('head', head, goOn));
+    this.#signer?.restart();
+    this.#signer?.add(START.bytes);
+    this.#sink.restart(this.#then(() => this.#sink.append(START.bytes, start)));
+  }
+
+  #take({ batch }: ExportReply<KvOperation>): void {
+    const { writes, store, seen, standing, report, more, replaced, edition, horizon, corrections } = batch;
+    if (store === null) this.#takeWrites(writes, seen);
+    else this.#takePage(store, seen);
+    const goOn = (): void => {
+      if (more) return this.ask();
+      if (report === null) return this.#done(fail(new BaristaError('ERR_PROTOCOL', 'the last part lacks a report')));
+      const made = { seen, standing, report, entries: this.#entries, horizon, corrections };
+      const optional = {
+        ...(replaced === undefined ? {} : { replaced }),
+        ...(edition === undefined ? {} : { edition }),
+      };
+      const end = encoded(bundleEnd, { ...made, ...optional });
+      const finish = (): void =>
+        this.#done(succeed({ from: batch.from, seen, entries: this.#entries, bytes: this.#place.at }));
+      this.#appendSections(() => this.#sign(end, () => this.#append('end', end, finish)));
+    };
+    if (writes.length === 0 && store === null) return goOn();
+    this.#append('part', encoded(bundlePart, { writes, store }), goOn);
+  }
+
+  #appendSections(next: () => void): void {
+    const { sections } = this.#source;
+    if (sections === undefined) return next();
+    sections.next().then(
+      ({ done, value: chunk }) => {
+        if (done === true) return next();
+        this.#append('part', encoded(bundlePart, { writes: [], store: null, chunk }), () => this.#appendSections(next));
+      },
+      (thrown: unknown) => this.#done(fail(toBaristaError(thrown))),
+    );
+  }
+
+  #sign(end: Buffer, next: () => void): void {
+    if (this.#signer === null) return next();
+    const signature = this.#signer.sign(end);
+    this.#append('part', encoded(bundlePart, { writes: [], store: null, signature }), next);
+  }
+
+  #takeWrites(writes: BundlePart<KvOperation>['writes'], seen: VersionVector): void {
+    for (const { origin, acceptTime } of writes) this.#received.raise(origin, acceptTime);
+    this.#target = seen;
+    this.#entries += writes.length;
+  }
+
+  #takePage({ time, vector, entries, upTo }: StorePage<KvOperation>, seen: VersionVector): void {
+    this.#entries += entries.length;
+    this.#store = upTo === null ? null : { time, after: upTo };
+    if (upTo !== null) return;
+    this.#received.merge(vector);
+    this.#target = seen;
+  }
+
+  #append(kind: BlockKind, content: Buffer, next: () => void): void {
+    const block = makeBlock(kind, content, this.#place);
+    this.#place = block.next;
+    this.#signer?.add(block.bytes);
+    this.#sink.append(block.bytes, this.#then(next));
+  }
+
+  #then(next: () => void): Done<void> {
+    return (outcome: Outcome<void>) => (outcome.ok ? next() : this.#done(outcome));
+  }
+}

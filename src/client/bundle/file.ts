@@ -1,0 +1,246 @@
+import fs from 'node:fs';
+import { type BaristaError, toBaristaError } from '../../base/errors.js';
+import { fileError, newFileError } from '../../base/file-error.js';
+import { type Done, fail, type Outcome, promised, succeed } from '../../base/outcome.js';
+import type { VersionVector } from '../../kv/core/write.js';
+import type { Signer, SignerName } from '../../net/tls/signer.js';
+import { type Bundle, openBundle } from './bundle.js';
+import { type BundleSink, type BundleSource, exportBundle, type Made } from './export.js';
+import type { BundleBytes } from './format.js';
+import { type BundleTarget, importBundle } from './import.js';
+import { demandSealed, SealedSink, unsealed } from './sealed.js';
+import { CertificateSigner, checkSignature, type SignatureDemand, SteadyBytes } from './signature.js';
+
+/*
+ * Reads and writes bundles in files. No other module of bundles uses the file system.
+ */
+
+/** How a bundle is written. */
+export interface BundleWriting {
+  /** Encrypts the bundle; null: it is not encrypted. */
+  readonly passphrase?: string | null;
+  /** Signs it; null: it is not signed. */
+  readonly signer?: Signer | null;
+  /** Gets the bundle, read back from end to end, before the file gets its name. Absent: it is not read back. */
+  readonly check?: (bundle: CheckedBundle) => Promise<void>;
+}
+
+/** How a bundle is read. */
+export interface BundleReading {
+  /** The passphrase of an encrypted bundle; null: it is not encrypted. */
+  readonly passphrase?: string | null;
+  /** The signature that it must have; null: none. */
+  readonly signed?: SignatureDemand | null;
+}
+
+/** A bundle that was checked. */
+export interface CheckedBundle extends Bundle {
+  /** The holder of the certificate that signed it; null if no signature was demanded. */
+  readonly signer: SignerName | null;
+}
+
+/** The files of bundles that this process has yet to complete. They get the names of their bundles then. */
+const unfinishedFiles = new Set<string>();
+let begun = 0;
+
+/** Removes what this process wrote of bundles that it has yet to complete, since it is about to end. */
+export function removeUnfinished(): void {
+  for (const file of unfinishedFiles) fs.rmSync(file, { force: true });
+}
+
+/**
+ * Makes a bundle in the file at `path`, as `exportBundle` does. The file gets that name once it is complete and synced,
+ * and then replaces a file of that name. Fails with ERR_OUTPUT if it cannot be written.
+ */
+export function exportBundleTo(
+  path: string,
+  source: BundleSource,
+  since: VersionVector,
+  done: Done<Made>,
+  { passphrase = null, signer = null, check }: BundleWriting = {},
+): void {
+  const failed = (thrown: Error): BaristaError => newFileError('ERR_OUTPUT', thrown, path);
+  if (fs.statSync(path, { throwIfNoEntry: false })?.isDirectory() === true) {
+    return done(fail(fileError('ERR_OUTPUT', null, 'write', path, 'EISDIR')));
+  }
+  // Each export has a file of its own, since the program may begin another one of this name meanwhile.
+  const unfinished = `${path}.${process.pid}.${++begun}.unfinished`;
+  unfinishedFiles.add(unfinished);
+  const finish = (made: Outcome<Made>): void => {
+    unfinishedFiles.delete(unfinished);
+    done(made);
+  };
+  fs.open(unfinished, 'w', 0o600, (error, file) => {
+    if (error !== null) return finish(fail(failed(error)));
+    const end = (made: Outcome<Made>): void => {
+      fs.close(file, () => {
+        if (!made.ok) return fs.unlink(unfinished, () => finish(made));
+        fs.rename(unfinished, path, (error) => {
+          if (error === null) return finish(made);
+          fs.unlink(unfinished, () => finish(fail(failed(error))));
+        });
+      });
+    };
+    const sink = new FileSink(file, failed);
+    const sync = (made: Outcome<Made>): void => {
+      if (!made.ok) return end(made);
+      fs.fsync(file, (error) => {
+        if (error !== null) return end(fail(failed(error)));
+        if (check === undefined) return end(made);
+        readBundleIn(unfinished, { passphrase }, check).then(
+          () => end(made),
+          (thrown: unknown) => end(fail(toBaristaError(thrown))),
+        );
+      });
+    };
+    const signing = signer === null ? null : new CertificateSigner(signer);
+    if (passphrase === null) return exportBundle(source, sink, since, sync, signing);
+    const sealed = new SealedSink(sink, passphrase);
+    const seal = (made: Outcome<Made>): void => {
+      if (!made.ok) return end(made);
+      sealed.end((ended) => sync(ended.ok ? succeed({ ...made.value, bytes: sealed.bytes }) : ended));
+    };
+    exportBundle(source, sealed, since, seal, signing);
+  });
+}
+
+/** Checks the bundle in the file at `path`, then has the replica import it, as `importBundle` does. */
+export function importBundleFrom(
+  path: string,
+  target: BundleTarget,
+  done: Done<CheckedBundle>,
+  reading: BundleReading = {},
+): void {
+  withTrustedBundle(path, reading, done, (bundle, end) =>
+    importBundle(target, bundle, (outcome) => end(outcome.ok ? succeed(bundle) : outcome)),
+  );
+}
+
+/** Checks the bundle in the file at `path` as for an import, and keeps the file open while `read` runs. */
+export function readBundleIn<T>(
+  path: string,
+  reading: BundleReading,
+  read: (bundle: CheckedBundle) => Promise<T>,
+): Promise<T> {
+  return promised((done) =>
+    withTrustedBundle<T>(path, reading, done, (bundle, end) =>
+      read(bundle).then(
+        (value) => end(succeed(value)),
+        (thrown: unknown) => end(fail(toBaristaError(thrown))),
+      ),
+    ),
+  );
+}
+
+/** Refuses a bundle that is not encrypted if a passphrase was given. */
+function withTrustedBundle<T>(
+  path: string,
+  reading: BundleReading,
+  done: Done<T>,
+  work: (bundle: CheckedBundle, end: Done<T>) => void,
+): void {
+  withBundle(path, reading, done, (bundle, end, file) => {
+    if ((reading.passphrase ?? null) === null) return work(bundle, end);
+    demandSealed(file, (outcome) =>
+      outcome.ok ? work(bundle, end) : end(fail(outcome.error.told(`${path}: ${outcome.error.message}`))),
+    );
+  });
+}
+
+/**
+ * Checks the bundle in the file at `path` and answers with its head and end. The file is closed then, so the parts
+ * cannot be read. Fails with ERR_BUNDLE.
+ */
+export function inspectBundleIn(path: string, done: Done<CheckedBundle>, reading: BundleReading = {}): void {
+  withBundle(path, reading, done, (bundle, end) => end(succeed(bundle)));
+}
+
+function withBundle<T>(
+  path: string,
+  reading: BundleReading,
+  done: Done<T>,
+  work: (bundle: CheckedBundle, end: Done<T>, file: BundleBytes) => void,
+): void {
+  const failed = (thrown: Error): BaristaError => fileError('ERR_BUNDLE', thrown, 'read', path);
+  fs.open(path, 'r', (error, descriptor) => {
+    if (error !== null) return done(fail(failed(error)));
+    const end: Done<T> = (outcome) => fs.close(descriptor, () => done(outcome));
+    fs.fstat(descriptor, (error, stat) => {
+      if (error !== null) return end(fail(failed(error)));
+      if (stat.isDirectory()) return end(fail(fileError('ERR_BUNDLE', null, 'read', path, 'EISDIR')));
+      if (!stat.isFile()) return end(fail(failed(new Error('it is not a regular file'))));
+      const file = new FileBytes(descriptor, stat.size, failed);
+      openChecked(file, reading, (bundle) =>
+        bundle.ok ? work(bundle.value, end, file) : end(fail(bundle.error.told(`${path}: ${bundle.error.message}`))),
+      );
+    });
+  });
+}
+
+function openChecked(
+  file: BundleBytes,
+  { passphrase = null, signed = null }: BundleReading,
+  done: Done<CheckedBundle>,
+): void {
+  unsealed(file, passphrase, (bytes) => {
+    if (!bytes.ok) return done(bytes);
+    openBundle(signed === null ? bytes.value : new SteadyBytes(bytes.value), (opened) => {
+      if (!opened.ok) return done(opened);
+      const bundle = opened.value;
+      if (signed === null) return done(succeed({ ...bundle, signer: null }));
+      checkSignature(bundle, signed, Date.now(), (signer) =>
+        done(signer.ok ? succeed({ ...bundle, signer: signer.value }) : signer),
+      );
+    });
+  });
+}
+
+class FileBytes implements BundleBytes {
+  readonly #file: number;
+  readonly size: number;
+  readonly #failed: (thrown: Error) => BaristaError;
+
+  constructor(file: number, size: number, failed: (thrown: Error) => BaristaError) {
+    this.#file = file;
+    this.size = size;
+    this.#failed = failed;
+  }
+
+  read(at: number, length: number, done: Done<Buffer>): void {
+    const bytes = Buffer.allocUnsafe(length);
+    const readOn = (from: number): void => {
+      if (from === length) return done(succeed(bytes));
+      fs.read(this.#file, bytes, from, length - from, at + from, (error, count) => {
+        if (error !== null) return done(fail(this.#failed(error)));
+        if (count === 0) return done(fail(this.#failed(new Error('it became shorter while it was read'))));
+        readOn(from + count);
+      });
+    };
+    readOn(0);
+  }
+}
+
+class FileSink implements BundleSink {
+  readonly #file: number;
+  readonly #failed: (thrown: Error) => BaristaError;
+  #at = 0;
+
+  constructor(file: number, failed: (thrown: Error) => BaristaError) {
+    this.#file = file;
+    this.#failed = failed;
+  }
+
+  restart(done: Done<void>): void {
+    this.#at = 0;
+    fs.ftruncate(this.#file, 0, (error) => done(error === null ? succeed(undefined) : fail(this.#failed(error))));
+  }
+
+  append(bytes: Uint8Array, done: Done<void>): void {
+    if (bytes.length === 0) return done(succeed(undefined));
+    fs.write(this.#file, bytes, 0, bytes.length, this.#at, (error, count) => {
+      if (error !== null) return done(fail(this.#failed(error)));
+      this.#at += count;
+      this.append(bytes.subarray(count), done);
+    });
+  }
+}

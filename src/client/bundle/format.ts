@@ -1,0 +1,141 @@
+import { crc32, deflateRawSync } from 'node:zlib';
+import { BaristaError } from '../../base/errors.js';
+import { type Done, fail, succeed } from '../../base/outcome.js';
+import { inflated } from '../../net/compression.js';
+import { FRAME_BYTES_MAX } from '../../net/limits.js';
+import { FieldError } from '../../net/thrift.js';
+
+/*
+ * A bundle is the nine bytes of MAGIC, then blocks: a head, any number of parts, an end. A block has:
+ *
+ * - its kind, one byte
+ * - the length of its deflated content, four bytes
+ * - a checksum, four bytes
+ * - its content: a struct of barista.thrift in the binary protocol, as one raw deflate stream
+ *
+ * Numbers are big-endian, as in Thrift. The checksum is a CRC-32 of this block without the checksum, continued from
+ * that of the block before. So a block that is missing, repeated or from another bundle is found.
+ */
+
+/** Begins with a byte that no text has, and ends with the version of the format. */
+const MAGIC: Buffer = Buffer.from([0x89, ...Buffer.from('BARISTA'), 1]);
+const VERSION_AT = MAGIC.length - 1;
+
+const HEAD_BYTES = 9;
+const SUMMED_BYTES = 5;
+
+/** The deflate level, as on the wire. Higher levels take several times as long to save a few percent. */
+const LEVEL = 1;
+
+/** Allows for content that deflate makes a little longer. */
+const CONTENT_BYTES_MAX = FRAME_BYTES_MAX + 64 * 1024;
+
+const KINDS = ['head', 'part', 'end'] as const;
+
+export type BlockKind = (typeof KINDS)[number];
+
+/** A position between two blocks of a bundle. */
+export interface Place {
+  readonly at: number;
+  /** The checksum of everything before `at`. */
+  readonly checksum: number;
+}
+
+export interface Block {
+  readonly kind: BlockKind;
+  /** The content, inflated. */
+  readonly content: Buffer;
+  /** The position of the next block. */
+  readonly next: Place;
+}
+
+/** The bytes of a bundle, wherever they are. */
+export interface BundleBytes {
+  readonly size: number;
+  /** Answers with that many bytes from `at`, all of them before `size`. */
+  read(at: number, length: number, done: Done<Buffer>): void;
+}
+
+/** The first bytes of every bundle, and the position of its first block. */
+export const START: { readonly bytes: Buffer; readonly next: Place } = {
+  bytes: MAGIC,
+  next: { at: MAGIC.length, checksum: crc32(MAGIC) },
+};
+
+/** Encodes a block for a position, and answers with the position after it. */
+export function makeBlock(
+  kind: BlockKind,
+  content: Buffer,
+  place: Place,
+): { readonly bytes: Buffer; readonly next: Place } {
+  const deflated = deflateRawSync(content, { level: LEVEL });
+  const head = Buffer.alloc(HEAD_BYTES);
+  head.writeUInt8(KINDS.indexOf(kind) + 1, 0);
+  head.writeUInt32BE(deflated.length, 1);
+  const checksum = checksumOf(head, deflated, place);
+  head.writeUInt32BE(checksum, SUMMED_BYTES);
+  const bytes = Buffer.concat([head, deflated]);
+  return { bytes, next: { at: place.at + bytes.length, checksum } };
+}
+
+/** Checks that the bytes begin as a bundle does, and answers with the position of the first block. */
+export function readStart(bytes: BundleBytes, done: Done<Place>): void {
+  if (bytes.size < MAGIC.length)
+    return done(fail(noBundle(bytes.size === 0 ? 'the file is empty' : 'the file is no bundle, or cut off')));
+  bytes.read(0, MAGIC.length, (outcome) => {
+    if (!outcome.ok) return done(outcome);
+    if (outcome.value.equals(MAGIC)) return done(succeed(START.next));
+    const isKnown = outcome.value.subarray(0, VERSION_AT).equals(MAGIC.subarray(0, VERSION_AT));
+    if (isKnown) return done(fail(damaged(0, `its format is ${outcome.value[VERSION_AT]}, where 1 can be read`)));
+    done(fail(noBundle('the file is no bundle')));
+  });
+}
+
+/** Reads the block at a position and verifies its checksum. */
+export function readBlock(bytes: BundleBytes, place: Place, done: Done<Block>): void {
+  const { at } = place;
+  if (at + HEAD_BYTES > bytes.size) return done(fail(damaged(at, 'it is cut off')));
+  bytes.read(at, HEAD_BYTES, (head) => {
+    if (!head.ok) return done(head);
+    const kind = KINDS[head.value.readUInt8(0) - 1];
+    const length = head.value.readUInt32BE(1);
+    if (kind === undefined || length > CONTENT_BYTES_MAX) return done(fail(damaged(at, 'no block begins there')));
+    if (at + HEAD_BYTES + length > bytes.size) return done(fail(damaged(at, 'it is cut off')));
+    bytes.read(at + HEAD_BYTES, length, (deflated) => {
+      if (!deflated.ok) return done(deflated);
+      const checksum = checksumOf(head.value, deflated.value, place);
+      if (checksum !== head.value.readUInt32BE(SUMMED_BYTES)) {
+        return done(fail(damaged(at, 'a block is not what was written')));
+      }
+      const content = inflate(deflated.value);
+      if (typeof content === 'string') return done(fail(damaged(at, content)));
+      done(succeed({ kind, content, next: { at: at + HEAD_BYTES + length, checksum } }));
+    });
+  });
+}
+
+function noBundle(message: string): BaristaError {
+  return new BaristaError('ERR_BUNDLE', message, {
+    advice: 'Name a file that `barista backup` or `barista export` made.',
+  });
+}
+
+export function damaged(at: number, what: string): BaristaError {
+  const message = `the bundle cannot be used, from byte ${at} on: ${what}`;
+  return new BaristaError('ERR_BUNDLE', message, {
+    advice: 'Nothing was taken from it. Copy the file again, or export another.',
+  });
+}
+
+function checksumOf(head: Buffer, deflated: Buffer, { checksum }: Place): number {
+  return crc32(deflated, crc32(head.subarray(0, SUMMED_BYTES), checksum));
+}
+
+function inflate(deflated: Buffer): Buffer | string {
+  try {
+    return inflated(deflated);
+  } catch (thrown) {
+    if (thrown instanceof FieldError) return thrown.message;
+    throw thrown;
+  }
+}

@@ -1,0 +1,27 @@
+import type { Done } from '../../base/outcome.js';
+import { turnedPull } from '../../kv/core/anti-entropy/turned-pull.js';
+import type { BundleOffer, ExportReply, ExportRequest } from '../../kv/core/messages/bundle.js';
+import type { BundleConnection, PeerConnection } from '../../kv/core/ports.js';
+import type { KvOperation } from '../../kv/machine/kv.js';
+import type { BundleSource } from './export.js';
+import type { BundleTarget } from './import.js';
+
+/** Exports and imports bundles at a replica that is reached over a connection. */
+export class ReachedReplica implements BundleSource, BundleTarget {
+  readonly #connection: BundleConnection<KvOperation>;
+  readonly #timeoutMs: number;
+
+  /** `timeoutMs` limits each call. */
+  constructor(connection: BundleConnection<KvOperation>, timeoutMs: number) {
+    this.#connection = connection;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  exportBatch(request: ExportRequest, done: Done<ExportReply<KvOperation>>): void {
+    this.#connection.exportBatch(request, this.#timeoutMs, done);
+  }
+
+  pullThrough(offer: BundleOffer, way: PeerConnection<KvOperation>, done: Done<void>): void {
+    turnedPull(this.#connection, offer, way, this.#timeoutMs, done);
+  }
+}

@@ -1,0 +1,54 @@
+import type { Group } from '../group/group.js';
+import { openGroup } from '../group/group-session.js';
+import type { ValueCodec } from '../session/arguments.js';
+import { openConflicts, openSession, openWatch } from '../session/replica-session.js';
+import type { Route } from '../session/route.js';
+import type {
+  Conflicts,
+  ConflictsOptions,
+  Session,
+  SessionOptions,
+  Sessions,
+  Watch,
+  WatchOptions,
+} from '../session/session.js';
+import {
+  type BundleSummary,
+  type Bundles,
+  type ExportOptions,
+  exportThrough,
+  type ImportOptions,
+  importThrough,
+} from './library.js';
+
+/** The store as a program sees it, over the route to the replicas that it asks. */
+export abstract class RoutedStore<R extends Route> implements Sessions, Bundles {
+  protected readonly route: R;
+
+  readonly group: Group;
+
+  constructor(route: R) {
+    this.route = route;
+    this.group = openGroup(route);
+  }
+
+  session<V>(options: SessionOptions<V> = {}): Session<V> {
+    return openSession(this.route, options);
+  }
+
+  watch<V>(prefix: string, options: WatchOptions & { readonly codec?: ValueCodec<V> } = {}): Watch<V> {
+    return openWatch(this.route, prefix, options);
+  }
+
+  conflicts<V>(options: ConflictsOptions & { readonly codec?: ValueCodec<V> } = {}): Conflicts<V> {
+    return openConflicts(this.route, options);
+  }
+
+  exportBundle(path: string, options?: ExportOptions): Promise<BundleSummary> {
+    return exportThrough(this.route, path, options);
+  }
+
+  importBundle(path: string, options?: ImportOptions): Promise<BundleSummary> {
+    return importThrough(this.route, path, options);
+  }
+}

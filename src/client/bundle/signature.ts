@@ -1,0 +1,168 @@
+import { createHash, type Hash, X509Certificate } from 'node:crypto';
+import { BaristaError, messageOf } from '../../base/errors.js';
+import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
+import { printable } from '../../base/printable.js';
+import type { BundleSignature } from '../../kv/core/messages/bundle.js';
+import { type Credentials, loadCredentials } from '../../net/tls/credentials.js';
+import { CHAIN_MAX, type Signer, type SignerName, wrongSigner } from '../../net/tls/signer.js';
+import { isSignedWith, signWith } from '../../net/tls/signing.js';
+import { holderOf, subjectOf } from '../../net/tls/subject.js';
+import type { Bundle, Signed } from './bundle.js';
+import { ChunkedBytes } from './chunked.js';
+import type { BundleSigner } from './export.js';
+import { type BundleBytes, damaged } from './format.js';
+
+/*
+ * A signature of a bundle is about two hashes: that of the bytes before the part that has it, and that of the content of
+ * the last block. So the bundle stays one that is read without looking at the signature.
+ */
+
+const PURPOSE = 'barista bundle 1\n';
+const HASH = 'sha256';
+/** The bytes that are read at a time. */
+const CHUNK_BYTES = 1024 * 1024;
+
+/** The signature that a bundle must have. */
+export interface SignatureDemand extends Pick<Credentials, 'authorities' | 'authorityFile'> {
+  /** The holders whose signature is taken; null: any of the cluster. */
+  readonly by: readonly SignerName[] | null;
+}
+
+/** Reads what a program demands. Throws ERR_OPTION for certificates that cannot be used and for names of nobody. */
+export function demandOf({
+  ca,
+  by,
+}: {
+  readonly ca: string;
+  readonly by?: string | readonly string[];
+}): SignatureDemand {
+  const { authorities, authorityFile } = loadCredentials({ ca });
+  return { authorities, authorityFile, by: by === undefined ? null : [by].flat().map(signerIn) };
+}
+
+/** Reads the name of a signer, written as the files of `barista certs` are named: `replica-ID` or `user-NAME`. */
+function signerIn(word: string): SignerName {
+  const [, kind, name = ''] = /^(replica|user)-(.+)$/su.exec(word) ?? [];
+  if (kind === 'replica') return { kind, id: name };
+  if (kind === 'user') return { kind, name };
+  const advice = 'Name a replica or a user as the files of their certificates are named: replica-hub, user-ann.';
+  throw new BaristaError('ERR_OPTION', `${JSON.stringify(word)} names nobody who could sign`, { advice });
+}
+
+export function wordOfSigner(signer: SignerName): string {
+  return signer.kind === 'replica' ? `replica-${signer.id}` : `user-${signer.name}`;
+}
+
+/** Signs a bundle with the key of a certificate. */
+export class CertificateSigner implements BundleSigner {
+  readonly #signer: Signer;
+  #hash: Hash = createHash(HASH);
+
+  constructor(signer: Signer) {
+    this.#signer = signer;
+  }
+
+  restart(): void {
+    this.#hash = createHash(HASH);
+  }
+
+  add(bytes: Uint8Array): void {
+    this.#hash.update(bytes);
+  }
+
+  sign(end: Uint8Array): BundleSignature {
+    const { chain, key } = this.#signer;
+    return {
+      certificates: chain.map(({ raw }) => raw),
+      signature: signWith(key, PURPOSE, hashesOf(this.#hash.copy(), end)),
+    };
+  }
+}
+
+/** Answers with the signer of a bundle. Fails with ERR_BUNDLE unless it is signed as demanded. */
+export function checkSignature(
+  { head, signed, bytes }: Bundle,
+  demand: SignatureDemand,
+  now: number,
+  done: Done<SignerName>,
+): void {
+  if (signed === null) {
+    return done(refusal('the bundle is not signed', 'Export it with --sign (the option sign).'));
+  }
+  const chain = certificatesOf(signed);
+  if (typeof chain === 'string') return done(refusal(chain, 'Copy the file again, or export another.'));
+  const wrong = wrongSigner(chain, head.terms.cluster, demand, now);
+  const [own] = chain;
+  const signer = own === undefined ? null : subjectOf(own).principal;
+  if (wrong !== null || own === undefined || signer === null) {
+    return done(refusal(`${wrong}`, 'Have it signed with a valid certificate of the authority.'));
+  }
+  const { by } = demand;
+  if (by !== null && !by.some((one) => wordOfSigner(one) === wordOfSigner(signer))) {
+    const message = printable(
+      `${wordOfSigner(signer)} signed the bundle, and not ${by.map(wordOfSigner).join(' or ')}`,
+    );
+    return done(refusal(message, `If you trust ${printable(wordOfSigner(signer))}, name it too.`));
+  }
+  hashUpTo(bytes, signed.at, (hash) => {
+    if (!hash.ok) return done(hash);
+    const content = hashesOf(hash.value, signed.end);
+    if (isSignedWith(own.publicKey, PURPOSE, content, signed.signature.signature)) return done(succeed(signer));
+    done(refusal(`the bundle is not what ${holderOf(own)} signed`, 'Somebody has changed it: export another.'));
+  });
+}
+
+function refusal(message: string, advice: string): Outcome<never> {
+  return fail(new BaristaError('ERR_BUNDLE', message, { advice: `Nothing was taken from it. ${advice}` }));
+}
+
+function certificatesOf({ signature }: Signed): readonly X509Certificate[] | string {
+  if (signature.certificates.length > CHAIN_MAX) return `its signature has more than ${CHAIN_MAX} certificates`;
+  try {
+    return signature.certificates.map((one) => new X509Certificate(one));
+  } catch (thrown) {
+    return `its signature has a certificate that cannot be read: ${messageOf(thrown)}`;
+  }
+}
+
+function hashUpTo(bytes: BundleBytes, end: number, done: Done<Hash>): void {
+  const hash = createHash(HASH);
+  const readOn = (at: number): void => {
+    if (at === end) return done(succeed(hash));
+    const length = Math.min(CHUNK_BYTES, end - at);
+    bytes.read(at, length, (outcome) => {
+      if (!outcome.ok) return done(outcome);
+      hash.update(outcome.value);
+      readOn(at + length);
+    });
+  };
+  readOn(0);
+}
+
+function hashesOf(before: Hash, end: Uint8Array): Buffer {
+  return Buffer.concat([before.digest(), createHash(HASH).update(end).digest()]);
+}
+
+/** Bytes that are the same each time they are read: after the check of a signature nobody can exchange them. */
+export class SteadyBytes extends ChunkedBytes {
+  readonly size: number;
+  readonly #bytes: BundleBytes;
+  readonly #hashes = new Map<number, Buffer>();
+
+  constructor(bytes: BundleBytes) {
+    super(CHUNK_BYTES);
+    this.#bytes = bytes;
+    this.size = bytes.size;
+  }
+
+  protected readChunk(number: number, done: Done<Buffer>): void {
+    const at = number * CHUNK_BYTES;
+    this.#bytes.read(at, Math.min(CHUNK_BYTES, this.size - at), (outcome) => {
+      if (!outcome.ok) return done(outcome);
+      const hash = createHash(HASH).update(outcome.value).digest();
+      const before = this.#hashes.get(number) ?? hash;
+      this.#hashes.set(number, before);
+      done(before.equals(hash) ? outcome : fail(damaged(at, 'it was changed while it was read')));
+    });
+  }
+}

@@ -1,0 +1,75 @@
+import { randomUUID } from 'node:crypto';
+import type { Address } from '../../base/address.js';
+import { BaristaError } from '../../base/errors.js';
+import { givenNameOf, replicaIdOf } from '../../base/ids.js';
+import type { Done } from '../../base/outcome.js';
+import type { GroupCallName, GroupCalls, GroupMember, GroupStatus } from '../../group/host/calls.js';
+import { joinError } from '../../group/host/joining.js';
+import type { Status } from '../../kv/core/messages/admin.js';
+import type { ReplicaConnection } from '../../rpc/client.js';
+import type { Deadline } from '../session/arguments.js';
+import { resumeGroup } from './resume-group.js';
+
+export interface ReachedReplica {
+  readonly address: Address;
+  readonly connection: ReplicaConnection;
+}
+
+/**
+ * Founds a group of replicas that were started for it. Returns its name. If an earlier attempt ended half-way, this one
+ * completes it. If replicas have dormant data, the group resumes from that.
+ * The group gets the order that a replica was started with, or else `orderDefault`.
+ */
+export async function foundGroup(
+  replicas: readonly ReachedReplica[],
+  deadline: Deadline,
+  orderDefault: GroupStatus['order'] = 'raft',
+): Promise<string> {
+  const ask = <Name extends GroupCallName>(
+    { connection }: ReachedReplica,
+    name: Name,
+    request: GroupCalls[Name][0],
+  ): Promise<GroupCalls[Name][1]> =>
+    deadline.run('found', (done) => connection.call(name, request, deadline.leftMs, done as Done<never>));
+  const states = await Promise.all(replicas.map((replica) => ask(replica, 'groupState', undefined)));
+  const members = await Promise.all(
+    replicas.map(async ({ address, connection }, i): Promise<GroupMember> => {
+      const { origin } = await deadline.run<Status>('found', (done) => connection.status(deadline.leftMs, done));
+      return { number: i + 1, part: 'voter', replica: givenNameOf(replicaIdOf(origin)), address };
+    }),
+  );
+  const names = [...new Set(states.map(({ group }) => group))];
+  const [group = ''] = names;
+  if (names.length > 1) {
+    const message = `the replicas were started for several groups: ${names.join(', ')}`;
+    throw new BaristaError('ERR_GROUP', message, { advice: 'Start each with the same --group.' });
+  }
+  const ids = [...new Set(states.map(({ id }) => id).filter((id) => id !== null))];
+  const begun = states.filter(({ id }) => id !== null).length;
+  const hasDormant = states.some(({ dormant }) => dormant !== undefined);
+  // Empty members would outvote a group that may have committed something: one with a majority, or with other members.
+  const isOther = ({ id, members: known, last = 0 }: GroupStatus): boolean =>
+    id !== null && (hasDormant || last > 0 || known.length !== replicas.length);
+  if (ids.length > 1 || begun > replicas.length / 2 || states.some(isOther)) {
+    const message = `group ${group} is founded already`;
+    throw new BaristaError('ERR_GROUP', message, { advice: 'Add a replica with barista group add, or replace one.' });
+  }
+  if (hasDormant) {
+    const founders = replicas.map((replica, i) => ({
+      ...replica,
+      replica: members[i]?.replica ?? '',
+      status: states[i] as GroupStatus,
+    }));
+    await resumeGroup(founders, deadline);
+    return group;
+  }
+  const order = states.find((state) => state.order !== undefined)?.order ?? orderDefault;
+  for (const [i, state] of states.entries()) {
+    const error = joinError({ group, order }, state, `replica ${members[i]?.replica}`);
+    if (error !== null) throw error;
+  }
+  const id = ids[0] ?? randomUUID();
+  for (const [i, replica] of replicas.entries())
+    await ask(replica, 'found', { group, id, number: i + 1, members, order });
+  return group;
+}

@@ -1,0 +1,71 @@
+import { toBaristaError } from '../../base/errors.js';
+import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
+import { GroupRetry, type GroupRules, type MemberResponse } from '../../base/retry/group-retry.js';
+import type { GroupCalls } from '../../group/host/calls.js';
+import type { Deadline } from '../session/arguments.js';
+import type { Ask, Route } from '../session/route.js';
+
+type BudgetedName = 'agree' | 'readNode' | 'watchNodes' | 'keepSession' | 'sql' | 'sqlDatabases';
+
+export interface GroupAskOptions<Reply> extends GroupRules<Reply> {
+  readonly deadline: Deadline;
+  /** The id of the replica to ask first; null or absent: the nearest one. */
+  readonly first?: string | null;
+  /** Records, when the call fails, whether the request may have taken effect or may yet. */
+  readonly trace?: { isUnknown: boolean };
+}
+
+/** Sends a request to the members until one replies, as `GroupRetry` directs. The group applies it at most once. */
+export async function askMembers<Name extends BudgetedName>(
+  route: Route,
+  name: Name,
+  request: Omit<GroupCalls[Name][0], 'budgetMs'>,
+  options: GroupAskOptions<GroupCalls[Name][1]>,
+): Promise<GroupCalls[Name][1]> {
+  type Reply = GroupCalls[Name][1];
+  const { what, deadline, waitMs, pin, first = null, trace } = options;
+  const begun = performance.now();
+  const retry = new GroupRetry(name, request, options);
+  const send: Ask<MemberResponse<Reply>> = (connection, timeoutMs, done) => {
+    const received: Done<Reply> = (outcome) => done(retry.received(outcome));
+    connection.call(name, retry.attempt(deadline.leftMs), timeoutMs, received as Done<never>);
+  };
+  const isEnough = (response: MemberResponse<Reply>): boolean => retry.isEnough(response);
+  try {
+    for (;;) {
+      const waitsMs = retry.round(deadline.leftMs);
+      let outcome: Outcome<MemberResponse<Reply>>;
+      try {
+        const isWatch = waitMs !== undefined;
+        outcome = succeed(await route.ask(send, { what, deadline, first, waitsMs, isWatch, pin, isEnough }));
+      } catch (thrown) {
+        outcome = fail(toBaristaError(thrown));
+      }
+      const step = retry.afterRound(outcome, { leftMs: deadline.leftMs, elapsedMs: performance.now() - begun });
+      if (step.kind === 'reply') return step.reply;
+      if (step.kind === 'wait') await pause(what, deadline, step.ms);
+      else {
+        if (step.afterMs > 0) await pause(what, deadline, step.afterMs).catch(rethrowAbort);
+        throw step.error;
+      }
+    }
+  } catch (thrown) {
+    if (trace !== undefined) trace.isUnknown = retry.isOutcomeUnknown(toBaristaError(thrown));
+    throw thrown;
+  }
+}
+
+async function pause(what: string, deadline: Deadline, ms: number): Promise<void> {
+  let timer: NodeJS.Timeout | undefined;
+  try {
+    await deadline.run<void>(what, (done) => {
+      timer = setTimeout(done, ms, succeed(undefined));
+    });
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+function rethrowAbort(thrown: unknown): void {
+  if (toBaristaError(thrown).code === 'ERR_ABORTED') throw thrown;
+}

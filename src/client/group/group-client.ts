@@ -1,0 +1,374 @@
+import { randomUUID } from 'node:crypto';
+import { checkValue } from '../../base/checks.js';
+import { BaristaError } from '../../base/errors.js';
+import {
+  type AgreeRequest,
+  NAMES_MAX,
+  type NodeReply,
+  type NodeRequest,
+  type ReadNode,
+} from '../../group/host/calls.js';
+import type { Space } from '../../group/machine/group-codec.js';
+import type { Answer } from '../../group/machine/group-state.js';
+import { type NodeChange, pathError } from '../../group/machine/nodes.js';
+import {
+  checkedCodec,
+  checkOptions,
+  checkPrefix,
+  checkText,
+  Deadline,
+  decodeValue,
+  encodeValue,
+  kindName,
+  type OptionNames,
+  utf8,
+  type ValueCodec,
+} from '../session/arguments.js';
+import { TIMEOUT_MS } from '../session/limits.js';
+import type { Route } from '../session/route.js';
+import { checkNewness } from './check-newness.js';
+import { ClientTimes } from './client-times.js';
+import type {
+  CreateOptions,
+  GroupCallOptions,
+  GroupChange,
+  GroupChangeOptions,
+  GroupListOptions,
+  GroupNode,
+  GroupPage,
+  GroupReadOptions,
+  GroupWatch,
+  GroupWatchOptions,
+  Keys,
+  KeysPart,
+  KeysPutOptions,
+  Tree,
+  TreePart,
+} from './group.js';
+import { askMembers } from './group-caller.js';
+import { openGroupWatch } from './group-watch.js';
+import { listNames, pageOf } from './list-pages.js';
+import { NodeError } from './node-error.js';
+
+/** The most changes in one batch. */
+const PARTS_MAX = 128;
+/** The default number of entries in a page with values. */
+const PAGE_ENTRIES = 1_000;
+/** The number of values that are read concurrently from a member that cannot list them. */
+const GETS_MAX = 32;
+
+const CALL: OptionNames<GroupCallOptions> = { timeoutMs: true, signal: true };
+const READ: OptionNames<GroupReadOptions> = { at: true, ...CALL };
+const CHANGE: OptionNames<GroupChangeOptions> = { version: true, ...CALL };
+const LIST: OptionNames<GroupListOptions> = { after: true, limit: true, values: true, ...READ };
+const PUT: OptionNames<KeysPutOptions> = { ttlMs: true, ...CHANGE };
+const SWAP: OptionNames<Omit<KeysPutOptions, 'version'>> = { ttlMs: true, ...CALL };
+const CREATE: OptionNames<CreateOptions> = { ephemeral: true, numbered: true, ...CALL };
+const PART: OptionNames<Record<string, unknown>> = {
+  kind: true,
+  path: true,
+  key: true,
+  value: true,
+  version: true,
+  ephemeral: true,
+  numbered: true,
+  ttlMs: true,
+};
+
+/** One client of a group, as the group knows it: its id, and the client times of its commands. */
+export class GroupClient {
+  #id: string;
+  readonly route: Route;
+  /** Throws if the client has a session that is over. */
+  readonly check: () => void;
+  readonly hasSession: boolean;
+  #times = new ClientTimes();
+
+  constructor(id: string, route: Route, session: { readonly check: () => void } | null = null) {
+    this.#id = id;
+    this.route = route;
+    this.hasSession = session !== null;
+    this.check = session?.check ?? (() => undefined);
+  }
+
+  async agree(what: string, action: AgreeRequest['action'], deadline: Deadline): Promise<Answer> {
+    this.check();
+    // One change may wait while thousands of others are made, which then go on under another id. A session has but one.
+    if (this.#times.isFull && !this.hasSession) {
+      this.#id = randomUUID();
+      this.#times = new ClientTimes();
+    }
+    const times = this.#times;
+    const clientTime = times.begin();
+    try {
+      const command = { client: this.#id, clientTime, answered: times.answered, action };
+      return await askMembers(this.route, 'agree', command, { what, deadline });
+    } finally {
+      times.end(clientTime);
+    }
+  }
+}
+
+type Reader = (
+  path: string,
+  part: Pick<NodeRequest, 'isAlone' | 'after' | 'limit' | 'hasValues'>,
+) => Promise<NodeReply>;
+
+/** A space of a group as a program sees it: the calls that the tree and the keys have in common. */
+class GroupSpace<V> {
+  protected readonly client: GroupClient;
+  protected readonly codec: ValueCodec<V>;
+  readonly #space: Space;
+
+  constructor(client: GroupClient, codec: ValueCodec<V>, space: Space) {
+    this.client = client;
+    this.codec = codec;
+    this.#space = space;
+  }
+
+  async get(path: string, options: GroupReadOptions = {}): Promise<GroupNode<V> | undefined> {
+    checkOptions(options, READ, 'get');
+    this.#checkPath(path, 'read');
+    const { node } = await this.#reader('get', options)(path, { isAlone: true });
+    return node === null ? undefined : this.#nodeOf(path, node);
+  }
+
+  list(path: string, options?: GroupListOptions & { readonly values?: false }): Promise<readonly string[]>;
+  list(path: string, options: GroupListOptions & { readonly values: true }): Promise<GroupPage<V>>;
+  async list(path: string, options: GroupListOptions = {}): Promise<readonly string[] | GroupPage<V>> {
+    checkOptions(options, LIST, 'list');
+    this.#checkPath(path, 'below');
+    const { after = '', limit, values = false } = options;
+    checkPrefix(after);
+    if (limit !== undefined) checkPositive('limit', limit);
+    const read = this.#reader('list', options);
+    if (values) return this.#page(read, path, after, limit ?? PAGE_ENTRIES);
+    return listNames((page) => read(path, page), after, limit);
+  }
+
+  async #page(read: Reader, path: string, after: string, limit: number): Promise<GroupPage<V>> {
+    const reply = await read(path, { after, limit: Math.min(limit, NAMES_MAX), hasValues: true });
+    const { names, hasMore } = pageOf(reply, after, limit);
+    const parent = this.#space === 'keys' ? '' : path === '/' ? path : `${path}/`;
+    const nodes: (ReadNode | null)[] = [...(reply.nodes ?? [])];
+    // A member of version 1 lists only names.
+    while (nodes.length < names.length) {
+      const gets = names
+        .slice(nodes.length, nodes.length + GETS_MAX)
+        .map((name) => read(parent + name, { isAlone: true }));
+      for (const { node } of await Promise.all(gets)) nodes.push(node);
+    }
+    const entries = nodes.flatMap((node, i) => (node === null ? [] : [this.#nodeOf(parent + names[i], node)]));
+    return { entries, next: hasMore ? names.at(-1) : undefined, index: reply.index };
+  }
+
+  watch(path: string, options: GroupWatchOptions = {}): GroupWatch<V> {
+    this.#checkPath(path, options.deep === true ? 'below' : 'read');
+    const { route, check } = this.client;
+    return openGroupWatch({ route, check, space: this.#space, path, codec: this.codec }, options);
+  }
+
+  protected async change(
+    what: string,
+    changes: readonly NodeChange[],
+    { timeoutMs = TIMEOUT_MS, signal }: GroupCallOptions,
+  ): Promise<readonly GroupChange[]> {
+    for (const change of changes) {
+      this.#checkPath(change.path, 'change');
+      if (change.kind === 'create' && change.isEphemeral && !this.client.hasSession) {
+        const message = `${change.path} is to end with a session, and this tree has none`;
+        throw new BaristaError('ERR_OPTION', message, { advice: 'Create it with the tree of group.session().' });
+      }
+    }
+    const action = { kind: 'change', space: this.#space, changes } as const;
+    const { index, result } = await this.client.agree(what, action, new Deadline(timeoutMs, signal));
+    if (result.kind === 'changed') return result.nodes.map((node) => ({ ...node, index }));
+    throw new NodeError(changes[result.at]?.path ?? '', result.fault, result.version, index);
+  }
+
+  protected async changeOne(what: string, change: NodeChange, options: GroupCallOptions): Promise<GroupChange> {
+    const [changed] = await this.change(what, [change], options);
+    return changed as GroupChange;
+  }
+
+  protected write(kind: 'set' | 'put', path: string, value: V, version?: number, ttlMs?: number): NodeChange {
+    const change = { kind, path, value: this.encode(value), version: checkedVersion(version) };
+    if (ttlMs === undefined) return change;
+    checkPositive('ttlMs', ttlMs);
+    return { ...change, kind: 'put', ttlMs };
+  }
+
+  protected encode(value: V): Uint8Array {
+    const bytes = encodeValue(this.codec, value);
+    const wrong = checkValue(bytes);
+    if (wrong !== null) throw wrong;
+    return bytes;
+  }
+
+  /** Returns a function for reads that share one deadline. */
+  #reader(what: string, options: GroupReadOptions): Reader {
+    const { timeoutMs = TIMEOUT_MS, signal, at = 'current' } = options;
+    checkNewness('at', at);
+    const deadline = new Deadline(timeoutMs, signal);
+    this.client.check();
+    return (path, part) =>
+      askMembers(this.client.route, 'readNode', { space: this.#space, path, at, ...part }, { what, deadline });
+  }
+
+  /** `below`: the names that begin with the path are meant, so it may be empty for keys. */
+  #checkPath(path: string, use: 'change' | 'read' | 'below'): void {
+    if (this.#space === 'keys' && use === 'below') return checkPrefix(path);
+    checkText(path, this.#space === 'tree' ? 'the path' : 'the key');
+    if (this.#space === 'keys' || (use !== 'change' && path === '/')) return;
+    const wrong = pathError(path);
+    if (wrong !== null) throw wrong;
+  }
+
+  #nodeOf(path: string, { value, version, created, changed, session, ttlMs }: ReadNode): GroupNode<V> {
+    const node = { path, value: decodeValue(this.codec, path, value), version, created, changed, session };
+    return ttlMs === undefined ? node : { ttlMs, ...node };
+  }
+}
+
+export class GroupTree<V> extends GroupSpace<V> implements Tree<V> {
+  constructor(client: GroupClient, codec: ValueCodec<V>) {
+    super(client, codec, 'tree');
+  }
+
+  async create(path: string, value?: V, options: CreateOptions = {}): Promise<GroupChange> {
+    checkOptions(options, CREATE, 'create');
+    return this.changeOne('create', this.#creation(path, value, options), options);
+  }
+
+  async set(path: string, value: V, options: GroupChangeOptions = {}): Promise<GroupChange> {
+    checkOptions(options, CHANGE, 'set');
+    return this.changeOne('set', this.write('set', path, value, options.version), options);
+  }
+
+  async put(path: string, value: V, options: GroupChangeOptions = {}): Promise<GroupChange> {
+    checkOptions(options, CHANGE, 'put');
+    return this.changeOne('put', this.write('put', path, value, options.version), options);
+  }
+
+  async remove(path: string, options: GroupChangeOptions = {}): Promise<GroupChange> {
+    checkOptions(options, CHANGE, 'remove');
+    return this.changeOne('remove', { kind: 'remove', path, version: checkedVersion(options.version) }, options);
+  }
+
+  async batch(parts: readonly TreePart<V>[], options: GroupCallOptions = {}): Promise<readonly GroupChange[]> {
+    checkOptions(options, CALL, 'batch');
+    checkParts(parts, ['create', 'set', 'put', 'remove', 'check']);
+    const changes = parts.map((part): NodeChange => {
+      if (part.kind === 'create') return this.#creation(part.path, part.value, part);
+      if (part.kind === 'remove') return { kind: 'remove', path: part.path, version: checkedVersion(part.version) };
+      if (part.kind === 'check') return checkOf(part.path, part.version);
+      return this.write(part.kind, part.path, part.value, part.version);
+    });
+    return this.change('batch', changes, options);
+  }
+
+  withCodec<W>(codec: ValueCodec<W>): Tree<W> {
+    return new GroupTree(this.client, checkedCodec(codec));
+  }
+
+  #creation(
+    path: string,
+    value: V | undefined,
+    { ephemeral, numbered }: Pick<CreateOptions, 'ephemeral' | 'numbered'>,
+  ): NodeChange {
+    const bytes = value === undefined ? new Uint8Array() : this.encode(value);
+    return { kind: 'create', path, value: bytes, isEphemeral: ephemeral === true, isNumbered: numbered === true };
+  }
+}
+
+export class GroupKeys<V> extends GroupSpace<V> implements Keys<V> {
+  constructor(client: GroupClient, codec: ValueCodec<V>) {
+    super(client, codec, 'keys');
+  }
+
+  async put(key: string, value: V, options: KeysPutOptions = {}): Promise<GroupChange> {
+    checkOptions(options, PUT, 'put');
+    return this.changeOne('put', this.write('put', key, value, options.version, options.ttlMs), options);
+  }
+
+  async delete(key: string, options: GroupChangeOptions = {}): Promise<GroupChange> {
+    checkOptions(options, CHANGE, 'delete');
+    const version = checkedVersion(options.version);
+    try {
+      return await this.changeOne('delete', { kind: 'remove', path: key, version }, options);
+    } catch (thrown) {
+      if (!(thrown instanceof NodeError) || thrown.fault !== 'absent' || version !== null) throw thrown;
+      return { path: key, version: 0, index: thrown.index };
+    }
+  }
+
+  async compareAndSet(
+    key: string,
+    version: number,
+    value: V,
+    options: Omit<KeysPutOptions, 'version'> = {},
+  ): Promise<GroupChange | undefined> {
+    checkOptions(options, SWAP, 'compareAndSet');
+    const expected = checkOf(key, version).version;
+    try {
+      return await this.changeOne('compareAndSet', this.write('put', key, value, expected, options.ttlMs), options);
+    } catch (thrown) {
+      if (thrown instanceof NodeError && thrown.fault === 'version') return undefined;
+      throw thrown;
+    }
+  }
+
+  async batch(parts: readonly KeysPart<V>[], options: GroupCallOptions = {}): Promise<readonly GroupChange[]> {
+    checkOptions(options, CALL, 'batch');
+    checkParts(parts, ['put', 'delete', 'check']);
+    const changes = parts.map((part): NodeChange => {
+      if (part.kind === 'put') return this.write('put', part.key, part.value, part.version, part.ttlMs);
+      if (part.kind === 'check') return checkOf(part.key, part.version);
+      return { kind: 'remove', path: part.key, version: checkedVersion(part.version) };
+    });
+    return this.change('batch', changes, options);
+  }
+
+  withCodec<W>(codec: ValueCodec<W>): Keys<W> {
+    return new GroupKeys(this.client, checkedCodec(codec));
+  }
+}
+
+/** The tree and the keys for a client, with text as values. */
+export function spacesFor(client: GroupClient): { readonly tree: Tree; readonly keys: Keys } {
+  return { tree: new GroupTree(client, utf8), keys: new GroupKeys(client, utf8) };
+}
+
+function checkParts(parts: readonly { readonly kind: string }[], kinds: readonly string[]): void {
+  if (!Array.isArray(parts)) throw new BaristaError('ERR_OPTION', `batch takes an array, not ${kindName(parts)}`);
+  if (parts.length < 1 || parts.length > PARTS_MAX) {
+    const advice = `A batch of a group makes 1 to ${PARTS_MAX} changes.`;
+    throw new BaristaError('ERR_BATCH', `the batch has ${parts.length} parts`, { advice });
+  }
+  for (const part of parts) {
+    checkOptions(part, PART as OptionNames<typeof part>, 'a part of a batch');
+    if ('ttlMs' in part && part.ttlMs !== undefined && !(part.kind === 'put' && 'key' in part)) {
+      throw new BaristaError('ERR_OPTION', 'only the put of a key takes ttlMs');
+    }
+    if (kinds.includes(part.kind)) continue;
+    throw new BaristaError('ERR_OPTION', `a part has the kind ${JSON.stringify(part.kind)}, not ${kinds.join(', ')}`);
+  }
+}
+
+function checkPositive(name: string, value: number): void {
+  if (Number.isSafeInteger(value) && value >= 1) return;
+  throw new BaristaError('ERR_OPTION', `${name} is ${value}, not a whole number from 1`);
+}
+
+function checkOf(path: string, version: number): Extract<NodeChange, { kind: 'check' }> {
+  const checked = checkedVersion(version);
+  if (checked !== null) return { kind: 'check', path, version: checked };
+  throw new BaristaError('ERR_OPTION', `${path} has no version to compare with: give a number, 0 if it must be absent`);
+}
+
+/** Returns the version as a change has it: null if any will do. */
+function checkedVersion(version: number | undefined): number | null {
+  if (version === undefined) return null;
+  if (Number.isSafeInteger(version) && version >= 0) return version;
+  throw new BaristaError('ERR_OPTION', `version is ${version}, not a whole number from 0`);
+}

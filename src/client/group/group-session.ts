@@ -1,0 +1,155 @@
+import { randomUUID } from 'node:crypto';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
+import { checkOptions, Deadline, type OptionNames, startStopwatch } from '../session/arguments.js';
+import { TIMEOUT_MS, TIMEOUT_MS_MAX } from '../session/limits.js';
+import { retrying } from '../session/retrying.js';
+import type { Route } from '../session/route.js';
+import type { SqlDatabase } from '../sql/sql.js';
+import { SqlClient } from '../sql/sql-client.js';
+import type { Group, GroupCallOptions, GroupSession, GroupSessionOptions, Keys, Tree } from './group.js';
+import { askMembers } from './group-caller.js';
+import { GroupClient, spacesFor } from './group-client.js';
+
+/** The default silence, and the shortest, after which a session ends, in milliseconds. */
+const SILENCE_MS = 10_000;
+const SILENCE_MS_MIN = 1_000;
+/** A session says this many times in its silence that it lives. */
+const SIGNS = 4;
+/** Milliseconds before a heartbeat or a close is repeated, after the client's own call limit has rejected it. */
+const RETRY_MS = 50;
+
+const CALL: OptionNames<GroupCallOptions> = { timeoutMs: true, signal: true };
+const OPTIONS: OptionNames<GroupSessionOptions> = { silenceMs: true, timeoutMs: true, signal: true };
+
+/** Returns the group whose members the route reaches. */
+export function openGroup(route: Route): Group {
+  // Programs ask for a database wherever they need it, and read there what they have written elsewhere.
+  const databases = new Map<string, SqlDatabase>();
+  return {
+    ...spacesFor(new GroupClient(randomUUID(), route)),
+    sql: (name) => {
+      const database = databases.get(name) ?? new SqlClient(route, name);
+      databases.set(name, database);
+      return database;
+    },
+    databases: async (options = {}) => {
+      checkOptions(options, CALL, 'databases');
+      const deadline = new Deadline(options.timeoutMs ?? TIMEOUT_MS, options.signal);
+      return askMembers(route, 'sqlDatabases', { prefix: '' }, { what: 'databases', deadline });
+    },
+    session: (options) => LiveSession.open(route, options),
+  };
+}
+
+/** A session that says from time to time that its program lives. */
+class LiveSession implements GroupSession {
+  readonly id = randomUUID();
+  readonly tree: Tree;
+  readonly keys: Keys;
+  readonly #client: GroupClient;
+  readonly #silenceMs: number;
+  readonly #lost = new AbortController();
+  /** The milliseconds since the last sign of life that the group has heard was sent. */
+  #silentMs = startStopwatch();
+  #timer: NodeJS.Timeout | null = null;
+  #closed: Promise<void> | null = null;
+
+  static async open(route: Route, options: GroupSessionOptions = {}): Promise<GroupSession> {
+    checkOptions(options, OPTIONS, 'session');
+    const { silenceMs = SILENCE_MS, timeoutMs = TIMEOUT_MS, signal } = options;
+    if (!Number.isInteger(silenceMs) || silenceMs < SILENCE_MS_MIN || silenceMs > TIMEOUT_MS_MAX) {
+      const allowed = `${SILENCE_MS_MIN} to ${TIMEOUT_MS_MAX} milliseconds are allowed`;
+      throw new BaristaError('ERR_OPTION', `silenceMs is ${silenceMs}, where ${allowed}`);
+    }
+    const session = new LiveSession(route, silenceMs);
+    const action = { kind: 'open', timeoutMs: silenceMs } as const;
+    const deadline = new Deadline(timeoutMs, signal);
+    const { result } = await session.#client.agree('session', action, deadline);
+    if (result.kind === 'fault') {
+      const advice = 'Close sessions that are no longer used, and try again.';
+      throw new BaristaError('ERR_OVERLOADED', 'the group has too many open sessions', { advice });
+    }
+    // The group may count from the first attempt. After a slow or retried one, a heartbeat restarts the count.
+    if (session.#silentMs() > silenceMs / SIGNS) {
+      session.#silentMs = startStopwatch();
+      await askMembers(route, 'keepSession', { client: session.id }, { what: 'session', deadline });
+    }
+    session.#goOn();
+    return session;
+  }
+
+  private constructor(route: Route, silenceMs: number) {
+    this.#silenceMs = silenceMs;
+    this.#client = new GroupClient(this.id, route, { check: () => this.#check() });
+    ({ tree: this.tree, keys: this.keys } = spacesFor(this.#client));
+  }
+
+  get signal(): AbortSignal {
+    return this.#lost.signal;
+  }
+
+  close(): Promise<void> {
+    this.#closed ??= this.#end();
+    return this.#closed;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #check(): void {
+    if (this.#closed !== null) throw new BaristaError('ERR_CLOSED', 'the session was closed');
+    // The timer is late if the machine slept, or the program was busy.
+    if (this.#silentMs() >= this.#silenceMs) this.#lose(silent(this.#silenceMs));
+    if (this.signal.aborted) throw this.signal.reason;
+  }
+
+  #goOn(pauseMs = this.#silenceMs / SIGNS): void {
+    if (this.#closed !== null || this.signal.aborted) return;
+    const delayMs = Math.min(pauseMs, this.#silenceMs - this.#silentMs());
+    this.#timer = setTimeout(() => void this.#sayAlive(), Math.max(delayMs, 1)).unref();
+  }
+
+  async #sayAlive(): Promise<void> {
+    const sentMs = startStopwatch();
+    try {
+      const leftMs = this.#silenceMs - this.#silentMs();
+      if (leftMs <= 0) throw silent(this.#silenceMs);
+      const how = { what: 'session', deadline: new Deadline(leftMs, undefined) };
+      await askMembers(this.#client.route, 'keepSession', { client: this.id }, how);
+      this.#silentMs = sentMs;
+    } catch (thrown) {
+      const error = toBaristaError(thrown);
+      if (['ERR_SESSION', 'ERR_CLOSED'].includes(error.code)) return this.#lose(error);
+      if (this.#silentMs() >= this.#silenceMs) return this.#lose(silent(this.#silenceMs, error));
+      if (error.code === 'ERR_OVERLOADED') return this.#goOn(RETRY_MS);
+    }
+    this.#goOn();
+  }
+
+  #lose(cause: BaristaError): void {
+    if (this.#closed !== null || this.signal.aborted) return;
+    const { code, message } = cause;
+    this.#lost.abort(code === 'ERR_SESSION' ? cause : new BaristaError('ERR_SESSION', message, { cause }));
+    // The group may not have missed it yet. Others wait for its nodes.
+    void this.#end();
+  }
+
+  async #end(): Promise<void> {
+    if (this.#timer !== null) clearTimeout(this.#timer);
+    const action = { kind: 'end' } as const;
+    const request = { client: this.id, clientTime: 0, answered: 0, action };
+    const deadline = new Deadline(Math.min(this.#silenceMs, TIMEOUT_MS), undefined);
+    // Without an answer the session ends all the same, by its silence.
+    await retrying(() => askMembers(this.#client.route, 'agree', request, { what: 'close', deadline }), {
+      pauseMs: RETRY_MS,
+      withinMs: deadline.timeoutMs,
+      when: ({ code }) => code === 'ERR_OVERLOADED' && deadline.leftMs > RETRY_MS,
+    }).catch(() => undefined);
+  }
+}
+
+function silent(silenceMs: number, cause?: BaristaError): BaristaError {
+  const message = `the group has heard nothing of the session for ${silenceMs} ms`;
+  return new BaristaError('ERR_SESSION', message, { cause });
+}

@@ -1,0 +1,306 @@
+import { setMaxListeners } from 'node:events';
+import { BaristaError } from '../../base/errors.js';
+import type { NodeReply, NodeRequest } from '../../group/host/calls.js';
+import type { Events, ToldEvent } from '../../group/host/events.js';
+import type { Space } from '../../group/machine/group-codec.js';
+import { checkOptions, Deadline, decodeValue, type OptionNames, type ValueCodec } from '../session/arguments.js';
+import { WATCH_SLICE_MS, WATCH_TIMEOUT_MS } from '../session/limits.js';
+import type { Route } from '../session/route.js';
+import type { GroupEvent, GroupWatch, GroupWatchOptions } from './group.js';
+import { askMembers } from './group-caller.js';
+import { listNames } from './list-pages.js';
+
+/** The most nodes that are read at once. */
+const READS_MAX = 32;
+/** Beyond so many paths a watch forgets those that it need not know. */
+const KNOWN_MIN = 1_000;
+/**
+ * The milliseconds after which a watch polls in the background. Most loops continue or close sooner, and the request of a
+ * closed watch would occupy its member until it times out.
+ */
+const PREFETCH_MS = 250;
+
+const OPTIONS: OptionNames<GroupWatchOptions> = { deep: true, from: true, timeoutMs: true, signal: true };
+
+export interface WatchedSpace<V> {
+  readonly route: Route;
+  /** Throws if the watch must end. */
+  readonly check: () => void;
+  readonly space: Space;
+  readonly path: string;
+  readonly codec: ValueCodec<V>;
+}
+
+export function openGroupWatch<V>(watched: WatchedSpace<V>, options: GroupWatchOptions): GroupWatch<V> {
+  checkOptions(options, OPTIONS, 'watch');
+  const { deep = false, from = 'now', timeoutMs = WATCH_TIMEOUT_MS, signal } = options;
+  if (from !== 'now' && from !== 'start' && !(Number.isSafeInteger(from) && from >= 0)) {
+    const message = `from is ${JSON.stringify(from)}, where "now", "start" and the index of a change are allowed`;
+    throw new BaristaError('ERR_OPTION', message);
+  }
+  // Checks both now, so that a wrong option fails at the call.
+  new Deadline(timeoutMs, signal);
+  return new NodeWatch(watched, deep, from, timeoutMs, signal);
+}
+
+class NodeWatch<V> implements GroupWatch<V> {
+  readonly #watched: WatchedSpace<V>;
+  readonly #isDeep: boolean;
+  readonly #timeoutMs: number;
+  readonly #signal: AbortSignal;
+  readonly #ending = new AbortController();
+  readonly #beginning: Promise<void>;
+  #place: number | null = null;
+  /** By path, the index up to which the loop knows of it. */
+  readonly #known = new Map<string, number>();
+  /** The nodes that the loop has received, each with the index of its last change; null if it has not received all. */
+  readonly #present: Map<string, number> | null;
+  #isIterated = false;
+  /** The position of the next request. It is ahead of `place` while the loop has events to consume. */
+  #cursor = { after: 0, skip: 0 };
+  /**
+   * The next events, which are requested in the background. So the cursor follows the log even while the loop is not
+   * waiting, and changes of other nodes cannot expire the watch. Null if there is no such request, or it failed.
+   */
+  #prefetched: Promise<Events> | null = null;
+  #prefetchTimer: NodeJS.Timeout | undefined;
+  /** True while the loop has events to consume. */
+  #isDelivering = false;
+
+  constructor(
+    watched: WatchedSpace<V>,
+    isDeep: boolean,
+    from: 'now' | 'start' | number,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+  ) {
+    this.#watched = watched;
+    this.#isDeep = isDeep;
+    this.#timeoutMs = timeoutMs;
+    this.#signal = signal === undefined ? this.#ending.signal : AbortSignal.any([signal, this.#ending.signal]);
+    // Each concurrent read, and the background request, listens to the signal.
+    setMaxListeners(2 * READS_MAX, this.#signal);
+    this.#present = from === 'start' ? new Map() : null;
+    this.#beginning = this.#begin(from);
+    // The loop reports this error.
+    this.#beginning.catch(() => undefined);
+  }
+
+  get place(): number | null {
+    return this.#place;
+  }
+
+  begun(): Promise<void> {
+    return this.#beginning;
+  }
+
+  close(): void {
+    clearTimeout(this.#prefetchTimer);
+    this.#ending.abort();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.close();
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<GroupEvent<V>, undefined> {
+    if (this.#isIterated) {
+      throw new BaristaError('ERR_OPTION', 'a watch is gone through once: begin another from its place');
+    }
+    this.#isIterated = true;
+    try {
+      await this.#beginning;
+      if (this.#present !== null) yield* this.#lookAnew();
+      for (;;) {
+        clearTimeout(this.#prefetchTimer);
+        const events = await (this.#prefetched ?? this.#poll());
+        if (events.kind === 'missed') {
+          if (this.#present === null) throw missed(this.#watched.path);
+          yield* this.#lookAnew();
+          continue;
+        }
+        this.#isDelivering = true;
+        this.#prefetch(events.upTo, events.skip);
+        yield* this.#tell(events.events, events.upTo);
+        this.#caughtUp();
+      }
+    } catch (thrown) {
+      if (!this.#ending.signal.aborted) throw thrown;
+    } finally {
+      this.close();
+    }
+    return undefined;
+  }
+
+  async #begin(from: 'now' | 'start' | number): Promise<void> {
+    this.#place = typeof from === 'number' ? from : (await this.#read(this.#watched.path, null)).index;
+    if (from !== 'start') this.#prefetch(this.#place);
+  }
+
+  #prefetch(after: number, skip = 0): void {
+    this.#cursor = { after, skip };
+    this.#prefetched = null;
+    if (this.#signal.aborted) return;
+    this.#prefetchTimer = setTimeout(() => {
+      this.#prefetched = this.#poll();
+      this.#prefetched.catch(() => {
+        this.#prefetched = null;
+      });
+    }, PREFETCH_MS).unref();
+  }
+
+  /** Repeats the request until a reply has events, or reports that some were missed. */
+  async #poll(): Promise<Events> {
+    for (;;) {
+      const events = await this.#next();
+      if (events.kind === 'missed' || events.events.length > 0) return events;
+      if (events.upTo > this.#cursor.after) this.#cursor = { after: events.upTo, skip: 0 };
+      if (!this.#isDelivering) this.#caughtUp();
+    }
+  }
+
+  /** Records that the loop has consumed all events before the cursor. */
+  #caughtUp(): void {
+    this.#isDelivering = false;
+    this.#place = this.#cursor.after;
+    this.#forget();
+  }
+
+  /** Tells of all that is there and was not told, and of all that was told and is gone. */
+  async *#lookAnew(): AsyncGenerator<GroupEvent<V>> {
+    const { path, space } = this.#watched;
+    const first = await this.#read(path, null);
+    this.#isDelivering = true;
+    this.#prefetch(first.index);
+    const there = new Set<string>();
+    const present = this.#present as Map<string, number>;
+    const hasBelow = (each: string): boolean => this.#isDeep && (space === 'tree' || each === path);
+    for (let level = [path]; level.length > 0; ) {
+      const below: string[] = [];
+      for (let at = 0; at < level.length; at += READS_MAX) {
+        const paths = level.slice(at, at + READS_MAX);
+        const replies = await Promise.all(
+          paths.map((each) =>
+            hasBelow(each) ? this.#readWithChildren(each, first.index) : this.#read(each, first.index),
+          ),
+        );
+        for (const [i, reply] of replies.entries()) {
+          const each = paths[i] as string;
+          if (reply.node !== null) there.add(each);
+          yield* this.#show(each, reply, first.index);
+          for (const name of reply.children)
+            below.push(space === 'keys' ? name : `${each === '/' ? '' : each}/${name}`);
+        }
+      }
+      level = below;
+    }
+    for (const gone of [...present.keys()].filter((each) => !there.has(each))) {
+      yield* this.#show(gone, await this.#read(gone, first.index), first.index);
+    }
+    // Changes after it come as events, those that the reads had already too: `known` leaves these out.
+    this.#caughtUp();
+  }
+
+  async *#tell(events: readonly ToldEvent[], upTo: number): AsyncGenerator<GroupEvent<V>> {
+    const latest = new Map(events.map(({ path, index }) => [path, index]));
+    const news = events.filter(({ path, index }) => latest.get(path) === index);
+    for (let at = 0; at < news.length; at += READS_MAX) {
+      const some = news.slice(at, at + READS_MAX);
+      const replies = await Promise.all(some.map(({ path, index }) => this.#read(path, index)));
+      for (const [i, { path, index }] of some.entries()) {
+        // Changes that were made as one have one index.
+        this.#place = news[at + i + 1]?.index === index ? index - 1 : Math.min(index, upTo);
+        if (index > (this.#known.get(path) ?? 0)) yield* this.#show(path, replies[i] as NodeReply, index);
+      }
+    }
+  }
+
+  /** Forgets what no event to come can repeat. */
+  #forget(): void {
+    const place = this.#place as number;
+    if (this.#known.size <= 2 * (this.#present?.size ?? 0) + KNOWN_MIN) return;
+    for (const [path, upTo] of this.#known) {
+      if (upTo <= place && this.#present?.has(path) !== true) this.#known.delete(path);
+    }
+  }
+
+  /** Tells how a node is, unless the loop knows. `index` is that of the change which led here. */
+  *#show(path: string, { node, index: upTo }: NodeReply, index: number): Generator<GroupEvent<V>> {
+    const before = this.#known.get(path) ?? 0;
+    const wasThere = this.#present?.has(path) !== false;
+    this.#known.set(path, upTo);
+    if (node !== null) {
+      const { version, changed } = node;
+      // A restore takes a node back to an earlier change.
+      if (this.#present === null ? changed <= before : changed === this.#present.get(path)) return;
+      this.#present?.set(path, changed);
+      yield { path, value: this.#valueOf(path, node.value), version, index: changed };
+    } else {
+      this.#present?.delete(path);
+      if (wasThere && path !== '/') yield { path, value: undefined, version: 0, index };
+    }
+  }
+
+  /** A node without a value is read as undefined, unless the codec has a value that takes no bytes. */
+  #valueOf(path: string, bytes: Uint8Array): V | undefined {
+    const { codec } = this.#watched;
+    if (bytes.length > 0) return decodeValue(codec, path, bytes);
+    try {
+      return codec.decode(bytes);
+    } catch {
+      return undefined;
+    }
+  }
+
+  async #readWithChildren(path: string, index: number): Promise<NodeReply> {
+    let first: NodeReply | undefined;
+    const children = await listNames(async (page) => {
+      const reply = await this.#read(path, index, page);
+      first ??= reply;
+      return reply;
+    });
+    return { ...(first as NodeReply), children };
+  }
+
+  /** Reads a node as it was at `index` or later; null: as new as all that was answered before. */
+  async #read(
+    path: string,
+    index: number | null,
+    part: Pick<NodeRequest, 'isAlone' | 'after' | 'limit'> = { isAlone: true },
+  ): Promise<NodeReply> {
+    const { route, space } = this.#watched;
+    const how = (isEnough: (reply: NodeReply) => boolean) => ({ what: 'watch', deadline: this.#deadline(), isEnough });
+    const ask = (at: 'here' | 'current'): Promise<NodeReply> => {
+      const isEnough = (reply: NodeReply): boolean => index === null || reply.index >= index;
+      return askMembers(route, 'readNode', { space, path, at, ...part }, how(isEnough));
+    };
+    if (index !== null) {
+      const reply = await ask('here');
+      if (reply.index >= index) return reply;
+    }
+    return ask('current');
+  }
+
+  async #next(): Promise<Events> {
+    const { route, space, path } = this.#watched;
+    const request = { space, path, isDeep: this.#isDeep, ...this.#cursor };
+    const isEnough = (events: Events): boolean => events.kind === 'events';
+    const how = {
+      what: 'watch',
+      deadline: this.#deadline(),
+      waitMs: Math.min(WATCH_SLICE_MS, this.#timeoutMs / 2),
+      isEnough,
+    };
+    return askMembers(route, 'watchNodes', request, how);
+  }
+
+  #deadline(): Deadline {
+    this.#watched.check();
+    return new Deadline(this.#timeoutMs, this.#signal);
+  }
+}
+
+function missed(path: string): BaristaError {
+  const message = `no member has all changes of ${path} since the watch was last served`;
+  return new BaristaError('ERR_FOLDED', message);
+}

@@ -1,0 +1,181 @@
+import { randomUUID } from 'node:crypto';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
+import { type Done, succeed } from '../../base/outcome.js';
+import type { DormantState, GroupCallName, GroupCalls, GroupMember, GroupStatus } from '../../group/host/calls.js';
+import { joinError } from '../../group/host/joining.js';
+import { isBehind, type Position } from '../../group/raft/entry.js';
+import type { ReplicaConnection } from '../../rpc/client.js';
+import type { Deadline } from '../session/arguments.js';
+
+/** The milliseconds between two polls of the new group. */
+const POLL_MS = 50;
+
+/** A restored log skips at least this many indexes, which the lost group may have used as fencing tokens. */
+const SKIPPED_MIN = 2 ** 32;
+
+/** A replica that is to be a member of the new group. */
+export interface Founder extends Pick<GroupMember, 'replica' | 'address'> {
+  readonly connection: ReplicaConnection;
+  readonly status: GroupStatus;
+}
+
+type Holder = Founder & { readonly dormant: DormantState };
+
+/**
+ * Founds a group from the dormant data of some of the replicas. The most recent log becomes the log of the group. Copies
+ * of the same configuration keep their logs and databases; all other replicas join as new members.
+ */
+export async function resumeGroup(founders: readonly Founder[], deadline: Deadline): Promise<void> {
+  const holders = founders.flatMap((founder): Holder[] =>
+    founder.status.dormant === undefined ? [] : [{ ...founder, dormant: founder.status.dormant }],
+  );
+  const { best, copies } = planOf(holders);
+  const group = new NewGroup(founders, deadline);
+  const { id, isBackup, last } = best.dormant;
+  const epoch = Math.max(...holders.map(({ dormant }) => dormant.epoch)) + 1;
+  // The clock makes the index grow even if the same backup is restored twice.
+  const index = isBackup ? Math.max(last + SKIPPED_MIN, Date.now() * 1_000) : 0;
+  const resume = (holder: Holder, members: readonly GroupMember[]): Promise<void> =>
+    group.ask(holder, 'resume', { id, newId: group.id, epoch, members, index });
+  const members = [best, ...copies].map((holder): GroupMember => {
+    const { replica, address, dormant } = holder;
+    return { number: dormant.number, part: isWitness(holder) ? 'witness' : 'voter', replica, address };
+  });
+  await resume(best, members);
+  // A bare majority cannot elect a leader without the vote of `best`, so the first leader has its log.
+  const needed = Math.floor(members.length / 2);
+  for (const copy of copies.slice(0, needed)) await resume(copy, []);
+  await group.until(() => true);
+  for (const copy of copies.slice(needed)) await resume(copy, []);
+  for (const founder of founders) {
+    if (members.some(({ replica }) => replica === founder.replica)) continue;
+    const wasWitness = holders.some((holder) => holder.replica === founder.replica && isWitness(holder));
+    await group.add(founder, wasWitness ? 'witness' : 'voter');
+  }
+}
+
+/** Chooses the most recent log, and the copies that can resume beside it. Throws if acknowledged writes could be lost. */
+function planOf(holders: readonly Holder[]): { readonly best: Holder; readonly copies: readonly Holder[] } {
+  if (new Set(holders.map(({ dormant }) => `${dormant.isBackup} ${dormant.id}`)).size > 1) {
+    const message = `${holders.map(({ replica }) => replica).join(', ')} hold dormant data of different origins`;
+    throw refusal(message, 'Leave out those whose data is not wanted, and add them later with barista group add.');
+  }
+  const [best] = holders.filter((holder) => !isWitness(holder)).sort((a, b) => (isBehind(endOf(a), endOf(b)) ? 1 : -1));
+  if (best === undefined) throw refusal('only witnesses have dormant data', 'Also name a member that has data.');
+  if (best.dormant.isBackup) return { best, copies: [] };
+  const counted = best.dormant.members.filter(({ part }) => part !== 'learner');
+  const named = counted.flatMap(({ number }) => {
+    const isUsable = (holder: Holder): boolean =>
+      holder.dormant.number === number && !isBehind(endOf(best), endOf(holder));
+    return [best, ...holders].find(isUsable) ?? [];
+  });
+  if (named.length <= counted.length / 2) {
+    const message = `the replicas hold copies of only ${named.length} of the group's ${counted.length} members`;
+    const advice =
+      'Name a majority. If the other members are running: barista group replace. If they are lost: barista group rescue.';
+    throw refusal(message, advice);
+  }
+  // A copy with another configuration would count the votes differently.
+  const copies = named.filter((holder) => holder !== best && configurationOf(holder) === configurationOf(best));
+  return { best, copies };
+}
+
+function endOf({ dormant }: Holder): Position {
+  return { index: dormant.last, epoch: dormant.lastEpoch };
+}
+
+function isWitness({ dormant }: Holder): boolean {
+  return dormant.members.find(({ number }) => number === dormant.number)?.part === 'witness';
+}
+
+function configurationOf({ dormant }: Holder): string {
+  return dormant.members
+    .map(({ number, part }) => `${number} ${part}`)
+    .sort()
+    .join();
+}
+
+function refusal(message: string, advice: string): BaristaError {
+  return new BaristaError('ERR_GROUP', message, { advice: `Nothing was changed. ${advice}` });
+}
+
+/** The group that is being founded. All its members are among the founders. */
+class NewGroup {
+  readonly id: string = randomUUID();
+  readonly #founders: readonly Founder[];
+  readonly #deadline: Deadline;
+
+  constructor(founders: readonly Founder[], deadline: Deadline) {
+    this.#founders = founders;
+    this.#deadline = deadline;
+  }
+
+  ask<Name extends GroupCallName>(
+    { connection }: Founder,
+    name: Name,
+    request: GroupCalls[Name][0],
+  ): Promise<GroupCalls[Name][1]> {
+    return this.#deadline.run('found', (done) =>
+      connection.call(name, request, this.#deadline.leftMs, done as Done<never>),
+    );
+  }
+
+  /** Waits for a leader that a quorum confirms and whose status satisfies `isReady`. Returns it with that status. */
+  async until(isReady: (status: GroupStatus) => boolean): Promise<Founder> {
+    for (; ; await this.#pause()) {
+      for (const founder of this.#founders) {
+        const status = await this.ask(founder, 'groupState', undefined);
+        if (status.id !== this.id || status.leader !== status.number || !isReady(status)) continue;
+        if (await succeeds(this.ask(founder, 'confirm', undefined))) return { ...founder, status };
+      }
+    }
+  }
+
+  /** Adds a replica. A voter joins as a learner, and is promoted when it has caught up. */
+  async add(founder: Founder, part: 'voter' | 'witness'): Promise<void> {
+    const { status } = await this.until(() => true);
+    const { group, members, order = 'raft' } = status;
+    const { replica, address } = founder;
+    const error = joinError(status, founder.status, `replica ${replica}`);
+    if (error !== null) throw error;
+    // As with `barista group add`, a number from the clock was never used before.
+    const number = Math.max(Date.now(), ...members.map((member) => member.number + 1));
+    await this.ask(founder, 'found', { group, id: this.id, number, members, order });
+    if (part === 'voter') {
+      await this.#set({ number, part: 'learner', replica, address });
+      await this.until(({ progress, applied }) =>
+        progress.some((one) => one.number === number && one.index >= applied),
+      );
+    }
+    await this.#set({ number, part, replica, address });
+  }
+
+  /** Adds or changes a member, and waits until the change is committed. */
+  async #set(member: GroupMember): Promise<void> {
+    for (; ; await this.#pause()) {
+      const leader = await this.until(() => true);
+      const { members, applied, last = applied } = leader.status;
+      if (members.some(({ number, part }) => number === member.number && part === member.part)) {
+        await this.until((status) => status.applied >= Math.min(last, status.last ?? last));
+        return;
+      }
+      const others = members.filter(({ number }) => number !== member.number);
+      await succeeds(this.ask(leader, 'changeMembers', [...others, member]));
+    }
+  }
+
+  #pause(): Promise<void> {
+    return this.#deadline.run<void>('found', (done) => setTimeout(done, POLL_MS, succeed(undefined)));
+  }
+}
+
+/** False if the call was refused because leadership or membership is changing. */
+function succeeds(call: Promise<unknown>): Promise<boolean> {
+  return call.then(
+    () => true,
+    (thrown: unknown) => {
+      if (['ERR_GROUP', 'ERR_NO_MAJORITY'].includes(toBaristaError(thrown).code)) return false;
+      throw thrown;
+    },
+  );
+}

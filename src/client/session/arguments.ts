@@ -1,0 +1,687 @@
+import { types } from 'node:util';
+import { markAsUntransferable } from 'node:worker_threads';
+import { isWellFormed, Slab } from '../../base/byte-codec.js';
+import { checkKey } from '../../base/checks.js';
+import { BaristaError, messageOf, toBaristaError } from '../../base/errors.js';
+import { compareKeys } from '../../base/ids.js';
+import { BATCH_PARTS_MAX } from '../../base/limits.js';
+import { type Done, fail } from '../../base/outcome.js';
+import type { BatchPart as CorePart } from '../../kv/core/messages/messages.js';
+import { checkOperation, type KvOperation } from '../../kv/machine/kv.js';
+import { checkParts } from '../../kv/machine/kv-batch.js';
+import { integerOf, membersOf } from '../../kv/machine/kv-folding.js';
+import { TIMEOUT_MS_MAX } from './limits.js';
+import type {
+  BatchPart,
+  CallOptions,
+  ConflictsOptions,
+  HistoryOptions,
+  MergeOptions,
+  Operation,
+  PutOptions,
+  ReadManyOptions,
+  ScanOptions,
+  SessionOptions,
+  SetOperation,
+  WatchOptions,
+} from './session.js';
+
+/*
+ * The arguments of a program's calls: options, keys, time limits, operations and values. Each is checked here, and turned
+ * into what replicas know.
+ */
+
+/** The length up to which a mistyped word is compared with the names of options. */
+const WORD_LENGTH_MAX = 40;
+
+/** Names that other libraries, or other calls, use for an option. */
+const OTHER_NAMES: Readonly<Record<string, readonly string[]>> = {
+  id: ['name'],
+  dataDir: ['dir', 'path', 'folder', 'location', 'storage'],
+  listen: ['port', 'host', 'address'],
+  endpoints: ['url', 'urls', 'servers', 'hosts', 'nodes', 'replicas', 'port'],
+  peers: ['seeds', 'join', 'sync', 'remotes'],
+  from: ['start', 'startkey', 'gte', 'since'],
+  before: ['end', 'endkey', 'lt', 'to', 'until'],
+  since: ['from', 'after'],
+  limit: ['count', 'max', 'take'],
+  reverse: ['descending'],
+  create: ['upsert', 'ifExists', 'mustExist'],
+  ttlMs: ['ex', 'px', 'expires', 'expireIn', 'maxAge'],
+};
+
+/** All names that the options may have. */
+export type OptionNames<Options> = Readonly<Record<keyof Options, true>>;
+
+/**
+ * Throws ERR_OPTION if the options of `call` are not an object, or have a name that is not `known`. Otherwise a
+ * misspelt option would silently do nothing. This runs in each call, so it allocates nothing unless it throws.
+ */
+export function checkOptions<Options>(options: Options, known: OptionNames<Options>, call: string): void {
+  if (typeof options !== 'object' || options === null || Array.isArray(options)) throw noOptions(call, options, known);
+  for (const name in options) if (known[name] !== true) checkStrange(call, options, name, known);
+}
+
+function checkStrange<Options>(call: string, options: object, name: string, known: OptionNames<Options>): void {
+  // Another library may have added the property to every object.
+  if (!Object.hasOwn(options, name) && name in Object.prototype) return;
+  if (options instanceof AbortSignal) throw wrong(`${call} takes a signal as an option: { signal }`);
+  const names = Object.keys(known);
+  throw wrong(`${call} has no option ${JSON.stringify(name)} (it has ${names.join(', ')})${meant(name, names)}`);
+}
+
+/**
+ * Returns `; did you mean "x"?` for a similar option, or an empty string. Two names are similar if one contains the
+ * letters of the other in order, or if both have the same letters.
+ */
+function meant(word: string, names: readonly string[]): string {
+  const typed = word.slice(0, WORD_LENGTH_MAX).toLowerCase();
+  const near = names.filter((name) => {
+    const letters = name.toLowerCase();
+    return isWithin(typed, letters) || isWithin(letters, typed) || sorted(letters) === sorted(typed);
+  });
+  const other = names.find((name) => OTHER_NAMES[name]?.includes(word));
+  if (other !== undefined) return `; did you mean ${JSON.stringify(other)}?`;
+  const distance = (name: string): number => Math.abs(name.length - word.length);
+  const [nearest] = near.sort((a, b) => distance(a) - distance(b));
+  return nearest === undefined ? '' : `; did you mean ${JSON.stringify(nearest)}?`;
+}
+
+/** True if `part` is `text` with at most half of its letters left out. */
+function isWithin(part: string, text: string): boolean {
+  let found = 0;
+  for (const letter of text) if (letter === part[found]) found++;
+  return found === part.length && 2 * found >= text.length;
+}
+
+function sorted(text: string): string {
+  return [...text].sort().join('');
+}
+
+/**
+ * Options that show in an error message how a call takes its options. A text that was given in place of the object
+ * becomes the value.
+ */
+const EXAMPLES: readonly (readonly [name: string, value: (text: string | null) => string])[] = [
+  ['endpoints', (text) => `[${text ?? '"127.0.0.1:7070"'}]`],
+  ['id', (text) => text ?? '"till"'],
+  ['prefix', (text) => text ?? '"order/"'],
+];
+
+function noOptions<Options>(call: string, given: unknown, known: OptionNames<Options>): BaristaError {
+  const text = typeof given === 'string' ? JSON.stringify(given.slice(0, 64)) : null;
+  const example = EXAMPLES.find(([name]) => name in known);
+  const meant = example === undefined ? '' : `: { ${example[0]}: ${example[1](text)} }`;
+  return wrong(`${call} takes its options as an object${meant}, not ${text ?? kindName(given)}`);
+}
+
+function wrong(message: string): BaristaError {
+  return new BaristaError('ERR_OPTION', message);
+}
+
+/*
+ * The names of the options of each session call. Any other name is refused.
+ */
+
+export const SESSION_OPTIONS: OptionNames<SessionOptions> = {
+  guarantees: true,
+  token: true,
+  codec: true,
+  timeoutMs: true,
+  onMissing: true,
+  waitMs: true,
+};
+
+export const CALL_OPTIONS: OptionNames<CallOptions> = { timeoutMs: true, signal: true, onMissing: true, waitMs: true };
+export const PUT_OPTIONS: OptionNames<PutOptions> = { ttlMs: true, ...CALL_OPTIONS };
+export const READ_MANY_OPTIONS: OptionNames<ReadManyOptions> = { onInvalid: true, ...CALL_OPTIONS };
+export const MERGE_OPTIONS: OptionNames<MergeOptions<unknown>> = {
+  create: true,
+  expects: true,
+  expectsAbsent: true,
+  reads: true,
+  ...CALL_OPTIONS,
+};
+export const SCAN_OPTIONS: OptionNames<ScanOptions> = {
+  prefix: true,
+  from: true,
+  before: true,
+  reverse: true,
+  limit: true,
+  cursor: true,
+  snapshot: true,
+  ...READ_MANY_OPTIONS,
+};
+export const WATCH_OPTIONS: OptionNames<WatchOptions> = { from: true, ...READ_MANY_OPTIONS };
+export const HISTORY_OPTIONS: OptionNames<HistoryOptions> = { after: true, limit: true, ...READ_MANY_OPTIONS };
+export const CONFLICTS_OPTIONS: OptionNames<ConflictsOptions> = { since: true, prefix: true, ...READ_MANY_OPTIONS };
+
+/** Throws ERR_INVALID_KEY if `text` is not a valid key. `what` names it in the message. */
+export function checkText(text: unknown, what = 'the key'): void {
+  const wrong = typeof text === 'string' ? checkKey(text) : noText(text, what);
+  if (wrong !== null) throw wrong;
+}
+
+function noText(given: unknown, what: string): BaristaError {
+  const isNumber = typeof given === 'number' || typeof given === 'bigint';
+  const name = isNumber ? `the number ${given}` : kindName(given);
+  const advice = isNumber ? { advice: `Give it as a string: ${JSON.stringify(`${given}`)}.` } : {};
+  return new BaristaError('ERR_INVALID_KEY', `${what} is not a string but ${name}`, advice);
+}
+
+/** Throws ERR_INVALID_KEY if `prefix` is neither empty nor a valid key. */
+export function checkPrefix(prefix: unknown): void {
+  if (prefix !== '') checkText(prefix, 'the prefix');
+}
+
+/**
+ * Throws ERR_INVALID_KEY if `prefix` is not valid for a collection. It must end with a separator: otherwise the
+ * collection `order` would also have the keys of `orders/`.
+ */
+export function checkCollectionPrefix(prefix: unknown): void {
+  checkPrefix(prefix);
+  if (!/[\p{L}\p{N}]$/u.test(prefix as string)) return;
+  const [given, meant] = [prefix, `${prefix}/`].map((text) => JSON.stringify(text));
+  const message = `the prefix ${given} of a collection ends without a separator: give ${meant}`;
+  const advice = `Otherwise a key such as ${JSON.stringify(`${prefix}s/1`)} would be in it too.`;
+  throw new BaristaError('ERR_INVALID_KEY', message, { advice });
+}
+
+/**
+ * Returns the key in the store for a key of a collection. Throws ERR_INVALID_KEY for an invalid key, even if it were
+ * valid with the prefix.
+ */
+export function keyBehind(prefix: string, key: string): string {
+  checkText(key);
+  const whole = prefix + key;
+  const wrong = checkKey(whole);
+  if (wrong === null) return whole;
+  throw wrong.told(`with ${JSON.stringify(prefix)} before it ${wrong.message}`);
+}
+
+/**
+ * The time limit of a call, and the signal that may end it earlier. Time does not pass while the machine sleeps: a call
+ * in progress continues afterwards, and setting the wall clock does not end it either. A stopwatch, which counts sleep,
+ * decides whether a write may still be sent again.
+ */
+export class Deadline {
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal | undefined;
+  readonly #at: number;
+
+  /** Throws ERR_OPTION for an invalid limit, ERR_ABORTED if the signal has fired. */
+  constructor(timeoutMs: number, signal: AbortSignal | undefined) {
+    this.timeoutMs = checkedMs('timeoutMs', timeoutMs);
+    if (signal !== undefined && !(signal instanceof AbortSignal)) {
+      throw new BaristaError('ERR_OPTION', 'signal is not an AbortSignal');
+    }
+    this.signal = signal;
+    this.#at = performance.now() + timeoutMs;
+    if (signal?.aborted === true) throw aborted(signal);
+  }
+
+  /** The milliseconds that are left; 0 if none are. */
+  get leftMs(): number {
+    return Math.max(0, this.#at - performance.now());
+  }
+
+  /** Throws ERR_TIMEOUT if no time is left. */
+  check(what: string): void {
+    if (this.leftMs === 0) throw timeout(what, this.timeoutMs);
+  }
+
+  /**
+   * Runs `start` and resolves with its result. Rejects with ERR_TIMEOUT after `timeoutMs` or at the deadline, and with
+   * ERR_ABORTED when the signal fires.
+   */
+  run<T>(what: string, start: (done: Done<T>) => void, timeoutMs = this.leftMs): Promise<T> {
+    const { signal } = this;
+    const { leftMs } = this;
+    const limitMs = Math.min(timeoutMs, leftMs);
+    return new Promise<T>((resolve, reject) => {
+      if (signal?.aborted === true) return reject(aborted(signal));
+      let isOver = false;
+      const end = (): boolean => {
+        if (isOver) return false;
+        isOver = true;
+        clearTimeout(timer);
+        signal?.removeEventListener('abort', onAbort);
+        return true;
+      };
+      const onAbort = (): void => {
+        if (end()) reject(aborted(signal as AbortSignal));
+      };
+      const expire = (): void => {
+        if (end()) reject(timeout(what, timeoutMs < leftMs ? timeoutMs : this.timeoutMs));
+      };
+      // While the program was busy the answer may have come, and is read before the turn of the event loop ends.
+      const timer = setTimeout(() => setImmediate(expire), limitMs);
+      signal?.addEventListener('abort', onAbort, { once: true });
+      const done: Done<T> = (outcome) => {
+        if (!end()) return;
+        if (outcome.ok) resolve(outcome.value);
+        else reject(outcome.error);
+      };
+      try {
+        start(done);
+      } catch (thrown) {
+        done(fail(toBaristaError(thrown)));
+      }
+    });
+  }
+}
+
+function timeout(what: string, limitMs: number): BaristaError {
+  return new BaristaError('ERR_TIMEOUT', `${what} took more than ${Math.round(limitMs)} ms`);
+}
+
+function aborted(signal: AbortSignal): BaristaError {
+  return new BaristaError('ERR_ABORTED', 'the caller aborted', { cause: signal.reason });
+}
+
+/** Returns `ms`. Throws ERR_OPTION if it is not a number of milliseconds from 0 to an hour. */
+export function checkedMs(name: string, ms: number): number {
+  if (typeof ms === 'number' && ms >= 0 && ms <= TIMEOUT_MS_MAX) return ms;
+  const given = typeof ms === 'number' ? ms : kindName(ms);
+  throw new BaristaError('ERR_OPTION', `${name} is ${given}, where 0 to ${TIMEOUT_MS_MAX} milliseconds are allowed`);
+}
+
+/**
+ * Starts a stopwatch and returns a function that tells the milliseconds since. It takes the larger of two clocks: the
+ * monotonic one stands still while the machine sleeps, and the wall clock may be set back. So the time is never too
+ * short.
+ */
+export function startStopwatch(): () => number {
+  const [begun, wall] = [performance.now(), Date.now()];
+  return () => Math.max(performance.now() - begun, Date.now() - wall);
+}
+
+/** Names the kind of a value for a message: `an array`, `a Promise`, `null`. */
+export function kindName(value: unknown): string {
+  if (value === null || value === undefined) return `${value}`;
+  const name = typeof value === 'object' ? value.constructor?.name || 'Object' : typeof value;
+  return `${/^[aeiou]/i.test(name) ? 'an' : 'a'} ${name === 'Array' || name === 'Object' ? name.toLowerCase() : name}`;
+}
+
+/**
+ * The fields of each kind of operation, beside its key. Operations that `history` and `conflicts` return have these
+ * fields too, so that they can be written as they are.
+ */
+const FIELDS: {
+  readonly [Kind in Operation<unknown>['kind']]: OptionNames<Extract<Operation<unknown>, { kind: Kind }>>;
+} = {
+  put: { kind: true, value: true, ttlMs: true, expires: true },
+  delete: { kind: true },
+  increment: { kind: true, by: true },
+  append: { kind: true, value: true },
+  setAdd: { kind: true, member: true },
+  setRemove: { kind: true, member: true },
+  putIfAbsent: { kind: true, value: true, ttlMs: true, expires: true },
+  merge: { kind: true, value: true, procedure: true, create: true, expects: true, expectsAbsent: true, reads: true },
+};
+
+/** Returns the operation under the name that replicas know. */
+export function operationOf<V>(given: Operation<V> | SetOperation): Operation<V> {
+  if (given?.kind === 'addToSet') return { ...given, kind: 'setAdd' };
+  if (given?.kind === 'removeFromSet') return { ...given, kind: 'setRemove' };
+  return given;
+}
+
+/** Throws ERR_OPTION if an operation has a field that its kind does not have. */
+export function checkFields<V>(operation: Operation<V>): void {
+  const { kind } = operation ?? {};
+  if (Object.hasOwn(FIELDS, kind))
+    checkOptions<object>(operation, { key: true, ...FIELDS[kind] }, `a write of kind ${kind}`);
+}
+
+/**
+ * Encodes a program's operation for replicas. Throws ERR_INVALID_VALUE for an invalid value, and ERR_OPTION for an
+ * unknown operation.
+ */
+export function encodeOperation<V>(codec: ValueCodec<V>, operation: Operation<V>): KvOperation {
+  const encoded = encode(codec, operation);
+  const wrong = checkOperation(encoded);
+  if (wrong !== null) throw wrong;
+  return encoded;
+}
+
+const WRITTEN = 'a part of the batch is a write that is under way already';
+const PARTS = "Have the collection make parts: batch([orders.part.put('7', order), stock.part.increment('tea', -1)]).";
+
+/** Encodes a program's batch for replicas. Throws ERR_BATCH if it is invalid. */
+export function encodeParts<V>(codec: ValueCodec<V>, parts: readonly BatchPart<V>[]): readonly CorePart<KvOperation>[] {
+  if (!Array.isArray(parts)) {
+    const advice = "Give it operations in an array, like [{ key: 'a', kind: 'put', value: 'b' }].";
+    throw new BaristaError('ERR_BATCH', 'a batch is not an array of operations', { advice });
+  }
+  // One part more than allowed is enough for `checkParts` to refuse the batch.
+  const encoded = parts.slice(0, BATCH_PARTS_MAX + 1).map((part: BatchPart<V>) => {
+    if (part instanceof Promise) throw new BaristaError('ERR_BATCH', WRITTEN, { advice: PARTS });
+    checkText(part?.key);
+    const operation = operationOf(part);
+    checkFields(operation);
+    return { key: part.key, operation: encodeOperation(codecOf(part, codec), operation) };
+  });
+  const wrong = checkParts(encoded);
+  if (wrong !== null) throw wrong;
+  return encoded;
+}
+
+function encode<V>(codec: ValueCodec<V>, operation: Operation<V>): KvOperation {
+  switch (operation?.kind) {
+    case 'put':
+    case 'putIfAbsent':
+      return { kind: operation.kind, value: encodeValue(codec, operation.value), ...lasting(operation.ttlMs) };
+    case 'delete':
+      return { kind: 'delete' };
+    case 'increment':
+      if (typeof operation.by !== 'number') throw notCounted(operation.by);
+      return { kind: 'increment', by: operation.by };
+    case 'append':
+      if (codec.concatenates !== true) {
+        const message = `values of the codec ${codec.name} cannot be appended to`;
+        throw new BaristaError('ERR_INVALID_VALUE', message, { advice: 'Put the whole value.' });
+      }
+      return { kind: 'append', bytes: encodeValue(codec, operation.value) };
+    case 'setAdd':
+    case 'setRemove':
+      if (typeof operation.member !== 'string') {
+        const advice = 'Members are texts of at most 4,096 bytes.';
+        throw new BaristaError('ERR_INVALID_VALUE', `the member is not a string but ${kindName(operation.member)}`, {
+          advice,
+        });
+      }
+      return { kind: operation.kind, member: operation.member };
+    case 'merge': {
+      const { procedure, expects, expectsAbsent, reads } = operation;
+      if (expects !== undefined && expectsAbsent === true) {
+        throw new BaristaError('ERR_OPTION', 'a merge expects a value or an absent key, not both');
+      }
+      if (!procedure) {
+        const advice = 'Name one with its version, as in keep-both@1.';
+        throw new BaristaError('ERR_INVALID_VALUE', 'the merge names no merge procedure', { advice });
+      }
+      const expected = expects === undefined ? null : encodeValue(codec, expects);
+      const value = encodeValue(codecOfMerge(codec, operation), operation.value);
+      return {
+        kind: 'merge',
+        value,
+        procedure: procedureOf(operation),
+        expects: expectsAbsent === true ? 'absent' : expected,
+        ...(reads === undefined ? {} : { reads: readsOf(reads) }),
+      };
+    }
+    default:
+      throw new BaristaError('ERR_OPTION', `there is no operation ${JSON.stringify(operation)}`);
+  }
+}
+
+/** The merge procedure that changes some fields of a JSON object. */
+export const MERGE_PATCH = 'json-merge-patch@1';
+
+/** The same procedure, but it leaves an absent key absent. */
+const MERGE_PATCH_EXISTING = 'json-merge-patch-existing@1';
+
+function isPatchProcedure(procedure: string): boolean {
+  return procedure === MERGE_PATCH || procedure === MERGE_PATCH_EXISTING;
+}
+
+/** Returns the procedure that replicas run for a merge. Throws ERR_OPTION if `create` contradicts the rest of it. */
+function procedureOf({ procedure, create, expectsAbsent }: MergeTerms): string {
+  if (create !== undefined && typeof create !== 'boolean') throw wrong(`create is ${kindName(create)}, not a boolean`);
+  if (create !== false) return String(procedure);
+  if (!isPatchProcedure(procedure)) throw wrong(`create: false applies to ${MERGE_PATCH}, not to ${procedure}`);
+  if (expectsAbsent === true) throw wrong('a merge with create: false cannot expect an absent key');
+  return MERGE_PATCH_EXISTING;
+}
+
+/**
+ * Returns the codec for the value of a merge. A merge patch has only some fields of a value, but a patch that expects
+ * something may become the whole value.
+ */
+function codecOfMerge<V>(codec: ValueCodec<V>, merge: MergeTerms): ValueCodec<V> {
+  const isPatch = isPatchProcedure(merge.procedure) && merge.expects === undefined && merge.expectsAbsent !== true;
+  return isPatch ? codecOfFields(codec) : codec;
+}
+
+interface MergeTerms {
+  readonly procedure: string;
+  readonly create?: boolean;
+  readonly expects?: unknown;
+  readonly expectsAbsent?: boolean;
+}
+
+function notCounted(by: unknown): BaristaError {
+  const advice = 'It takes the key, the number and then its options.';
+  return new BaristaError('ERR_INVALID_VALUE', `increment adds a whole number, not ${kindName(by)}`, { advice });
+}
+
+function readsOf(reads: unknown): readonly string[] {
+  if (Array.isArray(reads) && reads.every((key) => typeof key === 'string')) return [...reads];
+  throw new BaristaError('ERR_OPTION', 'the keys that a merge reads are no array of strings');
+}
+
+export function lasting(ttlMs: number | undefined): { readonly ttlMs?: number } {
+  return ttlMs === undefined ? {} : { ttlMs };
+}
+
+/**
+ * Decodes an operation from a replica. A total becomes a put. Throws ERR_INVALID_VALUE if the codec cannot read the
+ * value.
+ */
+export function decodeOperation<V>(codec: ValueCodec<V>, key: string, operation: KvOperation): Operation<V> {
+  switch (operation.kind) {
+    case 'put':
+    case 'putIfAbsent':
+      return { ...operation, value: decodeValue(codec, key, operation.value) };
+    case 'total': {
+      const { value, expires } = operation;
+      return { kind: 'put', value: decodeValue(codec, key, value), ...(expires === undefined ? {} : { expires }) };
+    }
+    case 'merge': {
+      const { procedure, expects, reads } = operation;
+      const value = decodeValue(
+        codecOfMerge(codec, { procedure, expects: expects ?? undefined }),
+        key,
+        operation.value,
+      );
+      const merge = { kind: 'merge', value, procedure, ...(reads === undefined ? {} : { reads }) } as const;
+      if (expects === null) return merge;
+      if (expects === 'absent') return { ...merge, expectsAbsent: true };
+      return { ...merge, expects: decodeValue(codec, key, expects) };
+    }
+    case 'append':
+      return { kind: 'append', value: decodeValue(codec, key, operation.bytes) };
+    case 'delete':
+    case 'increment':
+    case 'setAdd':
+    case 'setRemove':
+      return operation;
+  }
+}
+
+/** Turns a program's values into the bytes of the store, and back. A value for which `encode` throws is refused. */
+export interface ValueCodec<V> {
+  /** The name in error messages, such as "utf8". */
+  readonly name: string;
+  /** True if the joined bytes of two values are a value too, as `append` makes them. Default: false. */
+  readonly concatenates?: boolean;
+  /** Returns the bytes of a value, at most 1 MiB. Throws if the value is invalid. */
+  encode(value: V): Uint8Array;
+  /**
+   * Returns the value of bytes, and neither keeps nor changes these. Throws if they are invalid: another program may
+   * have written them.
+   */
+  decode(bytes: Uint8Array): V;
+}
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+
+/** Stores text as UTF-8. Refuses text with half of a surrogate pair, which has no such form. */
+export const utf8: ValueCodec<string> = {
+  name: 'utf8',
+  concatenates: true,
+  encode: (value) => {
+    if (typeof value !== 'string') throw new TypeError(`a string is wanted, not ${kindName(value)}`);
+    if (!isWellFormed(value)) throw new TypeError('it holds half of a surrogate pair, which has no UTF-8 form');
+    return encoder.encode(value);
+  },
+  decode: (bytes) => decoder.decode(bytes),
+};
+
+/**
+ * Values share buffers. Marking these as untransferable makes a transfer to another thread copy them, so that the other
+ * values keep their bytes.
+ */
+const slab = new Slab(markAsUntransferable);
+
+/** How a program gets the bytes of other values that hold some. */
+const BYTES_OF: Readonly<Record<string, string>> = {
+  'an ArrayBuffer': ': give new Uint8Array(value)',
+  'a Blob': ': give new Uint8Array(await value.arrayBuffer())',
+  'a File': ': give new Uint8Array(await value.arrayBuffer())',
+  'a string': ': give Buffer.from(value)',
+};
+
+/**
+ * Stores bytes as they are, and copies them in and out. Short values that were read share a buffer, as with
+ * `Buffer.from`, so take `byteOffset` into account.
+ */
+export const binary: ValueCodec<Uint8Array> = {
+  name: 'binary',
+  concatenates: true,
+  encode: (value) => {
+    if (!types.isUint8Array(value)) {
+      const given = kindName(value);
+      throw new TypeError(`a Uint8Array is wanted, not ${given}${BYTES_OF[given] ?? ''}`);
+    }
+    return new Uint8Array(value);
+  },
+  decode: (bytes) => slab.copyOf(bytes),
+};
+
+const NO_VALUE = 'Give one that the codec takes, or delete the key.';
+const TAKES = 'Give what the codec takes, or take another: json() for what JSON can say, binary for bytes.';
+
+/** Returns the codec. Throws ERR_OPTION if it is not one. */
+export function checkedCodec<V>(codec: ValueCodec<V>): ValueCodec<V> {
+  if (typeof codec?.encode === 'function' || typeof codec?.decode === 'function') return codec;
+  const call = typeof codec === 'function' ? ': call it, as in json()' : '';
+  const inner = Object(codec).codec === undefined ? '' : ': give the codec in it, and not { codec }';
+  const message = `the codec is ${kindName(codec)}${call}${inner}`;
+  throw new BaristaError('ERR_OPTION', message, { advice: 'Give json(), utf8, binary or your own.' });
+}
+
+const WRITTEN_OTHERWISE =
+  'Another codec wrote it, or a merge left it incomplete. Read it through its own collection or with binary; to repair it, put a valid value.';
+
+const CODEC = Symbol('codec');
+
+/** Marks a part of a batch to be encoded by this codec instead of the session's. */
+export function ofCodec<V, T extends object>(codec: ValueCodec<V>, part: T): T {
+  return { ...part, [CODEC]: codec };
+}
+
+/** True for a part of a batch that a collection made. */
+export function isOfCollection(part: object): boolean {
+  return CODEC in part;
+}
+
+/** Returns the codec that a part is marked with; `other` if there is none. */
+function codecOf<V>(part: object, other: ValueCodec<V>): ValueCodec<V> {
+  return (part as { readonly [CODEC]?: ValueCodec<V> })[CODEC] ?? other;
+}
+
+/**
+ * Returns the bytes of `value`. Throws what the codec throws, and ERR_INVALID_VALUE if it gives something else than
+ * bytes, such as the text of JSON.stringify: the store would keep zeros of that.
+ */
+export function bytesBy<V>(codec: ValueCodec<V>, value: V): Uint8Array {
+  const bytes: unknown = codec.encode(value);
+  if (types.isUint8Array(bytes)) return bytes;
+  const advice = 'Have its encode() return a Uint8Array, as new TextEncoder().encode(text) does.';
+  const message = `the codec ${codec.name} gives ${kindName(bytes)}, where bytes are wanted`;
+  throw new BaristaError('ERR_INVALID_VALUE', message, { advice });
+}
+
+/**
+ * Returns the bytes of `value`. Throws ERR_INVALID_VALUE if the codec refuses it, with the codec's error as the cause.
+ */
+export function encodeValue<V>(codec: ValueCodec<V>, value: V): Uint8Array {
+  try {
+    return bytesBy(codec, value);
+  } catch (thrown) {
+    if (value === undefined) throw wrongValue('there is no value: it is undefined', thrown, NO_VALUE);
+    throw wrongValue(`the codec ${codec.name} does not take the value: ${messageOf(thrown)}`, thrown, TAKES);
+  }
+}
+
+/** Returns the value of `bytes`. Throws ERR_INVALID_VALUE if the codec cannot read them. */
+export function decodeValue<V>(codec: ValueCodec<V>, key: string, bytes: Uint8Array): V {
+  try {
+    return codec.decode(bytes);
+  } catch (thrown) {
+    const what = `the codec ${codec.name} cannot read the value of ${JSON.stringify(key)}: ${messageOf(thrown)}`;
+    throw wrongValue(what, thrown, WRITTEN_OTHERWISE);
+  }
+}
+
+function wrongValue(message: string, thrown: unknown, advice: string): BaristaError {
+  if (thrown instanceof BaristaError) return thrown;
+  return new BaristaError('ERR_INVALID_VALUE', message, { cause: thrown, advice });
+}
+
+/** Maps each codec that `json` made to the same codec without its check. */
+export const UNCHECKED = new WeakMap<object, object>();
+
+/** True if the values of the codec are JSON in the store. */
+export function isJson<V>(codec: ValueCodec<V>): boolean {
+  return UNCHECKED.has(codec);
+}
+
+/**
+ * Returns the codec for some fields of a value. It checks nothing, since a part would fail a check of the whole value.
+ */
+function codecOfFields<V>(codec: ValueCodec<V>): ValueCodec<V> {
+  return (UNCHECKED.get(codec) as ValueCodec<V> | undefined) ?? codec;
+}
+
+/*
+ * Codecs for the values that `increment`, `addToSet` and `removeFromSet` leave in the store.
+ */
+
+export const counter: ValueCodec<number> = {
+  name: 'counter',
+  encode: (value) => {
+    if (Number.isSafeInteger(value)) return utf8.encode(String(value));
+    const given = typeof value === 'number' ? value : kindName(value);
+    const advice = 'Count in whole numbers, as in cents.';
+    throw new BaristaError('ERR_INVALID_VALUE', `a counter is a whole number within 2^53 - 1, not ${given}`, {
+      advice,
+    });
+  },
+  decode: (bytes) => {
+    const count = integerOf(bytes);
+    if (count === null) throw new TypeError('it is no whole number within 2^53 - 1');
+    return count;
+  },
+};
+
+export const set: ValueCodec<readonly string[]> = {
+  name: 'set',
+  encode: (value) => {
+    if (!Array.isArray(value) || !value.every((member) => typeof member === 'string')) {
+      const message = `a set is put as an array of strings, not as ${kindName(value)}`;
+      throw new BaristaError('ERR_INVALID_VALUE', message, { advice: 'Give [...set], with strings in it.' });
+    }
+    const wrong = value.map((member) => checkOperation({ kind: 'setAdd', member })).find((it) => it !== null);
+    if (wrong !== undefined) throw wrong;
+    return utf8.encode(JSON.stringify([...new Set<string>(value)].sort(compareKeys)));
+  },
+  decode: (bytes) => {
+    const members = membersOf(bytes);
+    if (members === null) throw new TypeError('it is no array of strings');
+    return [...members];
+  },
+};

@@ -1,0 +1,117 @@
+import { anyTextOf, ByteReader, bytesOf, textOf } from '../../base/byte-codec.js';
+import { BaristaError } from '../../base/errors.js';
+
+/** Allows for a token with as many origins as a vector can have, and the longest ids. */
+const CHARS_MAX = 8 * 1024 * 1024;
+
+/** The first byte of each kind of text, so that one is not mistaken for another. */
+const KINDS = { token: 0x73, cursor: 0x63, 'watch cursor': 0x77, 'conflict cursor': 0x78 } as const;
+
+export type Kind = keyof typeof KINDS;
+
+const CHECKSUM_BYTES = 4;
+
+/** Returns the kind that the first byte of the text gives; null if it is unknown. */
+export function kindOf(text: string): Kind | null {
+  const first = fromBase64Url(text.slice(0, 4))?.[0];
+  return (Object.keys(KINDS) as Kind[]).find((kind) => KINDS[kind] === first) ?? null;
+}
+
+/** Encodes the kind, the bytes and a CRC-32 of both as URL-safe base64. */
+export function toChecksummedText(kind: Kind, content: Uint8Array): string {
+  const bytes = new Uint8Array(1 + content.length + CHECKSUM_BYTES);
+  bytes[0] = KINDS[kind];
+  bytes.set(content, 1);
+  const end = bytes.length - CHECKSUM_BYTES;
+  new DataView(bytes.buffer).setUint32(end, crc32(bytes.subarray(0, end)));
+  return toBase64Url(bytes);
+}
+
+/**
+ * Decodes what `toChecksummedText` returned. `read` must read all bytes. Throws ERR_TOKEN if the text is damaged, of
+ * another kind, or has impossible content.
+ */
+export function fromChecksummedText<T>(kind: Kind, text: string, read: (bytes: ByteReader) => T): T {
+  const wrong = (why: string, cause?: unknown): BaristaError =>
+    new BaristaError('ERR_TOKEN', `the ${kind} ${why}`, { cause });
+  if (typeof text !== 'string' || text.length > CHARS_MAX) throw wrong('is not a string, or too long');
+  const bytes = fromBase64Url(text);
+  if (bytes === null || bytes.length <= CHECKSUM_BYTES) throw wrong('is cut off, or not URL-safe base64');
+  const body = bytes.subarray(0, -CHECKSUM_BYTES);
+  if (new DataView(bytes.buffer).getUint32(body.length) !== crc32(body)) {
+    throw wrong('is damaged: its checksum does not match');
+  }
+  if (body[0] !== KINDS[kind]) throw wrong('is something else');
+  const reader = new ByteReader(body.subarray(1));
+  try {
+    const value = read(reader);
+    if (reader.remaining > 0) throw new RangeError('bytes after its end');
+    return value;
+  } catch (thrown) {
+    throw thrown instanceof BaristaError ? thrown : wrong('says what cannot be', thrown);
+  }
+}
+
+/** Reads a text that is not empty. Throws a RangeError if it has more than `bytesMax` bytes, or is not UTF-8. */
+export function readText(reader: ByteReader, bytesMax: number): string {
+  const bytes = reader.bytes();
+  const text = bytes.length > bytesMax ? null : textOf(bytes);
+  if (text === null || text === '') throw new RangeError('a text of a wrong length, or not in UTF-8');
+  return text;
+}
+
+/** Reads a list that begins with its length. Throws a RangeError if it has more than `countMax` elements. */
+export function readList<T>(reader: ByteReader, countMax: number, element: () => T): T[] {
+  const count = reader.number();
+  if (count > countMax || count > reader.remaining) throw new RangeError('a list of a wrong length');
+  return Array.from({ length: count }, element);
+}
+
+const DIGITS = bytesOf('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_');
+const VALUES: ReadonlyMap<number, number> = new Map(Array.from(DIGITS, (digit, value) => [digit, value]));
+
+/** Encodes bytes as URL-safe base64 without padding. */
+function toBase64Url(bytes: Uint8Array): string {
+  const digits = new Uint8Array(Math.ceil((bytes.length * 4) / 3));
+  let bits = 0;
+  for (let at = 0, left = 0, next = 0; at < digits.length; at++) {
+    if (left < 6) {
+      bits = ((bits & 0x3f) << 8) | (bytes[next++] ?? 0);
+      left += 8;
+    }
+    left -= 6;
+    digits[at] = DIGITS[(bits >> left) & 0x3f] as number;
+  }
+  return anyTextOf(digits);
+}
+
+/** Decodes what `toBase64Url` returned; null for any other text. */
+function fromBase64Url(text: string): Uint8Array | null {
+  const bytes = new Uint8Array(Math.floor((text.length * 3) / 4));
+  let bits = 0;
+  let left = 0;
+  for (let at = 0, next = 0; at < text.length; at++) {
+    const value = VALUES.get(text.charCodeAt(at));
+    if (value === undefined) return null;
+    bits = (bits << 6) | value;
+    left += 6;
+    if (left < 8) continue;
+    left -= 8;
+    bytes[next++] = bits >> left;
+    bits &= (1 << left) - 1;
+  }
+  return left < 6 && bits === 0 ? bytes : null;
+}
+
+const REMAINDERS = Uint32Array.from({ length: 256 }, (_, byte) => {
+  let rest = byte;
+  for (let bit = 0; bit < 8; bit++) rest = (rest & 1) === 0 ? rest >>> 1 : (rest >>> 1) ^ 0xedb8_8320;
+  return rest;
+});
+
+/** Returns the CRC-32 of short data. Storage takes the faster one of its platform. */
+function crc32(bytes: Uint8Array): number {
+  let rest = 0xffff_ffff;
+  for (const byte of bytes) rest = (rest >>> 8) ^ (REMAINDERS[(rest ^ byte) & 0xff] as number);
+  return (rest ^ 0xffff_ffff) >>> 0;
+}

@@ -1,0 +1,108 @@
+/** The exports of both `barista` and `barista/client`. */
+export { BaristaError, type ErrorCode, type ErrorReason } from '../../base/errors.js';
+export type { ClientId } from '../../base/ids.js';
+export { type SqlPart, splitSql } from '../../group/machine/split-sql.js';
+export type { SqlColumn, SqlFailure, SqlParams, SqlValue } from '../../group/machine/sql-values.js';
+export type { Fate, NoEffect, WriteName } from '../../kv/core/fates.js';
+export type { Concurrent, LossRule } from '../../kv/core/messages/conflict.js';
+export type { Stage } from '../../kv/core/messages/history.js';
+export type { WriteState } from '../../kv/core/messages/read.js';
+export type { Guarantee } from '../../kv/core/session.js';
+export type { AcceptStamp } from '../../kv/core/write.js';
+export type { AcquireOptions, Lease } from '../coordination/contender.js';
+export { Election, type ElectionOptions, type Leader } from '../coordination/election.js';
+export { Lock, type LockOptions } from '../coordination/lock.js';
+export type {
+  CreateOptions,
+  Group,
+  GroupCallOptions,
+  GroupChange,
+  GroupChangeOptions,
+  GroupEvent,
+  GroupListOptions,
+  GroupNode,
+  GroupPage,
+  GroupReadOptions,
+  GroupSession,
+  GroupSessionOptions,
+  GroupWatch,
+  GroupWatchOptions,
+  Keys,
+  KeysPart,
+  KeysPutOptions,
+  NodeFault,
+  Tree,
+  TreePart,
+} from '../group/group.js';
+export { NodeError } from '../group/node-error.js';
+export type {
+  SqlDatabase,
+  SqlDatabaseSize,
+  SqlDifference,
+  SqlOptions,
+  SqlReadOptions,
+  SqlResult,
+  SqlRow,
+  SqlRun,
+  SqlTransaction,
+  SqlTransactionOptions,
+} from '../sql/sql.js';
+export { SqlError, SqlOutcomeError } from '../sql/sql-error.js';
+export { binary, utf8, type ValueCodec } from './arguments.js';
+export type {
+  ChangeOf,
+  Collection,
+  CollectionParts,
+  CounterParts,
+  Counters,
+  FieldsOf,
+  SetParts,
+  Sets,
+} from './collection.js';
+export { type JsonOptions, type JsonValue, json } from './json-codec.js';
+export type { AnyProcedure, Conflict, MergeProcedure, ProcedureRegistry } from './procedures.js';
+export type {
+  AcceptedBatch,
+  AcceptedWrite,
+  Author,
+  Batch,
+  BatchPart,
+  CallOptions,
+  Change,
+  Conflicts,
+  ConflictsOptions,
+  Dismissal,
+  Found,
+  History,
+  HistoryOptions,
+  InvalidValue,
+  Lasting,
+  Loss,
+  MergeOptions,
+  Missing,
+  OnInvalid,
+  OnMissing,
+  Operation,
+  PastBase,
+  PastWrite,
+  PutOptions,
+  Read,
+  ReadMany,
+  ReadManyOptions,
+  RefusedBatch,
+  RefusedWrite,
+  Scan,
+  ScanEntry,
+  ScanOptions,
+  Session,
+  SessionOptions,
+  Sessions,
+  SetOperation,
+  Stamp,
+  StateOptions,
+  Watch,
+  WatchOptions,
+  Write,
+  WriteProgress,
+} from './session.js';
+export { millisecondsOf } from './stamp.js';

@@ -1,0 +1,102 @@
+import { BaristaError, toBaristaError } from '../../base/errors.js';
+import { type Done, fail, type Outcome } from '../../base/outcome.js';
+import { type GroupCallName, type GroupService, isGroupCall, NO_GROUP } from '../../group/host/calls.js';
+import { type Answering, answerCall, Caller, type CallName } from '../../kv/core/calls.js';
+import type { KvOperation } from '../../kv/machine/kv.js';
+import { CALLS_MAX } from './limits.js';
+import type { Ask, AskOptions, Connection, Route } from './route.js';
+import { tooManyCalls } from './too-many-calls.js';
+
+/** Calls a replica in this process. The route enforces the time limit. */
+class LocalConnection extends Caller<KvOperation, Uint8Array> {
+  readonly #service: Answering<KvOperation, Uint8Array>;
+  readonly #group: GroupService;
+  readonly close: () => void;
+
+  constructor(service: Answering<KvOperation, Uint8Array>, group: GroupService, close: () => void) {
+    super();
+    this.#service = service;
+    this.#group = group;
+    this.close = close;
+  }
+
+  call(name: CallName | GroupCallName, request: unknown, _timeoutMs: number, done: Done<never>): void {
+    if (isGroupCall(name))
+      (this.#group[name] as (request: unknown, done: Done<never>) => void).call(this.#group, request, done);
+    else answerCall(this.#service, name, request, done);
+  }
+}
+
+/** Says how a call in progress counts. */
+interface Counted {
+  readonly isWatch: boolean;
+  readonly among: Set<(error: BaristaError) => void>;
+}
+
+/** Sends requests to a replica in this process. */
+export class LocalRoute implements Route {
+  readonly cluster: string;
+  readonly #connection: Connection;
+  readonly #pending = new Set<(error: BaristaError) => void>();
+  readonly #writes = new Set<(error: BaristaError) => void>();
+  heard = 0;
+  #closed = false;
+  /** Counts the calls in progress, without watches. */
+  #calls = 0;
+  /** Called when the last write in progress is answered. */
+  #written = (): void => undefined;
+
+  constructor(cluster: string, service: Answering<KvOperation, Uint8Array>, group: GroupService = NO_GROUP) {
+    this.cluster = cluster;
+    this.#connection = new LocalConnection(service, group, () => void this.close());
+  }
+
+  hear(acceptTime: number): void {
+    this.heard = Math.max(this.heard, acceptTime);
+  }
+
+  /** Limits calls but not watches, since the replica limits those. */
+  ask<T>(ask: Ask<T>, { what, deadline, isWatch = false, isWrite = false }: AskOptions<T>): Promise<T> {
+    return deadline.run<T>(what, (done) => {
+      if (this.#closed) return done(fail(closed()));
+      if (!isWatch && this.#calls >= CALLS_MAX) {
+        return done(fail(tooManyCalls('this replica')));
+      }
+      this.#call(ask, deadline.leftMs, { isWatch, among: isWrite ? this.#writes : this.#pending }, done);
+    });
+  }
+
+  /**
+   * Closes the route, and resolves when the writes in progress are answered: the replica has accepted them already, so a
+   * program that was told otherwise might make them again. Other calls in progress fail with ERR_CLOSED.
+   */
+  close(): Promise<void> {
+    this.#closed = true;
+    for (const end of [...this.#pending]) end(closed());
+    return new Promise((resolve) => {
+      this.#written = resolve;
+      if (this.#writes.size === 0) resolve();
+    });
+  }
+
+  #call<T>(ask: Ask<T>, timeoutMs: number, { isWatch, among }: Counted, done: Done<T>): void {
+    const end = (outcome: Outcome<T>): void => {
+      if (!among.delete(close)) return;
+      if (!isWatch) this.#calls -= 1;
+      done(outcome);
+      if (this.#writes.size === 0) this.#written();
+    };
+    const close = (error: BaristaError): void => end(fail(error));
+    among.add(close);
+    if (!isWatch) this.#calls += 1;
+    try {
+      ask(this.#connection, timeoutMs, end);
+    } catch (thrown) {
+      close(toBaristaError(thrown));
+    }
+  }
+}
+
+function closed(): BaristaError {
+  return new BaristaError('ERR_CLOSED', 'the replica was closed', { reason: 'closed-by-caller' });
+}

@@ -1,0 +1,79 @@
+import type { ByteReader, ByteWriter } from '../../base/byte-codec.js';
+import { BaristaError } from '../../base/errors.js';
+import { hashText } from '../../base/hash.js';
+import { incarnationOf, type Origin, originOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { DEFAULT_LIMITS, ORIGINS_MAX } from '../../base/limits.js';
+import { VersionVector } from '../../kv/core/write.js';
+import { type Kind, readList, readText } from './checksummed-text.js';
+
+/*
+ * The common parts of the cursors of watches and conflicts.
+ */
+
+/** The cluster and the prefix that a cursor belongs to. It is refused for any other. */
+export interface CursorScope {
+  readonly cluster: string;
+  readonly prefix: string;
+}
+
+/** `target` covers everything that is to be told. `told` covers what was told already. */
+export interface Position {
+  readonly told: VersionVector;
+  readonly target: VersionVector;
+}
+
+/** Writes the version and the hashes of the cluster and the prefix. */
+export function writeScope(bytes: ByteWriter, version: number, { cluster, prefix }: CursorScope): void {
+  bytes.number(version);
+  bytes.number(hashText(cluster));
+  bytes.number(hashText(prefix));
+}
+
+/** Checks what `writeScope` wrote. Throws ERR_TOKEN for another version, cluster or prefix. */
+export function readScope(bytes: ByteReader, kind: Kind, version: number, { cluster, prefix }: CursorScope): void {
+  const wrong = (what: string): BaristaError => new BaristaError('ERR_TOKEN', `the ${kind} is of ${what}`);
+  const its = bytes.number();
+  if (its !== version) throw wrong(`version ${its}, not ${version}`);
+  if (bytes.number() !== hashText(cluster)) throw wrong(`another cluster than ${JSON.stringify(cluster)}`);
+  if (bytes.number() !== hashText(prefix)) throw wrong(`another prefix than ${JSON.stringify(prefix)}`);
+}
+
+/**
+ * Writes the highest accept time of the target, then for each origin how far its time is below that and, unless all was
+ * told, how far `told` is below its time.
+ */
+export function writePosition(bytes: ByteWriter, { told, target }: Position, isTold: boolean): void {
+  const highest = target.highestTime();
+  bytes.number(highest);
+  bytes.number(target.size);
+  for (const [origin, time] of target.sorted()) {
+    writeOrigin(bytes, origin);
+    bytes.number(highest - time);
+    if (!isTold) bytes.number(time - told.get(origin));
+  }
+}
+
+/** Reads what `writePosition` wrote. Throws a RangeError for an impossible time. */
+export function readPosition(bytes: ByteReader, isTold: boolean): Position {
+  const highest = bytes.number();
+  const target = new VersionVector();
+  const told = new VersionVector();
+  readList(bytes, ORIGINS_MAX, () => {
+    const origin = readOrigin(bytes);
+    const time = highest - bytes.number();
+    const toldTime = isTold ? time : time - bytes.number();
+    if (toldTime < 0 || target.has(origin)) throw new RangeError('a time that cannot be');
+    target.raise(origin, time);
+    told.raise(origin, toldTime);
+  });
+  return { told, target };
+}
+
+export function writeOrigin(bytes: ByteWriter, origin: Origin): void {
+  bytes.text(replicaIdOf(origin));
+  bytes.number(incarnationOf(origin));
+}
+
+export function readOrigin(bytes: ByteReader): Origin {
+  return originOf(readText(bytes, DEFAULT_LIMITS.idBytesMax) as ReplicaId, bytes.number());
+}

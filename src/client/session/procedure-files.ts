@@ -1,0 +1,51 @@
+import { isUtf8 } from 'node:buffer';
+import { readFile, stat } from 'node:fs/promises';
+import { resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { BaristaError, messageOf } from '../../base/errors.js';
+import { type AnyProcedure, nameOfProcedure } from './procedures.js';
+
+const MODULE_BYTES_MAX = 16 * 1024 * 1024;
+
+const WANTED = 'Name a JavaScript module, in UTF-8, whose default export is a merge procedure, or a list of them.';
+
+/**
+ * Loads the merge procedures that modules export as their default: one, or a list. Rejects with ERR_OPTION if a file
+ * cannot be loaded or exports something else. Each number of `copy` loads separate instances of the modules, which
+ * share no state.
+ */
+export async function loadProcedures(paths: readonly string[], copy = 0): Promise<readonly AnyProcedure[]> {
+  const loaded = await Promise.all(paths.map((path) => load(path, copy)));
+  return loaded.flat();
+}
+
+async function load(path: string, copy: number): Promise<readonly AnyProcedure[]> {
+  let module: { readonly default?: unknown };
+  try {
+    const stats = await stat(path);
+    if (!stats.isFile()) throw new TypeError('it is not a regular file');
+    if (stats.size > MODULE_BYTES_MAX) throw new RangeError(`it is larger than ${MODULE_BYTES_MAX} bytes`);
+    // Node.js reads any module as UTF-8 and silently replaces invalid bytes.
+    if (!isUtf8(await readFile(path))) throw new TypeError('it is not UTF-8: save it as such');
+    const { href } = pathToFileURL(resolve(path));
+    module = await import(copy === 0 ? href : `${href}?copy=${copy}`);
+  } catch (thrown) {
+    const code = thrown instanceof Error && 'code' in thrown ? thrown.code : null;
+    const hint =
+      code === 'ERR_UNKNOWN_FILE_EXTENSION'
+        ? `; this Node.js (${process.version}) reads no TypeScript: name the compiled file, or use 22.18 or later`
+        : '';
+    const message = `the merge procedures of ${path} cannot be loaded: ${code === 'ENOENT' ? 'the file is not there' : messageOf(thrown)}${hint}`;
+    throw new BaristaError('ERR_OPTION', message, { cause: thrown, advice: WANTED });
+  }
+  const exported = Array.isArray(module.default) ? module.default : [module.default];
+  for (const procedure of exported) {
+    try {
+      nameOfProcedure(procedure);
+    } catch (thrown) {
+      const message = `the default export of ${path}: ${messageOf(thrown)}`;
+      throw new BaristaError('ERR_OPTION', message, { cause: thrown, advice: WANTED });
+    }
+  }
+  return exported;
+}

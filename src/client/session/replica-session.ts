@@ -1,0 +1,728 @@
+import { randomBytes } from 'node:crypto';
+import { BaristaError } from '../../base/errors.js';
+import type { ClientId } from '../../base/ids.js';
+import { partsOf, type Submission } from '../../kv/core/calls.js';
+import type { Fate } from '../../kv/core/fates.js';
+import type { ConflictsFrom, ConflictsReply, Conflict as CoreConflict } from '../../kv/core/messages/conflict.js';
+import type { HistoryReply } from '../../kv/core/messages/history.js';
+import type { ReadReply, WriteReply } from '../../kv/core/messages/messages.js';
+import {
+  type FoundValue,
+  READ_KEYS_MAX,
+  type ReadManyReply,
+  type ScanEntry,
+  type ScanReply,
+  type ScanRequest,
+  type WriteState,
+} from '../../kv/core/messages/read.js';
+import type { Change as CoreChange, WatchFrom, WatchReply } from '../../kv/core/messages/watch.js';
+import { DEFAULT_GUARANTEES, GUARANTEES, type Guarantee, Session as Needs } from '../../kv/core/session.js';
+import { nameStamp, VersionVector } from '../../kv/core/write.js';
+import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
+import {
+  CALL_OPTIONS,
+  CONFLICTS_OPTIONS,
+  checkCollectionPrefix,
+  checkedCodec,
+  checkedMs,
+  checkFields,
+  checkOptions,
+  checkText,
+  counter,
+  Deadline,
+  decodeOperation,
+  decodeValue,
+  encodeOperation,
+  encodeParts,
+  HISTORY_OPTIONS,
+  isJson,
+  isOfCollection,
+  lasting,
+  MERGE_OPTIONS,
+  MERGE_PATCH,
+  type OptionNames,
+  operationOf,
+  PUT_OPTIONS,
+  READ_MANY_OPTIONS,
+  SCAN_OPTIONS,
+  SESSION_OPTIONS,
+  set,
+  utf8,
+  type ValueCodec,
+  WATCH_OPTIONS,
+} from './arguments.js';
+import type { Collection, Counters, Sets } from './collection.js';
+import { conflictsFrom } from './conflict-cursor.js';
+import { isReadable, type Tolerate, tolerating } from './invalid-values.js';
+import {
+  CONFLICTS_PAGE,
+  GRACE_MS,
+  SLICE_MS,
+  STATE_TIMEOUT_MS,
+  TIMEOUT_MS,
+  TIMEOUT_MS_MAX,
+  WAIT_MS,
+  WATCH_CHANGES,
+  WATCH_TIMEOUT_MS,
+} from './limits.js';
+import type { Ask, AskOptions, Pin, Route } from './route.js';
+import { isInRange, positionOf } from './scan-range.js';
+import type {
+  Batch,
+  BatchPart,
+  CallOptions,
+  Change,
+  Conflicts,
+  ConflictsOptions,
+  Found,
+  History,
+  HistoryOptions,
+  Loss,
+  MergeOptions,
+  Missing,
+  OnInvalid,
+  OnMissing,
+  Operation,
+  PutOptions,
+  Read,
+  ReadMany,
+  ReadManyOptions,
+  RefusedWrite,
+  Scan,
+  ScanOptions,
+  Session,
+  SessionOptions,
+  SetOperation,
+  Stamp,
+  StateOptions,
+  Watch,
+  WatchOptions,
+  Write,
+  WriteProgress,
+} from './session.js';
+import {
+  SessionCollection,
+  SessionCounterParts,
+  SessionCounters,
+  SessionParts,
+  SessionSetParts,
+  SessionSets,
+  served,
+} from './session-collection.js';
+import { SessionConflicts } from './session-conflicts.js';
+import { dismissing, historyOf, historyRequestOf, restoring, shownBy } from './session-history.js';
+import { SessionScan } from './session-scan.js';
+import { SessionWatch } from './session-watch.js';
+import { checkedStamp } from './stamp.js';
+import { decodeToken, encodeToken } from './token.js';
+import { watchBeginning } from './watch-cursor.js';
+
+const ON_MISSING: readonly OnMissing[] = ['wait', 'try-another', 'report'];
+
+/** Passed as the earlier needs of a key, so that the write that was read adds to them and replaces none. */
+const ANOTHER = new VersionVector();
+
+const NOTHING = new VersionVector();
+
+/** Milliseconds that a request to forget a watch may take. */
+const FORGET_MS = 1_000;
+
+type Defaults = Required<Pick<CallOptions, 'timeoutMs' | 'onMissing' | 'waitMs'>>;
+
+/** Opens a session over a route. Without a codec its values are text. */
+export function openSession<V>(route: Route, options: SessionOptions<V>): Session<V> {
+  checkOptions(options, SESSION_OPTIONS, 'session');
+  // With no codec, V is string: that is its default.
+  const codec = checkedCodec(options.codec ?? (utf8 as unknown as ValueCodec<V>));
+  const timeoutMs = checkedMs('timeoutMs', options.timeoutMs ?? TIMEOUT_MS);
+  const defaults = {
+    timeoutMs,
+    onMissing: checkedOnMissing(options.onMissing ?? 'wait'),
+    waitMs: checkedMs('waitMs', options.waitMs ?? Math.min(WAIT_MS, timeoutMs)),
+  };
+  return new ReplicaSession(route, openNeeds(route.cluster, options), defaults, {
+    codec,
+    hidden: '',
+    onInvalid: 'fail',
+  });
+}
+
+/** Opens a watch in a session of its own, which needs no earlier writes. */
+export function openWatch<V>(
+  route: Route,
+  prefix: string,
+  given: WatchOptions & { readonly codec?: ValueCodec<V> },
+): Watch<V> {
+  checkOptions(given, { codec: true, ...WATCH_OPTIONS }, 'watch');
+  const { codec, ...options } = given;
+  return openSession<V>(route, { guarantees: [], ...(codec === undefined ? {} : { codec }) }).watch(prefix, options);
+}
+
+/** Lists conflicts in a session of its own. */
+export function openConflicts<V>(
+  route: Route,
+  given: ConflictsOptions & { readonly codec?: ValueCodec<V> },
+): Conflicts<V> {
+  checkOptions(given, { codec: true, ...CONFLICTS_OPTIONS }, 'conflicts');
+  const { codec, ...options } = given;
+  return openSession<V>(route, { guarantees: [], ...(codec === undefined ? {} : { codec }) }).conflicts(options);
+}
+
+/** Says how a session shows values and keys to the program. */
+interface View<V> {
+  readonly codec: ValueCodec<V>;
+  /** The prefix that scans, watches and conflicts leave out of keys. */
+  readonly hidden: string;
+  /** The default of the option. */
+  readonly onInvalid: OnInvalid;
+}
+
+/**
+ * ReplicaSession makes requests over a route. `needs`, the session of the protocol, keeps what it has seen and written.
+ */
+class ReplicaSession<V> implements Session<V> {
+  readonly #route: Route;
+  readonly #needs: Needs<KvOperation>;
+  readonly #codec: ValueCodec<V>;
+  readonly #defaults: Defaults;
+  readonly #hidden: string;
+  readonly #onInvalid: OnInvalid;
+
+  constructor(route: Route, needs: Needs<KvOperation>, defaults: Defaults, { codec, hidden, onInvalid }: View<V>) {
+    this.#route = route;
+    this.#needs = needs;
+    this.#defaults = defaults;
+    this.#codec = codec;
+    this.#hidden = hidden;
+    this.#onInvalid = onInvalid;
+  }
+
+  collection(prefix: string): Collection<V>;
+  collection<W>(prefix: string, codec: ValueCodec<W>): Collection<W>;
+  collection(prefix: string, codec: ValueCodec<unknown> = this.#codec): Collection<unknown> {
+    const view = this.#viewOf(prefix, checkedCodec(codec));
+    const procedure = isJson(codec) ? MERGE_PATCH : '';
+    return new SessionCollection(view, prefix, new SessionParts(prefix, codec, procedure), procedure);
+  }
+
+  counters(prefix: string): Counters {
+    return new SessionCounters(this.#viewOf(prefix, counter), prefix, new SessionCounterParts(prefix, counter));
+  }
+
+  sets(prefix: string): Sets {
+    return new SessionSets(this.#viewOf(prefix, set), prefix, new SessionSetParts(prefix, set));
+  }
+
+  /** Returns the same session with the codec of a collection, and without its prefix in keys. */
+  #viewOf<W>(prefix: string, codec: ValueCodec<W>): Session<W> {
+    checkCollectionPrefix(prefix);
+    return new ReplicaSession(this.#route, this.#needs, this.#defaults, { codec, hidden: prefix, onInvalid: 'warn' });
+  }
+
+  get guarantees(): readonly Guarantee[] {
+    return this.#needs.state.guarantees;
+  }
+
+  async get(key: string, options: CallOptions = {}): Promise<Read<V>> {
+    checkOptions(options, CALL_OPTIONS, 'get');
+    checkText(key);
+    const before = this.#needs.needsOf(key);
+    const request = this.#needs.read(key);
+    const reply = await this.#serve<ReadReply<Uint8Array>>('get', options, (connection, timeoutMs, done) =>
+      connection.read(request, timeoutMs, done),
+    );
+    if (reply.kind === 'absent') {
+      this.#needs.missed(reply);
+      return { kind: 'absent' };
+    }
+    if (reply.kind === 'missing') return missingOf(reply.missing);
+    const value = decodeValue(this.#codec, key, reply.value);
+    this.#route.hear(reply.stamp.acceptTime);
+    this.#needs.found(key, reply.stamp, before, reply.basis);
+    return { kind: 'found', value, ...markOf(reply) };
+  }
+
+  async getMany(keys: readonly string[], options: ReadManyOptions = {}): Promise<ReadMany<V>> {
+    checkOptions(options, READ_MANY_OPTIONS, 'getMany');
+    const tolerate = this.#tolerating(options);
+    if (!Array.isArray(keys) || keys.length > READ_KEYS_MAX) {
+      throw new BaristaError('ERR_OPTION', `getMany takes at most ${READ_KEYS_MAX} keys, in an array`);
+    }
+    const asked = [...new Set(keys)];
+    for (const key of asked) checkText(key);
+    const before = asked.map((key) => this.#needs.needsOf(key));
+    const request = { keys: asked, needs: this.#needs.readMany(asked), ...this.#needs.reading };
+    const reply = await this.#serve<ReadManyReply<Uint8Array>>('getMany', options, (connection, timeoutMs, done) =>
+      connection.readMany(request, timeoutMs, done),
+    );
+    if (reply.kind === 'missing') return missingOf(reply.missing);
+    this.#needs.missed(reply);
+    const values = new Map<string, Found<V>>();
+    for (const [i, key] of asked.entries()) {
+      const found = reply.values[i] ?? null;
+      if (found === null) continue;
+      const read = tolerate(key, found.stamp, () => ({
+        value: decodeValue(this.#codec, key, found.value),
+        ...markOf(found),
+      }));
+      if (read !== null) values.set(key, read);
+      this.#needs.found(key, found.stamp, before[i] ?? null, found.basis);
+    }
+    return { kind: 'found', values };
+  }
+
+  async scan(options: ScanOptions = {}): Promise<Scan<V> | Missing> {
+    checkOptions(options, SCAN_OPTIONS, 'scan');
+    const tolerate = this.#tolerating(options);
+    const position = positionOf(options);
+    const limit = options.limit ?? Number.POSITIVE_INFINITY;
+    if (!(limit === Number.POSITIVE_INFINITY || (Number.isSafeInteger(limit) && limit >= 1))) {
+      throw new BaristaError('ERR_OPTION', `limit is ${limit}, not a whole number from 1`);
+    }
+    const pin: Pin = { to: null };
+    const hold = options.snapshot !== false;
+    const steps = {
+      page: async (asked: Omit<ScanRequest, 'needs'>) => {
+        const needs = this.#needs.readRange((key) => isInRange(asked.range, key));
+        const request = { needs, ...asked, ...this.#needs.reading };
+        const reply = await this.#serve<ScanReply<Uint8Array>>(
+          'scan',
+          options,
+          (connection, timeoutMs, done) => connection.scan(request, timeoutMs, done),
+          hold ? { pin } : {},
+        );
+        if (reply.kind === 'missing') return missingOf(reply.missing);
+        this.#needs.missed(reply);
+        return reply;
+      },
+      read: ({ key, value, basis, ...found }: ScanEntry<Uint8Array>) => {
+        const { stamp } = found;
+        const entry = tolerate(key, stamp, () => ({
+          key: this.#told(key),
+          value: decodeValue(this.#codec, key, value),
+          ...markOf(found),
+        }));
+        // The state may be older than later reads, so this read adds to the needs of the key and replaces none.
+        this.#needs.found(key, stamp, ANOTHER, basis);
+        return entry;
+      },
+      skips: ({ value }: ScanEntry<Uint8Array>) =>
+        (options.onInvalid ?? this.#onInvalid) !== 'fail' && !isReadable(this.#codec, value),
+    };
+    return SessionScan.begin<V>(steps, position, { limit, hold });
+  }
+
+  put(key: string, value: V, options: PutOptions = {}): Promise<Write> {
+    return this.#change('put', key, { kind: 'put', value, ...lasting(options?.ttlMs) }, options, PUT_OPTIONS);
+  }
+
+  delete(key: string, options?: CallOptions): Promise<Write> {
+    return this.#change('delete', key, { kind: 'delete' }, options);
+  }
+
+  increment(key: string, by = 1, options?: CallOptions): Promise<Write> {
+    return this.#change('increment', key, { kind: 'increment', by }, options);
+  }
+
+  append(key: string, value: V, options?: CallOptions): Promise<Write> {
+    return this.#change('append', key, { kind: 'append', value }, options);
+  }
+
+  addToSet(key: string, member: string, options?: CallOptions): Promise<Write> {
+    return this.#change('addToSet', key, { kind: 'setAdd', member }, options);
+  }
+
+  removeFromSet(key: string, member: string, options?: CallOptions): Promise<Write> {
+    return this.#change('removeFromSet', key, { kind: 'setRemove', member }, options);
+  }
+
+  putIfAbsent(key: string, value: V, options: PutOptions = {}): Promise<Write> {
+    const operation = { kind: 'putIfAbsent', value, ...lasting(options?.ttlMs) } as const;
+    return this.#change('putIfAbsent', key, operation, options, PUT_OPTIONS);
+  }
+
+  merge(key: string, value: V, procedure: string, options: MergeOptions<V> = {}): Promise<Write> {
+    const { create = true, expects, expectsAbsent, reads } = options ?? {};
+    const expected = { ...(expects === undefined ? {} : { expects }), ...(expectsAbsent ? { expectsAbsent } : {}) };
+    const reading = reads === undefined ? {} : { reads };
+    const operation = { kind: 'merge', value, procedure, create, ...expected, ...reading } as const;
+    return this.#change('merge', key, operation, options, MERGE_OPTIONS);
+  }
+
+  async write(key: string, given: Operation<V> | SetOperation, options?: CallOptions): Promise<Write> {
+    const operation = operationOf(given);
+    checkFields(operation);
+    return this.#change('write', key, operation, options);
+  }
+
+  async #change(
+    call: string,
+    key: string,
+    operation: Operation<V>,
+    options: CallOptions = {},
+    known: OptionNames<CallOptions> = CALL_OPTIONS,
+  ): Promise<Write> {
+    checkOptions(options, known, call);
+    checkText(key);
+    return this.#write(key, encodeOperation(this.#codec, operation), options);
+  }
+
+  async #write(key: string, encoded: KvOperation, options: CallOptions): Promise<Write> {
+    this.#needs.heard(this.#route.heard);
+    const submitted = await this.#submit(encoded.kind, this.#needs.write(key, encoded), options);
+    if (submitted.kind === 'missing') return { key, ...submitted };
+    return { key, effect: (limits) => this.#effectOf(key, submitted.stamp, limits), ...submitted };
+  }
+
+  async #effectOf(key: string, stamp: Stamp, options: CallOptions = {}): Promise<Fate | null> {
+    checkOptions(options, CALL_OPTIONS, 'effect');
+    const needs = new VersionVector([[stamp.origin, stamp.acceptTime]]);
+    const request = { key, after: null, only: stamp, writesMax: 1, needs };
+    const reply = await this.#serve<HistoryReply<KvOperation>>('effect', options, (connection, timeoutMs, done) =>
+      connection.history(request, timeoutMs, done),
+    );
+    if (reply.kind === 'missing') {
+      throw new BaristaError('ERR_DEP', `no replica that answered holds the write ${nameStamp(stamp)}`);
+    }
+    return (reply.writes[0] ?? reply.base)?.fate ?? null;
+  }
+
+  async batch(parts: readonly BatchPart<V>[], options: CallOptions = {}): Promise<Batch> {
+    checkOptions(options, CALL_OPTIONS, 'batch');
+    const encoded = encodeParts(this.#codec, parts);
+    // A program that writes through collections does not check the result for a refusal.
+    const throws = parts.some(isOfCollection);
+    this.#needs.heard(this.#route.heard);
+    const submitted = await this.#submit('batch', this.#needs.batch(encoded), options);
+    return { keys: encoded.map(({ key }) => key), ...(throws ? served(submitted) : submitted) };
+  }
+
+  async #submit(what: string, request: Submission<KvOperation>, options: CallOptions) {
+    const parts = partsOf(request).map((part) => ({ before: this.#needs.needsOf(part.key), ...part }));
+    const reply = await this.#serve<WriteReply>(
+      what,
+      options,
+      (connection, timeoutMs, done) => connection.write(request, timeoutMs, done),
+      { isWrite: true },
+    );
+    if (reply.kind === 'missing') return refusedFor(missingOf(reply.missing));
+    this.#route.hear(reply.stamp.acceptTime);
+    for (const { key, operation, before } of parts) {
+      this.#needs.wrote(key, reply.stamp, kvMachine.isBlind(operation), before);
+      this.#needs.restsOn(key, kvMachine.reads(operation));
+    }
+    return accepted(this.#route, reply.stamp);
+  }
+
+  watch(prefix: string, options: WatchOptions = {}): Watch<V> {
+    checkOptions(options, WATCH_OPTIONS, 'watch');
+    const tolerate = this.#tolerating(options);
+    const { cluster } = this.#route;
+    const { signal } = options;
+    const timeoutMs = checkedMs('timeoutMs', options.timeoutMs ?? WATCH_TIMEOUT_MS);
+    const waitMs = checkedMs('waitMs', options.waitMs ?? timeoutMs);
+    const onMissing = checkedOnMissing(options.onMissing ?? this.#defaults.onMissing);
+    const beginning = watchBeginning(options.from, { cluster, prefix });
+    // Throws if the signal has fired.
+    void new Deadline(timeoutMs, signal);
+    // The needs of the session are checked at the beginning. After that the watch tells everything that arrives.
+    let needs = beginning.needs ?? this.#needs.readRange((key) => key.startsWith(prefix));
+    const name = randomBytes(12).toString('base64url') as ClientId;
+    const requestOf = (from: WatchFrom, budgetMs: number) => {
+      return { prefix, from, needs, changesMax: WATCH_CHANGES, budgetMs, name };
+    };
+    const ask = async (from: WatchFrom, budgetMs: number, ending: AbortSignal): Promise<WatchReply<Uint8Array>> => {
+      const request = requestOf(from, budgetMs);
+      const limits = { timeoutMs: Math.min(timeoutMs + budgetMs, TIMEOUT_MS_MAX), waitMs, onMissing, signal: ending };
+      const reply = await this.#serve<WatchReply<Uint8Array>>(
+        'watch',
+        limits,
+        (connection, timeoutMs, done) => connection.watch(request, timeoutMs, done),
+        { waitsMs: budgetMs, isWatch: true },
+      );
+      if (reply.kind === 'changes') needs = null;
+      return reply;
+    };
+    const forget = (from: WatchFrom): void => {
+      const request = requestOf(from, 0);
+      const how = { what: 'watch', deadline: new Deadline(FORGET_MS, undefined), isWatch: true };
+      this.#route.ask((connection, ms, done) => connection.watch(request, ms, done), how).catch(() => undefined);
+    };
+    return new SessionWatch<V>({ ask, read: (change) => this.#readChange(change, tolerate), forget }, beginning.from, {
+      cluster,
+      prefix,
+      signal,
+    });
+  }
+
+  #readChange(change: CoreChange<Uint8Array>, tolerate: Tolerate): Change<V> | null {
+    const { key, stamp, client, standing, stands, reordered } = change;
+    // A key that equals the prefix of a collection does not belong to it.
+    if (key === this.#hidden) return null;
+    const decoded = (bytes: Uint8Array | null, by: Stamp) =>
+      tolerate(key, by, () => ({ value: bytes === null ? undefined : decodeValue(this.#codec, key, bytes) }));
+    const current = decoded(change.value, standing);
+    const lost = decoded(change.lost, stamp)?.value;
+    this.#needs.found(key, standing, ANOTHER, change.basis);
+    // A change without its value would look like a delete.
+    if (current === null) return null;
+    const { expires } = change;
+    return {
+      key: this.#told(key),
+      value: current.value,
+      stamp,
+      client,
+      standing,
+      stands,
+      reordered,
+      lost,
+      ...(expires === undefined ? {} : { expires }),
+    };
+  }
+
+  async history(key: string, options: HistoryOptions = {}): Promise<History<V> | Missing> {
+    checkOptions(options, HISTORY_OPTIONS, 'history');
+    const tolerate = this.#tolerating(options);
+    checkText(key);
+    const request = { needs: this.#needs.read(key).needs, ...historyRequestOf(key, options) };
+    const reply = await this.#serve<HistoryReply<KvOperation>>('history', options, (connection, timeoutMs, done) =>
+      connection.history(request, timeoutMs, done),
+    );
+    if (reply.kind === 'missing') return missingOf(reply.missing);
+    const history = historyOf(this.#codec, key, reply, tolerate);
+    const shown = shownBy(reply);
+    if (shown !== null) this.#needs.found(key, shown.last, ANOTHER, shown.all);
+    return history;
+  }
+
+  restore(key: string, stamp: Stamp, options: CallOptions = {}): Promise<Write> {
+    return this.#resolve('restore', key, stamp, options);
+  }
+
+  dismiss(key: string, stamp: Stamp, options: CallOptions = {}): Promise<Write> {
+    return this.#resolve('dismiss', key, stamp, options);
+  }
+
+  /** Looks up a losing write, and restores or dismisses it with a write that is ordered after it and its winner. */
+  async #resolve(call: 'restore' | 'dismiss', key: string, stamp: Stamp, options: CallOptions): Promise<Write> {
+    checkOptions(options, CALL_OPTIONS, call);
+    checkText(key);
+    const only = checkedStamp(stamp, `${call} takes the stamp of a write`);
+    const { signal, timeoutMs = this.#defaults.timeoutMs } = options;
+    const deadline = new Deadline(timeoutMs, signal);
+    // Without this a replica that the write has not reached yet would answer that the write is gone.
+    const needs = new VersionVector([[only.origin, only.acceptTime]]);
+    needs.merge(this.#needs.read(key).needs ?? NOTHING);
+    const request = { key, after: null, only, writesMax: 1, needs };
+    const reply = await this.#serve<HistoryReply<KvOperation>>(call, options, (connection, ms, done) =>
+      connection.history(request, ms, done),
+    );
+    if (reply.kind === 'missing') return { ...refusedFor(missingOf(reply.missing)), key };
+    const operation = (call === 'restore' ? restoring : dismissing)(reply, key, only);
+    const fate = (reply.writes[0] ?? reply.base)?.fate;
+    // The session must know the winner, so that the new write is ordered after it, wherever it is accepted.
+    const known = fate !== undefined && 'by' in fate && fate.by !== null ? [only, fate.by.stamp] : [only];
+    for (const shown of known) this.#needs.found(key, shown, ANOTHER);
+    deadline.check(call);
+    return this.#write(key, operation, { ...options, timeoutMs: deadline.leftMs });
+  }
+
+  conflicts(options: ConflictsOptions = {}): Conflicts<V> {
+    checkOptions(options, CONFLICTS_OPTIONS, 'conflicts');
+    const tolerate = this.#tolerating(options);
+    const { prefix = '' } = options;
+    const scope = { cluster: this.#route.cluster, prefix };
+    const from = conflictsFrom(options.since, scope);
+    const ask = (from: ConflictsFrom): Promise<ConflictsReply<KvOperation>> => {
+      const needs = this.#needs.readRange((key) => key.startsWith(prefix));
+      const request = { prefix, from, needs, conflictsMax: CONFLICTS_PAGE };
+      return this.#serve('conflicts', options, (connection, timeoutMs, done) =>
+        connection.conflicts(request, timeoutMs, done),
+      );
+    };
+    return new SessionConflicts<V>({ ask, read: (conflict) => this.#readConflict(conflict, tolerate) }, from, scope);
+  }
+
+  #readConflict(conflict: CoreConflict<KvOperation>, tolerate: Tolerate): Loss<V> | null {
+    const { key, lost, winner } = conflict;
+    const operation = tolerate(key, lost.stamp, () => decodeOperation(this.#codec, key, conflict.operation));
+    for (const shown of [lost, winner]) if (shown !== null) this.#needs.found(key, shown.stamp, ANOTHER);
+    if (operation === null) return null;
+    const loss = { ...conflict, key: this.#told(key), operation };
+    return conflict.operation.kind === 'total' ? { ...loss, isTotal: true } : loss;
+  }
+
+  #tolerating({ onInvalid = this.#onInvalid }: ReadManyOptions): Tolerate {
+    return tolerating(onInvalid, this.#hidden);
+  }
+
+  /** Returns the key as the program knows it. */
+  #told(key: string): string {
+    return this.#hidden === '' ? key : key.slice(this.#hidden.length);
+  }
+
+  token(): string {
+    return encodeToken(this.#needs.state, this.#route.cluster);
+  }
+
+  /** Repeats a request as `onMissing` says, until it is answered or its time is over. */
+  async #serve<T extends { readonly kind: string }>(
+    what: string,
+    options: CallOptions,
+    ask: Ask<T>,
+    how: Omit<AskOptions<T>, 'what' | 'deadline' | 'isEnough'> = {},
+  ): Promise<T> {
+    const deadline = new Deadline(options.timeoutMs ?? this.#defaults.timeoutMs, options.signal);
+    const onMissing = checkedOnMissing(options.onMissing ?? this.#defaults.onMissing);
+    const waitMs = checkedMs('waitMs', options.waitMs ?? this.#defaults.waitMs);
+    const request = { what, deadline, ...how };
+    if (onMissing === 'report') return this.#route.ask(ask, request);
+    const another = { isEnough: (reply: T) => reply.kind !== 'missing', ...request };
+    if (onMissing === 'try-another') return this.#route.ask(ask, another);
+    const until = performance.now() + waitMs;
+    for (;;) {
+      // A watch may change to another replica at once.
+      const reply = await this.#route.ask(ask, how.isWatch === true ? another : request);
+      if (!isMissing(reply)) return reply;
+      const leftMs = until - performance.now();
+      if (leftMs <= 0) return reply;
+      deadline.check(what);
+      const budgetMs = Math.min(leftMs, deadline.leftMs, SLICE_MS);
+      await this.#waitFor(reply.missing, Math.ceil(budgetMs), deadline, how.pin);
+    }
+  }
+
+  #waitFor(needs: VersionVector, budgetMs: number, deadline: Deadline, pin: Pin | undefined): Promise<unknown> {
+    return this.#route.ask((connection, timeoutMs, done) => connection.holds({ needs, budgetMs }, timeoutMs, done), {
+      what: 'waiting for what is missing',
+      deadline,
+      waitsMs: budgetMs,
+      ...(pin === undefined ? {} : { pin }),
+    });
+  }
+}
+
+/**
+ * Returns the stamp and the expiry of a value for the program. The expiry is `endsAt` if there is one, since programs
+ * compare it with the wall clock.
+ */
+function markOf({ stamp, expires, endsAt = expires }: Omit<FoundValue<unknown>, 'value'>): Omit<Found<never>, 'value'> {
+  return endsAt === undefined ? { stamp } : { stamp, expires: endsAt };
+}
+
+function isMissing(reply: { readonly kind: string }): reply is { readonly kind: 'missing'; missing: VersionVector } {
+  return reply.kind === 'missing';
+}
+
+function missingOf(missing: VersionVector): Missing {
+  const stamps: Stamp[] = missing.sorted().map(([origin, acceptTime]) => ({ origin, acceptTime }));
+  return { kind: 'missing', code: 'ERR_DEP', missing: stamps };
+}
+
+/**
+ * Every session gets a new client id. So two sessions that continue from one token, or the one that gave it, never give
+ * two writes the same name.
+ */
+function openNeeds<V>(cluster: string, { token, guarantees }: SessionOptions<V>): Needs<KvOperation> {
+  const client = randomBytes(12).toString('base64url') as ClientId;
+  if (token === undefined) return new Needs(client, guaranteesOf(guarantees));
+  if (guarantees !== undefined) {
+    throw new BaristaError('ERR_OPTION', 'a session that goes on from a token keeps its guarantees: leave them out');
+  }
+  return Needs.resume(client, decodeToken(token, cluster));
+}
+
+function guaranteesOf(asked: SessionOptions['guarantees']): readonly Guarantee[] {
+  if (asked === undefined) return DEFAULT_GUARANTEES;
+  if (!Array.isArray(asked)) throw new BaristaError('ERR_OPTION', 'guarantees are an array of their names');
+  const wrong = asked.find((guarantee) => guarantee !== 'causal' && !GUARANTEES.includes(guarantee));
+  if (wrong !== undefined) {
+    throw new BaristaError(
+      'ERR_OPTION',
+      `there is no guarantee "${wrong}"; there are ${GUARANTEES.join(', ')} and causal`,
+    );
+  }
+  return GUARANTEES.filter((guarantee) => asked.includes(guarantee) || asked.includes('causal'));
+}
+
+function checkedOnMissing(onMissing: OnMissing): OnMissing {
+  if (ON_MISSING.includes(onMissing)) return onMissing;
+  throw new BaristaError('ERR_OPTION', `onMissing is ${onMissing}, where ${ON_MISSING.join(', ')} are allowed`);
+}
+
+const STATE_OPTIONS: OptionNames<StateOptions> = { timeoutMs: true, signal: true };
+
+/** The state that a write must reach: on how many replicas, and whether stable. */
+interface Wanted {
+  readonly holders: number;
+  readonly stable: boolean;
+}
+
+/** Advice for the case that a write has not reached the wanted state, or that nobody can tell. */
+export const WRITE_STANDS =
+  'The write stands, and comes to the other replicas by itself. Do not make it again: that would be another one.';
+
+/** Returns an accepted write whose progress can be awaited. */
+function accepted(route: Route, stamp: Stamp): WriteProgress & { readonly kind: 'accepted'; readonly stamp: Stamp } {
+  const until = async (call: string, wanted: Wanted, options: StateOptions = {}): Promise<WriteState> => {
+    checkOptions(options, STATE_OPTIONS, call);
+    try {
+      return await waitUntil(route, stamp, wanted, options);
+    } catch (thrown) {
+      throw thrown instanceof BaristaError && thrown.code !== 'ERR_OPTION' ? thrown.advised(WRITE_STANDS) : thrown;
+    }
+  };
+  return {
+    kind: 'accepted',
+    stamp,
+    replicated: async (replicas, options) => {
+      if (!Number.isInteger(replicas) || replicas < 1 || replicas > 0x7fff_ffff) {
+        throw new BaristaError(
+          'ERR_OPTION',
+          `a write is replicated on a number of replicas from 1, not on ${replicas}`,
+        );
+      }
+      return until('replicated', { holders: replicas, stable: false }, options);
+    },
+    stable: (options) => until('stable', { holders: 0, stable: true }, options),
+    state: (options) => until('state', { holders: 0, stable: false }, options),
+  };
+}
+
+function refusedFor(missing: Missing): Omit<RefusedWrite, 'key'> {
+  const fail = async (): Promise<never> => {
+    const lacking = missing.missing.map(nameStamp).join(', ');
+    throw new BaristaError('ERR_DEP', `the write was not made: the replica lacks ${lacking}`);
+  };
+  return { ...missing, replicated: fail, stable: fail, state: fail, effect: fail };
+}
+
+/** Waits until a write is known to have reached a state. Rejects with ERR_TIMEOUT, which says how far it has come. */
+export async function waitUntil(
+  route: Route,
+  stamp: Stamp,
+  wanted: Wanted,
+  options: StateOptions,
+): Promise<WriteState> {
+  const timeoutMs = checkedMs('timeoutMs', options.timeoutMs ?? STATE_TIMEOUT_MS);
+  const until = performance.now() + timeoutMs;
+  // Allows the last answer to arrive, which says how far the write has come.
+  const deadline = new Deadline(Math.min(timeoutMs + GRACE_MS, TIMEOUT_MS_MAX), options.signal);
+  for (;;) {
+    const budgetMs = Math.ceil(Math.min(Math.max(until - performance.now(), 0), SLICE_MS));
+    const state = await route.ask<WriteState>(
+      (connection, timeoutMs, done) => connection.writeState({ stamp, ...wanted, budgetMs }, timeoutMs, done),
+      { what: 'the state of a write', deadline, waitsMs: budgetMs },
+    );
+    if (state.holders.length >= wanted.holders && (state.stable || !wanted.stable)) return state;
+    if (performance.now() >= until) throw notThere(stamp, wanted, state, timeoutMs);
+  }
+}
+
+function notThere(stamp: Stamp, { holders, stable }: Wanted, state: WriteState, timeoutMs: number): BaristaError {
+  const goal = stable ? 'stable' : `on ${holders} replicas`;
+  const message = `the write ${nameStamp(stamp)} stands, but after ${timeoutMs} ms is not known to be ${goal}`;
+  const here = `it is on ${state.holders.join(', ') || 'none'}`;
+  const there = `not known to be on ${state.waitsFor.join(', ') || 'others'}`;
+  return new BaristaError('ERR_TIMEOUT', `${message}: ${here}, and ${there}`, { advice: WRITE_STANDS });
+}

@@ -1,0 +1,274 @@
+import { BaristaError } from '../../base/errors.js';
+import { replicaIdOf } from '../../base/ids.js';
+import { nameStamp } from '../../kv/core/write.js';
+import {
+  CONFLICTS_OPTIONS,
+  checkOptions,
+  checkPrefix,
+  checkText,
+  keyBehind,
+  lasting,
+  ofCodec,
+  SCAN_OPTIONS,
+  type ValueCodec,
+  WATCH_OPTIONS,
+} from './arguments.js';
+import { allOf } from './async-loop.js';
+import type { Collection, CollectionParts, CounterParts, Counters, FieldsOf, SetParts, Sets } from './collection.js';
+import { cursorWithin, encodeCursor, positionOf } from './scan-range.js';
+import type {
+  AcceptedWrite,
+  BatchPart,
+  CallOptions,
+  Conflicts,
+  ConflictsOptions,
+  History,
+  HistoryOptions,
+  Lasting,
+  MergeOptions,
+  Missing,
+  Operation,
+  PutOptions,
+  ReadManyOptions,
+  Scan,
+  ScanEntry,
+  ScanOptions,
+  Session,
+  Stamp,
+  Watch,
+  WatchOptions,
+  Write,
+} from './session.js';
+
+const LACKING = 'Try again when the replicas are linked, or begin another session to see what this replica has.';
+
+/**
+ * SessionCollection makes its calls through a session that has the codec of the collection and leaves the prefix out of
+ * keys.
+ */
+export class SessionCollection<V, Parts extends CollectionParts<V> = CollectionParts<V>> implements Collection<V> {
+  readonly prefix: string;
+  readonly part: Parts;
+  protected readonly session: Session<V>;
+  readonly #procedure: string;
+
+  /** `procedure` is the default for merges; by default there is none. */
+  constructor(session: Session<V>, prefix: string, part: Parts, procedure = '') {
+    this.session = session;
+    this.prefix = prefix;
+    this.part = part;
+    this.#procedure = procedure;
+  }
+
+  async get(key: string, options?: CallOptions): Promise<V | undefined> {
+    const read = await this.session.get(keyBehind(this.prefix, key), options);
+    return read.kind === 'absent' ? undefined : served(read).value;
+  }
+
+  async getMany(keys: readonly string[], options?: ReadManyOptions): Promise<ReadonlyMap<string, V>> {
+    const asked = Array.isArray(keys) ? keys.map((key: string) => keyBehind(this.prefix, key)) : keys;
+    const { values } = served(await this.session.getMany(asked, options));
+    return new Map([...values].map(([key, { value }]) => [key.slice(this.prefix.length), value]));
+  }
+
+  scan(options: ScanOptions = {}): Scan<V> {
+    checkOptions(options, SCAN_OPTIONS, 'scan');
+    const { prefix = '', from = '', before, cursor, ...others } = options;
+    if (cursor !== undefined) {
+      cursorWithin(this.prefix, positionOf(options));
+      return new CollectionScan(async () => served(await this.session.scan(options)), cursor);
+    }
+    for (const bound of [prefix, from]) if (bound !== '') checkText(bound, 'a bound of the scan');
+    if (before !== undefined) checkText(before, 'a bound of the scan');
+    const whole = {
+      ...others,
+      prefix: this.prefix + prefix,
+      // The scan begins after the key that equals the prefix, which does not belong to the collection.
+      from: this.prefix + (from || (this.prefix === '' ? '' : '\0')),
+      ...(before === undefined ? {} : { before: this.prefix + before }),
+    };
+    return new CollectionScan(async () => served(await this.session.scan(whole)), encodeCursor(positionOf(whole)));
+  }
+
+  put(key: string, value: V, options?: PutOptions): Promise<AcceptedWrite> {
+    return this.made(key, (whole) => this.session.put(whole, value, options));
+  }
+
+  putIfAbsent(key: string, value: V, options?: PutOptions): Promise<AcceptedWrite> {
+    return this.made(key, (whole) => this.session.putIfAbsent(whole, value, options));
+  }
+
+  delete(key: string, options?: CallOptions): Promise<AcceptedWrite> {
+    return this.made(key, (whole) => this.session.delete(whole, options));
+  }
+
+  merge(
+    key: string,
+    value: V | FieldsOf<V>,
+    procedure: string | MergeOptions<V> = this.#procedure,
+    options?: MergeOptions<V>,
+  ): Promise<AcceptedWrite> {
+    if (areOptions(procedure, options)) return this.merge(key, value, undefined, procedure);
+    return this.made(key, (whole) => this.session.merge(whole, value as V, procedure, options));
+  }
+
+  watch(options: WatchOptions & { readonly prefix?: string } = {}): Watch<V> {
+    checkOptions(options, { prefix: true, ...WATCH_OPTIONS }, 'watch');
+    const { prefix = '', ...others } = options;
+    checkPrefix(prefix);
+    return this.session.watch(this.prefix + prefix, others);
+  }
+
+  conflicts(options: ConflictsOptions = {}): Conflicts<V> {
+    checkOptions(options, CONFLICTS_OPTIONS, 'conflicts');
+    const { prefix = '' } = options;
+    checkPrefix(prefix);
+    return this.session.conflicts({ ...options, prefix: this.prefix + prefix });
+  }
+
+  async history(key: string, options?: HistoryOptions): Promise<History<V>> {
+    return served(await this.session.history(keyBehind(this.prefix, key), options));
+  }
+
+  restore(key: string, stamp: Stamp, options?: CallOptions): Promise<AcceptedWrite> {
+    return this.made(key, (whole) => this.session.restore(whole, stamp, options));
+  }
+
+  dismiss(key: string, stamp: Stamp, options?: CallOptions): Promise<AcceptedWrite> {
+    return this.made(key, (whole) => this.session.dismiss(whole, stamp, options));
+  }
+
+  protected async made(key: string, write: (whole: string) => Promise<Write>): Promise<AcceptedWrite> {
+    return { ...served(await write(keyBehind(this.prefix, key))), key };
+  }
+}
+
+export class SessionCounters extends SessionCollection<number, CounterParts> implements Counters {
+  override async get(key: string, options?: CallOptions): Promise<number> {
+    return (await super.get(key, options)) ?? 0;
+  }
+
+  increment(key: string, by?: number, options?: CallOptions): Promise<AcceptedWrite> {
+    return this.made(key, (whole) => this.session.increment(whole, by, options));
+  }
+}
+
+export class SessionSets extends SessionCollection<readonly string[], SetParts> implements Sets {
+  override async get(key: string, options?: CallOptions): Promise<readonly string[]> {
+    return (await super.get(key, options)) ?? [];
+  }
+
+  addToSet(key: string, member: string, options?: CallOptions): Promise<AcceptedWrite> {
+    return this.made(key, (whole) => this.session.addToSet(whole, member, options));
+  }
+
+  removeFromSet(key: string, member: string, options?: CallOptions): Promise<AcceptedWrite> {
+    return this.made(key, (whole) => this.session.removeFromSet(whole, member, options));
+  }
+}
+
+/** CollectionScan requests its first page when the loop begins. */
+class CollectionScan<V> implements Scan<V> {
+  readonly kind = 'scan';
+  readonly #begin: () => Promise<Scan<V>>;
+  readonly #from: string;
+  #scan: Scan<V> | null = null;
+  #begun: Promise<Scan<V>> | null = null;
+
+  constructor(begin: () => Promise<Scan<V>>, from: string) {
+    this.#begin = begin;
+    this.#from = from;
+  }
+
+  get cursor(): string {
+    return this.#scan?.cursor ?? this.#from;
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<ScanEntry<V>, undefined> {
+    this.#begun ??= this.#begin();
+    this.#scan = await this.#begun;
+    yield* this.#scan;
+  }
+
+  toArray(): Promise<ScanEntry<V>[]> {
+    return allOf(this);
+  }
+}
+
+/** Returns the answer. Throws ERR_DEP if the replica lacks writes that the session needs. */
+export function served<T extends { readonly kind: string }>(answer: T | Missing): Exclude<T, Missing> {
+  if (answer.kind !== 'missing') return answer as Exclude<T, Missing>;
+  const { missing } = answer as Missing;
+  const [from, stamps] = [missing.map(({ origin }) => replicaIdOf(origin)), missing.map(nameStamp)];
+  const message = `the replica lacks writes of ${from.join(', ')} that this session has seen or made (${stamps.join(', ')})`;
+  throw new BaristaError('ERR_DEP', message, { advice: LACKING });
+}
+
+/** True if a merge was given its options in place of a procedure. */
+function areOptions<Options extends object>(third: string | Options, fourth: Options | undefined): third is Options {
+  return typeof third === 'object' && third !== null && fourth === undefined;
+}
+
+type Staying = Pick<Lasting, 'ttlMs'>;
+type MergeTerms<V> = Omit<MergeOptions<V>, keyof CallOptions>;
+
+/** SessionParts makes the parts of a batch that write to one collection. */
+export class SessionParts<V> implements CollectionParts<V> {
+  readonly #prefix: string;
+  readonly #codec: ValueCodec<V>;
+  readonly #procedure: string;
+
+  /** `procedure` is the default for merges; by default there is none. */
+  constructor(prefix: string, codec: ValueCodec<V>, procedure = '') {
+    this.#prefix = prefix;
+    this.#codec = codec;
+    this.#procedure = procedure;
+  }
+
+  put(key: string, value: V, options: Staying = {}): BatchPart<never> {
+    checkOptions(options, { ttlMs: true }, 'put of a batch');
+    return this.of(key, { kind: 'put', value, ...lasting(options.ttlMs) });
+  }
+
+  putIfAbsent(key: string, value: V, options: Staying = {}): BatchPart<never> {
+    checkOptions(options, { ttlMs: true }, 'putIfAbsent of a batch');
+    return this.of(key, { kind: 'putIfAbsent', value, ...lasting(options.ttlMs) });
+  }
+
+  delete(key: string): BatchPart<never> {
+    return this.of(key, { kind: 'delete' });
+  }
+
+  merge(
+    key: string,
+    value: V | FieldsOf<V>,
+    procedure: string | MergeTerms<V> = this.#procedure,
+    options?: MergeTerms<V>,
+  ): BatchPart<never> {
+    if (areOptions(procedure, options)) return this.merge(key, value, undefined, procedure);
+    if (options !== undefined)
+      checkOptions(options, { create: true, expects: true, expectsAbsent: true, reads: true }, 'merge of a batch');
+    return this.of(key, { kind: 'merge', value: value as V, procedure, ...options });
+  }
+
+  /** Makes a part with the codec of this collection, so that any session accepts it in a batch. */
+  protected of(key: string, operation: Operation<V>): BatchPart<never> {
+    return ofCodec(this.#codec, { ...operation, key: keyBehind(this.#prefix, key) }) as BatchPart<never>;
+  }
+}
+
+export class SessionCounterParts extends SessionParts<number> implements CounterParts {
+  increment(key: string, by = 1): BatchPart<never> {
+    return this.of(key, { kind: 'increment', by });
+  }
+}
+
+export class SessionSetParts extends SessionParts<readonly string[]> implements SetParts {
+  addToSet(key: string, member: string): BatchPart<never> {
+    return this.of(key, { kind: 'setAdd', member });
+  }
+
+  removeFromSet(key: string, member: string): BatchPart<never> {
+    return this.of(key, { kind: 'setRemove', member });
+  }
+}

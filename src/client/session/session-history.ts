@@ -1,0 +1,136 @@
+import { BaristaError } from '../../base/errors.js';
+import type { NoEffect } from '../../kv/core/fates.js';
+import type {
+  PastBase as CoreBase,
+  PastWrite as CoreWrite,
+  HistoryReply,
+  HistoryRequest,
+} from '../../kv/core/messages/history.js';
+import { nameStamp, VersionVector } from '../../kv/core/write.js';
+import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
+import { dismissal, dismissed, isPatch } from '../../kv/machine/kv-conflicts.js';
+import { decodeOperation, decodeValue, type ValueCodec } from './arguments.js';
+import type { Tolerate } from './invalid-values.js';
+import { HISTORY_WRITES } from './limits.js';
+import type { Dismissal, History, HistoryOptions, PastBase, PastWrite, Stamp } from './session.js';
+import { checkedStamp, readStamp } from './stamp.js';
+
+/**
+ * Reasons for which a write takes no effect and does not count under another stamp either. Such a write may be made
+ * again.
+ */
+const LOST: ReadonlySet<NoEffect> = new Set(['met', 'inapplicable']);
+
+type Page = Extract<HistoryReply<KvOperation>, { kind: 'history' }>;
+
+/** Converts a program's options to a request. Throws ERR_OPTION for an invalid limit or stamp. */
+export function historyRequestOf(key: string, { after, limit }: HistoryOptions): Omit<HistoryRequest, 'needs'> {
+  if (limit !== undefined && !(Number.isSafeInteger(limit) && limit >= 1)) {
+    throw new BaristaError('ERR_OPTION', `limit is ${limit}, not a whole number from 1`);
+  }
+  return {
+    key,
+    after: after === undefined ? null : checkedStamp(after, 'a history goes on behind a stamp'),
+    only: null,
+    writesMax: Math.min(limit ?? HISTORY_WRITES, 0x7fff_ffff),
+  };
+}
+
+/** Converts a page for the program. `tolerate` handles values that the codec cannot read. */
+export function historyOf<V>(
+  codec: ValueCodec<V>,
+  key: string,
+  { base, writes, more }: Page,
+  tolerate: Tolerate,
+): History<V> {
+  return {
+    kind: 'history',
+    base: base === null ? null : tolerate(key, base.stamp, () => baseOf(codec, key, base)),
+    writes: writes.flatMap((write) => tolerate(key, write.stamp, () => writeOf(codec, key, write)) ?? []),
+    cursor: more ? (writes.at(-1)?.stamp ?? null) : null,
+  };
+}
+
+/**
+ * Returns the last write that a page shows, and a vector of all its writes, which the session has then read. Null if
+ * the page shows none.
+ */
+export function shownBy({ base, writes }: Page): { readonly last: Stamp; readonly all: VersionVector } | null {
+  const stamps = [...(base === null ? [] : [base.stamp]), ...writes.map(({ stamp }) => stamp)];
+  const last = stamps.at(-1);
+  if (last === undefined) return null;
+  const all = new VersionVector();
+  for (const { origin, acceptTime } of stamps) all.raise(origin, acceptTime);
+  return { last, all };
+}
+
+function writeOf<V>(codec: ValueCodec<V>, key: string, write: CoreWrite<KvOperation>): PastWrite<V> {
+  const { stamp, client, operation, fate, stage, resubmitted, replaced } = write;
+  const decoded = dismissalOf(operation) ?? decodeOperation(codec, key, operation);
+  const past = { stamp, client, operation: decoded, fate, stage, resubmitted };
+  return replaced === true ? { ...past, replaced } : past;
+}
+
+function dismissalOf(operation: KvOperation): Dismissal | null {
+  const stamp = readStamp(dismissed(operation) ?? '');
+  return stamp === null ? null : { kind: 'dismiss', stamp };
+}
+
+function baseOf<V>(codec: ValueCodec<V>, key: string, base: CoreBase<KvOperation>): PastBase<V> {
+  const { stamp, client, operation, fate } = base;
+  const folding = kvMachine.begin(undefined);
+  folding.apply(operation, stamp.acceptTime);
+  const bytes = folding.value();
+  const value = bytes === undefined ? undefined : decodeValue(codec, key, bytes);
+  return { stamp, client, value, isTotal: kvMachine.isTotal(operation), fate };
+}
+
+/** Returns the write of a page that was requested for it alone. Throws ERR_GONE if the page lacks it. */
+function onlyWrite({ base, writes }: Page, key: string, stamp: Stamp): CoreWrite<KvOperation> | CoreBase<KvOperation> {
+  const [write = base] = writes;
+  if (write !== null) return write;
+  throw new BaristaError('ERR_GONE', `the replica has no write ${nameStamp(stamp)} on ${JSON.stringify(key)}`);
+}
+
+/** Returns the operation that dismisses the conflict of the page's write. */
+export function dismissing(page: Page, key: string, stamp: Stamp): KvOperation {
+  return dismissal(nameStamp(onlyWrite(page, key, stamp).stamp));
+}
+
+/** Returns the operation that restores the page's write. Throws ERR_OPTION if the operation would count twice. */
+export function restoring(page: Page, key: string, stamp: Stamp): KvOperation {
+  const write = onlyWrite(page, key, stamp);
+  if ('replaced' in write && write.replaced === true) {
+    const what = `the value of ${nameStamp(stamp)} on ${JSON.stringify(key)} is gone`;
+    throw new BaristaError('ERR_GONE', `${what}: who had seen it has overwritten it`);
+  }
+  const { operation, fate } = write;
+  if ('late' in write) {
+    const message = `the ${operation.kind} ${nameStamp(stamp)} arrived late and was applied: restoring it would apply it twice`;
+    throw new BaristaError('ERR_OPTION', message, { advice: 'Check the value of the key, and dismiss the conflict.' });
+  }
+  if (dismissed(operation) !== null) {
+    const advice = 'Name the stamp of the write that lost.';
+    throw new BaristaError('ERR_OPTION', `${nameStamp(stamp)} is a dismissal, which has no value`, { advice });
+  }
+  if (operation.kind === 'merge' && isPatch(operation)) {
+    // A patch has only some fields of the document, so a put would remove the others.
+    return { kind: 'merge', procedure: operation.procedure, value: operation.value, expects: null };
+  }
+  switch (operation.kind) {
+    case 'put':
+    case 'putIfAbsent':
+    case 'merge':
+    case 'total':
+      return { kind: 'put', value: operation.value };
+    case 'delete':
+      return operation;
+    default: {
+      const isLost =
+        fate.kind === 'overwritten' || fate.kind === 'expired' || (fate.kind === 'no-effect' && LOST.has(fate.rule));
+      if (isLost) return operation;
+      const what = `the ${operation.kind} ${nameStamp(stamp)} is not lost, but ${fate.kind === 'no-effect' ? fate.rule : fate.kind}`;
+      throw new BaristaError('ERR_OPTION', `${what}: made again it would count twice`);
+    }
+  }
+}

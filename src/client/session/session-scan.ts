@@ -1,0 +1,125 @@
+import { BaristaError } from '../../base/errors.js';
+import type { ScanReply, ScanRequest } from '../../kv/core/messages/read.js';
+import { nameStamp } from '../../kv/core/write.js';
+import { AsyncLoop, allOf } from './async-loop.js';
+import { encodeCursor, type ScanPosition } from './scan-range.js';
+import type { Missing, Scan, ScanEntry } from './session.js';
+
+type Page = Extract<ScanReply<Uint8Array>, { kind: 'page' }>;
+type PageEntry = Page['entries'][number];
+
+export interface ScanSteps<V> {
+  /** Requests a page. */
+  page(request: Omit<ScanRequest, 'needs'>): Promise<Page | Missing>;
+  /** Converts an entry for the program, and counts it as read. Null if its value is invalid and skipped. */
+  read(entry: PageEntry): ScanEntry<V> | null;
+  /** True if `read` would skip the entry. */
+  skips(entry: PageEntry): boolean;
+}
+
+export interface ScanSettings {
+  readonly limit: number;
+  readonly hold: boolean;
+}
+
+/** The most entries that are requested at once. */
+const PAGE_ENTRIES = 1_024;
+
+/** A scan whose first page has arrived. */
+export class SessionScan<V> implements Scan<V> {
+  readonly kind = 'scan';
+  readonly #steps: ScanSteps<V>;
+  readonly #hold: boolean;
+  readonly #from: ScanPosition;
+  #after: string | null;
+  #left: number;
+  #page: Page;
+  /** The number of entries of the page that the program received. */
+  #given = 0;
+  /** The number of invalid values so far. They do not count towards the limit, and enlarge the next pages. */
+  #skipped = 0;
+  #begun = false;
+
+  private constructor(steps: ScanSteps<V>, position: ScanPosition, { limit, hold }: ScanSettings, page: Page) {
+    this.#steps = steps;
+    this.#from = position;
+    this.#after = position.after;
+    this.#left = limit;
+    this.#hold = hold;
+    this.#page = page;
+  }
+
+  static async begin<V>(
+    steps: ScanSteps<V>,
+    position: ScanPosition,
+    settings: ScanSettings,
+  ): Promise<SessionScan<V> | Missing> {
+    const entriesMax = Math.min(settings.limit, PAGE_ENTRIES);
+    // A scan of a single page needs no snapshot.
+    let hold = settings.hold && settings.limit > entriesMax;
+    let page = await steps.page({ ...position, entriesMax, hold, snapshot: null });
+    const isShort = ({ entries, upTo }: Page): boolean =>
+      upTo !== null && (entries.length < entriesMax || entries.some(steps.skips));
+    if (settings.hold && !hold && page.kind === 'page' && isShort(page)) {
+      // The page does not reach the limit after all, and the next one must show the same state.
+      hold = true;
+      page = await steps.page({ ...position, entriesMax, hold, snapshot: null });
+    }
+    return page.kind === 'missing' ? page : new SessionScan(steps, position, { ...settings, hold }, page);
+  }
+
+  get cursor(): string {
+    return encodeCursor({ ...this.#from, after: this.#after });
+  }
+
+  [Symbol.asyncIterator](): AsyncIterator<ScanEntry<V>, undefined> {
+    if (this.#begun) throw new BaristaError('ERR_OPTION', 'a scan is gone through once: begin another from its cursor');
+    this.#begun = true;
+    return new AsyncLoop({ next: () => this.#step(), end: () => this.#letGo() });
+  }
+
+  toArray(): Promise<ScanEntry<V>[]> {
+    return allOf(this);
+  }
+
+  /** Returns the next entry, null if there is none. Returns a promise only if it must request a page. */
+  #step(): ScanEntry<V> | null | Promise<ScanEntry<V> | null> {
+    if (this.#left <= 0) return null;
+    const { entries, upTo } = this.#page;
+    while (this.#given < entries.length) {
+      const entry = entries[this.#given] as PageEntry;
+      const read = this.#steps.read(entry);
+      this.#given += 1;
+      this.#after = entry.key;
+      if (read === null) {
+        this.#skipped += 1;
+        continue;
+      }
+      this.#left -= 1;
+      return read;
+    }
+    return upTo === null ? null : this.#next(upTo).then(() => this.#step());
+  }
+
+  async #next(after: string): Promise<void> {
+    const { snapshot } = this.#page;
+    const entriesMax = Math.min(this.#left + this.#skipped, PAGE_ENTRIES);
+    const page = await this.#steps.page({ ...this.#from, after, entriesMax, hold: this.#hold, snapshot });
+    if (page.kind === 'missing') {
+      // This happens only without a snapshot, if another replica serves this page than the one before.
+      const lacking = page.missing.map(nameStamp).join(', ');
+      throw new BaristaError('ERR_DEP', `the scan cannot go on: the replica lacks ${lacking}`);
+    }
+    this.#after = after;
+    this.#page = page;
+    this.#given = 0;
+  }
+
+  /** Releases the snapshot at the replica. Nobody waits for that, since the snapshot also expires by itself. */
+  #letGo(): void {
+    const { snapshot, upTo } = this.#page;
+    if (snapshot === null || upTo === null) return;
+    this.#page = { ...this.#page, snapshot: null };
+    this.#steps.page({ ...this.#from, after: upTo, entriesMax: 1, hold: false, snapshot }).catch(() => undefined);
+  }
+}

@@ -1,0 +1,36 @@
+import { checkId } from '../../base/checks.js';
+import { BaristaError } from '../../base/errors.js';
+import { incarnationOf, originOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { TIME_MAX } from '../../base/limits.js';
+import { HYBRID_TICKS_PER_MS } from '../../kv/core/write.js';
+import type { Stamp } from './session.js';
+
+/**
+ * Returns the stamp without other properties of the object. Throws ERR_OPTION if it is invalid; `what` begins the
+ * message.
+ */
+export function checkedStamp(stamp: Stamp, what: string): Stamp {
+  const { origin, acceptTime } = stamp ?? {};
+  const isTime = Number.isSafeInteger(acceptTime) && acceptTime >= 0 && acceptTime <= TIME_MAX;
+  const isOrigin =
+    typeof origin === 'string' &&
+    checkId(replicaIdOf(origin)) === null &&
+    incarnationOf(origin) >= 1 &&
+    originOf(replicaIdOf(origin), incarnationOf(origin)) === origin;
+  if (isTime && isOrigin) return { origin, acceptTime };
+  throw new BaristaError('ERR_OPTION', `${what}, not ${JSON.stringify(stamp)}`);
+}
+
+/** Parses a stamp, `TIME@ID#INCARNATION`, as `barista log` prints it; null if it is invalid. */
+export function readStamp(text: string): Stamp | null {
+  const [, time = '', name = '', incarnation = ''] = /^(\d+)@(.+)#(\d+)$/.exec(text) ?? [];
+  const [acceptTime, life] = [Number(time), Number(incarnation)];
+  if (checkId(name) !== null || !Number.isSafeInteger(acceptTime) || !Number.isSafeInteger(life) || life < 1)
+    return null;
+  return { acceptTime, origin: originOf(name as ReplicaId, life) };
+}
+
+/** Turns an accept time of a hybrid clock into milliseconds since 1970. A logical clock knows no time. */
+export function millisecondsOf(acceptTime: number): number {
+  return Math.floor(acceptTime / HYBRID_TICKS_PER_MS);
+}

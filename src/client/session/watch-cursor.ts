@@ -1,0 +1,81 @@
+import { ByteWriter } from '../../base/byte-codec.js';
+import { DEFAULT_LIMITS } from '../../base/limits.js';
+import { START, type WatchCursor, type WatchFrom } from '../../kv/core/messages/watch.js';
+import { VersionVector } from '../../kv/core/write.js';
+import { checkPrefix } from './arguments.js';
+import { fromChecksummedText, kindOf, readText, toChecksummedText } from './checksummed-text.js';
+import { type CursorScope, readPosition, readScope, writePosition, writeScope } from './position-bytes.js';
+import type { WatchOptions } from './session.js';
+import { checkedStamp } from './stamp.js';
+import { decodeToken } from './token.js';
+
+/*
+ * The position of a watch, as a string: URL-safe base64 of
+ *
+ * - the letter w
+ * - the version, 1
+ * - the hashes of the cluster and of the prefix
+ * - flags
+ * - the vectors `target` and `told`
+ * - while a base store is being told, its time and the last key
+ * - a CRC-32 of all that
+ */
+
+const VERSION = 1;
+const IS_TOLD = 1;
+const HAS_STORE = 2;
+const HAS_AFTER = 4;
+
+export function encodeWatchCursor({ told, target, store }: WatchCursor, scope: CursorScope): string {
+  const isTold = told.equals(target);
+  const bytes = new ByteWriter();
+  writeScope(bytes, VERSION, scope);
+  bytes.number((isTold ? IS_TOLD : 0) + (store === null ? 0 : HAS_STORE) + (store?.after == null ? 0 : HAS_AFTER));
+  writePosition(bytes, { told, target }, isTold);
+  if (store !== null) bytes.number(store.time);
+  if (store?.after != null) bytes.text(store.after);
+  return toChecksummedText('watch cursor', bytes.take());
+}
+
+/** Decodes a cursor. Throws ERR_TOKEN if it is damaged, or of another version, cluster or prefix. */
+export function decodeWatchCursor(cursor: string, scope: CursorScope): WatchCursor {
+  return fromChecksummedText('watch cursor', cursor, (bytes) => {
+    readScope(bytes, 'watch cursor', VERSION, scope);
+    const flags = bytes.number();
+    if (flags > 7) throw new RangeError('flags that there are not');
+    const position = readPosition(bytes, (flags & IS_TOLD) !== 0);
+    if ((flags & HAS_STORE) === 0) {
+      if ((flags & HAS_AFTER) !== 0) throw new RangeError('a key of no base store');
+      return { ...position, store: null };
+    }
+    const time = bytes.number();
+    const after = (flags & HAS_AFTER) === 0 ? null : readText(bytes, DEFAULT_LIMITS.keyBytesMax);
+    return { ...position, store: { time, after } };
+  });
+}
+
+const PLACES = "a watch begins at 'now', 'start', a stamp, a cursor or a token";
+
+/** Says where a watch begins, and which writes the replica must hold for that. */
+export interface WatchBeginning {
+  readonly from: WatchFrom;
+  readonly needs: VersionVector | null;
+}
+
+/**
+ * Returns where a watch begins. Throws ERR_INVALID_KEY for an invalid prefix, ERR_OPTION for an invalid `from`, and
+ * ERR_TOKEN for a cursor or token that is damaged or belongs elsewhere.
+ */
+export function watchBeginning(from: WatchOptions['from'], scope: CursorScope): WatchBeginning {
+  checkPrefix(scope.prefix);
+  if (from === undefined || from === 'now') return { from: { kind: 'now' }, needs: null };
+  if (from === 'start') return { from: { kind: 'cursor', cursor: START }, needs: null };
+  if (typeof from !== 'string') return { from: { kind: 'stamp', stamp: checkedStamp(from, PLACES) }, needs: null };
+  if (kindOf(from) !== 'token') {
+    return { from: { kind: 'cursor', cursor: decodeWatchCursor(from, scope) }, needs: null };
+  }
+  const { writeNeeds, otherNeeds, keyNeeds } = decodeToken(from, scope.cluster);
+  const needs = new VersionVector();
+  for (const vector of [writeNeeds, otherNeeds, ...keyNeeds.map(([, needs]) => needs)]) needs.merge(vector);
+  return { from: { kind: 'now' }, needs };
+}

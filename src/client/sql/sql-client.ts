@@ -1,0 +1,665 @@
+import { randomUUID } from 'node:crypto';
+import { hostname } from 'node:os';
+import { BaristaError, type ErrorCode, toBaristaError } from '../../base/errors.js';
+import { isUnreachable } from '../../base/retry/failures.js';
+import type { SqlReply, SqlRequest } from '../../group/host/calls.js';
+import { databaseNameError } from '../../group/machine/database-name.js';
+import { firstWordOf } from '../../group/machine/split-sql.js';
+import {
+  decodeAnswer,
+  encodeParameters,
+  logicError,
+  type SqlAnswer,
+  type SqlParams,
+  type SqlValue,
+  UNENDED,
+} from '../../group/machine/sql-values.js';
+import { checkNewness } from '../group/check-newness.js';
+import { ClientTimes } from '../group/client-times.js';
+import type { GroupCallOptions } from '../group/group.js';
+import { askMembers } from '../group/group-caller.js';
+import { Turns } from '../group/turns.js';
+import { checkOptions, Deadline, kindName, type OptionNames } from '../session/arguments.js';
+import { TIMEOUT_MS } from '../session/limits.js';
+import type { Pin, Route } from '../session/route.js';
+import type {
+  SqlDatabase,
+  SqlDifference,
+  SqlOptions,
+  SqlReadOptions,
+  SqlResult,
+  SqlRow,
+  SqlRun,
+  SqlTransaction,
+  SqlTransactionOptions,
+} from './sql.js';
+import { SqlConnection } from './sql-connection.js';
+import { SqlError, SqlOutcomeError } from './sql-error.js';
+import { copyDatabase, piecesOf } from './sql-files.js';
+import { counterIn, SESSION, type SessionOptions } from './sql-session.js';
+
+/**
+ * The calls to a database that are under way at a time, and those of a transaction, for which the others may wait. Together
+ * they are fewer than a client may have.
+ */
+const CALLS = 768;
+const CALLS_WITHIN = 192;
+/** How often a transaction says that its client lives, in milliseconds. */
+const SIGN_MS = 2_500;
+/** The time for a whole file, in milliseconds. */
+const FILE_MS = 3_600_000;
+/** The low byte of SQLite's code for a change by somebody who may only read. */
+const READ_ONLY = 8;
+/** The first words of statements that mostly change nothing. If one does, it is sent again to the leader. */
+const READING = ['SELECT', 'VALUES', 'EXPLAIN', 'WITH', 'PRAGMA'];
+
+/** Words without which a statement that begins with `with` changes nothing. */
+const CHANGING = /\b(?:insert|update|delete|replace)\b/i;
+
+/** The most bytes of SQL and parameters. A larger value would fit into a message, but not into an answer. */
+const REQUEST_BYTES_MAX = 15 * 1024 * 1024;
+/** The most bytes of rows, as they are on the wire, that one call returns. In memory they take several times as much. */
+const ROWS_BYTES_MAX = 256 * 1024 * 1024;
+/** The length from which on a text of several statements is sent in parts, in characters. */
+const LONG_TEXT = 4 * 1024 * 1024;
+/** How long a member may take to hear that a long answer is no longer needed, in milliseconds. It finds out in the end. */
+const RELEASE_MS = 1_000;
+/** How often rows are read anew because the member that had the rest of them was lost. */
+const TRIES_MAX = 5;
+const NOTHING: SqlAnswer = { changes: 0, lastInsertRowid: 0, columns: [], rows: [], failure: null };
+
+const CALL: OptionNames<GroupCallOptions> = { timeoutMs: true, signal: true };
+const RUN: OptionNames<SqlOptions> = { bigints: true, foreignKeys: true, looseQuotes: true, ...CALL };
+const TRANSACTION: OptionNames<SqlTransactionOptions> = { tries: true, ...RUN };
+const READ: OptionNames<SqlReadOptions> = { read: true, ...RUN };
+
+/** A client as the group knows it: its id, and the client times of its requests. */
+interface Caller {
+  readonly id: string;
+  readonly times: ClientTimes;
+}
+
+/** Begins the ids of callers, so that others who wait for a transaction are told whose it is. */
+const PROGRAM = `${hostname()}/${process.pid}/`;
+
+function newCaller(): Caller {
+  return { id: `${PROGRAM}${randomUUID()}`, times: new ClientTimes() };
+}
+
+/** A piece of an answer, and the bytes that it took on the wire. */
+type Piece = SqlAnswer & { readonly bytes: number };
+
+interface Asked {
+  readonly call: string;
+  readonly kind: SqlRequest['kind'];
+  readonly text?: string;
+  readonly params?: SqlParams | undefined;
+  readonly options: SqlReadOptions & SessionOptions;
+  /** True to decode the rows on demand. */
+  readonly isSliced?: boolean;
+}
+
+/** The calls that a database and a transaction have in common. */
+abstract class SqlCaller<Options extends SqlOptions> {
+  protected abstract ask(asked: Asked): Promise<SqlAnswer>;
+  /** Carries out a statement, and yields its answer in pieces. */
+  protected abstract answers(asked: Omit<Asked, 'kind'>, options: Options): AsyncGenerator<Piece, undefined>;
+  protected abstract readonly turns: Turns;
+
+  /** Makes a call in its turn, with the time that is left by then. So a program may make any number of calls at once. */
+  protected async inTurn<O extends GroupCallOptions, T>(
+    call: string,
+    options: O,
+    work: (options: O) => Promise<T>,
+  ): Promise<T> {
+    let left = options;
+    if (!this.turns.begin()) {
+      const deadline = new Deadline(options.timeoutMs ?? TIMEOUT_MS, options.signal);
+      await this.turns.wait(call, deadline).catch((thrown) => Promise.reject(advised(thrown, false)));
+      left = { ...options, timeoutMs: deadline.leftMs };
+    }
+    try {
+      return await work(left);
+    } finally {
+      this.turns.end();
+    }
+  }
+
+  /** Does the same for an answer in pieces, which has its turn until the first of them is here. */
+  async *#answersInTurn(asked: Omit<Asked, 'kind'>, given: Options): AsyncGenerator<Piece, undefined> {
+    const { pieces, first } = await this.inTurn(asked.call, given, async (options) => {
+      const begun = this.answers({ ...asked, options }, options);
+      return { pieces: begun, first: await begun.next() };
+    });
+    try {
+      if (first.done === true) return undefined;
+      yield first.value;
+      return yield* pieces;
+    } finally {
+      await pieces.return(undefined);
+    }
+  }
+
+  async run(sql: string, params?: SqlParams, options: SqlOptions = {}): Promise<SqlRun> {
+    checkParams(params);
+    checkOptions(options, RUN, 'run');
+    const { changes, lastInsertRowid } = await this.inTurn('run', options, (left) =>
+      this.ask({ call: 'run', kind: 'run', text: sql, params, options: left }),
+    );
+    return { changes, lastInsertRowid };
+  }
+
+  async all<Row = SqlRow>(sql: string, params?: SqlParams, options = {} as Options): Promise<Row[]> {
+    const rows: Row[] = [];
+    await this.#collect({ call: 'all', text: sql, params, options }, options, rows, ({ columns, rows: some }) => {
+      const names = columns.map(({ name }) => name);
+      for (const row of some) rows.push(rowOf(names, row));
+    });
+    return rows;
+  }
+
+  async get<Row = SqlRow>(sql: string, params?: SqlParams, options = {} as Options): Promise<Row | undefined> {
+    for await (const { columns, rows } of this.#answersInTurn({ call: 'get', text: sql, params, options }, options)) {
+      const names = columns.map(({ name }) => name);
+      return rows[0] === undefined ? undefined : rowOf(names, rows[0]);
+    }
+    return undefined;
+  }
+
+  async query(sql: string, params?: SqlParams, options = {} as Options): Promise<SqlResult> {
+    const rows: (readonly SqlValue[])[] = [];
+    const last = await this.#collect({ call: 'query', text: sql, params, options }, options, rows, (piece) => {
+      for (const row of piece.rows) rows.push(row);
+    });
+    const { changes, lastInsertRowid, columns } = last;
+    return { changes, lastInsertRowid, columns, rows };
+  }
+
+  async *each<Row = SqlRow>(sql: string, params?: SqlParams, options = {} as Options): AsyncGenerator<Row, undefined> {
+    for await (const { columns, rows } of this.#answersInTurn({ call: 'each', text: sql, params, options }, options)) {
+      const names = columns.map(({ name }) => name);
+      for (const row of rows) yield rowOf(names, row);
+    }
+    return undefined;
+  }
+
+  async *pieces(sql: string, params?: SqlParams, options = {} as Options): AsyncGenerator<SqlResult, undefined> {
+    for await (const piece of this.#answersInTurn({ call: 'pieces', text: sql, params, options }, options)) {
+      const { changes, lastInsertRowid, columns, rows } = piece;
+      yield { changes, lastInsertRowid, columns, rows };
+    }
+    return undefined;
+  }
+
+  async exec(text: string, options: SqlOptions = {}): Promise<void> {
+    checkOptions(options, RUN, 'exec');
+    await this.inTurn('exec', options, (left) => this.ask({ call: 'exec', kind: 'script', text, options: left }));
+  }
+
+  /** Takes all pieces of an answer, and begins again if the member that has the rest is lost. Returns the last piece. */
+  async #collect(
+    asked: Omit<Asked, 'kind'>,
+    options: Options,
+    rows: unknown[],
+    take: (piece: Piece) => void,
+  ): Promise<SqlAnswer> {
+    for (let tries = 1; ; tries++) {
+      let last: SqlAnswer = NOTHING;
+      let bytes = 0;
+      try {
+        for await (const piece of this.#answersInTurn(asked, options)) {
+          bytes += piece.bytes;
+          if (bytes > ROWS_BYTES_MAX) throw tooManyRows(asked.call);
+          take(piece);
+          last = piece;
+        }
+        return last;
+      } catch (thrown) {
+        if (toBaristaError(thrown).code !== 'ERR_SNAPSHOT' || tries === TRIES_MAX) throw thrown;
+        rows.length = 0;
+      }
+    }
+  }
+}
+
+export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase {
+  readonly name: string;
+  protected readonly turns = new Turns(CALLS);
+  readonly #route: Route;
+  #caller = newCaller();
+  /** The index of the last change that this client has made or seen. */
+  #seen = 0;
+  /** The id of the replica that leads, as far as another one has told; null if none has. */
+  #leader: string | null = null;
+
+  constructor(route: Route, name: string) {
+    super();
+    if (typeof name !== 'string' || name === '') {
+      const given = name === '' ? 'an empty one' : kindName(name);
+      throw new BaristaError('ERR_OPTION', `a database has a name, as in group.sql("shop"), not ${given}`);
+    }
+    const wrong = databaseNameError(name);
+    if (wrong !== null) throw wrong;
+    this.#route = route;
+    this.name = name;
+  }
+
+  override async exec(text: string, options: SqlOptions = {}): Promise<void> {
+    if (typeof text !== 'string' || text.length < LONG_TEXT) return super.exec(text, options);
+    checkOptions(options, RUN, 'exec');
+    const connection = new SqlConnection(this, options);
+    try {
+      await connection.exec(text, options.signal);
+      if (connection.isInTransaction) throw new SqlError(UNENDED);
+    } finally {
+      await connection.end();
+    }
+  }
+
+  async begin(options: SqlOptions = {}): Promise<SqlTransaction> {
+    checkOptions(options, RUN, 'begin');
+    return this.#begin(options);
+  }
+
+  async #begin(options: SqlOptions): Promise<OpenTransaction> {
+    const caller = newCaller();
+    await this.inTurn('begin', options, (left) =>
+      this.send(caller, 0, { call: 'begin', kind: 'begin', options: left }),
+    );
+    return new OpenTransaction(this, caller, options);
+  }
+
+  async transaction<T>(
+    work: (transaction: SqlTransaction) => Promise<T>,
+    options: SqlTransactionOptions = {},
+  ): Promise<T> {
+    checkOptions(options, TRANSACTION, 'transaction');
+    if (typeof work !== 'function') {
+      const advice = 'Pass it as transaction(async (tx) => { await tx.run(...); }). It is called at once.';
+      throw new BaristaError('ERR_OPTION', `transaction takes a function, not ${kindName(work)}`, { advice });
+    }
+    const { tries = 1, ...others } = options;
+    if (!Number.isInteger(tries) || tries < 1) throw new BaristaError('ERR_OPTION', `tries is ${tries}, not 1 or more`);
+    for (let left = tries - 1; ; left--) {
+      const transaction = await this.#begin(others);
+      try {
+        const result = await work(transaction);
+        await transaction.commit();
+        return result;
+      } catch (thrown) {
+        if (left === 0 || !transaction.isLost) throw thrown;
+      } finally {
+        await transaction.rollback();
+      }
+    }
+  }
+
+  async check(options: GroupCallOptions = {}): Promise<readonly SqlDifference[]> {
+    checkOptions(options, CALL, 'check');
+    await this.#reach('check', options);
+    const { rows } = await this.ask({ call: 'check', kind: 'check', options: { timeoutMs: FILE_MS, ...options } });
+    return rows.map(([member, table]) => ({ member: Number(member), table: `${table}` }));
+  }
+
+  async backup(path: string, options: GroupCallOptions = {}): Promise<void> {
+    checkOptions(options, CALL, 'backup');
+    const deadline = new Deadline(options.timeoutMs ?? FILE_MS, options.signal);
+    await copyDatabase(this.#route, this.name, path, deadline);
+  }
+
+  async restore(path: string, options: GroupCallOptions = {}): Promise<void> {
+    checkOptions(options, CALL, 'restore');
+    await this.#reach('restore', options);
+    const transaction = await this.#begin({ timeoutMs: FILE_MS, ...options });
+    try {
+      await piecesOf(path, (piece) => transaction.replace(piece));
+      await transaction.commit({ timeoutMs: FILE_MS, ...options });
+    } finally {
+      await transaction.rollback();
+    }
+  }
+
+  async drop(options: GroupCallOptions = {}): Promise<boolean> {
+    checkOptions(options, CALL, 'drop');
+    const { changes } = await this.ask({ call: 'drop', kind: 'drop', options });
+    return changes > 0;
+  }
+
+  /** Throws soon if no majority is in reach, or no member keeps databases, before a call that may take an hour. */
+  async #reach(call: string, { signal, timeoutMs = TIMEOUT_MS }: GroupCallOptions): Promise<void> {
+    const options = { timeoutMs: Math.min(timeoutMs, TIMEOUT_MS), ...(signal === undefined ? {} : { signal }) };
+    await this.ask({ call, kind: 'read', text: 'select 1', options });
+  }
+
+  protected ask(asked: Asked): Promise<SqlAnswer> {
+    return this.send(this.#callerNow(), 0, asked);
+  }
+
+  /** Returns the caller for the next request. One statement may take as long as thousands of others, which then go on as another caller. */
+  #callerNow(): Caller {
+    if (this.#caller.times.isFull) this.#caller = newCaller();
+    return this.#caller;
+  }
+
+  protected async *answers(asked: Omit<Asked, 'kind'>, options: SqlReadOptions): AsyncGenerator<Piece, undefined> {
+    checkParams(asked.params);
+    checkOptions(options, READ, asked.call);
+    checkNewness('read', options.read ?? 'current');
+    const text = typeof asked.text === 'string' ? asked.text : '';
+    const word = firstWordOf(text);
+    if (asked.options[SESSION]?.isNeededBy(text) === true) {
+      const isQuery = READING.includes(word) && word !== 'PRAGMA' && (word !== 'WITH' || !CHANGING.test(text));
+      const atLeader = { ...asked, kind: 'run', options: { ...asked.options, read: 'leader' } } as const;
+      if (isQuery) return yield* this.piecesOf(this.#callerNow(), 0, atLeader);
+    } else if (READING.includes(word)) {
+      try {
+        return yield* this.piecesOf(this.#callerNow(), 0, { ...asked, kind: 'read' });
+      } catch (thrown) {
+        if (!(thrown instanceof SqlError) || (thrown.errcode & 0xff) !== READ_ONLY) throw thrown;
+      }
+    }
+    const answer = await this.ask({
+      ...asked,
+      kind: 'run',
+      isSliced: asked.call === 'pieces' || asked.call === 'each',
+    });
+    for (const rows of answer.slices ?? [answer.rows]) yield { ...answer, rows, bytes: 0 };
+    return undefined;
+  }
+
+  /** Carries out a statement, and yields its answer in pieces. A member that has the rest of it must stay there. */
+  async *piecesOf(caller: Caller, transaction: number, asked: Asked): AsyncGenerator<Piece, undefined> {
+    const { call, options } = asked;
+    const { timeoutMs = TIMEOUT_MS, signal } = options;
+    const request = this.#requestFor(caller, transaction, asked);
+    const pin: Pin | undefined = transaction === 0 ? { to: null } : undefined;
+    const first = transaction === 0 ? null : this.#leader;
+    const ask = (part: Partial<SqlRequest>, withinMs = timeoutMs): Promise<SqlReply> => {
+      const deadline = new Deadline(withinMs, signal);
+      return askMembers(this.#route, 'sql', { ...request, ...part }, { what: call, deadline, pin, first });
+    };
+    let [isPart, isLong] = [false, false];
+    try {
+      for (let piece = 0; piece === 0 || isPart; piece++) {
+        const next = piece === 0 ? ask({ piece }) : ask({ piece, text: '', parameters: NO_PARAMETERS }).catch(lost);
+        const reply = await next;
+        isPart = reply.isPart === true;
+        isLong ||= isPart;
+        yield { ...this.#read(reply, asked), bytes: reply.answer.length };
+      }
+    } catch (thrown) {
+      throw advised(thrown, transaction !== 0);
+    } finally {
+      caller.times.end(request.clientTime);
+      // The member has it on disk until then. The client may be closed right afterwards.
+      const last = { kind: 'release', text: '', parameters: NO_PARAMETERS } as const;
+      if (isLong) await ask(last, Math.min(timeoutMs, RELEASE_MS)).catch(() => undefined);
+    }
+    return undefined;
+  }
+
+  #requestFor(caller: Caller, transaction: number, asked: Asked): SqlRequest {
+    const { kind, text = '', params, options } = asked;
+    if ('text' in asked && typeof asked.text !== 'string') {
+      throw new BaristaError('ERR_OPTION', `SQL is a text, not ${kindName(asked.text)}`);
+    }
+    const session = kind === 'run' || kind === 'script' || kind === 'begin' ? options[SESSION] : undefined;
+    if (transaction === 0 && kind !== 'script' && session === undefined) refuseOfConnection(text);
+    const parameters = encodeParameters(params ?? []);
+    const bytes = parameters.length + Buffer.byteLength(text);
+    if (bytes > REQUEST_BYTES_MAX) {
+      const message = `${asked.call}: SQL and parameters take ${bytes} bytes, where ${REQUEST_BYTES_MAX} are allowed`;
+      throw new BaristaError('ERR_FRAME_TOO_LARGE', message, {
+        advice: 'Store a large value in several rows, and carry out a long text in parts.',
+      });
+    }
+    const request: SqlRequest = {
+      database: this.name,
+      kind,
+      text,
+      parameters,
+      client: caller.id,
+      clientTime: caller.times.begin(),
+      answered: caller.times.answered,
+      transaction,
+      at: options.read ?? 'current',
+      after: this.#seen,
+      foreignKeys: options.foreignKeys ?? true,
+      looseQuotes: options.looseQuotes ?? false,
+      isAgain: false,
+      // Each try has a budget of its own. To add a field later would take longer than all else here.
+      budgetMs: 0,
+    };
+    return session === undefined ? request : { session: session.nextCall(text, transaction !== 0), ...request };
+  }
+
+  #read({ index, answer: bytes, leader }: SqlReply, { call, options, isSliced }: Asked): SqlAnswer {
+    this.#seen = Math.max(this.#seen, index);
+    this.#leader = leader ?? this.#leader;
+    // Rows that nobody asks for may have any integers.
+    const answer = decodeAnswer(bytes, options.bigints === true || call === 'run' ? BigInt : numberOf, isSliced);
+    if (answer.session !== undefined) options[SESSION]?.update(answer.session);
+    if (answer.failure !== null) throw new SqlError(answer.failure);
+    return answer;
+  }
+
+  /** Sends a request until it is answered. `transaction` is the client time of the one that it belongs to, or 0. */
+  async send(caller: Caller, transaction: number, asked: Asked): Promise<SqlAnswer> {
+    const { call, kind, options } = asked;
+    const { timeoutMs = TIMEOUT_MS, signal } = options;
+    const request = this.#requestFor(caller, transaction, asked);
+    const { clientTime } = request;
+    const trace = { isUnknown: false };
+    const ask = (sent: typeof request, deadline: Deadline): Promise<SqlReply> =>
+      askMembers(this.#route, 'sql', sent, { what: call, deadline, first: this.#leader, trace });
+    try {
+      const answer = this.#read(await ask(request, new Deadline(timeoutMs, signal)), asked);
+      caller.times.end(clientTime);
+      return answer;
+    } catch (thrown) {
+      // A transaction that its client has not begun takes no effect.
+      const isUnknown =
+        !['read', 'begin'].includes(kind) &&
+        (transaction === 0 || kind === 'commit') &&
+        trace.isUnknown &&
+        toBaristaError(thrown).reason !== 'closed-by-caller';
+      if (!isUnknown) {
+        caller.times.end(clientTime);
+        throw advised(thrown, transaction !== 0);
+      }
+      // The group remembers what became of it for this client, until the client says that it knows.
+      if (caller === this.#caller) this.#caller = newCaller();
+      throw new SqlOutcomeError(toBaristaError(thrown), async (next = {}) => {
+        const deadline = new Deadline(next.timeoutMs ?? TIMEOUT_MS, next.signal);
+        const reply = await ask({ ...request, isAgain: true }, deadline);
+        const { failure: _, session: __, ...result } = this.#read(reply, { ...asked, isSliced: false });
+        return result;
+      });
+    }
+  }
+}
+
+class OpenTransaction extends SqlCaller<SqlOptions> implements SqlTransaction {
+  readonly #database: SqlClient;
+  readonly #caller: Caller;
+  readonly #options: SessionOptions;
+  readonly #begun: number;
+  readonly #sign: NodeJS.Timeout;
+  protected readonly turns = new Turns(CALLS_WITHIN);
+  #isOver = false;
+  /** True once the group has said that it lost the transaction, so that nothing of it takes effect. */
+  isLost = false;
+
+  constructor(database: SqlClient, caller: Caller, options: SqlOptions) {
+    super();
+    this.#database = database;
+    this.#caller = caller;
+    this.#options = options;
+    this.#begun = caller.times.last;
+    this.#sign = setInterval(
+      () => void this.#send({ call: 'keep', kind: 'keep', options: {} }).catch(() => undefined),
+      SIGN_MS,
+    );
+    this.#sign.unref();
+  }
+
+  /** Hands over the next piece of the file that replaces the database. */
+  async replace(piece: Uint8Array): Promise<void> {
+    await this.ask({ call: 'restore', kind: 'replace', params: [piece], options: {} });
+  }
+
+  async commit(options: GroupCallOptions = {}): Promise<void> {
+    checkOptions(options, CALL, 'commit');
+    await this.inTurn('commit', options, (left) => this.ask({ call: 'commit', kind: 'commit', options: left }));
+    this.#end();
+  }
+
+  async rollback(): Promise<void> {
+    if (this.#isOver) return;
+    this.#end();
+    // Without an answer the transaction ends all the same, by the silence of its client.
+    const session = this.#options[SESSION];
+    const options = session === undefined ? {} : { [SESSION]: session };
+    await this.#send({ call: 'rollback', kind: 'rollback', options }).catch(() => undefined);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.rollback();
+  }
+
+  protected ask(asked: Asked): Promise<SqlAnswer> {
+    this.#checkOpen(asked.call);
+    return this.#send({ ...asked, options: { ...this.#options, ...asked.options } });
+  }
+
+  protected async *answers(asked: Omit<Asked, 'kind'>, options: SqlOptions): AsyncGenerator<Piece, undefined> {
+    checkParams(asked.params);
+    checkOptions(options, RUN, asked.call);
+    this.#checkOpen(asked.call);
+    const whole = { ...asked, kind: 'run', options: { ...this.#options, ...options } } as const;
+    try {
+      return yield* this.#database.piecesOf(this.#caller, this.#begun, whole);
+    } catch (thrown) {
+      this.#note(thrown);
+      throw thrown;
+    }
+  }
+
+  async #send(asked: Asked): Promise<SqlAnswer> {
+    try {
+      return await this.#database.send(this.#caller, this.#begun, asked);
+    } catch (thrown) {
+      this.#note(thrown);
+      throw thrown;
+    }
+  }
+
+  #note(thrown: unknown): void {
+    this.isLost ||= toBaristaError(thrown).code === 'ERR_TRANSACTION';
+  }
+
+  #checkOpen(call: string): void {
+    if (!this.#isOver) return;
+    const advice = 'This call did nothing. Await all calls of a transaction before it ends, or begin another one.';
+    throw new BaristaError('ERR_TRANSACTION', `${call}: the transaction was committed or rolled back before`, {
+      advice,
+    });
+  }
+
+  #end(): void {
+    this.#isOver = true;
+    clearInterval(this.#sign);
+  }
+}
+
+/** A row as node:sqlite gives it. */
+function rowOf<Row>(names: readonly string[], values: readonly SqlValue[]): Row {
+  const row = Object.create(null) as Record<string, SqlValue>;
+  for (let i = 0; i < names.length; i++) row[names[i] as string] = values[i] as SqlValue;
+  return row as Row;
+}
+
+function numberOf(integer: number | bigint): number {
+  if (typeof integer === 'number') return integer;
+  const message = `${integer} is too large for a number`;
+  throw new BaristaError('ERR_INVALID_VALUE', message, { advice: 'Ask for bigints: { bigints: true }.' });
+}
+
+/** Values that SQLite can store, in place of others. */
+const INSTEAD: Readonly<Record<string, string>> = {
+  undefined: 'null',
+  'a boolean': '1 or 0',
+  'a Date': 'date.toISOString() or date.getTime()',
+  'an ArrayBuffer': 'new Uint8Array(value)',
+  'an object': 'JSON.stringify(value)',
+  'an array': 'JSON.stringify(value)',
+};
+
+function checkParams(params: unknown): void {
+  if (params === undefined) return;
+  if (typeof params !== 'object' || params === null || params instanceof Uint8Array) {
+    const message = `parameters are an array, or an object with their names, not ${kindName(params)}`;
+    throw new BaristaError('ERR_OPTION', message, { advice: 'Pass them as run(sql, [1, 2]).' });
+  }
+  if (Object.values(params).every(isStorable)) return;
+  for (const [name, value] of Object.entries(params)) {
+    if (isStorable(value)) continue;
+    const what = typeof value === 'bigint' ? `${value}` : kindName(value);
+    const isOption = !Array.isArray(params) && Object.hasOwn(READ, name);
+    const advice = isOption
+      ? 'Options come behind the parameters: all(sql, [], options).'
+      : `Pass ${INSTEAD[what] ?? 'null, a number, a bigint of 64 bits, a string or a Uint8Array'}.`;
+    throw new BaristaError(
+      'ERR_INVALID_VALUE',
+      `parameter ${Array.isArray(params) ? Number(name) + 1 : name} is ${what}, which SQLite cannot store`,
+      { advice },
+    );
+  }
+}
+
+function isStorable(value: unknown): boolean {
+  if (typeof value === 'bigint') return BigInt.asIntN(64, value) === value;
+  return value === null || typeof value === 'number' || typeof value === 'string' || value instanceof Uint8Array;
+}
+
+function refuseOfConnection(text: string): void {
+  const name = counterIn(text);
+  if (name === null) return;
+  throw new SqlError(logicError(`${name} tells only of statements of its own transaction: begin one for both`));
+}
+
+/** Advice where nothing took effect. That of the catalogue leaves it open, for other calls. */
+const UNCHANGED: Readonly<Partial<Record<ErrorCode, string>>> = {
+  ERR_NO_MAJORITY: 'Nothing was changed. Start the members that are away: barista group status names them.',
+  ERR_CONN: 'Nothing was changed. Check the address, and that a replica runs there.',
+  ERR_TIMEOUT: 'Nothing was changed. The replica is busy, hangs or is out of reach.',
+};
+
+/** Adds advice to the error of a call that has failed for certain. Within a transaction it may have been carried out. */
+function advised(thrown: unknown, isWithin: boolean): unknown {
+  if (!(thrown instanceof BaristaError)) return thrown;
+  const unchanged = isWithin ? undefined : UNCHANGED[thrown.code];
+  if (unchanged !== undefined) return thrown.advised(unchanged);
+  const advice = 'This program has it open. Within a transaction call tx.run(), and not db.run().';
+  return thrown.reason === 'locked-by-caller' ? thrown.advised(advice) : thrown;
+}
+
+const NO_PARAMETERS = encodeParameters([]);
+
+function tooManyRows(call: string): BaristaError {
+  const message = `${call}: the rows take more than ${ROWS_BYTES_MAX} bytes`;
+  return new BaristaError('ERR_SQL', message, {
+    advice: 'Read them one after the other: for await (const row of db.each(...)).',
+  });
+}
+
+/** Says that the rest of an answer is lost with the member that had it. */
+function lost(thrown: unknown): never {
+  const { code, message } = toBaristaError(thrown);
+  if (!isUnreachable(code) && !['ERR_SNAPSHOT', 'ERR_GROUP', 'ERR_NO_MAJORITY'].includes(code)) throw thrown;
+  const advice = 'Read the rows again.';
+  throw new BaristaError('ERR_SNAPSHOT', `the member that had the rest of the rows is gone: ${message}`, {
+    cause: thrown,
+    advice,
+  });
+}

@@ -1,0 +1,58 @@
+import type { Members } from '../raft/entry.js';
+import type { GroupRecords } from '../raft/member.js';
+import type { OrderName } from '../raft/order.js';
+import { parseMember } from './address-book.js';
+import { membersIn } from './alone.js';
+import type { DormantState } from './calls.js';
+import type { Identity } from './ports.js';
+
+/*
+ * Group data that was copied, or restored from a backup, is dormant: the replica keeps it and takes no part in the
+ * group. The original may still be running, or may have voted and acknowledged entries since. Dormant data resumes
+ * only under a new group id, which no member of the old group accepts.
+ */
+
+/** The log with which a dormant member resumes. */
+export interface Resumption {
+  /** Higher than every epoch that the resuming members have seen. */
+  readonly epoch: number;
+  /** The new configuration, for the member with the most recent log. Empty for the others, which receive it from that member. */
+  readonly members: Members;
+  /** The log of a restored backup continues after this index, so that fencing tokens never repeat. */
+  readonly index: number;
+}
+
+export function dormantStateOf({ id, number, dormant }: Identity, records: GroupRecords): DormantState {
+  const { index: last, epoch: lastEpoch } = records.entries.at(-1) ?? records.snapshot;
+  const members = [...membersIn(records)].map(([number, entry]) => ({
+    number,
+    part: entry.part,
+    ...parseMember(entry),
+  }));
+  return { id, number, isBackup: dormant === 'backup', members, last, lastEpoch, epoch: records.state.epoch };
+}
+
+/** `order` is the replica's `--order`, which a group that is restored from a backup takes. */
+export function resumedIdentity(before: Identity, group: string, id: string, order: OrderName | undefined): Identity {
+  const identity = { group, id, number: before.number };
+  // The group that a backup was taken from may still be running, and must not be shut down by this one.
+  if (before.dormant === 'backup') return { ...identity, order: order ?? before.order ?? 'raft' };
+  return { ...identity, order: before.order ?? 'raft', rescuedFrom: [...(before.rescuedFrom ?? []), before.id] };
+}
+
+export function resumedRecords(
+  { dormant }: Identity,
+  records: GroupRecords,
+  { epoch, members, index }: Resumption,
+): GroupRecords {
+  const state = { epoch: Math.max(epoch, records.state.epoch + 1), supports: null };
+  if (members.size === 0) return { ...records, state };
+  if (dormant === 'backup') {
+    const snapshot = { index: Math.max(index, records.snapshot.index), epoch: state.epoch, members };
+    return { ...records, state, snapshot };
+  }
+  // This entry makes the log more recent than any other, so that this member wins the first election.
+  const last = records.entries.at(-1) ?? records.snapshot;
+  const change = { index: last.index + 1, epoch: state.epoch, command: null, members };
+  return { ...records, state, entries: [...records.entries, change] };
+}

@@ -1,0 +1,238 @@
+import { ByteReader, ByteWriter, joined } from '../../base/byte-codec.js';
+import { assert, type Done } from '../../base/outcome.js';
+import type { LogDirectory } from '../../disk/log-directory.js';
+import {
+  type Checksum,
+  corruptLog,
+  FIRST_SEGMENT,
+  GROUP_BYTES_MAX,
+  WriteAheadLog,
+  type WriteAheadLogOptions,
+} from '../../disk/write-ahead-log.js';
+import type { Entry, SnapshotHead } from '../raft/entry.js';
+import { readEntry, readMembers, writeEntry, writeMembers } from '../raft/entry-codec.js';
+import type { Batch, GroupRecords, MemberState } from '../raft/member.js';
+
+/*
+ * The log of a member of a group, on disk. It is a write-ahead log in a directory of its own: the key store's
+ * checkpoints delete segments that a slow follower would still need. Its records, each after a byte that tells its kind:
+ *
+ *     state    = epoch supports+1
+ *     truncate = index                 the entries from this index on are void
+ *     entry    = index epoch flags [command | members]
+ *     start    = index epoch members state, then the snapshot in parts, then the entries after it
+ *
+ * A start stands for all records before it, and is written in one group, so it is there whole or not at all. The file
+ * `start-SEGMENT` names the segment that begins with the last one. Older segments are removed once that file exists.
+ *
+ * A start that is too large for one group is staged: `stagedStart`, parts, `stagedEntry` records, and `commit`. It takes
+ * effect only with the `commit`.
+ */
+
+const KINDS = ['state', 'truncate', 'entry', 'start', 'part', 'stagedStart', 'stagedEntry', 'commit'] as const;
+/** A snapshot is divided into records, of which this many fill a flush. */
+const PARTS_PER_FLUSH = 8;
+const START_FILE = /^start-(\d{8})$/;
+
+/** An upper bound of the size of an entry's record without its command. */
+const ENTRY_BYTES = 32;
+
+/** The most bytes that the snapshot of a group takes. The limits of the state machine keep it smaller. */
+export const SNAPSHOT_BYTES_MAX = 2 ** 31 - 1;
+
+export interface GroupLogOptions extends WriteAheadLogOptions {
+  /** Records that wait for a flush start another group beyond this many bytes. Default: 128 MiB. */
+  readonly pendingBytesMax?: number;
+}
+
+export class GroupLog {
+  readonly #directory: LogDirectory;
+  readonly #log: WriteAheadLog;
+  readonly #pendingBytesMax: number;
+  #started: number;
+  #pieces: Uint8Array[] = [];
+  readonly #writer = new ByteWriter(4 * 1024);
+
+  private constructor(directory: LogDirectory, log: WriteAheadLog, started: number, pendingBytesMax: number) {
+    this.#pendingBytesMax = pendingBytesMax;
+    this.#directory = directory;
+    this.#log = log;
+    this.#started = started;
+  }
+
+  /** Opens the log, and reads what is there: null if no member was ever founded here. */
+  static open(
+    directory: LogDirectory,
+    checksum: Checksum,
+    { pendingBytesMax = GROUP_BYTES_MAX / 2, ...options }: GroupLogOptions = {},
+  ): { readonly log: GroupLog; readonly found: GroupRecords | null } {
+    const starts = directory
+      .list()
+      .map((name) => START_FILE.exec(name)?.[1])
+      .filter((number) => number !== undefined)
+      .map(Number)
+      .sort((a, b) => a - b);
+    const first = starts.at(-1) ?? FIRST_SEGMENT;
+    const replay = new Replay();
+    const log = WriteAheadLog.open(directory, checksum, first, (record) => replay.take(record), options);
+    for (const older of starts.slice(0, -1)) directory.remove(startFile(older));
+    return { log: new GroupLog(directory, log, first, pendingBytesMax), found: replay.found };
+  }
+
+  /** Makes the work of a batch durable. A snapshot that came from the leader takes effect with its last piece. */
+  persist(batch: Batch, state: MemberState, done: Done<void>): void {
+    let whole: Pick<GroupRecords, 'snapshot' | 'data'> | null = null;
+    // A member that was away may be brought several snapshots at once. The entries are those behind the last one.
+    for (const { snapshot, offset, bytes, isLast } of batch.pieces) {
+      if (offset === 0) this.#pieces = [];
+      this.#pieces.push(bytes);
+      if (!isLast) continue;
+      whole = { snapshot, data: joined(this.#pieces) };
+      this.#pieces = [];
+    }
+    if (whole !== null) return this.begin({ state, ...whole, entries: batch.entries }, done);
+    if (batch.state !== null) this.#append('state', (writer) => writeState(writer, state));
+    const { truncateFrom } = batch;
+    if (truncateFrom !== null) this.#append('truncate', (writer) => writer.number(truncateFrom));
+    for (const entry of batch.entries) this.#append('entry', (writer) => writeEntry(writer, entry));
+    this.#log.flush(done);
+  }
+
+  /** Writes a new start, which stands for all before it. */
+  begin({ state, snapshot, data, entries }: GroupRecords, done: Done<void>): void {
+    assert(data.length <= SNAPSHOT_BYTES_MAX, 'the machine keeps its state within the limit');
+    let segment = 0;
+    // Answers before the flush of what follows, which begins that segment.
+    this.#log.flushAndRotate((rotated) => {
+      if (rotated.ok) segment = rotated.value;
+    });
+    const partBytes = this.#pendingBytesMax / PARTS_PER_FLUSH;
+    const bytes = entries.reduce((sum, { command }) => sum + ENTRY_BYTES + (command?.length ?? 0), data.length);
+    const isStaged = bytes > this.#pendingBytesMax - partBytes;
+    this.#append(isStaged ? 'stagedStart' : 'start', (writer) => {
+      writer.number(snapshot.index);
+      writer.number(snapshot.epoch);
+      writeMembers(writer, snapshot.members);
+      writeState(writer, state);
+    });
+    for (let at = 0; at < data.length; at += partBytes) {
+      this.#append('part', (writer) => writer.raw(data.subarray(at, at + partBytes)));
+    }
+    for (const entry of entries)
+      this.#append(isStaged ? 'stagedEntry' : 'entry', (writer) => writeEntry(writer, entry));
+    if (isStaged) this.#append('commit', () => undefined);
+    this.#log.flush((flushed) => {
+      // A later start may have been marked by now.
+      if (flushed.ok && segment > this.#started) this.#mark(segment);
+      done(flushed);
+    });
+  }
+
+  #mark(segment: number): void {
+    this.#directory.open(startFile(segment)).close();
+    this.#directory.remove(startFile(this.#started));
+    this.#started = segment;
+    this.#log.dropBefore(segment);
+  }
+
+  close(done: Done<void>): void {
+    this.#log.close(done);
+  }
+
+  #append(kind: (typeof KINDS)[number], write: (writer: ByteWriter) => void): void {
+    // A large change has entries for several groups of records.
+    if (this.#log.pendingBytes > this.#pendingBytesMax) this.#log.flushAndRotate(() => undefined);
+    const writer = this.#writer;
+    writer.number(KINDS.indexOf(kind));
+    write(writer);
+    this.#log.append(writer.take());
+  }
+}
+
+/** Reads the records of a log, in order. */
+class Replay {
+  #state: MemberState | null = null;
+  #snapshot: SnapshotHead | null = null;
+  #parts: Uint8Array[] = [];
+  #entries: Entry[] = [];
+  /** The staged start that is being read; null if there is none. */
+  #staged: Replay | null = null;
+
+  get found(): GroupRecords | null {
+    if (this.#state === null || this.#snapshot === null) return null;
+    return { state: this.#state, snapshot: this.#snapshot, data: joined(this.#parts), entries: this.#entries };
+  }
+
+  take(record: Uint8Array): void {
+    const reader = new ByteReader(record);
+    const kind = KINDS[reader.number()];
+    if (kind === 'start') this.#staged = null;
+    switch (kind) {
+      case 'state':
+        this.#state = readState(reader);
+        return;
+      case 'truncate':
+        return this.#truncate(reader.number());
+      case 'entry': {
+        const entry = readEntry(reader);
+        // A start may have the entries of a batch that is written after it.
+        if (entry.index <= (this.#entries.at(-1)?.index ?? 0)) this.#truncate(entry.index);
+        this.#entries.push(entry);
+        return;
+      }
+      case 'start':
+        return this.#start(reader);
+      case 'part':
+        (this.#staged ?? this).#parts.push(record.slice(1));
+        return;
+      case 'stagedStart':
+        this.#staged = new Replay();
+        return this.#staged.#start(reader);
+      case 'stagedEntry':
+        this.#stagedStart().#entries.push(readEntry(reader));
+        return;
+      case 'commit': {
+        const staged = this.#stagedStart();
+        this.#state = staged.#state;
+        this.#snapshot = staged.#snapshot;
+        this.#parts = staged.#parts;
+        this.#entries = staged.#entries;
+        this.#staged = null;
+        return;
+      }
+      case undefined:
+        throw corruptLog('the log of the group', 0, 'a record is of no known kind');
+    }
+  }
+
+  #start(reader: ByteReader): void {
+    const [index, epoch] = [reader.number(), reader.number()];
+    this.#snapshot = { index, epoch, members: readMembers(reader) };
+    this.#state = readState(reader);
+    this.#parts = [];
+    this.#entries = [];
+  }
+
+  #stagedStart(): Replay {
+    if (this.#staged === null) throw corruptLog('the log of the group', 0, 'a staged record has no start');
+    return this.#staged;
+  }
+
+  #truncate(from: number): void {
+    this.#entries = this.#entries.filter(({ index }) => index < from);
+  }
+}
+
+function startFile(segment: number): string {
+  return `start-${String(segment).padStart(8, '0')}`;
+}
+
+function writeState(writer: ByteWriter, { epoch, supports }: MemberState): void {
+  writer.number(epoch);
+  writer.number(supports === null ? 0 : supports + 1);
+}
+
+function readState(reader: ByteReader): MemberState {
+  const [epoch, supports] = [reader.number(), reader.number()];
+  return { epoch, supports: supports === 0 ? null : supports - 1 };
+}

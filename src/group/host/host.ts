@@ -1,0 +1,751 @@
+import { joined } from '../../base/byte-codec.js';
+import { BaristaError } from '../../base/errors.js';
+import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
+import type { Random } from '../../base/random.js';
+import { isLeaderUnavailable, mayStillCommit } from '../../base/retry/failures.js';
+import { RingMap } from '../../base/ring-map.js';
+import type { Cancel, Clock, Timers } from '../../base/time.js';
+import { GROUP_VERSION, type Space, versionOfCommand } from '../machine/group-codec.js';
+import { type Answer, GroupState, type IndexedEvent } from '../machine/group-state.js';
+import type { ReadableNodes } from '../machine/nodes.js';
+import { decodeSqlCommit, encodeSqlCommit, isSqlCommit, type SqlCommit } from '../machine/sql-commit.js';
+import type { SqlState } from '../machine/sql-state.js';
+import type { Entry, MemberEntry, MemberNumber, Members, Position, SnapshotHead } from '../raft/entry.js';
+import { type GroupRecords, MEMBER_LIMITS, Member, type MemberLimits } from '../raft/member.js';
+import type { Message, Piece } from '../raft/message.js';
+import { type Order, RAFT } from '../raft/order.js';
+import type { NodeReply, NodeRequest, SqlReply, SqlRequest } from './calls.js';
+import type { Events, WatchedNodes } from './events.js';
+import { KeyExpiry } from './key-expiry.js';
+import { readNodes } from './node-reads.js';
+import type { GroupDatabases, GroupPeers, GroupStorage, SqlAnswering } from './ports.js';
+import { isReserved } from './reserved.js';
+import { RunningClock } from './running-clock.js';
+import { SessionTimers } from './session-timers.js';
+import { WatchRegistry } from './watch-registry.js';
+
+export interface GroupLimits extends MemberLimits {
+  /** The log is cut once this many entries, or bytes of commands, stand behind the last snapshot. */
+  readonly entriesKept: number;
+  readonly bytesKept: number;
+  /** The most bytes of a piece of a snapshot. */
+  readonly pieceBytes: number;
+  /** The most commands that wait for the group at one member. */
+  readonly waitingMax: number;
+  /** The milliseconds after which a member that prepares a copy of a database must show that it is there. */
+  readonly silenceMs: number;
+}
+
+export const GROUP_LIMITS: GroupLimits = {
+  ...MEMBER_LIMITS,
+  entriesKept: 100_000,
+  bytesKept: 64 * 1024 * 1024,
+  pieceBytes: 1024 * 1024,
+  waitingMax: 10_000,
+  silenceMs: 5_000,
+};
+
+/** Reads are cheaper than commands, so this many times as many may wait. */
+const READS_PER_COMMAND = 10;
+
+/** About what an entry takes beside its command. */
+const ENTRY_BYTES = 100;
+
+/** How many times as much stands behind the snapshot at most while it is brought to another member. */
+const BRINGING_FACTOR = 4;
+
+/** The part of `bytesKept` that may come behind a snapshot while it is made, without a second one being made. */
+const TAIL_SHARE = 1 / 8;
+
+/** The part of `bytesKept` that deletes must have freed before a snapshot is made for them. */
+const FREED_SHARE = 1 / 8;
+
+/** The pause before a request that no leader took is tried again. */
+const TRY_AGAIN_MS = 20;
+
+/**
+ * The most milliseconds that one leader is given for a request. One whose disk hangs has resigned by then, and cannot
+ * answer: the next one can.
+ */
+const LEADER_MS = 2_000;
+
+/** The outcome of a try, of which there are many while a group has no leader: so it is made once. */
+const NO_LEADER = noLeader();
+
+export interface GroupHostParts {
+  readonly self: MemberNumber;
+  readonly found: GroupRecords;
+  readonly storage: GroupStorage;
+  readonly peers: GroupPeers;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly random: Random;
+  readonly order?: Order;
+  readonly limits?: GroupLimits;
+  /** Absent: this member keeps no SQL databases. */
+  readonly databases?: GroupDatabases;
+  /** Called when the log cannot be written any more. The member has stopped. */
+  readonly onBroken: (error: BaristaError) => void;
+}
+
+interface Encoding {
+  readonly index: number;
+  readonly epoch: number;
+  readonly bytes: number;
+  readonly steps: Generator<void, Uint8Array, void>;
+  /** True if it takes the place of one that too much came behind. */
+  readonly isSecond: boolean;
+}
+
+/**
+ * A member at work: it steps the core, keeps its log, applies what is agreed, and answers clients. Any member takes any
+ * request, and passes on what only the leader can do.
+ */
+export class GroupHost {
+  readonly #parts: Omit<GroupHostParts, 'found'>;
+  readonly #limits: GroupLimits;
+  readonly #member: Member;
+  readonly #state: GroupState = new GroupState((client) => this.#sessions.update(client, this.#parts.clock.now()));
+  readonly #sessions = new SessionTimers(() => this.#state.sessions());
+  readonly #expiry = new KeyExpiry(this.#state);
+  readonly #watches: WatchRegistry;
+  /** The highest version of the commands that this member's log has held. */
+  #logVersion = 1;
+  #applied: number;
+  /** The snapshot that other members are brought. */
+  #snapshot: Pick<GroupRecords, 'snapshot' | 'data'>;
+  /**
+   * The members with which this one began. One that joins is brought the log from its start, whose members may not have the
+   * leader yet: it must be able to answer it.
+   */
+  readonly #founders: Members;
+  #pieces: Uint8Array[] = [];
+  #bytesSince = 0;
+  /** The largest size of the tree and the keys since the last snapshot began. */
+  #nodeBytesPeak = 0;
+  /** The snapshot that is being made of the state at `index`; null if there is none. */
+  #encoding: Encoding | null = null;
+  #isWorking = false;
+  #isWorkDue = false;
+  /** The error that calls get, since this member has stopped; null while it runs. */
+  #stopped: BaristaError | null = null;
+  #cancelTick: Cancel = () => undefined;
+  /** By index, the commands of clients that this member has put into the log as the leader. */
+  readonly #proposed = new RingMap<{ readonly epoch: number; readonly done: Done<Answer> }>();
+  readonly #reads = new RingMap<Done<number>>();
+  #readNumber = 0;
+  /** Callers that wait until the log is applied up to an index. */
+  #waiting: { readonly index: number; readonly until: number; readonly done: Done<void> }[] = [];
+  /** True if this member was brought a part of the log without its data. */
+  #lacksData = false;
+  /** Commands that the leader carries out for clients of this member. */
+  #passedOn = 0;
+  #wasLeader = false;
+  /** When each flush under way began. */
+  readonly #flushing: number[] = [];
+  #flushMs = 0;
+  /** The epoch of the last entry that was applied. */
+  #appliedEpoch: number;
+  /** The epoch in which the databases were told that this member leads; null if it does not. */
+  #ledIn: number | null = null;
+
+  constructor({ found, ...parts }: GroupHostParts) {
+    const { self, random, order = RAFT, limits = GROUP_LIMITS } = parts;
+    const clock = new RunningClock(parts.clock, limits.electionMs / 4);
+    this.#parts = { ...parts, clock };
+    this.#limits = limits;
+    this.#snapshot = { snapshot: found.snapshot, data: found.data };
+    this.#founders = found.snapshot.members;
+    this.#applied = found.snapshot.index;
+    this.#appliedEpoch = found.snapshot.epoch;
+    this.#restore(found.snapshot, found.data);
+    parts.databases?.restore(this.#state.sql.databases(), this.#applied);
+    this.#watches = new WatchRegistry(this.#applied, clock);
+    this.#noteVersions(found.entries);
+    this.#member = new Member({ self, order, random, limits, ...found, applied: this.#applied, now: clock.now() });
+    this.#tick();
+  }
+
+  get self(): MemberNumber {
+    return this.#member.self;
+  }
+
+  get members(): Members {
+    return this.#member.members;
+  }
+
+  /**
+   * True if this member is a witness, which holds no data. The leader knows that first: before the member learns its part,
+   * it is brought a log without bytes.
+   */
+  get isWitness(): boolean {
+    return this.#lacksData || this.members.get(this.self)?.part === 'witness';
+  }
+
+  get leader(): MemberNumber | null {
+    return this.#member.leader;
+  }
+
+  get isLeader(): boolean {
+    return this.#member.isSettled;
+  }
+
+  /** False once the member has stopped. */
+  get isRunning(): boolean {
+    return this.#stopped === null;
+  }
+
+  /** The index up to which this member has applied the log. */
+  get applied(): number {
+    return this.#applied;
+  }
+
+  /** The nodes as this member has them. `confirm` tells when they are current. */
+  nodes(space: Space): ReadableNodes {
+    return this.#state.nodes(space);
+  }
+
+  /** Encodes the state machine as it is at this call, in short steps. */
+  encodeState(): Generator<void, Uint8Array, void> {
+    return this.#state.encode();
+  }
+
+  /** Reads from this member's state. */
+  read(request: NodeRequest): Outcome<NodeReply> {
+    const clock = this.#expiry.clockAt(this.#parts.clock.now());
+    return readNodes(this.nodes(request.space), request, this.#applied, clock);
+  }
+
+  /** The version that a member must read to receive this member's log and snapshot. */
+  get requiredVersion(): number {
+    return Math.max(this.#logVersion, this.#state.version);
+  }
+
+  /** All that the group remembers of its SQL databases, as this member has it. */
+  get sql(): Pick<SqlState, 'answerTo' | 'databases'> {
+    return this.#state.sql;
+  }
+
+  /** For a leader: how far each other member is known to hold the log. */
+  get matches(): ReadonlyMap<MemberNumber, number> | null {
+    return this.#member.matches;
+  }
+
+  /** For a leader: the milliseconds since it heard each other member. */
+  get silences(): ReadonlyMap<MemberNumber, number> {
+    const now = this.#parts.clock.now();
+    return new Map([...(this.#member.heardAt ?? [])].map(([number, heard]) => [number, Math.max(now - heard, 0)]));
+  }
+
+  /** The last entry in the log of this member, on which the group may not have agreed. */
+  get last(): Position {
+    return this.#member.last;
+  }
+
+  /** The milliseconds that the disk has taken for the present flush, or took for the last one, whichever is more. */
+  get flushMs(): number {
+    const [oldest] = this.#flushing;
+    return oldest === undefined ? this.#flushMs : Math.max(this.#parts.clock.now() - oldest, this.#flushMs);
+  }
+
+  /** All that this member holds. */
+  get records(): GroupRecords {
+    return { ...this.#member.held, data: this.#snapshot.data };
+  }
+
+  stop(error = new BaristaError('ERR_CLOSED', 'this member of the group has stopped')): void {
+    if (this.#stopped !== null) return;
+    this.#stopped = error;
+    this.#cancelTick();
+    this.#giveUp(error);
+    for (const [read] of this.#reads.entries()) this.#readDone(read, null);
+    for (const { done } of this.#waiting.splice(0)) done(fail(error));
+    this.#watches.close(error);
+  }
+
+  /**
+   * Hands the leadership over to a member, if this one has it. Without one named, the member that holds most takes it, so
+   * that nobody waits for a time-out after a clean end. False if there is no other.
+   */
+  handOver(to: MemberNumber | null = null): boolean {
+    const matches = [...(this.#member.matches ?? [])].filter(([number]) => this.members.get(number)?.part === 'voter');
+    const [best] = matches.sort(([, a], [, b]) => b - a);
+    const next = to ?? best?.[0];
+    if (next !== undefined) this.#step(() => this.#member.handOver(next));
+    return next !== undefined;
+  }
+
+  /** Takes messages of another member. */
+  told(from: MemberNumber, messages: readonly Message[]): void {
+    this.#step((now) => {
+      this.#member.isWaiting = this.#passedOn + this.#waiting.length > 0 || this.#watches.hasWaiters;
+      for (const message of messages) this.#member.receive(from, message, now);
+    });
+  }
+
+  /**
+   * Has the group carry out a command, and answers once this member has applied it. If no answer comes in time, the
+   * command may still take effect: sent again under its client time it counts once.
+   */
+  agree(command: Uint8Array, timeoutMs: number, done: Done<Answer>): void {
+    this.#tryAgain(timeoutMs, done, (leftMs, answered) => {
+      if (this.#member.isLeader) return this.#propose(command, answered);
+      this.#atLeader(answered, (leader) => {
+        this.#passedOn += 1;
+        this.#parts.peers.agree(leader, command, Math.min(leftMs, LEADER_MS), (outcome) => {
+          this.#passedOn -= 1;
+          if (!outcome.ok) return answered(outcome);
+          this.reach(outcome.value.index, (applied) => answered(applied.ok ? outcome : applied), leftMs);
+        });
+      });
+    });
+  }
+
+  /** Answers when the nodes of this member are at least as new as all that was answered before the call. */
+  confirm(timeoutMs: number, done: Done<number>): void {
+    this.#tryAgain(timeoutMs, done, (leftMs, answered) => {
+      const applied: Done<number> = (outcome) => {
+        if (!outcome.ok) return answered(outcome);
+        this.reach(outcome.value, (reached) => answered(reached.ok ? outcome : reached), leftMs);
+      };
+      if (this.#member.isLeader) return this.#confirmHere(applied);
+      this.#atLeader(answered, (leader) => this.#parts.peers.confirm(leader, Math.min(leftMs, LEADER_MS), applied));
+    });
+  }
+
+  /** Notes that the client of a session lives. */
+  keep(client: string, timeoutMs: number, done: Done<void>): void {
+    this.#tryAgain(timeoutMs, done, (leftMs, answered) => {
+      if (!this.#member.isLeader) {
+        return this.#atLeader(answered, (leader) =>
+          this.#parts.peers.keep(leader, client, Math.min(leftMs, LEADER_MS), answered),
+        );
+      }
+      // A leader that was deposed and has not heard of it may take for open what the next one has ended.
+      this.#confirmHere((confirmed) => {
+        if (!confirmed.ok) return answered(confirmed);
+        if (!this.#state.hasSession(client)) {
+          return answered(fail(new BaristaError('ERR_SESSION', 'the group has ended the session')));
+        }
+        answered(this.#sessions.keep(client, this.#parts.clock.now()) ? succeed(undefined) : fail(NO_LEADER));
+      });
+    });
+  }
+
+  /** Answers with the events after an index, once there are some. Returns a function that ends the watch. */
+  watch(after: number, watched: WatchedNodes, done: Done<Events>, skip?: number): Cancel {
+    return this.#watches.watch(after, skip, watched, done);
+  }
+
+  /** Changes the members. Null if this member does not lead, or another change is under way. */
+  change(members: Members): number | null {
+    let index: number | null = null;
+    this.#step(() => {
+      index = this.#member.change(members)?.index ?? null;
+    });
+    return index;
+  }
+
+  /** Puts a change of a database, which this leader has carried out, into the log. Answers once it is agreed and applied. */
+  commit(commit: SqlCommit, done: Done<number>): void {
+    this.#put(encodeSqlCommit(commit), (outcome) => done(outcome.ok ? succeed(outcome.value.index) : outcome));
+  }
+
+  /** Has the leader answer a request about a database: this member with `here`, or another one. */
+  atLeader(request: SqlRequest, here: SqlAnswering, done: Done<SqlReply>): void {
+    let { isAgain } = request;
+    let isUnderWay = false;
+    const told: Done<SqlReply> = (outcome) => {
+      if (outcome.ok || outcome.error.code !== 'ERR_SQL_BUSY' || !isUnderWay) return done(outcome);
+      // This one has not begun, but another that nobody has answered yet may.
+      done(
+        fail(
+          new BaristaError('ERR_OUTCOME', outcome.error.message, {
+            cause: outcome.error,
+            reason: outcome.error.reason,
+          }),
+        ),
+      );
+    };
+    this.#tryAgain(request.budgetMs, told, (budgetMs, answered) => {
+      // The databases hear late that this member leads no more if its disk hangs. Each change would be made in vain.
+      const leads = this.#ledIn !== null && this.#member.takesCommands;
+      if (leads) return here(isAgain === request.isAgain ? request : { ...request, isAgain }, answered);
+      this.#atLeader(answered, (leader) => {
+        this.#parts.peers.sql(leader, { ...request, isAgain, budgetMs }, (outcome) => {
+          isUnderWay ||= !outcome.ok && mayStillCommit(outcome.error.code);
+          answered(outcome);
+        });
+        isAgain = true;
+      });
+    });
+  }
+
+  /** Has the leader answer a read: this member, or another one. */
+  readAtLeader(request: NodeRequest, done: Done<NodeReply>): void {
+    this.#tryAgain(request.budgetMs, done, (leftMs, answered) => {
+      if (this.#member.isSettled) return answered(this.read(request));
+      const budgetMs = Math.min(leftMs, LEADER_MS);
+      this.#atLeader(answered, (leader) => this.#parts.peers.read(leader, { ...request, budgetMs }, answered));
+    });
+  }
+
+  #propose(command: Uint8Array, done: Done<Answer>): void {
+    if (this.#proposed.size >= this.#limits.waitingMax) {
+      return done(fail(new BaristaError('ERR_OVERLOADED', `${this.#proposed.size} commands wait for the group`)));
+    }
+    if (versionOfCommand(command) === 1) return this.#put(command, done);
+    // The group clock is known only after all entries of earlier leaders are applied.
+    if (this.#ledIn !== this.#member.epoch) return done(fail(NO_LEADER));
+    if (!this.#mayUpgrade()) return done(fail(notUpgraded()));
+    this.#put(this.#expiry.stamp(command, this.#parts.clock.now()), done);
+  }
+
+  /** True if commands of the newest version may enter the log. */
+  #mayUpgrade(): boolean {
+    const reads = (number: MemberNumber): boolean =>
+      number === this.self || (this.#parts.peers.versionOf(number) ?? 1) >= GROUP_VERSION;
+    return this.#state.version === GROUP_VERSION || [...this.members.keys()].every(reads);
+  }
+
+  #noteVersions(entries: readonly Entry[]): void {
+    for (const { command } of entries) {
+      if (command !== null) this.#logVersion = Math.max(this.#logVersion, versionOfCommand(command));
+    }
+  }
+
+  #put(command: Uint8Array, done: Done<Answer>): void {
+    this.#step(() => {
+      const position = this.#member.propose(command);
+      if (position === null) done(fail(NO_LEADER));
+      else this.#proposed.add(position.index, { epoch: position.epoch, done });
+    });
+  }
+
+  #confirmHere(done: Done<number>): void {
+    if (this.#reads.size >= READS_PER_COMMAND * this.#limits.waitingMax) {
+      return done(fail(new BaristaError('ERR_OVERLOADED', `${this.#reads.size} reads wait for the group`)));
+    }
+    this.#step(() => {
+      const read = ++this.#readNumber;
+      if (this.#member.read(read)) this.#reads.add(read, done);
+      else done(fail(NO_LEADER));
+    });
+  }
+
+  #atLeader<T>(done: Done<T>, ask: (leader: MemberEntry) => void): void {
+    const leader = this.#member.leader === null ? undefined : this.members.get(this.#member.leader);
+    if (leader === undefined || this.#member.leader === this.self) done(fail(NO_LEADER));
+    else ask(leader);
+  }
+
+  /** Tries until there is an answer, since a new leader may be found at any moment. */
+  #tryAgain<T>(timeoutMs: number, done: Done<T>, attempt: (leftMs: number, answered: Done<T>) => void): void {
+    const { clock, timers } = this.#parts;
+    const until = clock.now() + timeoutMs;
+    const tryOnce = (): void => {
+      if (this.#stopped !== null) return done(fail(this.#stopped));
+      let isAnswered = false;
+      attempt(Math.max(Math.ceil(until - clock.now()), 1), (outcome) => {
+        if (isAnswered) return;
+        isAnswered = true;
+        if (outcome.ok || !isLeaderUnavailable(outcome.error.code)) return done(outcome);
+        if (this.#stopped !== null) return done(fail(this.#stopped));
+        if (clock.now() + TRY_AGAIN_MS >= until) done(fail(noLeader(outcome.error)));
+        else timers.after(TRY_AGAIN_MS, tryOnce);
+      });
+    };
+    tryOnce();
+  }
+
+  /** Answers once this member has applied the log up to `index`. One that was removed, or cut off, may never do so. */
+  reach(index: number, done: Done<void>, timeoutMs = Number.POSITIVE_INFINITY): void {
+    if (this.#stopped !== null) done(fail(this.#stopped));
+    else if (this.#applied >= index) done(succeed(undefined));
+    else {
+      this.#waiting.push({ index, done, until: this.#parts.clock.now() + timeoutMs });
+      if (this.#waiting.length === 1) this.#step(() => this.#member.wait());
+    }
+  }
+
+  #tick(): void {
+    if (this.#stopped !== null) return;
+    this.#cancelTick = this.#parts.timers.after(this.#limits.heartbeatMs / 2, () => this.#tick());
+    this.#step((now) => {
+      this.#member.tick(now);
+      this.#proposeTimeouts(now);
+    });
+    this.#watches.sweep();
+    this.#endVainWaits();
+  }
+
+  /** Steps the core. The work of all steps that come together is done together. */
+  #step(step: (now: number) => void): void {
+    if (this.#stopped !== null) return;
+    step(this.#parts.clock.now());
+    if (this.#isWorkDue) return;
+    this.#isWorkDue = true;
+    this.#parts.timers.soon(() => {
+      this.#isWorkDue = false;
+      if (this.#stopped === null) this.#work();
+    });
+  }
+
+  #work(): void {
+    // Work that answers somebody may lead to another step.
+    if (this.#isWorking) return;
+    this.#isWorking = true;
+    for (let batch = this.#member.take(); batch !== null && this.#stopped === null; batch = this.#member.take()) {
+      const { number, send, answers, pieces, agreed, reads, lostReads } = batch;
+      this.#noteVersions(batch.entries);
+      this.#tell(send);
+      for (const piece of pieces) this.#takePiece(piece);
+      const { state } = this.#member;
+      this.#flushing.push(this.#parts.clock.now());
+      this.#store((storage) =>
+        storage.persist(batch, state, (outcome) => {
+          this.#flushMs = this.#parts.clock.now() - (this.#flushing.shift() as number);
+          if (!this.#isStored(outcome)) return;
+          this.#tell(answers);
+          this.#member.persisted(number);
+          this.#work();
+        }),
+      );
+      this.#tellWhoLeads();
+      for (const entry of agreed) this.#apply(entry);
+      this.#tellWhoLeads();
+      this.#endWaits();
+      for (const { read, index } of reads) this.#readDone(read, index);
+      for (const read of lostReads) this.#readDone(read, null);
+    }
+    this.#isWorking = false;
+    this.#tellWhoLeads();
+    if (this.#wasLeader && !this.#member.isLeader) this.#giveUp(NO_LEADER);
+    this.#wasLeader = this.#member.isLeader;
+    this.#compact();
+  }
+
+  /** A leader changes databases only from a state that has all before its epoch. */
+  #tellWhoLeads(): void {
+    const { isLeader, epoch } = this.#member;
+    const ledIn = isLeader && this.#appliedEpoch === epoch ? epoch : null;
+    if (ledIn === this.#ledIn) return;
+    this.#ledIn = ledIn;
+    if (ledIn !== null) this.#sessions.restart(this.#parts.clock.now());
+    this.#expiry.settle();
+    this.#parts.databases?.lead(ledIn);
+  }
+
+  /** Writes to the disk, in order, once the messages of this turn have left: so the others write at the same time. */
+  #store(write: (storage: GroupStorage) => void): void {
+    this.#parts.timers.soon(() => {
+      if (this.#stopped === null) write(this.#parts.storage);
+    });
+  }
+
+  /** Without its log a member ends. */
+  #isStored(outcome: Outcome<void>): boolean {
+    if (this.#stopped !== null) return false;
+    if (outcome.ok) return true;
+    this.stop(new BaristaError('ERR_CLOSED', `this member takes no part in the group: ${outcome.error.message}`));
+    this.#parts.onBroken(outcome.error);
+    return false;
+  }
+
+  #readDone(read: number, index: number | null): void {
+    this.#reads.take(read)?.(index === null ? fail(NO_LEADER) : succeed(index));
+  }
+
+  #apply({ index, epoch, command }: Entry): void {
+    this.#applied = index;
+    this.#appliedEpoch = epoch;
+    this.#bytesSince += command?.length ?? 0;
+    this.#nodeBytesPeak = Math.max(this.#nodeBytesPeak, this.#state.nodeBytes);
+    let events: readonly IndexedEvent[] = [];
+    // A witness is brought commands without their bytes, also those before the entry that removes it.
+    if (command?.length === 0) this.#lacksData = true;
+    if (command !== null && command.length > 0) {
+      const { events: changed, ...answer } = isSqlCommit(command)
+        ? this.#applySql(index, epoch, command)
+        : this.#state.apply(index, command);
+      events = changed;
+      if (this.#state.version > 1 && versionOfCommand(command) > 1) this.#appliedTimestamp(epoch);
+      const proposed = this.#proposed.take(index);
+      proposed?.done(proposed.epoch === epoch ? succeed(answer) : fail(NO_LEADER));
+    }
+    this.#watches.applied(
+      index,
+      events.filter(({ space, path }) => !isReserved(space, path)),
+    );
+  }
+
+  #appliedTimestamp(epoch: number): void {
+    this.#expiry.settle();
+    if (!this.#member.isLeader || epoch !== this.#member.epoch) this.#expiry.synchronize(this.#parts.clock.now());
+  }
+
+  #applySql(index: number, epoch: number, command: Uint8Array): ReturnType<GroupState['apply']> {
+    const commit = tryDecodeSqlCommit(command);
+    if (commit !== null) {
+      this.#state.sql.apply(index, commit);
+      this.#parts.databases?.apply(index, epoch, commit);
+    }
+    return { index, result: { kind: 'changed', nodes: [] }, events: [] };
+  }
+
+  /** Answers who waits for what is applied by now. */
+  #endWaits(): void {
+    const due = this.#waiting.filter(({ index }) => index <= this.#applied);
+    if (due.length === 0) return;
+    this.#waiting = this.#waiting.filter(({ index }) => index > this.#applied);
+    for (const { done } of due) done(succeed(undefined));
+  }
+
+  #endVainWaits(): void {
+    const now = this.#parts.clock.now();
+    const vain = this.#waiting.filter(({ until }) => until <= now);
+    if (vain.length === 0) return;
+    this.#waiting = this.#waiting.filter(({ until }) => until > now);
+    for (const { done } of vain) done(fail(NO_LEADER));
+  }
+
+  /** Answers all that wait for this member as the leader. Their commands may yet take effect, and count once. */
+  #giveUp(error: BaristaError): void {
+    const proposed = this.#proposed.entries();
+    this.#proposed.clear();
+    for (const [, { done }] of proposed) done(fail(error));
+  }
+
+  /** Proposes the entries that close timed-out sessions and remove expired keys. */
+  #proposeTimeouts(now: number): void {
+    if (this.#ledIn !== this.#member.epoch || !this.#member.takesCommands) return;
+    for (const end of this.#sessions.takeCommands(now)) this.#member.propose(end);
+    // An `expire` command also switches the state to version 2, whose limits stop its growth.
+    const expire = this.#expiry.takeCommand(now, this.#state.needsUpgrade && this.#mayUpgrade());
+    if (expire !== null) this.#member.propose(expire);
+  }
+
+  #tell(envelopes: readonly { readonly to: MemberNumber; readonly message: Message }[]): void {
+    const byMember = new Map<MemberNumber, Message[]>();
+    for (const { to, message } of envelopes) {
+      const filled = message.kind === 'piece' ? this.#fill(to, message) : message;
+      if (filled === null) continue;
+      const messages = byMember.get(to);
+      if (messages === undefined) byMember.set(to, [filled]);
+      else messages.push(filled);
+    }
+    for (const [to, messages] of byMember) {
+      const member = this.members.get(to) ?? this.#member.membersBefore.get(to) ?? this.#founders.get(to);
+      this.#parts.peers.tell(to, member ?? null, messages, this.requiredVersion);
+    }
+  }
+
+  #fill(to: MemberNumber, piece: Piece): Piece | null {
+    const { snapshot, data } = this.#snapshot;
+    if (this.members.get(to)?.part === 'witness') return piece;
+    if (snapshot.index !== piece.snapshot.index) return null;
+    const bytes = data.subarray(piece.offset, piece.offset + this.#limits.pieceBytes);
+    return { ...piece, bytes, isLast: piece.offset + bytes.length === data.length };
+  }
+
+  #restore({ index }: SnapshotHead, data: Uint8Array): void {
+    this.#lacksData = index > 0 && data.length === 0;
+    if (data.length > 0) this.#state.restore(data);
+    const now = this.#parts.clock.now();
+    this.#sessions.restart(now);
+    this.#expiry.synchronize(now);
+  }
+
+  /** Takes a piece of a snapshot. With the last one the machine goes on from there. */
+  #takePiece({ snapshot, offset, bytes, isLast }: Piece): void {
+    if (offset === 0) this.#pieces = [];
+    this.#pieces.push(bytes);
+    if (!isLast) return;
+    const data = joined(this.#pieces);
+    this.#pieces = [];
+    this.#restore(snapshot, data);
+    this.#parts.databases?.restore(this.#state.sql.databases(), snapshot.index);
+    this.#snapshot = { snapshot, data };
+    this.#bytesSince = 0;
+    this.#nodeBytesPeak = 0;
+    this.#encoding = null;
+    this.#apply({ ...snapshot, command: null, members: null });
+    this.#watches.restart(snapshot.index);
+  }
+
+  /**
+   * Begins a snapshot once there is about as much behind the last one as it holds, so that its cost is a part of theirs.
+   * It also begins one when deletes have halved the data, to return their disk space.
+   */
+  #compact(): void {
+    const { entriesKept, bytesKept } = this.#limits;
+    const { snapshot, data } = this.#snapshot;
+    const entries = this.#applied - snapshot.index;
+    const bytes = this.#bytesSince + ENTRY_BYTES * entries;
+    const { nodeBytes } = this.#state;
+    const hasShrunk = this.#nodeBytesPeak - nodeBytes >= Math.max(nodeBytes, FREED_SHARE * bytesKept);
+    const isDue = hasShrunk || ((entries >= entriesKept || bytes >= bytesKept) && bytes >= data.length);
+    if (!isDue || this.#encoding !== null) return;
+    if (this.#member.isBringingSnapshot && bytes < BRINGING_FACTOR * Math.max(bytesKept, data.length)) return;
+    this.#beginSnapshot(false);
+  }
+
+  #beginSnapshot(isSecond: boolean): void {
+    this.#nodeBytesPeak = 0;
+    this.#encoding = {
+      index: this.#applied,
+      epoch: this.#appliedEpoch,
+      bytes: this.#bytesSince,
+      steps: this.#state.encode(),
+      isSecond,
+    };
+    this.#encode();
+  }
+
+  /** Makes a step of the snapshot that is under way, and the next one after the inputs that wait. */
+  #encode(): void {
+    const encoding = this.#encoding;
+    if (encoding === null || this.#stopped !== null) return;
+    const { done, value } = encoding.steps.next();
+    if (done !== true) {
+      this.#parts.timers.after(0, () => this.#encode());
+      return;
+    }
+    const { databases } = this.#parts;
+    if (databases === undefined) this.#cut(encoding, value);
+    else databases.flush(encoding.index, encoding.epoch, () => this.#cut(encoding, value));
+  }
+
+  /** Lets a snapshot stand for the log up to it, unless the member has taken another one meanwhile. */
+  #cut(encoding: Encoding, value: Uint8Array): void {
+    if (this.#encoding !== encoding || this.#stopped !== null) return;
+    // The entries behind a snapshot are written once more with it, while all else waits. The rest of a large change of a
+    // database would take seconds.
+    const isTailLong = this.#bytesSince - encoding.bytes > Math.max(TAIL_SHARE * this.#limits.bytesKept, value.length);
+    if (isTailLong && !encoding.isSecond) return this.#beginSnapshot(true);
+    this.#encoding = null;
+    const compacted = this.#member.compact(encoding.index);
+    if (compacted === null) return;
+    this.#bytesSince -= encoding.bytes;
+    this.#snapshot = { snapshot: compacted.snapshot, data: value };
+    this.#store((storage) => storage.begin({ ...compacted, data: value }, (outcome) => void this.#isStored(outcome)));
+  }
+}
+
+function noLeader(cause?: BaristaError): BaristaError {
+  return new BaristaError('ERR_NO_MAJORITY', 'the group has no leader in reach', { cause });
+}
+
+function notUpgraded(): BaristaError {
+  const message = 'expiring keys need Barista 0.2.0 or later on every member, and not all have reported that';
+  return new BaristaError('ERR_GROUP', message, { advice: 'Nothing was changed. Upgrade and start all members.' });
+}
+
+/** Returns null for a malformed commit, which every member skips. */
+function tryDecodeSqlCommit(command: Uint8Array): SqlCommit | null {
+  try {
+    return decodeSqlCommit(command);
+  } catch {
+    return null;
+  }
+}

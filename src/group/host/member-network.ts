@@ -1,0 +1,237 @@
+import type { Address } from '../../base/address.js';
+import { BaristaError, messageOf } from '../../base/errors.js';
+import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
+import { decodeCommand, GROUP_VERSION } from '../machine/group-codec.js';
+import type { Answer } from '../machine/group-state.js';
+import type { MemberEntry, MemberNumber } from '../raft/entry.js';
+import type { Message } from '../raft/message.js';
+import { decodeHeader, decodeMessages, encodeMessages, type Header } from '../raft/message-codec.js';
+import type { OrderName } from '../raft/order.js';
+import { type AddressBook, isSameAddress } from './address-book.js';
+import type {
+  AgreeRequest,
+  GroupCallName,
+  GroupCalls,
+  NodeReply,
+  NodeRequest,
+  Probe,
+  SqlReply,
+  SqlRequest,
+  TellReply,
+  TellRequest,
+} from './calls.js';
+import { HeldTells } from './held-tells.js';
+import type { GroupHost } from './host.js';
+import { Outbox } from './outbox.js';
+import type { GroupConnection, GroupPeers, Identity } from './ports.js';
+import { Prober, type ProberParts } from './prober.js';
+
+/** The timeout of a call that carries messages to a member, in milliseconds. */
+export const TELL_MS = 2_000;
+
+export interface MemberNetworkParts
+  extends Pick<ProberParts, 'isJoining' | 'electionMs' | 'timers' | 'log' | 'linkedAt' | 'locate' | 'save'> {
+  readonly identity: Identity;
+  readonly reach: (replica: string, address: Address) => GroupConnection;
+  readonly needsLinks: boolean;
+  /** Called when a peer reports that the group was rescued without this member. */
+  readonly onRetired: () => void;
+}
+
+/** Connects a member to its peers: carries consensus messages, forwards requests to the leader, and runs the probes. */
+export class MemberNetwork implements GroupPeers {
+  readonly #parts: MemberNetworkParts;
+  readonly #order: OrderName;
+  /** By replica. */
+  readonly #connections = new Map<string, { readonly address: Address; readonly connection: GroupConnection }>();
+  /** The connections of probes to addresses that are not in use. */
+  readonly #trials = new Set<GroupConnection>();
+  readonly #held: HeldTells;
+  readonly #outbox: Outbox;
+  readonly #prober: Prober;
+  /** The peers with a poll in flight. */
+  readonly #polled = new Set<MemberNumber>();
+  #host: GroupHost | null = null;
+  #isClosed = false;
+
+  constructor(parts: MemberNetworkParts) {
+    const { number: self, contacts, order = 'raft' } = parts.identity;
+    this.#parts = parts;
+    this.#order = order;
+    this.#held = new HeldTells(parts.timers);
+    this.#outbox = new Outbox(this.#held, (to, member, messages, ended) => this.#deliver(to, member, messages, ended));
+    this.#prober = new Prober({
+      ...parts,
+      self,
+      stored: contacts,
+      mayContact: (member) => !this.isApartFrom(member),
+      send: (to, member, address, probe, done) => this.#probe(to, member, address, probe, done),
+      onHiddenFrom: (peer) => this.#poll(peer),
+    });
+  }
+
+  get addresses(): AddressBook {
+    return this.#prober.addresses;
+  }
+
+  start(host: GroupHost): void {
+    this.#host = host;
+    this.#prober.start(host);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#prober.stop();
+    this.#held.release();
+    for (const { connection } of this.#connections.values()) connection.close();
+    for (const connection of this.#trials) connection.close();
+  }
+
+  versionOf(number: MemberNumber): number | undefined {
+    return this.#prober.versionOf(number);
+  }
+
+  tell(to: MemberNumber, member: MemberEntry | null, messages: readonly Message[], version = 1): void {
+    if (member !== null && this.isApartFrom(member)) return;
+    const isPolling = this.#prober.reachability.reaches(to) === false && this.#held.has(to);
+    this.#outbox.tell(to, isPolling ? null : member, messages, this.#header(version));
+  }
+
+  agree(leader: MemberEntry, command: Uint8Array, budgetMs: number, done: Done<Answer>): void {
+    this.call('agree', leader, { ...decodeCommand(command), budgetMs } as AgreeRequest, budgetMs, done);
+  }
+
+  confirm(leader: MemberEntry, budgetMs: number, done: Done<number>): void {
+    this.call('confirm', leader, undefined, budgetMs, done);
+  }
+
+  sql(leader: MemberEntry, request: SqlRequest, done: Done<SqlReply>): void {
+    // At the end of the budget the leader still reports why the request waits.
+    this.call('sql', leader, request, request.budgetMs + TELL_MS, done);
+  }
+
+  read(leader: MemberEntry, request: NodeRequest, done: Done<NodeReply>): void {
+    this.call('readNode', leader, request, request.budgetMs, done);
+  }
+
+  keep(leader: MemberEntry, client: string, budgetMs: number, done: Done<void>): void {
+    this.call('keepSession', leader, { client, budgetMs }, budgetMs, done);
+  }
+
+  call<Name extends GroupCallName>(
+    name: Name,
+    to: MemberEntry,
+    request: GroupCalls[Name][0],
+    timeoutMs: number,
+    done: Done<GroupCalls[Name][1]>,
+  ): void {
+    const connection = this.connectionTo(to);
+    if (connection === null) return done(fail(apart()));
+    connection.call(name, request, timeoutMs, (outcome) => {
+      if (outcome.ok || outcome.error.code !== 'ERR_DENIED') return done(outcome);
+      // The peer refuses this member, not the client, which must fail over to another member.
+      done(fail(new BaristaError('ERR_CONN', outcome.error.message, { cause: outcome.error })));
+    });
+  }
+
+  /** The connection to a member; null if it must not be contacted. */
+  connectionTo(member: MemberEntry): GroupConnection | null {
+    if (this.#isClosed || this.isApartFrom(member)) return null;
+    const { replica, address } = this.addresses.resolve(member);
+    const known = this.#connections.get(replica);
+    if (known !== undefined && isSameAddress(known.address, address)) return known.connection;
+    const connection = this.#parts.reach(replica, address);
+    this.#connections.set(replica, { address, connection });
+    known?.connection.close();
+    return connection;
+  }
+
+  /** True if members need a link to communicate, and there is none to this member. */
+  isApartFrom(member: MemberEntry): boolean {
+    return this.#parts.needsLinks && this.#parts.linkedAt(this.addresses.resolve(member).replica) === null;
+  }
+
+  /** Handles a peer's call. Unless it is a probe, the reply is held so that it can carry messages back. */
+  receive({ sender, messages, probe }: TellRequest, done: Done<TellReply>): void {
+    const error = this.#takeMessages(sender, messages);
+    if (error !== null) return done(fail(error));
+    if (probe !== undefined) {
+      return done(succeed({ messages: new Uint8Array(), probe: this.#prober.answer(sender, probe) }));
+    }
+    const isReachable = this.#host?.members.has(sender) === true && this.#prober.reachability.reaches(sender) !== false;
+    this.#held.hold(sender, isReachable, done);
+  }
+
+  #header(version: number): Header | null {
+    return version === 1 && this.#order === 'raft' ? null : { version: Math.max(version, 2), order: this.#order };
+  }
+
+  #deliver(receiver: MemberNumber, member: MemberEntry, messages: Uint8Array, ended: (isOk: boolean) => void): void {
+    const { id, number: sender } = this.#parts.identity;
+    this.call('tell', member, { id, sender, receiver, messages }, TELL_MS, (outcome) => {
+      this.#takeReply(receiver, member, outcome);
+      if (outcome.ok) this.#prober.reached(receiver);
+      ended(outcome.ok);
+    });
+  }
+
+  #probe(receiver: MemberNumber, member: MemberEntry, at: Address, probe: Probe, done: Done<Probe | null>): void {
+    const { id, number: sender } = this.#parts.identity;
+    const request = { id, sender, receiver, messages: encodeMessages([], this.#header(1)), probe };
+    const replied: Done<TellReply> = (outcome) => {
+      this.#takeReply(receiver, member, outcome);
+      done(outcome.ok ? succeed(outcome.value.probe ?? null) : outcome);
+    };
+    const { replica, address } = this.addresses.resolve(member);
+    if (isSameAddress(at, address)) return this.call('tell', member, request, TELL_MS, replied);
+    const trial = this.#parts.reach(replica, at);
+    this.#trials.add(trial);
+    trial.call('tell', request, TELL_MS, (outcome) => {
+      this.#trials.delete(trial);
+      trial.close();
+      replied(outcome);
+    });
+  }
+
+  /** Keeps a call open at a peer that cannot connect to this member, so that the peer's messages arrive as replies. */
+  #poll(peer: MemberNumber): void {
+    const member = this.#host?.isRunning === true ? this.#host.members.get(peer) : undefined;
+    if (member === undefined || this.#polled.has(peer) || !this.#prober.reachability.isHiddenFrom(peer)) return;
+    this.#polled.add(peer);
+    this.#deliver(peer, member, encodeMessages([], this.#header(1)), (isOk) => {
+      this.#polled.delete(peer);
+      if (isOk) this.#poll(peer);
+    });
+  }
+
+  #takeReply(from: MemberNumber, member: MemberEntry, outcome: Outcome<TellReply>): void {
+    if (this.#isClosed || this.isApartFrom(member)) return;
+    if (outcome.ok && outcome.value.messages.length > 0) this.#takeMessages(from, outcome.value.messages);
+    if (!outcome.ok && outcome.error.code === 'ERR_RETIRED') this.#parts.onRetired();
+  }
+
+  #takeMessages(from: MemberNumber, bytes: Uint8Array): BaristaError | null {
+    let messages: readonly Message[];
+    try {
+      const { version, order } = decodeHeader(bytes) ?? { version: 1, order: 'raft' };
+      if (version > GROUP_VERSION) {
+        const message = `member ${from} uses group version ${version}, and this member reads up to ${GROUP_VERSION}`;
+        return new BaristaError('ERR_GROUP', message, { advice: 'Upgrade this member.' });
+      }
+      if (order !== this.#order) {
+        const message = `member ${from} uses --order ${order}, and this member uses ${this.#order}`;
+        return new BaristaError('ERR_GROUP', message, { advice: 'barista group status names the member to replace.' });
+      }
+      messages = decodeMessages(bytes);
+    } catch (thrown) {
+      return new BaristaError('ERR_PROTOCOL', `these are no messages of a member: ${messageOf(thrown)}`);
+    }
+    if (messages.length > 0) this.#host?.told(from, messages);
+    return null;
+  }
+}
+
+/** The error of a call to a member whose link is cut. */
+export function apart(): BaristaError {
+  return new BaristaError('ERR_CONN', 'the link to that member is cut');
+}

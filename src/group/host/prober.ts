@@ -1,0 +1,224 @@
+import { type Address, nameAddress } from '../../base/address.js';
+import type { Log } from '../../base/log.js';
+import type { Done } from '../../base/outcome.js';
+import type { Cancel, Timers } from '../../base/time.js';
+import { GROUP_VERSION } from '../machine/group-codec.js';
+import type { MemberEntry, MemberNumber } from '../raft/entry.js';
+import { AddressBook, isSameAddress } from './address-book.js';
+import type { Probe } from './calls.js';
+import type { GroupHost } from './host.js';
+import type { Contacts, Locate } from './ports.js';
+import { Reachability } from './reachability.js';
+
+const ANY_HOST: readonly string[] = ['0.0.0.0', '::'];
+
+export interface ProberParts {
+  readonly self: MemberNumber;
+  readonly stored: Contacts | undefined;
+  /** True if the member was founded or added by this process, not opened from disk. */
+  readonly isJoining: boolean;
+  readonly electionMs: number;
+  readonly timers: Timers;
+  readonly log: Log;
+  readonly linkedAt: (replica: string) => Address | null;
+  readonly locate: Locate | undefined;
+  /** False for a member that must not be contacted. */
+  readonly mayContact: (member: MemberEntry) => boolean;
+  /** Sends a probe to an address. A peer of version 1 acknowledges it without a probe of its own. */
+  readonly send: (
+    to: MemberNumber,
+    member: MemberEntry,
+    address: Address,
+    probe: Probe,
+    done: Done<Probe | null>,
+  ) => void;
+  /** Called while a peer reports that it cannot connect to this member. */
+  readonly onHiddenFrom: (peer: MemberNumber) => void;
+  readonly save: (contacts: Contacts, done: Done<void>) => void;
+}
+
+/**
+ * Probes every other member once per two election timeouts. Probes spread the addresses of members that have moved,
+ * the version that each member reads, and which members cannot be reached. They do not need a leader.
+ */
+export class Prober {
+  readonly addresses: AddressBook;
+  readonly reachability: Reachability;
+  readonly #parts: ProberParts;
+  readonly #versions: Map<MemberNumber, number>;
+  /** The probes in flight, by member and address. True if there was news after the probe was sent. */
+  readonly #inFlight = new Map<string, boolean>();
+  #host: GroupHost | null = null;
+  #cancelRound: Cancel = () => undefined;
+  #isDirty = false;
+  #isLocating = false;
+  #isLocated = false;
+
+  constructor(parts: ProberParts) {
+    this.#parts = parts;
+    this.addresses = new AddressBook(parts.stored?.addresses ?? [], parts.linkedAt, () => this.#changed());
+    this.reachability = new Reachability(parts.self);
+    this.#versions = new Map(parts.stored?.versions);
+  }
+
+  start(host: GroupHost): void {
+    this.#host = host;
+    this.#cancelRound = this.#parts.timers.after(0, () => this.#round(host));
+  }
+
+  stop(): void {
+    this.#host = null;
+    this.#cancelRound();
+  }
+
+  /** The version that a member has last reported; undefined if it has never been reached. */
+  versionOf(number: MemberNumber): number | undefined {
+    return number === this.#parts.self ? GROUP_VERSION : this.#versions.get(number);
+  }
+
+  /** Handles a peer's probe, and returns the reply. */
+  answer(from: MemberNumber, probe: Probe): Probe {
+    const self = this.#host?.members.get(this.#parts.self);
+    this.#receive(from, probe);
+    if (self !== undefined && probe.dialed !== undefined) this.addresses.dialed(self, probe.dialed);
+    return this.#ownProbe();
+  }
+
+  /** Reports that a call to a peer succeeded. A new or returning peer is probed without waiting for the next round. */
+  reached(number: MemberNumber): void {
+    if (this.reachability.reaches(number) !== true) this.#probe(number, false);
+  }
+
+  #round(host: GroupHost): void {
+    if (!host.isRunning) return;
+    const { timers, electionMs, log } = this.#parts;
+    this.#cancelRound = timers.after(2 * electionMs, () => this.#round(host));
+    this.reachability.nextRound(host.members);
+    this.#locate();
+    for (const number of host.members.keys()) this.#probe(number, false);
+    this.#save();
+    if (!host.isLeader) return;
+    const { silences, members } = host;
+    const isResponsive = (number: MemberNumber): boolean => (silences.get(number) ?? electionMs) < electionMs;
+    const successor = this.reachability.takeSuccessor(members, isResponsive);
+    if (successor === null) return;
+    const { replica } = this.addresses.resolve(members.get(successor) as MemberEntry);
+    log.warn({ peer: replica }, `other members cannot connect to this leader: handing leadership over to ${replica}`);
+    host.handOver(successor);
+  }
+
+  /** `hasNews`: if a probe is in flight, another one follows it. */
+  #probe(number: MemberNumber, hasNews: boolean): void {
+    const member = this.#host?.members.get(number);
+    if (member === undefined || number === this.#parts.self || !this.#parts.mayContact(member)) return;
+    this.#send(number, member, this.addresses.resolve(member).address, hasNews);
+    if (this.reachability.reaches(number) === false) this.#tryAlternative(number, member);
+  }
+
+  #tryAlternative(number: MemberNumber, member: MemberEntry): void {
+    const address = this.addresses.alternative(member);
+    if (address !== null) this.#send(number, member, address, false);
+  }
+
+  #send(number: MemberNumber, member: MemberEntry, address: Address, hasNews: boolean, isRetry = false): void {
+    const key = `${number} ${nameAddress(address)}`;
+    const isFollowed = this.#inFlight.get(key);
+    this.#inFlight.set(key, isFollowed !== undefined && (isFollowed || hasNews));
+    if (isFollowed !== undefined) return;
+    this.#parts.send(number, member, address, { dialed: address, ...this.#ownProbe() }, (outcome) => {
+      const isStale = this.#inFlight.get(key) === true;
+      this.#inFlight.delete(key);
+      if (this.#host?.isRunning !== true) return;
+      const { replica, address: inUse } = this.addresses.resolve(member);
+      if (!outcome.ok) {
+        if (!isSameAddress(address, inUse)) return;
+        // A single failure may be that of an old connection, as after this process was suspended.
+        if (!isRetry && this.reachability.reaches(number) === true)
+          return this.#send(number, member, address, false, true);
+        this.reachability.probed(number, false);
+        return this.#tryAlternative(number, member);
+      }
+      if (!isSameAddress(address, inUse) && this.reachability.reaches(number) === false) {
+        this.addresses.use(member, address);
+        this.#parts.log.info({ peer: replica }, `member ${replica} is now reached at ${nameAddress(address)}`);
+      }
+      this.reachability.probed(number, true);
+      if (outcome.value === null) this.#setVersion(number, 1);
+      else this.#receive(number, outcome.value);
+      // The announced address stays in use if the link that led there is removed.
+      if (isSameAddress(address, inUse)) this.addresses.confirm(member, address);
+      if (!this.#isLocated) this.#locate();
+      if (isStale) this.#probe(number, false);
+    });
+  }
+
+  #ownProbe(): Probe {
+    const addresses = this.#host === null ? [] : this.addresses.gossip(this.#host.members);
+    return { version: GROUP_VERSION, addresses, unreachable: this.reachability.unreachable };
+  }
+
+  #receive(from: MemberNumber, { version, addresses, unreachable }: Probe): void {
+    const members = this.#host?.members;
+    if (members === undefined) return;
+    if (this.addresses.merge(addresses, members, members.get(this.#parts.self))) this.#spread();
+    if (!members.has(from)) return;
+    this.#setVersion(from, version);
+    this.reachability.reported(from, unreachable);
+    if (this.reachability.isHiddenFrom(from)) this.#parts.onHiddenFrom(from);
+  }
+
+  #spread(): void {
+    for (const number of this.#host?.members.keys() ?? []) this.#probe(number, true);
+  }
+
+  #setVersion(number: MemberNumber, version: number): void {
+    if (this.#versions.get(number) === version) return;
+    this.#versions.set(number, version);
+    this.#changed();
+  }
+
+  /** Finds this member's own address, and announces it if it has changed. */
+  #locate(): void {
+    const { locate, self, isJoining } = this.#parts;
+    const entry = this.#host?.members.get(self);
+    if (locate === undefined || entry === undefined || this.#isLocating) return;
+    const located: Done<Address> = (outcome) => {
+      this.#isLocating = false;
+      if (!outcome.ok || ANY_HOST.includes(outcome.value.host)) return;
+      const hasMoved = this.addresses.locate(entry, outcome.value, isJoining && !this.#isLocated);
+      this.#isLocated = true;
+      if (hasMoved) this.#spread();
+    };
+    this.#isLocating = true;
+    locate(null, (outcome) => {
+      const peer = outcome.ok && ANY_HOST.includes(outcome.value.host) ? this.#peerToLocateFrom() : null;
+      if (peer === null) located(outcome);
+      else locate(peer, located);
+    });
+  }
+
+  /** A member that listens on all interfaces needs a connection to find its address: once, and when a peer loses it. */
+  #peerToLocateFrom(): Address | null {
+    const { reachability } = this;
+    const peers = [...(this.#host?.members ?? [])].filter(([number]) => reachability.reaches(number) === true);
+    const peer =
+      peers.find(([number]) => reachability.isHiddenFrom(number)) ?? (this.#isLocated ? undefined : peers[0]);
+    return peer === undefined ? null : this.addresses.resolve(peer[1]).address;
+  }
+
+  #changed(): void {
+    if (!this.#isDirty) this.#parts.timers.soon(() => this.#save());
+    this.#isDirty = true;
+  }
+
+  /** Stores the contacts if they have changed. A failed write is retried in the next round. */
+  #save(): void {
+    const host = this.#host;
+    if (!this.#isDirty || host?.isRunning !== true) return;
+    this.#isDirty = false;
+    const versions = [...this.#versions].filter(([number]) => host.members.has(number));
+    this.#parts.save({ addresses: this.addresses.stored(host.members), versions }, (outcome) => {
+      this.#isDirty ||= !outcome.ok;
+    });
+  }
+}

@@ -1,0 +1,705 @@
+import type { Address } from '../../base/address.js';
+import { checkId } from '../../base/checks.js';
+import { BaristaError } from '../../base/errors.js';
+import { givenNameOf, type ReplicaId } from '../../base/ids.js';
+import type { Log } from '../../base/log.js';
+import { assert, type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
+import { ANYBODY, type Principal } from '../../base/principal.js';
+import type { Random } from '../../base/random.js';
+import type { Cancel, Clock, Timers } from '../../base/time.js';
+import { GROUP_VERSION } from '../machine/group-codec.js';
+import type { Answer } from '../machine/group-state.js';
+import { pathError } from '../machine/nodes.js';
+import { RECORD_KEY } from '../postgres/failover/record.js';
+import type { MemberEntry, MemberNumber } from '../raft/entry.js';
+import type { GroupRecords } from '../raft/member.js';
+import { ORDERS, type OrderName } from '../raft/order.js';
+import { membersOf } from './address-book.js';
+import { admit } from './admission.js';
+import { aloneWith, membersIn } from './alone.js';
+import { BackupSource, type PostgresBackupSource } from './backup-source.js';
+import {
+  type AgreeRequest,
+  type BackupChunk,
+  type BackupRequest,
+  DORMANT_ADVICE,
+  type DormantState,
+  type FoundRequest,
+  type GroupMember,
+  type GroupService,
+  type GroupStatus,
+  type NodeReply,
+  type NodeRequest,
+  type PostgresState,
+  type RescueRequest,
+  type ResumeRequest,
+  type SqlCopyPiece,
+  type SqlCopyRequest,
+  type SqlDatabaseState,
+  type SqlDatabasesRequest,
+  type SqlReply,
+  type SqlRequest,
+  type TellReply,
+  type TellRequest,
+  UNFOUNDED,
+  type WatchNodesRequest,
+} from './calls.js';
+import { dormantStateOf, resumedIdentity, resumedRecords } from './dormant.js';
+import type { Events } from './events.js';
+import { GROUP_LIMITS, GroupHost, type GroupLimits } from './host.js';
+import { apart, MemberNetwork, TELL_MS } from './member-network.js';
+import { callPatiently } from './patient-call.js';
+import type {
+  DatabaseHost,
+  GroupConnection,
+  GroupDatabases,
+  GroupDisk,
+  GroupStorage,
+  Identity,
+  Locate,
+} from './ports.js';
+import type { PostgresCommand } from './postgres-command.js';
+import { reservedError } from './reserved.js';
+
+/** Milliseconds after which a member whose disk failed tries it again. */
+const TRY_DISK_MS = 2_000;
+/** The most milliseconds in which a member has a copy of a large database ready. */
+const COPY_MS = 600_000;
+
+export interface ServedGroupParts {
+  /** The name of the group. */
+  readonly name: string;
+  /** Keeps the log; null: it is in memory, and the replica comes back as another member. */
+  readonly disk: GroupDisk | null;
+  readonly reach: (replica: string, address: Address) => GroupConnection;
+  /** The address at which a replica is linked, which may have moved since it became a member; null if it is not linked. */
+  readonly linkedAt: (replica: string) => Address | null;
+  /** Absent: the member never announces a new address. */
+  readonly locate?: Locate | undefined;
+  /** True if members reach each other only while they are linked, as a master that cuts links needs it. */
+  readonly needsLinks: boolean;
+  /** A monotonic clock. */
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly random: Random;
+  readonly log: Log;
+  /** Tells how the PostgreSQL beside this member is; null if none runs. */
+  readonly postgres?: () => PostgresState | null;
+  /** Executes an operator's command. Absent: no PostgreSQL runs beside this member. */
+  readonly controlPostgres?: ((command: PostgresCommand, done: Done<void>) => void) | undefined;
+  readonly postgresBackups?: () => PostgresBackupSource | null;
+  /** Absent: the replica keeps no SQL databases. */
+  readonly databases?: GroupDatabases | undefined;
+  /** The leader election protocol that the group must have. Absent: any; a new group then uses `raft`. */
+  readonly order?: OrderName | undefined;
+  /** Absent: `GROUP_LIMITS`. */
+  readonly limits?: GroupLimits;
+}
+
+/** The group that a replica takes part in: none until it is founded with others, or added. */
+export class ServedGroup implements GroupService {
+  readonly #parts: ServedGroupParts;
+  #identity: Identity | null = null;
+  #host: GroupHost | null = null;
+  /** Set whenever `#host` is. */
+  #network: MemberNetwork | null = null;
+  #storage: GroupStorage = IN_MEMORY;
+  /** The error for which this member takes no part; null if it does. */
+  #fault: BaristaError | null = null;
+  #cancelTry: Cancel = () => undefined;
+  /** True while the log of a former membership is being set aside. */
+  #isLeaving = false;
+  readonly #backups: BackupSource;
+  /** The copied or restored data on the disk; null if there is none. */
+  #dormant: { readonly identity: Identity; readonly state: DormantState } | null = null;
+  /** The members that did not give a copy of a database when they were last asked. */
+  readonly #withoutCopy = new Set<MemberNumber>();
+
+  constructor(parts: ServedGroupParts) {
+    const wrong = checkId(parts.name);
+    if (wrong !== null) throw wrong;
+    this.#parts = parts;
+    this.#backups = new BackupSource(parts.timers, parts.databases, () => parts.postgresBackups?.() ?? null);
+  }
+
+  /** The member at work; null while this replica is none. */
+  get host(): GroupHost | null {
+    return this.#host;
+  }
+
+  get id(): string | null {
+    return this.#identity?.id ?? null;
+  }
+
+  /** True if the leader is known and is in the local membership list. */
+  get knowsLeader(): boolean {
+    const host = this.#host;
+    return host !== null && host.leader !== null && host.members.has(host.leader);
+  }
+
+  hasMember(replica: string): boolean {
+    for (const member of this.#host?.members.values() ?? []) {
+      if (givenNameOf(this.#peers.addresses.resolve(member).replica as ReplicaId) === replica) return true;
+    }
+    return false;
+  }
+
+  readonly ephemeralNodes = (client: string): Iterable<string> => this.#host?.nodes('tree').ephemeralOf(client) ?? [];
+
+  /** Goes on as the member whose log is on the disk, if there is one. */
+  open(done: Done<void>): void {
+    const { disk, name } = this.#parts;
+    const identity = disk?.identity() ?? null;
+    if (disk === null || identity === null) return done(succeed(undefined));
+    if (identity.dormant !== undefined) return this.#openDormant(identity, disk, done);
+    if (identity.group !== name) {
+      const message = `the data directory holds a member of group ${identity.group}, not ${name}`;
+      return done(fail(new BaristaError('ERR_GROUP', message, { advice: `Start it with --group ${identity.group}.` })));
+    }
+    this.#openLog(identity, disk, done);
+  }
+
+  #openDormant(identity: Identity, disk: GroupDisk, done: Done<void>): void {
+    const { name, log } = this.#parts;
+    disk.open((opened) => {
+      if (!opened.ok) {
+        // The store can still be used, and the replica can join the group as a new member.
+        log.warn({ group: name }, `the dormant data of group ${name} cannot be opened: ${opened.error.message}`);
+        return done(succeed(undefined));
+      }
+      const { found, storage } = opened.value;
+      this.#dormant = { identity, state: dormantStateOf(identity, found) };
+      log.warn({ group: name }, `the data of group ${name} here is dormant. ${DORMANT_ADVICE}`);
+      storage.close(() => done(succeed(undefined)));
+    });
+  }
+
+  resume({ id, newId, epoch, members, index }: ResumeRequest, done: Done<void>): void {
+    const { disk, name, log } = this.#parts;
+    const dormant = this.#dormant;
+    if (this.#host !== null && this.#identity?.id === newId) return done(succeed(undefined));
+    if (disk === null || dormant === null || dormant.identity.id !== id || this.#identity !== null) {
+      const message = `this replica holds no dormant data of the group with the id ${id}`;
+      return done(fail(new BaristaError('ERR_GROUP', message, { advice: 'Run barista group status.' })));
+    }
+    const identity = resumedIdentity(dormant.identity, name, newId, this.#parts.order);
+    const mismatch = this.#orderMismatch(identity.order ?? 'raft');
+    if (mismatch !== null) return done(fail(mismatch));
+    // Keeps other calls from founding or resuming meanwhile.
+    this.#identity = identity;
+    const failed = (error: BaristaError): void => {
+      this.#identity = null;
+      done(fail(error));
+    };
+    disk.open((opened) => {
+      if (!opened.ok) return failed(opened.error);
+      const { found, storage } = opened.value;
+      const records = resumedRecords(dormant.identity, found, { epoch, members: membersOf(members), index });
+      const kept: Done<void> = (outcome) => {
+        if (!outcome.ok) return storage.close(() => failed(outcome.error));
+        this.#begin(identity, records, storage, true);
+        log.info({ group: name }, `group ${name} resumes from the data of this replica`);
+        done(outcome);
+      };
+      // The identity is written last, so that a crash leaves the data dormant.
+      storage.begin(records, (begun) => (begun.ok ? disk.keep(identity, kept) : kept(begun)));
+    });
+  }
+
+  backup(request: BackupRequest, done: Done<BackupChunk>): void {
+    this.#withData(done, (host, answered) => this.#backups.read(host, request, answered));
+  }
+
+  #openLog(identity: Identity, disk: GroupDisk, done: Done<void>): void {
+    const mismatch = this.#orderMismatch(identity.order ?? 'raft');
+    if (mismatch !== null) return done(fail(mismatch));
+    disk.open((outcome) => {
+      if (!outcome.ok) return done(outcome);
+      const { found, storage } = outcome.value;
+      if (identity.isToBeAlone === true) return this.#beginAlone(identity, found, storage, done);
+      this.#begin(identity, found, storage);
+      done(succeed(undefined));
+    });
+  }
+
+  #orderMismatch(order: OrderName): BaristaError | null {
+    const { name, order: wanted = order } = this.#parts;
+    if (wanted === order) return null;
+    const message = `group ${name} uses --order ${order}, but this replica was started with --order ${wanted}`;
+    const advice = 'The order is fixed when a group is founded. Start the replica without --order.';
+    return new BaristaError('ERR_GROUP', message, { advice });
+  }
+
+  /** Hands the leadership over, and ends. */
+  close(done: () => void): void {
+    const host = this.#host;
+    const wasLeader = host?.isLeader === true;
+    this.#cancelTry();
+    host?.handOver();
+    this.#parts.timers.after(wasLeader ? 100 : 0, () => {
+      host?.stop();
+      this.#network?.close();
+      this.#backups.close();
+      this.#closeStorage(this.#storage, done);
+    });
+  }
+
+  #closeStorage(storage: GroupStorage, done: () => void): void {
+    const { databases } = this.#parts;
+    if (databases === undefined) storage.close(() => done());
+    else databases.close(() => storage.close(() => done()));
+  }
+
+  found(request: FoundRequest, done: Done<void>): void {
+    const { group, id, number, members, order = this.#parts.order ?? 'raft' } = request;
+    const { name, disk, log } = this.#parts;
+    const refuse = (message: string, advice: string): void =>
+      done(fail(new BaristaError('ERR_GROUP', message, { advice })));
+    if (group !== name) {
+      const advice = `Name the group ${name}, or start the replica with --group ${group}.`;
+      return refuse(`this replica was started for group ${name}, not ${group}`, advice);
+    }
+    if (this.#isLeaving) return refuse('this replica is still setting its former log aside', 'Try again.');
+    const mismatch = this.#orderMismatch(order);
+    if (mismatch !== null) return done(fail(mismatch));
+    const identity = { group, id, number, ...(order === 'raft' ? {} : { order }) };
+    if (this.#identity !== null) {
+      if (this.#identity.id === id && this.#identity.number === number) return done(succeed(undefined));
+      // The advice of an error does not cross the wire.
+      const remedy = this.#identity.id === id ? '' : ': to set its data aside, restart it with --new-incarnation';
+      const message = `this replica is member ${this.#identity.number} of group ${name} already${remedy}`;
+      return refuse(message, 'Leave it out.');
+    }
+    // No other call may found it meanwhile.
+    this.#identity = identity;
+    const snapshot = { index: 0, epoch: 0, members: membersOf(members) };
+    const records = { state: { epoch: 0, supports: null }, snapshot, data: new Uint8Array(), entries: [] };
+    const begun = (outcome: Outcome<GroupStorage>): void => {
+      if (!outcome.ok) {
+        this.#identity = null;
+        return done(outcome);
+      }
+      this.#begin(identity, records, outcome.value, true);
+      log.info({ group, member: number }, `member ${number} of group ${group} begins`);
+      done(succeed(undefined));
+    };
+    if (disk === null) begun(succeed(IN_MEMORY));
+    else disk.begin(identity, records, begun);
+  }
+
+  #begin(identity: Identity, found: GroupRecords, storage: GroupStorage, isJoining = false): void {
+    const { disk, clock, timers, random, databases, locate, limits = GROUP_LIMITS } = this.#parts;
+    this.#identity = identity;
+    this.#dormant = null;
+    this.#storage = storage;
+    this.#network?.close();
+    const network = new MemberNetwork({
+      ...this.#parts,
+      identity,
+      isJoining,
+      locate,
+      electionMs: limits.electionMs,
+      save: (contacts, done) => {
+        this.#identity = { ...identity, contacts };
+        if (disk === null) done(succeed(undefined));
+        else disk.keep(this.#identity, done);
+      },
+      onRetired: () => {
+        if (this.#identity?.id === identity.id) this.#leave(() => undefined);
+      },
+    });
+    this.#network = network;
+    const host = new GroupHost({
+      ...(databases === undefined ? {} : { databases }),
+      self: identity.number,
+      found,
+      storage,
+      peers: network,
+      clock,
+      timers,
+      random,
+      order: ORDERS[identity.order ?? 'raft'],
+      limits,
+      onBroken: (error) => this.#broke(error),
+    });
+    this.#host = host;
+    network.start(host);
+    databases?.serve({
+      commit: (commit, done) => host.commit(commit, done),
+      confirm: (timeoutMs, done) => host.confirm(timeoutMs, done),
+      reach: (index, done, timeoutMs) => host.reach(index, done, timeoutMs),
+      atLeader: (request, here, done) => host.atLeader(request, here, done),
+      handOver: () => host.handOver(),
+      self: host.self,
+      askOthers: (request, done) => this.#askOthers(host, request, done),
+      copySql: (request, from, done) => this.#copyFromOthers(host, request, from, done),
+      get sql() {
+        return host.sql;
+      },
+      get applied() {
+        return host.applied;
+      },
+    });
+  }
+
+  #askOthers(host: GroupHost, request: SqlRequest, done: Parameters<DatabaseHost['askOthers']>[1]): void {
+    const others = [...host.members].filter(([number, { part }]) => number !== host.self && part !== 'witness');
+    const answers: { readonly member: MemberNumber; readonly reply: SqlReply | null }[] = [];
+    if (others.length === 0) return done(answers);
+    for (const [number, member] of others) {
+      this.#peers.call('sql', member, request, request.budgetMs, (outcome) => {
+        answers.push({ member: number, reply: outcome.ok ? outcome.value : null });
+        if (answers.length === others.length) done(answers);
+      });
+    }
+  }
+
+  /**
+   * Asks one member after the other until one has a copy. The leader has other work, so it comes last, before only those
+   * that had none the last time. A copy that member `from` has begun goes on there, over a new connection if the first
+   * one is lost: copies of two members have different bytes.
+   */
+  #copyFromOthers(
+    host: GroupHost,
+    request: SqlCopyRequest,
+    from: MemberNumber | null,
+    done: Done<SqlCopyPiece & { readonly from: MemberNumber }>,
+  ): void {
+    const { timers, limits: { silenceMs } = GROUP_LIMITS } = this.#parts;
+    const lateness = (number: MemberNumber): number =>
+      2 * Number(this.#withoutCopy.has(number)) + Number(number === host.leader);
+    const others = [...host.members.keys()]
+      .filter((number) => number !== host.self && host.members.get(number)?.part !== 'witness')
+      .sort((a, b) => lateness(a) - lateness(b));
+    const asked = from === null ? others : [from, from];
+    const ask = (at: number, last: BaristaError): void => {
+      const number = asked[at];
+      const member = number === undefined ? undefined : host.members.get(number);
+      if (number === undefined || member === undefined) return done(fail(last));
+      const connection = this.#peers.connectionTo(member);
+      if (connection === null) return ask(at + 1, apart());
+      callPatiently({ connection, timers, workMs: COPY_MS, silenceMs }, 'copySql', request, (outcome) => {
+        if (outcome.ok) {
+          this.#withoutCopy.delete(number);
+          return done(succeed({ ...outcome.value, from: number }));
+        }
+        this.#withoutCopy.add(number);
+        ask(at + 1, outcome.error);
+      });
+    };
+    ask(0, new BaristaError('ERR_CONN', 'no other member is there'));
+  }
+
+  #broke(error: BaristaError): void {
+    const { log, name } = this.#parts;
+    log.warn({ code: error.code }, `this member takes no part in group ${name}: ${error.message}`);
+    this.#fault = error;
+    this.#tryAgain();
+  }
+
+  /** Takes part again once the disk works. What the log has in memory is void: it is read anew. */
+  #tryAgain(): void {
+    const { disk, timers, log, name } = this.#parts;
+    const identity = this.#identity;
+    if (disk === null || identity === null) return;
+    this.#cancelTry = timers.after(TRY_DISK_MS, () => {
+      const ended: Done<void> = (outcome) => {
+        if (!outcome.ok) return this.#tryAgain();
+        this.#fault = null;
+        log.info({ group: name }, `this member takes part in group ${name} again`);
+      };
+      // A disk that takes no small file takes no log either.
+      disk.keep(identity, (kept) => {
+        if (!kept.ok) return ended(kept);
+        this.#storage.close(() => this.#openLog(identity, disk, ended));
+      });
+    });
+  }
+
+  rescue({ id, newId }: RescueRequest, done: Done<void>): void {
+    this.#withData(done, (host) => {
+      const { disk, log, name } = this.#parts;
+      const identity = this.#identity as Identity;
+      if (identity.id === newId) return done(succeed(undefined));
+      const refuse = (message: string, advice: string): void =>
+        done(fail(new BaristaError('ERR_GROUP', message, { advice })));
+      if (identity.id !== id)
+        return refuse(`this member belongs to another group, ${identity.id}`, 'Look at its status.');
+      if (host.leader !== null) return refuse('the group has a leader, and needs no rescue', 'Look at its status.');
+      if (!host.members.has(host.self)) return refuse('this replica is no member any more', 'Ask another one.');
+      host.stop();
+      const next = { ...identity, id: newId, rescuedFrom: [...(identity.rescuedFrom ?? []), id], isToBeAlone: true };
+      log.warn({ group: name }, `this member goes on without the others of group ${name}`);
+      const kept: Done<void> = (outcome) => {
+        if (outcome.ok) {
+          this.#identity = next;
+          return this.#beginAlone(next, host.records, this.#storage, done);
+        }
+        this.#begin(identity, host.records, this.#storage);
+        done(outcome);
+      };
+      // From here on a restart goes on with it.
+      if (disk === null) kept(succeed(undefined));
+      else disk.keep(next, kept);
+    });
+  }
+
+  #beginAlone(
+    { isToBeAlone: _, ...identity }: Identity,
+    found: GroupRecords,
+    storage: GroupStorage,
+    done: Done<void>,
+  ): void {
+    const { disk } = this.#parts;
+    const entry = membersIn(found).get(identity.number) as MemberEntry;
+    const records = aloneWith(found, identity.number, entry);
+    const kept: Done<void> = (outcome) => {
+      if (outcome.ok) this.#begin(identity, records, storage);
+      else this.#broke(outcome.error);
+      done(outcome);
+    };
+    storage.begin(records, (begun) => {
+      if (!begun.ok) return kept(begun);
+      if (disk === null) kept(succeed(undefined));
+      else disk.keep(identity, kept);
+    });
+  }
+
+  leave(id: string, done: Done<void>): void {
+    if (this.#identity?.id === id) return this.#leave(() => done(succeed(undefined)));
+    const message = `this replica is no member of the group with the id ${id}`;
+    done(fail(new BaristaError('ERR_GROUP', message, { advice: 'Look at its status.' })));
+  }
+
+  /** Ends the part of a member whose group went on without it. It may join anew. */
+  #leave(done: () => void): void {
+    const { disk, log, name } = this.#parts;
+    if (this.#identity === null) return done();
+    log.warn({ group: name }, `group ${name} went on without this member: barista group add takes it in again`);
+    this.#identity = null;
+    this.#isLeaving = true;
+    this.#cancelTry();
+    this.#fault = null;
+    this.#host?.stop();
+    this.#host = null;
+    this.#network?.close();
+    const storage = this.#storage;
+    this.#storage = IN_MEMORY;
+    this.#closeStorage(storage, () => {
+      disk?.setAside();
+      this.#isLeaving = false;
+      done();
+    });
+  }
+
+  get #peers(): MemberNetwork {
+    assert(this.#network !== null, 'a member has a network');
+    return this.#network;
+  }
+
+  /** The id of the replica that leads; null if this one does, or none is known. */
+  #otherLeader(): string | null {
+    const { leader = null, self, members } = this.#host ?? {};
+    const member = leader === null || leader === self ? undefined : members?.get(leader);
+    return member === undefined ? null : this.#peers.addresses.resolve(member).replica;
+  }
+
+  /** Has the member answer, if this replica is one. */
+  #withHost<T>(done: Done<T>, answer: (host: GroupHost) => void): void {
+    if (this.#host !== null) return answer(this.#host);
+    const message = `group ${this.#parts.name} ${UNFOUNDED}`;
+    const advice =
+      this.#dormant === null
+        ? 'Found it once with all its replicas: client.foundGroup(), or barista group found --at HOST:PORT,HOST:PORT.'
+        : DORMANT_ADVICE;
+    done(fail(new BaristaError('ERR_GROUP', message, { advice, reason: 'not-bootstrapped' })));
+  }
+
+  /** Has the member answer from its data. A witness has none, and may learn that it is one while a call waits. */
+  #withData<T>(done: Done<T>, answer: (host: GroupHost, done: Done<T>) => void): void {
+    this.#withHost(done, (host) => {
+      if (host.isWitness) return done(fail(noData()));
+      answer(host, (outcome) => done(host.isWitness ? fail(noData()) : outcome));
+    });
+  }
+
+  agree({ budgetMs, ...command }: AgreeRequest, done: Done<Answer>, principal?: Principal): void {
+    const admitted = admit(command);
+    if (!admitted.ok) return done(admitted);
+    this.#withHost(done, (host) => {
+      const error = reservedError(command, principal, () => host.nodes('keys').get(RECORD_KEY)?.value);
+      if (error === null) host.agree(admitted.value, budgetMs, done);
+      else done(fail(error));
+    });
+  }
+
+  keepSession({ client, budgetMs }: { readonly client: string; readonly budgetMs: number }, done: Done<void>): void {
+    this.#withHost(done, (host) => host.keep(client, budgetMs, done));
+  }
+
+  readNode(request: NodeRequest, done: Done<NodeReply>): void {
+    const { space, path, at, budgetMs } = request;
+    const wrong = space === 'tree' && path !== '/' ? pathError(path) : null;
+    if (wrong !== null) return done(fail(wrong));
+    this.#withData(done, (host, answered) => {
+      if (at === 'here') answered(host.read(request));
+      else if (at === 'leader') host.readAtLeader(request, answered);
+      else host.confirm(budgetMs, (outcome) => answered(outcome.ok ? host.read(request) : outcome));
+    });
+  }
+
+  watchNodes({ after, skip, budgetMs, ...watched }: WatchNodesRequest, done: Done<Events>): void {
+    this.#withData(done, (host, answered) => {
+      // A watch that has something to tell answers before `watch` returns.
+      let end = (): void => undefined;
+      const cancel = this.#parts.timers.after(budgetMs, () => {
+        end();
+        answered(succeed({ kind: 'events', events: [], upTo: Math.max(after, host.applied) }));
+      });
+      end = host.watch(
+        after,
+        watched,
+        (outcome) => {
+          cancel();
+          answered(outcome);
+        },
+        skip,
+      );
+    });
+  }
+
+  groupState(_: undefined, done: Done<GroupStatus>): void {
+    const host = this.#host;
+    const silences = host?.silences;
+    const postgres = this.#parts.postgres?.() ?? null;
+    const copying = this.#parts.databases?.copying ?? [];
+    const order = this.#identity === null ? this.#parts.order : (this.#identity.order ?? 'raft');
+    done(
+      succeed({
+        group: this.#parts.name,
+        id: this.#identity?.id ?? null,
+        number: this.#identity?.number ?? null,
+        // A member without its disk hears nobody.
+        leader: this.#fault === null ? (host?.leader ?? null) : null,
+        members: [...(host?.members ?? [])].map(([number, member]) => ({
+          number,
+          part: member.part,
+          ...this.#peers.addresses.resolve(member),
+        })),
+        applied: host?.applied ?? 0,
+        progress: [...(host?.matches ?? [])].map(([number, index]) => {
+          const silentMs = silences?.get(number);
+          return { number, index, ...(silentMs === undefined ? {} : { silentMs: Math.round(silentMs) }) };
+        }),
+        ...(host === null
+          ? {}
+          : { last: host.last.index, lastEpoch: host.last.epoch, flushMs: Math.round(host.flushMs) }),
+        ...(this.#fault === null ? {} : { fault: this.#fault.code }),
+        ...(postgres === null ? {} : { postgres }),
+        ...(copying.length === 0 ? {} : { copying }),
+        ...(order === undefined ? {} : { order }),
+        version: GROUP_VERSION,
+        ...(this.#dormant === null ? {} : { dormant: this.#dormant.state }),
+        ...(host === null || host.requiredVersion === 1 ? {} : { requiredVersion: host.requiredVersion }),
+      }),
+    );
+  }
+
+  changeMembers(members: readonly GroupMember[], done: Done<number>): void {
+    this.#withHost(done, (host) => {
+      const index = host.change(this.#peers.addresses.toLog(members, host.members));
+      if (index !== null) return done(succeed(index));
+      const message = host.isLeader
+        ? 'another change of the members is under way'
+        : 'only the leader changes the members';
+      done(fail(new BaristaError('ERR_GROUP', message, { advice: 'Ask the leader, and try again in a moment.' })));
+    });
+  }
+
+  handOver(to: MemberNumber, done: Done<void>): void {
+    this.#withHost(done, (host) => {
+      if (!host.isLeader) {
+        const advice = 'Ask the leader, which barista group status names.';
+        return done(fail(new BaristaError('ERR_GROUP', 'only the leader hands the leadership over', { advice })));
+      }
+      if (host.members.get(to)?.part !== 'voter') {
+        const advice = 'Name another one: barista group status has them.';
+        return done(fail(new BaristaError('ERR_GROUP', `member ${to} cannot lead`, { advice })));
+      }
+      host.handOver(to);
+      done(succeed(undefined));
+    });
+  }
+
+  controlPostgres(command: PostgresCommand, done: Done<void>): void {
+    const { controlPostgres } = this.#parts;
+    if (controlPostgres !== undefined) return controlPostgres(command, done);
+    done(fail(new BaristaError('ERR_GROUP', 'this replica runs no PostgreSQL', { advice: 'Ask another member.' })));
+  }
+
+  tell(request: TellRequest, done: Done<TellReply>, principal: Principal = ANYBODY): void {
+    const { id, sender, receiver } = request;
+    const identity = this.#identity;
+    const member = this.#host?.members.get(sender);
+    if (member !== undefined && this.#peers.isApartFrom(member)) return done(fail(apart()));
+    if (principal.kind === 'replica' && member !== undefined) {
+      const { replica } = this.#peers.addresses.resolve(member);
+      if (replica !== givenNameOf(principal.id as ReplicaId)) {
+        return done(
+          fail(new BaristaError('ERR_DENIED', `replica ${principal.id} is not member ${sender} of the group`)),
+        );
+      }
+    }
+    if (identity?.rescuedFrom?.includes(id) === true) {
+      const message = `group ${identity.group} went on without member ${sender}`;
+      return done(fail(new BaristaError('ERR_RETIRED', message, { advice: 'Add it anew: barista group add.' })));
+    }
+    if (identity === null || this.#host === null || identity.id !== id || identity.number !== receiver) {
+      const message = `member ${receiver} of that group is not here`;
+      return done(fail(new BaristaError('ERR_GROUP', message, { advice: 'barista group replace adds it anew.' })));
+    }
+    this.#peers.receive(request, done);
+  }
+
+  confirm(_: undefined, done: Done<number>): void {
+    this.#withHost(done, (host) => host.confirm(TELL_MS, done));
+  }
+
+  sql(request: SqlRequest, done: Done<SqlReply>): void {
+    this.#withDatabases(done, (databases, answered) =>
+      databases.sql(request, (outcome) => {
+        const leader = outcome.ok ? this.#otherLeader() : null;
+        answered(outcome.ok && leader !== null ? succeed({ ...outcome.value, leader }) : outcome);
+      }),
+    );
+  }
+
+  copySql(request: SqlCopyRequest, done: Done<SqlCopyPiece>): void {
+    this.#withDatabases(done, (databases, answered) => databases.copySql(request, answered));
+  }
+
+  sqlDatabases(request: SqlDatabasesRequest, done: Done<readonly SqlDatabaseState[]>): void {
+    this.#withDatabases(done, (databases, answered) => databases.sqlDatabases(request, answered));
+  }
+
+  #withDatabases<T>(done: Done<T>, answer: (databases: GroupDatabases, done: Done<T>) => void): void {
+    this.#withData(done, (_, answered) => {
+      const { databases } = this.#parts;
+      if (databases !== undefined) return answer(databases, answered);
+      const advice = 'Have all members keep them: openReplica({ sql: true }), barista server --sql.';
+      done(fail(new BaristaError('ERR_GROUP', 'this replica keeps no SQL databases', { advice })));
+    });
+  }
+}
+
+/** Keeps nothing. A replica without a data directory that ends comes back as another member. */
+const IN_MEMORY: GroupStorage = {
+  persist: (_batch, _state, done) => done(succeed(undefined)),
+  begin: (_records, done) => done(succeed(undefined)),
+  close: (done) => done(succeed(undefined)),
+};
+
+function noData(): BaristaError {
+  const advice = 'Ask another member: barista group status names them.';
+  return new BaristaError('ERR_GROUP', 'this member is a witness, which holds no data', { advice });
+}

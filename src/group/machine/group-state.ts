@@ -1,0 +1,358 @@
+import { ByteReader, ByteWriter } from '../../base/byte-codec.js';
+import { ClientAnswers } from './client-answers.js';
+import {
+  type ClientCommand,
+  decodeCommand,
+  GROUP_VERSION,
+  readChanged,
+  readList,
+  readNode,
+  type Space,
+  writeChanged,
+  writeNode,
+} from './group-codec.js';
+import { type Changed, type Node, type NodeEvent, Nodes, type ReadableNodes } from './nodes.js';
+import { SqlState } from './sql-state.js';
+
+/** The most clients whose last answers are remembered. The one that was heard longest ago goes first. */
+const CLIENTS_MAX = 100_000;
+
+/** The most answers that are remembered for one client. A client has as many commands under way at most. */
+const ANSWERS_MAX = 1_024;
+
+/** The limits that apply from version 2 on. They are part of the state machine, so all members must have the same. */
+export interface StateLimits {
+  /** The most nodes of the tree, and the most keys. */
+  readonly nodesMax: number;
+  readonly sessionsMax: number;
+  /** The most bytes of remembered answers. Beyond it the answers of the least recent clients are forgotten. */
+  readonly answerBytesMax: number;
+}
+
+const STATE_LIMITS: StateLimits = { nodesMax: 2_000_000, sessionsMax: 65_536, answerBytesMax: 64 * 1024 * 1024 };
+
+/** The estimated memory of an answer, and of each path in it, without the text. */
+const ANSWER_BYTES = 64;
+/** The most keys that one entry expires. */
+const EXPIRED_MAX = 1_000;
+/** The longest session timeout that the wire carries, in milliseconds. */
+const TIMEOUT_MS_MAX = 0x7fff_ffff;
+/** Starts a snapshot of version 2 or later. It is not a valid number, so a member of version 1 cannot misread it. */
+const SNAPSHOT_MARK = new Uint8Array(8).fill(0xff);
+
+/** The answer to a command, with the index of the log entry that carried it out. */
+export interface Answer {
+  readonly index: number;
+  readonly result: Changed;
+}
+
+/** A node that changed, and the log entry that changed it. */
+export interface IndexedEvent extends NodeEvent {
+  readonly space: Space;
+  readonly index: number;
+}
+
+interface Client {
+  /** Answers that it may not have heard yet. */
+  readonly answers: ClientAnswers<Answer>;
+  /** All commands up to this client time are answered, and forgotten. */
+  answered: number;
+}
+
+/** An open session. */
+export interface OpenSession {
+  readonly timeoutMs: number;
+  /** The index of the entry that opened it, or gave it another time-out. */
+  readonly opened: number;
+}
+
+/** The most nodes that are encoded in one step of a snapshot. */
+const NODES_A_STEP = 2_000;
+
+const DONE: Changed = { kind: 'changed', nodes: [] };
+const FORGOTTEN: Changed = { kind: 'fault', fault: 'forgotten', at: 0, version: 0 };
+const FULL: Changed = { kind: 'fault', fault: 'full', at: 0, version: 0 };
+
+/**
+ * All that a group holds: the tree, the agreed keys, the sessions, and the answers that a client may ask for again. It
+ * changes by the entries of the log alone, so that every member comes to the same.
+ */
+export class GroupState {
+  #spaces: Readonly<Record<Space, Nodes>> = { tree: new Nodes(true), keys: new Nodes(false) };
+  /** In the order in which they were last heard. */
+  #clients = new Map<string, Client>();
+  /** The last one of them. */
+  #heardLast = '';
+  /** The open sessions, by client. */
+  #sessions = new Map<string, OpenSession>();
+  /** Change it only by `apply`. */
+  readonly sql = new SqlState();
+  readonly #limits: StateLimits;
+  readonly #onSession: (client: string) => void;
+  #version = 1;
+  #clock = 0;
+  #answerBytes = 0;
+
+  /** `onSession` is called after an entry has opened or closed the session of a client. */
+  constructor(onSession: (client: string) => void = () => undefined, limits = STATE_LIMITS) {
+    this.#onSession = onSession;
+    this.#limits = limits;
+  }
+
+  /** The version of the rules and of the snapshot format. The first command of version 2 raises it for good. */
+  get version(): number {
+    return this.#version;
+  }
+
+  /** The group clock in milliseconds: the latest timestamp that a leader has logged. */
+  get clock(): number {
+    return this.#clock;
+  }
+
+  /** True if the state has reached a limit that version 1 does not enforce. */
+  get needsUpgrade(): boolean {
+    const { nodesMax, sessionsMax, answerBytesMax } = this.#limits;
+    const nodes = Math.max(this.#spaces.tree.size, this.#spaces.keys.size);
+    const isAtLimit = nodes >= nodesMax || this.#sessions.size >= sessionsMax || this.#answerBytes > answerBytesMax;
+    return this.#version === 1 && isAtLimit;
+  }
+
+  /** The size of the names and values of both spaces. */
+  get nodeBytes(): number {
+    return this.#spaces.tree.bytes + this.#spaces.keys.bytes;
+  }
+
+  /** The nodes of a space. Change them only through `apply`. */
+  nodes(space: Space): ReadableNodes {
+    return this.#spaces[space];
+  }
+
+  hasSession(client: string): boolean {
+    return this.#sessions.has(client);
+  }
+
+  /** The open sessions, by client. */
+  sessions(): ReadonlyMap<string, OpenSession> {
+    return this.#sessions;
+  }
+
+  /** Carries out a command, unless it was carried out before: then the answer is the first one. Never throws. */
+  apply(index: number, bytes: Uint8Array): Answer & { readonly events: readonly IndexedEvent[] } {
+    const command = tryDecode(bytes);
+    // Every member skips a malformed entry. Throwing would crash each of them, again at every restart.
+    if (command === null) return { index, result: FORGOTTEN, events: [] };
+    const { client, clientTime, answered, action } = command;
+    if ('now' in action) this.#advance(action.now);
+    if (action.kind === 'expire') {
+      const expired = this.#spaces.keys.expire(this.#clock, EXPIRED_MAX);
+      return { index, result: DONE, events: indexed(expired, 'keys', index) };
+    }
+    if (action.kind === 'end') {
+      // A leader names the entry that opened the session which was silent. The client may have opened it again since.
+      const isOther = clientTime === 0 && answered > 0 && this.#sessions.get(client)?.opened !== answered;
+      return { index, result: DONE, events: isOther ? [] : this.#end(client, index) };
+    }
+    const known = this.#heard(client);
+    known.answers.forgetBelow(answered, this.#release);
+    known.answered = Math.max(known.answered, answered - 1);
+    const before = known.answers.get(clientTime);
+    if (before !== undefined) return { ...before, events: [] };
+    if (clientTime <= known.answered) return { index, result: FORGOTTEN, events: [] };
+    const { result, events } = this.#carryOut(command, index);
+    known.answers.add(clientTime, { index, result });
+    this.#answerBytes += bytesOf(result);
+    if (known.answers.size > ANSWERS_MAX) this.#forgetFirst(known);
+    if (this.#version > 1 && this.#answerBytes > this.#limits.answerBytesMax) this.#trimAnswers();
+    return { index, result, events };
+  }
+
+  /** The whole state as bytes. States that came from the same log give equal bytes. */
+  snapshot(): Uint8Array {
+    const encoding = this.encode();
+    for (;;) {
+      const { done, value } = encoding.next();
+      if (done === true) return value;
+    }
+  }
+
+  /** Encodes the state as it is at this call, in steps of about a millisecond: commands may be applied between them. */
+  encode(): Generator<void, Uint8Array, void> {
+    const spaces = Object.values(this.#spaces).map((nodes) => nodes.all());
+    const clients = new ByteWriter();
+    this.#writeClients(clients);
+    this.sql.write(clients);
+    return encodeAll(spaces, clients.take(), this.#version, this.#clock);
+  }
+
+  #writeClients(writer: ByteWriter): void {
+    writer.number(this.#clients.size);
+    for (const [name, { answers, answered }] of this.#clients) {
+      const session = this.#sessions.get(name);
+      writer.text(name);
+      writer.number(session === undefined ? 0 : session.timeoutMs + 1);
+      if (session !== undefined) writer.number(session.opened);
+      writer.number(answered);
+      writer.number(answers.size);
+      for (const [clientTime, { index, result }] of answers.entries()) {
+        writer.number(clientTime);
+        writer.number(index);
+        writeChanged(writer, result);
+      }
+    }
+  }
+
+  restore(bytes: Uint8Array): void {
+    const isMarked = SNAPSHOT_MARK.every((byte, at) => bytes[at] === byte);
+    const reader = new ByteReader(bytes.subarray(isMarked ? SNAPSHOT_MARK.length : 0));
+    const version = isMarked ? reader.number() : 1;
+    if (version > GROUP_VERSION) throw new RangeError(`a snapshot of group version ${version}: upgrade this member`);
+    this.#clock = isMarked ? reader.number() : 0;
+    const read = (isTree: boolean): Nodes =>
+      new Nodes(
+        isTree,
+        readList(reader, () => readNode(reader, version)),
+      );
+    this.#spaces = { tree: read(true), keys: read(false) };
+    this.#setVersion(version);
+    this.#answerBytes = 0;
+    this.#sessions = new Map();
+    this.#heardLast = '';
+    this.#clients = new Map(
+      readList(reader, () => {
+        const [name, timeout] = [reader.newText(), reader.number()];
+        if (timeout > 0) this.#sessions.set(name, { timeoutMs: timeout - 1, opened: reader.number() });
+        const answered = reader.number();
+        const answers = new ClientAnswers<Answer>();
+        for (let left = reader.number(); left > 0; left--) {
+          const [clientTime, index] = [reader.number(), reader.number()];
+          const result = readChanged(reader);
+          answers.add(clientTime, { index, result });
+          this.#answerBytes += bytesOf(result);
+        }
+        return [name, { answered, answers }] as const;
+      }),
+    );
+    this.sql.restore(reader);
+  }
+
+  #carryOut(
+    { client, action }: ClientCommand,
+    index: number,
+  ): { readonly result: Changed; readonly events: readonly IndexedEvent[] } {
+    if (action.kind !== 'change') {
+      return { result: action.kind === 'open' ? this.#open(client, action.timeoutMs, index) : DONE, events: [] };
+    }
+    const { space, changes } = action;
+    const session = this.hasSession(client) ? client : null;
+    const { result, events } = this.#spaces[space].change(changes, session, index, this.#clock);
+    return { result, events: indexed(events, space, index) };
+  }
+
+  #open(client: string, timeoutMs: number, index: number): Changed {
+    if (this.#version > 1 && this.#sessions.size >= this.#limits.sessionsMax && !this.hasSession(client)) return FULL;
+    this.#sessions.set(client, { timeoutMs: Math.min(timeoutMs, TIMEOUT_MS_MAX), opened: index });
+    this.#onSession(client);
+    return DONE;
+  }
+
+  #end(client: string, index: number): readonly IndexedEvent[] {
+    if (this.#sessions.delete(client)) this.#onSession(client);
+    return indexed(this.#spaces.tree.end(client), 'tree', index);
+  }
+
+  #advance(now: number): void {
+    this.#clock = Math.max(this.#clock, now);
+    if (this.#version === 1) this.#setVersion(2);
+  }
+
+  #setVersion(version: number): void {
+    this.#version = version;
+    const countMax = version === 1 ? Number.POSITIVE_INFINITY : this.#limits.nodesMax;
+    for (const nodes of Object.values(this.#spaces)) nodes.countMax = countMax;
+  }
+
+  readonly #release = ({ result }: Answer): void => {
+    this.#answerBytes -= bytesOf(result);
+  };
+
+  /** Forgets a client's oldest answer. A retry of that command then fails with `forgotten`, and is not applied again. */
+  #forgetFirst(client: Client): void {
+    const { clientTime, answer } = client.answers.forgetFirst();
+    client.answered = Math.max(client.answered, clientTime);
+    this.#release(answer);
+  }
+
+  /** Frees a quarter of the limit, so that the scan of the clients is rare. */
+  #trimAnswers(): void {
+    const target = 0.75 * this.#limits.answerBytesMax;
+    for (const client of this.#clients.values()) {
+      while (client.answers.size > 0 && this.#answerBytes > target) this.#forgetFirst(client);
+      if (this.#answerBytes <= target) return;
+    }
+  }
+
+  #heard(name: string): Client {
+    const known = this.#clients.get(name);
+    if (known !== undefined && name === this.#heardLast) return known;
+    this.#heardLast = name;
+    const client = known ?? { answers: new ClientAnswers<Answer>(), answered: 0 };
+    this.#clients.delete(name);
+    this.#clients.set(name, client);
+    if (this.#clients.size <= CLIENTS_MAX) return client;
+    for (const [other, { answers }] of this.#clients) {
+      if (this.#sessions.has(other)) continue;
+      for (const [, answer] of answers.entries()) this.#release(answer);
+      this.#clients.delete(other);
+      break;
+    }
+    return client;
+  }
+}
+
+function tryDecode(bytes: Uint8Array): ClientCommand | null {
+  try {
+    const command = decodeCommand(bytes);
+    return command.client === '' ? null : command;
+  } catch {
+    return null;
+  }
+}
+
+function indexed(events: readonly NodeEvent[], space: Space, index: number): readonly IndexedEvent[] {
+  return events.map(({ path, version }) => ({ path, version, space, index }));
+}
+
+function bytesOf(result: Changed): number {
+  let bytes = ANSWER_BYTES;
+  if (result.kind === 'changed') for (const { path } of result.nodes) bytes += ANSWER_BYTES + path.length;
+  return bytes;
+}
+
+/** Nodes of a space: those at the same place belong together. */
+interface AllNodes {
+  readonly paths: readonly string[];
+  readonly nodes: readonly Node[];
+}
+
+function* encodeAll(
+  spaces: readonly AllNodes[],
+  clients: Uint8Array,
+  version: number,
+  clock: number,
+): Generator<void, Uint8Array, void> {
+  const writer = new ByteWriter();
+  if (version > 1) {
+    writer.raw(SNAPSHOT_MARK);
+    writer.number(version);
+    writer.number(clock);
+  }
+  for (const { paths, nodes } of spaces) {
+    writer.number(paths.length);
+    for (const [at, path] of paths.entries()) {
+      writeNode(writer, path, nodes[at] as Node, version);
+      if (at % NODES_A_STEP === NODES_A_STEP - 1) yield;
+    }
+  }
+  writer.raw(clients);
+  return writer.cut();
+}

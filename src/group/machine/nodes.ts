@@ -1,0 +1,336 @@
+import { BaristaError } from '../../base/errors.js';
+import { SortedMap } from '../../base/maps.js';
+import { assert } from '../../base/outcome.js';
+import { byCodeUnits, Deadlines } from './deadlines.js';
+import { wrongPath } from './tree-path.js';
+
+/*
+ * The values that a group agrees on, each with a version. In a tree the name of a node is a path, and its parent must be
+ * there; in a table of keys there are no parents. Several changes are one: all of them take effect, or none does.
+ *
+ * All that a change does depends on the nodes and on its arguments alone, so every member comes to the same.
+ */
+
+export interface Node {
+  readonly value: Uint8Array;
+  /** 1 when the node was created, and one more with each change of its value. */
+  readonly version: number;
+  /** The index of the log entry that created the node: it orders nodes, and serves as a fencing number. */
+  readonly created: number;
+  readonly changed: number;
+  /** The session that the node ends with; null if it stays. */
+  readonly session: string | null;
+  /** How many numbered children were ever created here. */
+  readonly numbered: number;
+  /** The time on the group clock at which the node expires; absent: never. */
+  readonly expires?: number;
+}
+
+/**
+ * One change. `version` is the version that the node must have, with 0 for a node that must be absent; null if any will
+ * do. A numbered node gets the next number of its parent behind its path.
+ */
+export type NodeChange =
+  | {
+      readonly kind: 'create';
+      readonly path: string;
+      readonly value: Uint8Array;
+      readonly isEphemeral: boolean;
+      readonly isNumbered: boolean;
+    }
+  | { readonly kind: 'set'; readonly path: string; readonly value: Uint8Array; readonly version: number | null }
+  /** Sets the value and the time to live, and creates the node if it is absent. */
+  | {
+      readonly kind: 'put';
+      readonly path: string;
+      readonly value: Uint8Array;
+      readonly version: number | null;
+      readonly ttlMs?: number;
+    }
+  | { readonly kind: 'remove'; readonly path: string; readonly version: number | null }
+  | { readonly kind: 'check'; readonly path: string; readonly version: number };
+
+/** Why a change cannot be made. */
+export type NodeFault =
+  | 'exists'
+  | 'absent'
+  | 'no parent'
+  | 'has children'
+  | 'version'
+  | 'parent is ephemeral'
+  | 'no session'
+  | 'full'
+  /** The group no longer knows what became of the command, which came too late or too often. */
+  | 'forgotten';
+
+export type Changed =
+  | { readonly kind: 'changed'; readonly nodes: readonly { readonly path: string; readonly version: number }[] }
+  /** `at` is the position of the change that cannot be made, and `version` that of its node, 0 if it is absent. */
+  | { readonly kind: 'fault'; readonly fault: NodeFault; readonly at: number; readonly version: number };
+
+/** Says that a node changed. The version of a removed node is 0. */
+export interface NodeEvent {
+  readonly path: string;
+  readonly version: number;
+}
+
+/** The most bytes that the names and values of a space take. Each member holds them in memory. */
+export const NODES_BYTES_MAX = 48 * 1024 * 1024;
+
+/** As many digits as the largest count of numbered nodes has, so that they sort by number. */
+export const NUMBER_DIGITS = 10;
+
+const ROOT: Node = { value: new Uint8Array(), version: 1, created: 0, changed: 0, session: null, numbered: 0 };
+
+/** Ends a change that cannot be made. It is an ordinary answer, so it does without the stack of an `Error`. */
+class Fault {
+  readonly fault: NodeFault;
+  readonly version: number;
+
+  constructor(fault: NodeFault, version: number) {
+    this.fault = fault;
+    this.version = version;
+  }
+}
+
+/** The methods that do not change the nodes. */
+export type ReadableNodes = Pick<Nodes, 'get' | 'list' | 'names' | 'entries' | 'size' | 'nextExpiry' | 'ephemeralOf'>;
+
+export class Nodes {
+  /** The most nodes; creating another fails with `full`. */
+  countMax = Number.POSITIVE_INFINITY;
+  readonly #isTree: boolean;
+  readonly #bytesMax: number;
+  #bytes = 0;
+  readonly #nodes = new Map<string, Node>();
+  /** All names in order: keys as they are, and nodes of a tree as `PARENT//NAME`, so that siblings are adjacent. */
+  readonly #sorted = new SortedMap<string, null>(byCodeUnits);
+  readonly #deadlines = new Deadlines();
+  /** By session, the nodes that end with it. */
+  readonly #ephemeral = new Map<string, Set<string>>();
+  /** The nodes as they were before the changes under way; null for absent ones. */
+  #before = new Map<string, Node | null>();
+
+  constructor(isTree: boolean, nodes: Iterable<readonly [string, Node]> = [], bytesMax = NODES_BYTES_MAX) {
+    this.#isTree = isTree;
+    this.#bytesMax = bytesMax;
+    if (isTree) this.#nodes.set('/', ROOT);
+    for (const [path, node] of nodes) this.#write(path, node);
+  }
+
+  /** The size of all names and values. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  get size(): number {
+    return this.#nodes.size;
+  }
+
+  /** The time on the group clock at which the next node expires; undefined if none does. */
+  get nextExpiry(): number | undefined {
+    return this.#deadlines.next;
+  }
+
+  get(path: string): Node | null {
+    return this.#nodes.get(path) ?? null;
+  }
+
+  /** The paths of the nodes that end with a session. */
+  ephemeralOf(session: string): Iterable<string> {
+    return this.#ephemeral.get(session) ?? [];
+  }
+
+  /**
+   * The names of the children of a node, ascending by their UTF-16 units; none if there is no such node. Without a tree: all
+   * paths that begin with this one, and are longer.
+   */
+  list(path: string): readonly string[] {
+    return [...this.names(path)];
+  }
+
+  /** Iterates over the names of `list` that come after a name. */
+  *names(path: string, after = ''): Generator<string, undefined> {
+    const prefix = this.#isTree ? `${path}//` : path;
+    const start = this.#isTree ? prefix + after : after > prefix ? after : prefix;
+    const cursor = this.#sorted.cursor(start);
+    for (let key = cursor.key(); key?.startsWith(prefix) === true; key = cursor.key()) {
+      yield this.#isTree ? key.slice(prefix.length) : key;
+      cursor.take();
+    }
+    return undefined;
+  }
+
+  /** All nodes as they are now, in the order in which they were created. */
+  all(): { readonly paths: readonly string[]; readonly nodes: readonly Node[] } {
+    return { paths: [...this.#nodes.keys()], nodes: [...this.#nodes.values()] };
+  }
+
+  /** All nodes, parents before their children. */
+  entries(): readonly (readonly [string, Node])[] {
+    return [...this.#nodes].sort(([a], [b]) => (a < b ? -1 : 1));
+  }
+
+  /** Makes all changes, or none. `session` is that of the client, if it has one, `index` that of the log entry, and `now` the group clock. */
+  change(
+    changes: readonly NodeChange[],
+    session: string | null,
+    index: number,
+    now = 0,
+  ): { readonly result: Changed; readonly events: readonly NodeEvent[] } {
+    this.#before = new Map();
+    const nodes: { path: string; version: number }[] = [];
+    for (const [at, change] of changes.entries()) {
+      try {
+        nodes.push(this.#make(change, session, index, now));
+      } catch (thrown) {
+        if (!(thrown instanceof Fault)) throw thrown;
+        for (const [path, node] of [...this.#before].reverse()) this.#write(path, node);
+        return { result: { kind: 'fault', fault: thrown.fault, at, version: thrown.version }, events: [] };
+      }
+    }
+    return { result: { kind: 'changed', nodes }, events: this.#events() };
+  }
+
+  /** Removes the nodes that end with the session, children first. */
+  end(session: string): readonly NodeEvent[] {
+    this.#before = new Map();
+    for (const path of [...(this.#ephemeral.get(session) ?? [])].sort().reverse()) this.#put(path, null);
+    return this.#events();
+  }
+
+  /** Removes up to `limit` nodes that have expired by `now`, earliest first. */
+  expire(now: number, limit: number): readonly NodeEvent[] {
+    this.#before = new Map();
+    for (const path of this.#deadlines.due(now, limit)) this.#put(path, null);
+    return this.#events();
+  }
+
+  #events(): readonly NodeEvent[] {
+    const events: NodeEvent[] = [];
+    for (const [path, before] of this.#before) {
+      const version = this.#nodes.get(path)?.version ?? 0;
+      const isChanged = before === null ? version > 0 : before.changed !== this.#nodes.get(path)?.changed;
+      if (isChanged) events.push({ path, version });
+    }
+    return events;
+  }
+
+  #make(change: NodeChange, session: string | null, index: number, now: number): { path: string; version: number } {
+    const { path } = change;
+    const there = this.#nodes.get(path) ?? null;
+    const version = there?.version ?? 0;
+    switch (change.kind) {
+      case 'create':
+        return this.#create(change, session, index);
+      case 'put': {
+        if (change.version !== null && change.version !== version) throw new Fault('version', version);
+        if (there !== null) this.#put(path, updated(there, change.value, index));
+        else this.#create({ ...change, kind: 'create', isEphemeral: false, isNumbered: false }, session, index);
+        if (change.ttlMs !== undefined && !this.#isTree) {
+          const expires = Math.min(now + change.ttlMs, Number.MAX_SAFE_INTEGER);
+          this.#put(path, { expires, ...(this.#nodes.get(path) as Node) });
+        }
+        return { path, version: version + 1 };
+      }
+      case 'set':
+        if (there === null) throw new Fault('absent', 0);
+        if (change.version !== null && change.version !== version) throw new Fault('version', version);
+        this.#put(path, updated(there, change.value, index));
+        return { path, version: version + 1 };
+      case 'remove':
+        if (there === null) throw new Fault('absent', 0);
+        if (change.version !== null && change.version !== version) throw new Fault('version', version);
+        if (this.#isTree && (path === '/' || this.names(path).next().done !== true))
+          throw new Fault('has children', version);
+        this.#put(path, null);
+        return { path, version: 0 };
+      case 'check':
+        if (change.version !== version) throw new Fault('version', version);
+        return { path, version };
+    }
+  }
+
+  #create(
+    change: Extract<NodeChange, { kind: 'create' }>,
+    session: string | null,
+    index: number,
+  ): { path: string; version: number } {
+    const { value, isEphemeral, isNumbered } = change;
+    if (isEphemeral && session === null) throw new Fault('no session', 0);
+    let { path } = change;
+    if (this.#isTree) {
+      if (wrongPath(isNumbered ? `${path}0` : path) !== null) throw new Fault('no parent', 0);
+      const above = parentOf(isNumbered ? `${path}0` : path);
+      const parent = this.#nodes.get(above);
+      if (parent === undefined) throw new Fault('no parent', 0);
+      if (parent.session !== null) throw new Fault('parent is ephemeral', parent.version);
+      if (isNumbered) {
+        path += String(parent.numbered).padStart(NUMBER_DIGITS, '0');
+        this.#put(above, { ...parent, numbered: parent.numbered + 1 });
+      }
+    }
+    const there = this.#nodes.get(path);
+    if (there !== undefined) throw new Fault('exists', there.version);
+    if (this.#nodes.size >= this.countMax) throw new Fault('full', 0);
+    const owner = isEphemeral ? session : null;
+    this.#put(path, { value, version: 1, created: index, changed: index, session: owner, numbered: 0 });
+    return { path, version: 1 };
+  }
+
+  /** Writes a node, or removes it, and notes what was there before the changes under way. */
+  #put(path: string, node: Node | null): void {
+    if (!this.#before.has(path)) this.#before.set(path, this.#nodes.get(path) ?? null);
+    const before = this.#bytes;
+    this.#write(path, node);
+    if (this.#bytes > this.#bytesMax && this.#bytes > before) throw new Fault('full', 0);
+  }
+
+  #write(path: string, node: Node | null): void {
+    const before = this.#nodes.get(path);
+    if (before?.session != null) forget(this.#ephemeral, before.session, path);
+    if (node?.session != null) note(this.#ephemeral, node.session, path);
+    if (before !== undefined) this.#bytes -= path.length + before.value.length;
+    if (node !== null) this.#bytes += path.length + node.value.length;
+    if (node === null) this.#nodes.delete(path);
+    else this.#nodes.set(path, node);
+    if (before?.expires !== undefined) this.#deadlines.delete(path);
+    if (node?.expires !== undefined) this.#deadlines.set(path, node.expires);
+    if ((before === undefined) === (node === null) || (this.#isTree && path === '/')) return;
+    const key = this.#isTree ? `${parentOf(path)}//${path.slice(path.lastIndexOf('/') + 1)}` : path;
+    if (node === null) this.#sorted.delete(key);
+    else this.#sorted.set(key, null);
+  }
+}
+
+/** A node with a new value. A write without a time to live makes it permanent. */
+function updated({ version, created, session, numbered }: Node, value: Uint8Array, index: number): Node {
+  return { value, version: version + 1, created, changed: index, session, numbered };
+}
+
+/** The path of the node above. */
+export function parentOf(path: string): string {
+  const end = path.lastIndexOf('/');
+  assert(end >= 0 && path !== '/', 'only paths below the top have a parent');
+  return end === 0 ? '/' : path.slice(0, end);
+}
+
+/** Returns the error for a text that is no path of a node; null if it is one. */
+export function pathError(path: string): BaristaError | null {
+  const wrong = wrongPath(path);
+  if (wrong === null) return null;
+  const advice = 'A path is written like /locks/printer.';
+  return new BaristaError('ERR_INVALID_KEY', `the path ${JSON.stringify(path)} ${wrong}`, { advice });
+}
+
+function note(sets: Map<string, Set<string>>, key: string, member: string): void {
+  const set = sets.get(key);
+  if (set === undefined) sets.set(key, new Set([member]));
+  else set.add(member);
+}
+
+function forget(sets: Map<string, Set<string>>, key: string, member: string): void {
+  const set = sets.get(key);
+  set?.delete(member);
+  if (set?.size === 0) sets.delete(key);
+}

@@ -1,0 +1,212 @@
+import { anyTextOf, bytesOf } from '../../base/byte-codec.js';
+
+/* Thrift's binary protocol, for data that a member passes on without looking into it. `src/rpc` has that for messages. */
+
+export const ThriftType = { i32: 8, double: 4, i64: 10, string: 11, struct: 12, list: 15 } as const;
+
+const STOP = 0;
+const BYTES_MIN = 4 * 1024;
+/** The size up to which memory is kept for what is written next. */
+const BYTES_KEPT_MAX = 1024 * 1024;
+/** The length up to which a loop is faster than a call. */
+const SHORT = 48;
+
+export class ThriftWriter {
+  #bytes = new Uint8Array(BYTES_MIN);
+  #view = new DataView(this.#bytes.buffer);
+  #at = 0;
+
+  get length(): number {
+    return this.#at;
+  }
+
+  /** Drops all that was written, and begins anew. */
+  begin(): this {
+    this.#at = 0;
+    if (this.#bytes.length > BYTES_KEPT_MAX) this.#allocate(BYTES_MIN);
+    return this;
+  }
+
+  /** Returns a copy of what was written. */
+  take(): Uint8Array {
+    return this.#bytes.slice(0, this.#at);
+  }
+
+  field(type: number, id: number): void {
+    this.#room(3);
+    this.#bytes[this.#at] = type;
+    this.#bytes[this.#at + 1] = 0;
+    this.#bytes[this.#at + 2] = id;
+    this.#at += 3;
+  }
+
+  stop(): void {
+    this.#room(1);
+    this.#bytes[this.#at++] = STOP;
+  }
+
+  /** Begins a list. Returns a place for `setCount`. */
+  list(type: number, count: number): number {
+    this.#room(5);
+    this.#bytes[this.#at] = type;
+    this.#view.setInt32(this.#at + 1, count);
+    this.#at += 5;
+    return this.#at - 4;
+  }
+
+  setCount(place: number, count: number): void {
+    this.#view.setInt32(place, count);
+  }
+
+  i32(value: number): void {
+    this.#room(4);
+    this.#view.setInt32(this.#at, value);
+    this.#at += 4;
+  }
+
+  i64(value: bigint): void {
+    this.#room(8);
+    this.#view.setBigInt64(this.#at, value);
+    this.#at += 8;
+  }
+
+  double(value: number): void {
+    this.#room(8);
+    this.#view.setFloat64(this.#at, value);
+    this.#at += 8;
+  }
+
+  text(text: string): void {
+    const { length } = text;
+    if (length <= SHORT) {
+      this.#room(4 + length);
+      const start = this.#at + 4;
+      let at = 0;
+      for (; at < length; at++) {
+        const unit = text.charCodeAt(at);
+        if (unit >= 0x80) break;
+        this.#bytes[start + at] = unit;
+      }
+      if (at === length) {
+        this.#view.setInt32(this.#at, length);
+        this.#at = start + length;
+        return;
+      }
+    }
+    this.bytes(bytesOf(text));
+  }
+
+  bytes(bytes: Uint8Array): void {
+    this.#room(4 + bytes.length);
+    this.#view.setInt32(this.#at, bytes.length);
+    this.#bytes.set(bytes, this.#at + 4);
+    this.#at += 4 + bytes.length;
+  }
+
+  #room(bytes: number): void {
+    if (this.#at + bytes <= this.#bytes.length) return;
+    const before = this.#bytes.subarray(0, this.#at);
+    this.#allocate(Math.max(2 * this.#bytes.length, this.#at + bytes));
+    this.#bytes.set(before);
+  }
+
+  #allocate(length: number): void {
+    this.#bytes = new Uint8Array(length);
+    this.#view = new DataView(this.#bytes.buffer);
+  }
+}
+
+/** Holds a number while it is read. A view of the bytes themselves would take longer to make than a short answer to read. */
+const EIGHT = new DataView(new ArrayBuffer(8));
+
+/** Reads what is known to be well-formed as far as its lengths go. Throws a RangeError beyond the end. */
+export class ThriftReader {
+  readonly #bytes: Uint8Array;
+  #at = 0;
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = bytes;
+  }
+
+  /** Returns another reader at the same position. */
+  fork(): ThriftReader {
+    return new ThriftReader(this.#bytes.subarray(this.#at));
+  }
+
+  /** Reads the fields of a struct: `read` reads the one with an id, or returns false if it does not know it. */
+  fields(read: (id: number) => boolean): void {
+    for (let type = this.#byte(); type !== STOP; type = this.#byte()) {
+      const id = (this.#byte() << 8) | this.#byte();
+      if (!read(id)) this.#skip(type);
+    }
+  }
+
+  /** Returns the count of a list. */
+  list(): number {
+    this.#take(1);
+    return this.i32();
+  }
+
+  i32(): number {
+    return (this.#byte() << 24) | (this.#byte() << 16) | (this.#byte() << 8) | this.#byte();
+  }
+
+  /** An integer, as a number if it is safe. */
+  i64(): number | bigint {
+    const view = this.#eight();
+    const value = view.getInt32(0) * 0x1_0000_0000 + view.getUint32(4);
+    return Number.isSafeInteger(value) ? value : view.getBigInt64(0);
+  }
+
+  double(): number {
+    return this.#eight().getFloat64(0);
+  }
+
+  #eight(): DataView {
+    EIGHT.setInt32(0, this.i32());
+    EIGHT.setInt32(4, this.i32());
+    return EIGHT;
+  }
+
+  text(): string {
+    const length = this.i32();
+    const at = this.#take(length);
+    if (length <= SHORT) {
+      let text = '';
+      let i = at;
+      for (; i < at + length; i++) {
+        const byte = this.#bytes[i] as number;
+        if (byte >= 0x80) break;
+        text += String.fromCharCode(byte);
+      }
+      if (i === at + length) return text;
+    }
+    return anyTextOf(this.#bytes.subarray(at, at + length));
+  }
+
+  bytes(): Uint8Array {
+    const length = this.i32();
+    const at = this.#take(length);
+    return this.#bytes.slice(at, at + length);
+  }
+
+  #skip(type: number): void {
+    if (type === ThriftType.string) this.#take(this.i32());
+    else if (type === ThriftType.struct) this.fields(() => false);
+    else if (type === ThriftType.list) {
+      const element = this.#byte();
+      for (let left = this.i32(); left > 0; left--) this.#skip(element);
+    } else this.#take(type === ThriftType.i32 ? 4 : type === 2 || type === 3 ? 1 : type === 6 ? 2 : 8);
+  }
+
+  #byte(): number {
+    return this.#bytes[this.#take(1)] as number;
+  }
+
+  #take(length: number): number {
+    const at = this.#at;
+    if (length < 0 || at + length > this.#bytes.length) throw new RangeError('a length beyond the end');
+    this.#at = at + length;
+    return at;
+  }
+}

@@ -1,0 +1,248 @@
+import type { Log } from '../../../base/log.js';
+import type { Random } from '../../../base/random.js';
+import type { Clock } from '../../../base/time.js';
+import type { Group, GroupView, MemberState } from './ports.js';
+import {
+  adopt,
+  FAILOVER_VERSION,
+  majorityOf,
+  type PrimaryRecord,
+  type StoredRecord,
+  survivingVoters,
+  vacate,
+} from './record.js';
+import { isBehind, type Position } from './timeline.js';
+
+/** The milliseconds between two polls of a member, and the same during an election. */
+const POLL_MS = 150;
+const ELECTION_POLL_MS = 40;
+/**
+ * A primary that has not answered for this many ticks is replaced. Ticks are counted instead of milliseconds, because
+ * this process may have been suspended itself.
+ */
+const SILENT_TICKS = 30;
+/** A primary that refuses this many connections in a row is replaced immediately. */
+const REFUSALS_MAX = 2;
+/** The milliseconds that a new group waits for all members, before a majority creates the database. */
+const BOOTSTRAP_MS = 10_000;
+/** The milliseconds that an election waits for the target of a switchover. */
+const PREFERRED_MS = 5_000;
+
+interface Peer {
+  /** Null if it runs no PostgreSQL; undefined until it has replied. */
+  state: MemberState | null | undefined;
+  polledAt: number;
+  heardAtTick: number;
+  isPolling: boolean;
+  refusals: number;
+}
+
+interface Candidate {
+  readonly number: number;
+  readonly position: Position;
+}
+
+export interface ControllerParts {
+  readonly group: Group;
+  /** A monotonic clock. */
+  readonly clock: Clock;
+  /** Must be unpredictable outside the simulator, because it draws the secret. */
+  readonly random: Random;
+  readonly log: Log;
+}
+
+/** Runs at the leader of the group: polls the members, detects a failed primary, and elects the next one. */
+export class FailoverController {
+  /** Why no primary can be elected without an operator; null if one can. */
+  problem: string | null = null;
+  readonly #parts: ControllerParts;
+  readonly #peers = new Map<number, Peer>();
+  #isWriting = false;
+  #leaderSince: number | null = null;
+  #election = { epoch: 0, since: 0 };
+  #ticks = 0;
+
+  constructor(parts: ControllerParts) {
+    this.#parts = parts;
+  }
+
+  tick(view: GroupView, record: StoredRecord | null, own: MemberState): void {
+    const { group, clock } = this.#parts;
+    this.problem = null;
+    if (!view.isLeader) {
+      this.#leaderSince = null;
+      this.#peers.clear();
+      return;
+    }
+    const now = clock.now();
+    this.#leaderSince ??= now;
+    this.#ticks += 1;
+    const pollMs = record?.primary === null ? ELECTION_POLL_MS : POLL_MS;
+    for (const number of view.members) {
+      if (number === view.self) Object.assign(this.#peer(number), { state: own, heardAtTick: this.#ticks });
+      else this.#poll(number, now, pollMs);
+    }
+    const next = record === null ? this.#bootstrap(view, now) : this.#change(view, record, now);
+    if (next === null || this.#isWriting) return;
+    this.#isWriting = true;
+    group.write(record, next, (outcome) => {
+      this.#isWriting = false;
+      if (!outcome.ok || !outcome.value || record === null || record.primary === null || next.primary !== null) return;
+      this.#parts.log.warn({ member: record.primary }, 'the PostgreSQL primary is unreachable: starting a failover');
+    });
+  }
+
+  #peer(number: number): Peer {
+    let peer = this.#peers.get(number);
+    if (peer === undefined) {
+      peer = {
+        state: undefined,
+        polledAt: Number.NEGATIVE_INFINITY,
+        heardAtTick: this.#ticks,
+        isPolling: false,
+        refusals: 0,
+      };
+      this.#peers.set(number, peer);
+    }
+    return peer;
+  }
+
+  #poll(number: number, now: number, pollMs: number): void {
+    const peer = this.#peer(number);
+    if (peer.isPolling || now - peer.polledAt < pollMs) return;
+    peer.isPolling = true;
+    peer.polledAt = now;
+    this.#parts.group.ask(number, (reply) => {
+      peer.isPolling = false;
+      if (reply === 'refused') peer.refusals += 1;
+      if (typeof reply === 'string') return;
+      peer.refusals = 0;
+      // A member that knows no leader, such as one whose disk fails, can neither renew its lease nor resign.
+      if (reply.hasLeader) peer.heardAtTick = this.#ticks;
+      peer.state = reply.state;
+    });
+  }
+
+  #stateOf(number: number): MemberState | null {
+    return this.#peers.get(number)?.state ?? null;
+  }
+
+  #isLost(number: number): boolean {
+    const { refusals, heardAtTick } = this.#peer(number);
+    return refusals >= REFUSALS_MAX || this.#ticks - heardAtTick > SILENT_TICKS;
+  }
+
+  /** Returns the first record. A database that a member already has is adopted, and never replaced by an empty one. */
+  #bootstrap(view: GroupView, now: number): PrimaryRecord | null {
+    const { voters, self } = view;
+    const ready = voters.filter((number) => this.#stateOf(number) !== null);
+    const isEarly = now < (this.#leaderSince ?? now) + BOOTSTRAP_MS;
+    if (ready.length < (isEarly ? voters.length : majorityOf(voters))) return null;
+    const first = {
+      epoch: 1,
+      primary: self,
+      isFounded: false,
+      leased: [],
+      isReady: false,
+      port: 0,
+      history: [],
+      voters,
+    };
+    const holders = ready.filter(
+      (number) => this.#stateOf(number)?.hasData ?? this.#stateOf(number)?.position !== undefined,
+    );
+    const isOld = ready.some((number) => this.#stateOf(number)?.version === undefined);
+    if (holders.length === 0) return isOld ? first : { ...first, established: 0, ...this.#newSecret(view) };
+    const candidates = this.#candidates(holders);
+    const best = candidates.length === holders.length ? bestOf(candidates) : null;
+    if (isOld && best !== null)
+      return { ...first, epoch: best.position.timeline + 1, primary: best.number, isFounded: true };
+    const adopter = holders.length === 1 ? holders[0] : best?.number;
+    if (adopter !== undefined && !isOld)
+      return adopt({ ...first, primary: null, ...this.#newSecret(view) }, adopter, this.#parts.random.below(2 ** 31));
+    this.problem = 'several members have a database: choose one with barista postgres adopt ID';
+    return null;
+  }
+
+  #change(view: GroupView, record: StoredRecord, now: number): PrimaryRecord | null {
+    const { primary, isPaused = false } = record;
+    if (primary !== null && (!view.voters.includes(primary) || (this.#isLost(primary) && !isPaused)))
+      return vacate(record, false);
+    return (primary === null ? this.#elect(view, record, now) : null) ?? this.#renewSecret(view, record);
+  }
+
+  #elect(view: GroupView, record: StoredRecord, now: number): PrimaryRecord | null {
+    const { epoch, preferred } = record;
+    if (this.#election.epoch !== epoch) this.#election = { epoch, since: now };
+    if (!record.isFounded) return { ...record, primary: view.self, voters: view.voters };
+    // Only a rescue, which changes the id of the group, gives up the commits that a lost majority may have stored.
+    const counted = record.group === view.id ? record.voters : survivingVoters(record.voters, view.voters);
+    const voters = record.established === 0 ? view.voters : counted;
+    // A member reports a position after it has fenced itself, so no commit is acknowledged that all of them lack.
+    const fenced = voters.filter((number) => view.voters.includes(number) && this.#stateOf(number)?.epoch === epoch);
+    const candidates = this.#candidates(fenced);
+    const formers = fenced.flatMap((number) => this.#stateOf(number)?.formerPosition ?? []);
+    const best = bestOf(candidates, preferred);
+    const quorum = record.established === 0 ? 1 : majorityOf(voters);
+    if (
+      best === null ||
+      candidates.length + formers.length < quorum ||
+      formers.some((former) => isBehind(best.position, former))
+    ) {
+      const left = voters.filter((number) => view.voters.includes(number) && this.#stateOf(number)?.hasData !== false);
+      if (left.length < quorum) {
+        this.problem =
+          'too few members have the database to elect a primary: choose one with barista postgres adopt ID';
+      }
+      return null;
+    }
+    if (preferred !== undefined && best.number !== preferred && view.voters.includes(preferred)) {
+      const isAwaited =
+        !candidates.some(({ number }) => number === preferred) && now < this.#election.since + PREFERRED_MS;
+      if (isAwaited || record.isPaused === true) return null;
+    }
+    // An adopted database may be on any timeline.
+    if (best.position.timeline >= epoch) return { ...record, epoch: best.position.timeline + 1 };
+    const leased = record.leased.filter((number) => !candidates.some((candidate) => candidate.number === number));
+    return { ...record, primary: best.number, leased, voters, preferred: undefined };
+  }
+
+  #candidates(numbers: readonly number[]): readonly Candidate[] {
+    return numbers.flatMap((number) => {
+      const position = this.#stateOf(number)?.position;
+      return position === undefined ? [] : [{ number, position }];
+    });
+  }
+
+  /** Creates the secret once all members can use one, and replaces it when a member that knows it has left. */
+  #renewSecret(view: GroupView, record: StoredRecord): PrimaryRecord | null {
+    const { secret, secretHolders = [] } = record;
+    const { members } = view;
+    const isOld = (number: number): boolean => {
+      const { state } = this.#peer(number);
+      return state === undefined || (state !== null && (state.version ?? 1) < FAILOVER_VERSION);
+    };
+    const isDue =
+      secret === undefined ? !members.some(isOld) : secretHolders.some((number) => !members.includes(number));
+    if (isDue) return { ...record, ...this.#newSecret(view) };
+    if (secret === undefined)
+      this.problem ??= 'members do not authenticate each other until all of them are upgraded and running';
+    const hasJoined = secret !== undefined && members.some((number) => !secretHolders.includes(number));
+    return hasJoined ? { ...record, secretHolders: members } : null;
+  }
+
+  #newSecret({ members }: GroupView): Pick<PrimaryRecord, 'secret' | 'secretHolders'> {
+    const digits = Array.from({ length: 64 }, () => this.#parts.random.below(16).toString(16));
+    return { secret: digits.join(''), secretHolders: members };
+  }
+}
+
+/** Returns the candidate with the most WAL; among equals, the preferred one. */
+function bestOf(candidates: readonly Candidate[], preferred?: number): Candidate | null {
+  let best: Candidate | null = null;
+  for (const candidate of candidates) {
+    const isPreferred = candidate.number === preferred && best !== null && !isBehind(candidate.position, best.position);
+    if (best === null || isPreferred || isBehind(best.position, candidate.position)) best = candidate;
+  }
+  return best;
+}

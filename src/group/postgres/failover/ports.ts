@@ -1,0 +1,178 @@
+import type { Done } from '../../../base/outcome.js';
+import type { PrimaryRecord, StoredRecord } from './record.js';
+import type { History, Lsn, Position } from './timeline.js';
+
+/** The state that a member reports to the failover controller and to operators. */
+export interface MemberState {
+  /** The port of its proxy. */
+  readonly port: number;
+  /** The highest epoch that it has seen. */
+  readonly epoch: number;
+  /** `serves`: it is the primary and serves clients. `leads`: it is about to. `follows`: it is a standby that streams. */
+  readonly role: 'serves' | 'leads' | 'follows' | 'prepares';
+  /** The end of its WAL, after it stopped accepting WAL of earlier epochs. Absent: it cannot be elected now. */
+  readonly position?: Position;
+  /** The replication lag of a standby. Absent while it does not stream. */
+  readonly behind?: { readonly bytes: number; readonly ms: number };
+  /** `FAILOVER_VERSION`; absent: 1. */
+  readonly version?: number;
+  /** The end of its WAL before a rewind that has not finished. It counts towards a quorum, but cannot be elected. */
+  readonly formerPosition?: Position;
+  /** True if its data directory holds a database, usable or not. */
+  readonly hasData?: boolean;
+  /** The port of its PostgreSQL for clients; absent: there is none. */
+  readonly directPort?: number;
+  /** True while automatic failover is suspended. */
+  readonly isPaused?: boolean;
+  /** The settings that take effect at the next restart. */
+  readonly pendingRestart?: readonly string[];
+  /** A condition that needs an operator, and what to do about it. */
+  readonly problem?: string;
+  /** At a primary that serves: the members whose majority acknowledges its commits. */
+  readonly voters?: readonly number[];
+}
+
+/** The group, as this member sees it. */
+export interface GroupView {
+  readonly id: string;
+  readonly self: number;
+  readonly isLeader: boolean;
+  /** The voting members that hold data. */
+  readonly voters: readonly number[];
+  /** All members that may run PostgreSQL: the voters and the learners, unless their permissions were revoked. */
+  readonly members: readonly number[];
+  /** True while the member's disk fails, so that it takes no part in the group. */
+  readonly hasFault: boolean;
+}
+
+/** The reply of another member; `refused` if no connection could be opened. */
+export type PeerReply = { readonly state: MemberState | null; readonly hasLeader: boolean } | 'refused' | 'silent';
+
+export interface Group {
+  /** Null while this replica is no member. */
+  view(): GroupView | null;
+  /** The record as this member has applied it, which may be stale; null if there is none. */
+  read(): StoredRecord | null;
+  /** Succeeds once `read` reflects every change that was committed before this call. */
+  confirm(done: Done<void>): void;
+  /** Replaces the record if it is still `before`. After a failure the change may still commit. */
+  write(before: StoredRecord | null, next: PrimaryRecord, done: Done<boolean>): void;
+  ask(member: number, done: (reply: PeerReply) => void): void;
+}
+
+/** Describes a member's data directory. It is durable before anything depends on it. */
+export interface Standing {
+  /** The timeline that the data last came from; 0 while a rewind is overwriting it. */
+  readonly followed: number;
+  /** False from the start of a rewind until the data is consistent again. Meanwhile the member acknowledges no commits. */
+  readonly counts: boolean;
+  /** The member has had the WAL up to here, and never reports less. */
+  readonly floor?: Position | undefined;
+  /** The generation of the record, the id of the group and the number of the member that the data belongs to. */
+  readonly generation?: number | undefined;
+  readonly group?: string | undefined;
+  readonly member?: number | undefined;
+}
+
+/** The primary, as a standby needs it. */
+export interface Upstream {
+  readonly member: number;
+  readonly epoch: number;
+  readonly timeline: number;
+  readonly history: History;
+  readonly port: number;
+  /** Absent: standbys stream through the proxy. */
+  readonly directPort: number | undefined;
+  readonly secret: string | undefined;
+}
+
+/** A fenced standby that has replayed all its WAL. */
+export interface Replayed {
+  /** Null if the server accepts no queries, because its data is not consistent without more WAL. */
+  readonly position: Position | null;
+  readonly system: string | null;
+  /** The newest timeline whose history it has. A promotion takes that for the parent of the new timeline. */
+  readonly target: number;
+}
+
+export interface StandbyStatus {
+  readonly isOpen: boolean;
+  /** Null while it does not stream. */
+  readonly behind: NonNullable<MemberState['behind']> | null;
+  readonly replayed: Lsn;
+}
+
+/** The configuration that the guarantees need from a primary. */
+export interface PrimaryConfig {
+  readonly epoch: number;
+  readonly self: number;
+  readonly voters: readonly number[];
+  readonly secret: string | undefined;
+}
+
+export interface PrimaryStatus {
+  /** True if the running server makes each commit wait for a majority of the configured voters. */
+  readonly isConfigured: boolean;
+  readonly flushed: Lsn;
+  /** By member, the position that each streaming standby has flushed. */
+  readonly standbys: ReadonlyMap<number, Lsn>;
+  /** The next transaction id. */
+  readonly xid: number;
+}
+
+/**
+ * The PostgreSQL of this member. One operation runs at a time; only `fence` and `admit` may be called meanwhile. An
+ * operation fails with ERR_TIMEOUT if the server does not respond.
+ */
+export interface Server {
+  /** Null while no server process runs. */
+  readonly role: 'primary' | 'standby' | null;
+  /** True if the data directory holds a database. */
+  readonly hasData: boolean;
+  /** Null if there is no data, or if Barista did not write it. */
+  readonly standing: Standing | null;
+  /** The content of `postgresql.auto.conf`. */
+  readonly settings: string;
+  /** The TCP port of the server; undefined if it has none. */
+  readonly directPort: number | undefined;
+  save(standing: Standing): void;
+  /** Copies the settings of the primary. */
+  takeSettings(settings: string): void;
+  /** Runs initdb. Any other data is set aside. */
+  create(standing: Standing, done: Done<void>): void;
+  /** Recovers a database that Barista did not create, and prepares it to run as a standby. */
+  adopt(standing: Standing, done: Done<void>): void;
+  /** Copies the primary's database, then replaces the old data atomically. `keepsOld`: the old data is set aside for good. */
+  copy(upstream: Upstream, standing: Standing, keepsOld: boolean, done: Done<void>): void;
+  /** True if a rewind is available, and cheaper than a copy. The server must be running. */
+  isWorthRewinding(done: Done<boolean>): void;
+  /** Overwrites the data in place with the primary's version of every changed block. */
+  rewind(upstream: Upstream, done: Done<void>): void;
+  /** Discards the WAL and the histories of timelines after this one. The server must be stopped. */
+  trim(timeline: number): void;
+  /** Starts a standby, which is fenced. */
+  startStandby(done: Done<void>): void;
+  /** Starts a primary, and waits until it accepts connections. Answers with the system identifier. */
+  startPrimary(config: PrimaryConfig, done: Done<string>): void;
+  /** `fast` sends the remaining WAL to the standbys, within a time limit. */
+  stop(how: 'fast' | 'immediate', done: Done<void>): void;
+  /** Stops streaming, and aborts a copy or a rewind. WAL may still arrive until `replayed` has answered. */
+  fence(): void;
+  /** Answers with null while a fenced standby still has WAL to replay. `isUrgent`: nothing may delay the replay. */
+  replayed(isUrgent: boolean, done: Done<Replayed | null>): void;
+  /** Streams from the primary. `member` is the name under which commits are acknowledged; null: none are. */
+  follow(upstream: Upstream, member: number | null): void;
+  standbyStatus(done: Done<StandbyStatus>): void;
+  /** False if the primary has another database, or no longer has the WAL that follows `replayed`. */
+  canCatchUp(upstream: Upstream, replayed: Lsn, done: Done<boolean>): void;
+  /** Promotes a fenced standby to the timeline `config.epoch`. Answers with the history of that timeline. */
+  promote(config: PrimaryConfig, done: Done<History>): void;
+  /** Applies the configuration, and reports. `flushes`: all WAL that has been written is flushed first. */
+  primaryStatus(config: PrimaryConfig, flushes: boolean, done: Done<PrimaryStatus>): void;
+  /** Uses up the transaction ids that an earlier primary may have assigned: those near its own and near `xid`. */
+  skipXids(xid: number, done: Done<void>): void;
+  /** Writes dirty buffers for a few seconds, so that a shutdown is quick. */
+  checkpoint(done: Done<void>): void;
+  /** Opens or closes the direct port for clients. Closing it ends their sessions. */
+  admit(isAdmitted: boolean): void;
+}

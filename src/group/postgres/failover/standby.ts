@@ -1,0 +1,233 @@
+import type { Log } from '../../../base/log.js';
+import type { Clock } from '../../../base/time.js';
+import type { GroupView, MemberState, Replayed, Server, StandbyStatus, Standing, Upstream } from './ports.js';
+import { FOREIGN, type PrimaryRecord, timelineOf } from './record.js';
+import { call, type Task } from './task.js';
+import { isAscending, isBehind, isPrefixOf, type Position } from './timeline.js';
+
+/** The milliseconds between two measurements of the lag. */
+const MEASURE_MS = 1_000;
+/** After this many milliseconds without streaming, a standby asks whether it can still catch up. */
+const STALLED_MS = 2_000;
+/** The pause before a server that keeps exiting is started again. It doubles up to the maximum. */
+const RESTART_MS = 50;
+const RESTART_MS_MAX = 5_000;
+
+export interface StandbyParts {
+  readonly server: Server;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** Runs the server as a standby: reports its position in an election, and follows, rewinds or copies afterwards. */
+export class Standby {
+  /** The position to report in the current epoch; null while it is unknown. */
+  position: Position | null = null;
+  behind: NonNullable<MemberState['behind']> | null = null;
+  /** True if the data needs a rebuild that a pause holds up. */
+  isRebuildDue = false;
+  readonly #parts: StandbyParts;
+  /** The primary that the server streams from; null while it is fenced. */
+  #upstream: Upstream | null = null;
+  /** Counts the fences. A result from before the last one is void. */
+  #fences = 0;
+  #starts = 0;
+  #hasStreamed = false;
+  #startedAt = Number.NEGATIVE_INFINITY;
+  #measuredAt = 0;
+  #progress = { lsn: 0, at: 0 };
+
+  constructor(parts: StandbyParts) {
+    this.#parts = parts;
+  }
+
+  /** True if the server streams and its data is consistent. */
+  get isStreaming(): boolean {
+    const { server } = this.#parts;
+    return (
+      server.role === 'standby' && this.#upstream !== null && this.behind !== null && server.standing?.counts === true
+    );
+  }
+
+  /** True if the running server has streamed at some time, so that its data is a state of the group's database. */
+  get hasStreamed(): boolean {
+    this.#hasStreamed ||= this.isStreaming;
+    return this.#hasStreamed && this.#parts.server.role === 'standby';
+  }
+
+  /** True after the server has exited several times without getting to work. */
+  get isFailing(): boolean {
+    return this.#starts > 2;
+  }
+
+  /** Stops accepting WAL. It is called before the member reports anything in a new epoch. */
+  fence(): void {
+    this.#fences += 1;
+    this.#upstream = null;
+    this.position = null;
+    this.behind = null;
+    this.#parts.server.fence();
+  }
+
+  /** Returns the standing if the data belongs to the group's database; null if it must be replaced. */
+  standingIn(record: PrimaryRecord | null, { id, self }: GroupView): Standing | null {
+    const { standing } = this.#parts.server;
+    if (standing === null || record === null) return standing;
+    // A member that rejoins after a rescue may have timelines whose numbers the rescued group has used again.
+    const isFromOtherGroup = (standing.group ?? id) !== id && (standing.member ?? self) !== self;
+    return standing.generation === record.generation && !isFromOtherGroup ? standing : null;
+  }
+
+  /** Takes one step towards following the primary of the record, or towards a position if there is no primary. */
+  *step(record: PrimaryRecord, view: GroupView): Task<void> {
+    const { server } = this.#parts;
+    const upstream = upstreamOf(record);
+    const standing = this.standingIn(record, view);
+    this.isRebuildDue = false;
+    if (standing === null || standing.followed === 0) return yield* this.#rebuild(record, view, false);
+    if (upstream !== null && record.settings !== undefined) server.takeSettings(record.settings);
+    if (upstream !== null && this.#upstream !== null && server.role === 'standby')
+      return yield* this.#monitor(record, view, upstream);
+    // Data that has been on the primary's timeline is a prefix of it.
+    if (
+      upstream !== null &&
+      standing.floor?.timeline === upstream.timeline &&
+      standing.group === view.id &&
+      server.role === 'standby'
+    ) {
+      return this.#follow(upstream, standing, view);
+    }
+    const replayed = yield* this.locate(record, view);
+    if (replayed === null || upstream === null) return;
+    const { position } = replayed;
+    const isRewound = !standing.counts && standing.followed === upstream.timeline;
+    if (position === null ? !isRewound : !isPrefixOf(position, upstream.timeline, upstream.history)) {
+      return yield* this.#rebuild(record, view, this.position !== null);
+    }
+    const next = {
+      ...(server.standing as Standing),
+      floor: this.position ?? standing.floor,
+      group: view.id,
+      member: view.self,
+    };
+    server.save(next);
+    this.#follow(upstream, next, view);
+  }
+
+  /** Takes one step towards a fenced standby that has replayed all its WAL. Returns null until then, and sets `position`. */
+  *locate(record: PrimaryRecord | null, view: GroupView): Task<Replayed | null> {
+    const { server } = this.#parts;
+    const standing = this.standingIn(record, view);
+    if (standing === null || standing.followed === 0) return null;
+    if (server.role !== 'standby') {
+      yield* this.#start();
+      return null;
+    }
+    if (this.#upstream !== null) this.fence();
+    const fences = this.#fences;
+    const replayed = yield* call<Replayed | null>((done) => server.replayed(record !== null, done));
+    if (replayed === null || fences !== this.#fences) return null;
+    const { position, system, target } = replayed;
+    const { floor, counts } = standing;
+    if (system !== null && system !== (record?.system ?? system)) {
+      server.save({ ...standing, generation: FOREIGN });
+      return null;
+    }
+    // The start of a newer timeline may hide WAL of the one that the data is on, and must not become a parent.
+    const timeline = Math.max(position?.timeline ?? 0, floor?.timeline ?? 0);
+    if (counts && timeline > 0 && target > timeline) {
+      yield* call<void>((done) => server.stop('immediate', done));
+      server.trim(timeline);
+      return null;
+    }
+    this.#starts = 0;
+    if (position === null || (floor !== undefined && isBehind(position, floor))) return replayed;
+    if (!counts) server.save({ ...standing, counts: true, floor: position });
+    this.position = position;
+    return replayed;
+  }
+
+  *#start(): Task<void> {
+    const { server, clock } = this.#parts;
+    if (server.role === 'primary') yield* call<void>((done) => server.stop('immediate', done));
+    const pauseMs = this.#starts === 0 ? 0 : Math.min(RESTART_MS * 2 ** this.#starts, RESTART_MS_MAX);
+    if (clock.now() < this.#startedAt + pauseMs) return;
+    this.#starts += 1;
+    this.#hasStreamed = false;
+    this.#startedAt = clock.now();
+    this.fence();
+    yield* call<void>((done) => server.startStandby(done));
+  }
+
+  #follow(upstream: Upstream, { counts }: Standing, { self }: GroupView): void {
+    if (this.#upstream === null) this.#progress = { lsn: 0, at: this.#parts.clock.now() };
+    this.#upstream = upstream;
+    this.#parts.server.follow(upstream, counts ? self : null);
+  }
+
+  *#monitor(record: PrimaryRecord, view: GroupView, upstream: Upstream): Task<void> {
+    const { server, clock } = this.#parts;
+    const standing = server.standing as Standing;
+    // The address or the secret of the primary may have changed.
+    this.#follow(upstream, standing, view);
+    if (this.behind !== null && clock.now() < this.#measuredAt + MEASURE_MS) return;
+    this.#measuredAt = clock.now();
+    const fences = this.#fences;
+    const { isOpen, behind, replayed } = yield* call<StandbyStatus>((done) => server.standbyStatus(done));
+    if (fences !== this.#fences) return;
+    this.behind = behind;
+    if (behind !== null || replayed !== this.#progress.lsn) this.#progress = { lsn: replayed, at: clock.now() };
+    if (behind !== null) this.#starts = 0;
+    const [, fork = 0] = upstream.history.at(-1) ?? [];
+    if (isOpen && replayed > fork && (!standing.counts || standing.floor?.timeline !== upstream.timeline)) {
+      const { timeline } = upstream;
+      server.save({ ...standing, counts: true, followed: timeline, floor: { timeline, lsn: 0 } });
+    }
+    if (!isOpen || clock.now() < this.#progress.at + STALLED_MS) return;
+    this.#progress = { lsn: replayed, at: clock.now() };
+    const canCatchUp = yield* call<boolean>((done) => server.canCatchUp(upstream, replayed, done));
+    if (!canCatchUp && fences === this.#fences) yield* this.#rebuild(record, view, false);
+  }
+
+  /** Replaces the data by the primary's. `hasDiverged`: it is the group's database, and may be rewound. */
+  *#rebuild(record: PrimaryRecord, view: GroupView, hasDiverged: boolean): Task<void> {
+    const { server, log } = this.#parts;
+    const upstream = upstreamOf(record);
+    const standing = this.standingIn(record, view);
+    this.isRebuildDue = record.isPaused === true && server.hasData;
+    if (standing === null && server.role !== null) yield* call<void>((done) => server.stop('immediate', done));
+    if (upstream === null || this.isRebuildDue) return;
+    const { position } = this;
+    const fences = this.#fences;
+    // After a rescue, this member may have commits that the new primary lacks.
+    const isOwn = standing !== null && (standing.group ?? view.id) === view.id;
+    // A rewind destroys this copy of the commits, so a majority must have them without this member.
+    const mayRewind = hasDiverged && isOwn && record.established === record.epoch;
+    const rewinds = mayRewind && (yield* call<boolean>((done) => server.isWorthRewinding(done)));
+    if (server.role !== null) yield* call<void>((done) => server.stop(rewinds ? 'fast' : 'immediate', done));
+    if (fences !== this.#fences) return;
+    this.fence();
+    const { timeline } = upstream;
+    const owner = { generation: record.generation, group: view.id, member: view.self };
+    if (rewinds && position !== null) {
+      log.info({}, 'this member has WAL that the new primary does not have: rewinding');
+      server.save({ ...owner, followed: 0, counts: false, floor: position });
+      yield* call<void>((done) => server.rewind(upstream, done));
+      server.save({ ...owner, followed: timeline, counts: false, floor: position });
+    } else {
+      const copied = { ...owner, followed: timeline, counts: true, floor: { timeline, lsn: 0 } };
+      yield* call<void>((done) => server.copy(upstream, copied, !isOwn, done));
+      log.info({}, 'this member has copied the database');
+    }
+    this.#starts = 0;
+  }
+}
+
+/** Null unless the record has a primary that accepts standbys. */
+function upstreamOf(record: PrimaryRecord): Upstream | null {
+  const { primary: member, isReady, epoch, history, port, secret } = record;
+  const timeline = timelineOf(record);
+  if (member === null || !isReady || !isAscending(history, timeline)) return null;
+  const directPort = record.directEpoch === epoch && secret !== undefined ? record.directPort : undefined;
+  return { member, epoch, timeline, history, port, directPort, secret };
+}

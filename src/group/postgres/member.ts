@@ -1,0 +1,166 @@
+import { randomInt } from 'node:crypto';
+import type { Log } from '../../base/log.js';
+import { promised } from '../../base/outcome.js';
+import type { SecureDialer } from '../../net/secure-dialer.js';
+import { Agent, TICK_MS } from './failover/agent.js';
+import type { MemberState, Upstream } from './failover/ports.js';
+import type { GateState } from './failover/term.js';
+import type { Peers } from './member-connections.js';
+import type { MemberGroup } from './member-group.js';
+import type { DirectOptions } from './proxy/direct-port.js';
+import type { Inside } from './proxy/door.js';
+import type { Primary } from './proxy/way-to-primary.js';
+import { LocalServer } from './server/local-server.js';
+import type { Workspace } from './server/workspace.js';
+
+/** The milliseconds between two polls while responses are held. */
+const HELD_POLL_MS = 2;
+
+export interface MemberParts {
+  readonly group: MemberGroup;
+  readonly workspace: Workspace;
+  readonly direct: DirectOptions;
+  readonly secure: SecureDialer | undefined;
+  readonly log: Log;
+  /** Ends all sessions with the primary. */
+  readonly endSessions: () => void;
+}
+
+/** Runs the failover state machine of this replica on real time, and shows its state to the proxy. */
+export class PostgresMember implements Inside {
+  readonly server: LocalServer;
+  readonly #parts: MemberParts;
+  #agent: Agent | null = null;
+  #timer: NodeJS.Timeout | undefined;
+  #tickedAt = 0;
+  #heldUntil = 0;
+
+  constructor(parts: MemberParts) {
+    this.#parts = parts;
+    const locate = (upstream: Upstream): Primary | null => this.#primaryAt(upstream.member, upstream);
+    this.server = new LocalServer({ ...parts, locate, onUnreplicatedCommit: () => this.hold() });
+  }
+
+  /** Starts the state machine. `port` is that of the proxy. */
+  start(port: number): void {
+    const { group, log, endSessions, direct } = this.#parts;
+    const clock = { now: () => performance.now() };
+    const random = { below: (limit: number) => randomInt(limit) };
+    this.#agent = new Agent({
+      group,
+      server: this.server,
+      clock,
+      random,
+      log,
+      port,
+      hasDirectClients: direct.port !== null,
+      endSessions,
+    });
+    this.#run();
+  }
+
+  /** Null until `start`. */
+  get agent(): Agent | null {
+    return this.#agent;
+  }
+
+  /** Stops PostgreSQL. The proxy must admit the standbys of a primary until this resolves. */
+  async stop(): Promise<void> {
+    const agent = this.#agent;
+    if (agent !== null) await promised<void>((done) => agent.stop(done)).catch(() => undefined);
+    clearTimeout(this.#timer);
+    this.server.close();
+  }
+
+  /** Holds the responses of the primary until a majority stores all WAL that has been written by now. */
+  hold(): void {
+    if (this.#agent === null) return;
+    this.#agent.hold();
+    const now = performance.now();
+    const wasSlow = now >= this.#heldUntil;
+    this.#heldUntil = now + TICK_MS;
+    if (wasSlow) this.#schedule(0);
+  }
+
+  #run(): void {
+    const now = performance.now();
+    if (now >= this.#tickedAt + TICK_MS - 1) {
+      this.#tickedAt = now;
+      this.#agent?.tick();
+    } else this.#agent?.poll();
+    this.#schedule(now < this.#heldUntil && this.gate === 'held' ? HELD_POLL_MS : this.#tickedAt + TICK_MS - now);
+  }
+
+  #schedule(ms: number): void {
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => this.#run(), ms).unref();
+  }
+
+  state(): MemberState | null {
+    const state = this.#agent?.state();
+    if (state === undefined) return null;
+    const { problem, pendingRestart, directPort } = this.server;
+    return {
+      ...state,
+      ...(problem === null ? {} : { problem }),
+      ...(pendingRestart.length === 0 ? {} : { pendingRestart }),
+      ...(this.#parts.direct.port === null || directPort === undefined ? {} : { directPort }),
+    };
+  }
+
+  get isMember(): boolean {
+    return (this.#parts.group.status?.number ?? null) !== null;
+  }
+
+  get hasDiskFault(): boolean {
+    return this.#agent?.view?.hasFault === true;
+  }
+
+  get socket(): string {
+    return this.server.socket;
+  }
+
+  get epoch(): number {
+    return this.#agent?.epoch ?? 0;
+  }
+
+  get gate(): GateState {
+    return this.#agent?.gate ?? 'lost';
+  }
+
+  get isPrimary(): boolean {
+    return this.#agent?.isPrimary === true;
+  }
+
+  get isReadable(): boolean {
+    return this.gate === 'open' || this.#agent?.isStreaming === true;
+  }
+
+  get primary(): Primary | null {
+    const { record = null, view } = this.#agent ?? {};
+    return record?.isReady !== true || record.primary === view?.self ? null : this.#primaryAt(record.primary, record);
+  }
+
+  get secret(): string | undefined {
+    return this.#agent?.record?.secret;
+  }
+
+  readonly peers: Peers = {
+    isMember: (number) => this.#agent?.view?.members.includes(number) === true,
+    ping: (number, done) => this.#parts.group.ask(number, (reply) => done(typeof reply !== 'string')),
+  };
+
+  numberOf(replica: string): number | undefined {
+    return this.#parts.group.status?.members.find((member) => member.replica === replica)?.number;
+  }
+
+  #primaryAt(
+    number: number | null,
+    { epoch, port }: { readonly epoch: number; readonly port: number },
+  ): Primary | null {
+    const member = this.#parts.group.member(number);
+    const from = this.#agent?.view?.self;
+    if (member === undefined || from === undefined) return null;
+    return { epoch, replica: member.replica, address: { host: member.address.host, port }, from, secret: this.secret };
+  }
+}

@@ -1,0 +1,93 @@
+import type { Address } from '../../base/address.js';
+import { toBaristaError } from '../../base/errors.js';
+import type { Log } from '../../base/log.js';
+import { assert, type Done, fail, succeed } from '../../base/outcome.js';
+import type { PostgresBackupSource } from '../host/backup-source.js';
+import type { PostgresCommand } from '../host/postgres-command.js';
+import { PostgresBackups } from './backups.js';
+import type { MemberState } from './failover/ports.js';
+import { PostgresMember } from './member.js';
+import { MemberGroup, type MemberGroupParts } from './member-group.js';
+import { Door, type DoorSecurity } from './proxy/door.js';
+import { PostgresControl } from './server/control.js';
+import { type CertificatePaths, HostCertificate } from './server/host-certificate.js';
+import { findInstallation } from './server/installation.js';
+import { Workspace } from './server/workspace.js';
+
+export interface PostgresOptions {
+  /** The address of the proxy; port 0: the system picks one. */
+  readonly listen: Address;
+  /** The port on which PostgreSQL itself serves clients; 0: the system picks one. Null: there is none. */
+  readonly directPort: number | null;
+  /** The certificate with host names that clients are shown; absent: that of the replica, if it has one. */
+  readonly tls?: CertificatePaths | undefined;
+  /** The folder of PostgreSQL's programs; null: they are looked for. */
+  readonly programs: string | null;
+  /** The data directory of the replica; null: the database ends with the replica. */
+  readonly dataDir: string | null;
+}
+
+interface PostgresParts extends DoorSecurity, MemberGroupParts {
+  readonly log: Log;
+}
+
+/** The PostgreSQL beside a member of a group. */
+export interface RunningPostgres {
+  /** The address of the proxy. */
+  readonly address: Address;
+  readonly backups: PostgresBackupSource;
+  state(): MemberState | null;
+  /** Executes a command of `barista postgres`. */
+  control(command: PostgresCommand, done: Done<void>): void;
+  /** Has the direct port present the current files of the host certificate. The proxy checks them at each connection. */
+  reloadCertificate(): void;
+  close(): Promise<void>;
+}
+
+/** Runs a PostgreSQL beside a member, and a proxy that connects clients to the primary. */
+export async function startPostgres(
+  { listen, directPort, tls, programs, dataDir }: PostgresOptions,
+  parts: PostgresParts,
+): Promise<RunningPostgres> {
+  const { secure, access, log } = parts;
+  const certificate = tls === undefined ? undefined : new HostCertificate(tls, log);
+  const workspace = new Workspace(await findInstallation(programs), dataDir, log);
+  const group = new MemberGroup(parts);
+  const direct = { host: listen.host, port: directPort, isSecure: secure !== undefined, certificate };
+  const member: PostgresMember = new PostgresMember({
+    group,
+    workspace,
+    direct,
+    secure,
+    log,
+    endSessions: () => door.endSessions(),
+  });
+  const door: Door = new Door(member, { secure, access, certificate }, log);
+  const backups = new PostgresBackups({ member, group, secure, version: workspace.installation.version });
+  const close = async (): Promise<void> => {
+    backups.close();
+    await member.stop();
+    door.close();
+    group.close();
+    workspace.close();
+  };
+  try {
+    await member.server.open();
+    const address = await door.listen(listen);
+    member.start(address.port);
+    assert(member.agent !== null, 'a started member has an agent');
+    const commands = new PostgresControl(group, member.agent, log);
+    const control: RunningPostgres['control'] = (command, done) =>
+      void commands.execute(command).then(
+        () => done(succeed(undefined)),
+        (thrown: unknown) => done(fail(toBaristaError(thrown, 'ERR_STORAGE'))),
+      );
+    const reloadCertificate = (): void => {
+      if (certificate !== undefined) member.server.reloadCertificate();
+    };
+    return { address, backups, state: () => member.state(), control, reloadCertificate, close };
+  } catch (thrown) {
+    await close();
+    throw thrown;
+  }
+}

@@ -1,0 +1,323 @@
+import { createServer, type Server, type Socket } from 'node:net';
+import { setTimeout as pause } from 'node:timers/promises';
+import type { Address } from '../../../base/address.js';
+import { messageOf } from '../../../base/errors.js';
+import { givenNameOf, type ReplicaId } from '../../../base/ids.js';
+import type { Log } from '../../../base/log.js';
+import type { Principal } from '../../../base/principal.js';
+import { DESCRIPTORS, NO_DESCRIPTORS } from '../../../net/descriptors.js';
+import type { SecureDialer } from '../../../net/secure-dialer.js';
+import { listenAt } from '../../../rpc/server.js';
+import type { GateState } from '../failover/term.js';
+import { MemberConnections, type Peers } from '../member-connections.js';
+import { OWN_ROLE } from '../server/control-connection.js';
+import type { HostCertificate } from '../server/host-certificate.js';
+import { type Access, Entrance, MISSING_CERTIFICATE, refuse } from './entrance.js';
+import { type Opening, readBytes, readOpening } from './first-message.js';
+import { Gate } from './gate.js';
+import { answerMember, authenticateMember } from './member-handshake.js';
+import { type First, type MemberRequest, writeError, writeStartup } from './messages.js';
+import { ASYNCHRONOUS_COMMIT, Session } from './session.js';
+import { join, KEEPALIVE_MS, type Primary, reach, reachSocket } from './way-to-primary.js';
+
+/** How long a client waits for a primary. Most changes of it take a second or two. */
+const WAIT_MS_MAX = 15_000;
+const TRY_AGAIN_MS = 30;
+/** The milliseconds between two checks of the permissions behind open connections, and of the members. */
+const CHECK_MS = 500;
+/** The beginning of PostgreSQL's answer to a client that needs no password. */
+const AUTHENTICATED = Buffer.from('R\0\0\0\x08\0\0\0\0', 'latin1');
+/** The most connections of clients and members at a time. PostgreSQL has a limit of its own, max_connections. */
+const CONNECTIONS_MAX = 5_000;
+
+/** An option of a connection for Barista, as in `options=-cbarista.read=here`. */
+const OPTION = /(?:^|\s)-(?:c\s*|-)barista\.(\S*)/;
+
+/** The PostgreSQL of this member, as its door sees it. */
+export interface Inside {
+  /** True once the replica is a member of its group. */
+  readonly isMember: boolean;
+  /** True while the member takes no part in its group, since its disk fails. */
+  readonly hasDiskFault: boolean;
+  readonly socket: string;
+  readonly epoch: number;
+  /** Whether the primary is here, and may answer clients. */
+  readonly gate: GateState;
+  /** True if the primary is here, and takes standbys. */
+  readonly isPrimary: boolean;
+  /** True if the member may be read as it is. */
+  readonly isReadable: boolean;
+  /** The primary at another member. */
+  readonly primary: Primary | null;
+  /** The secret of the members; undefined while the group has none. */
+  readonly secret: string | undefined;
+  readonly peers: Peers;
+  /** Returns the number of the member that this replica is; undefined if it is none. */
+  numberOf(replica: string): number | undefined;
+  /** Closes the gate until a majority stores all WAL that has been written by now. */
+  hold(): void;
+}
+
+/** How connections are secured; absent: they are not. */
+export interface DoorSecurity {
+  readonly secure?: SecureDialer | undefined;
+  readonly access?: Access | undefined;
+  readonly certificate?: HostCertificate | undefined;
+}
+
+/** A connection with PostgreSQL, and the gate that holds its responses if it is the primary at this member. */
+interface Reached {
+  readonly socket: Socket;
+  readonly gate?: Gate;
+}
+
+/**
+ * The port that speaks PostgreSQL's protocol. It brings each client to the primary, wherever that is, and takes what other
+ * members bring.
+ */
+export class Door {
+  readonly #inside: Inside;
+  readonly #secure: SecureDialer | undefined;
+  /** Null if the server has no certificates. */
+  readonly #entrance: Entrance | null;
+  readonly #log: Log;
+  readonly #server: Server;
+  readonly #sockets = new Set<Socket>();
+  /** The connections of clients to the primary, at this member or another. */
+  readonly #sessions = new Set<Socket>();
+  readonly #gate: Gate;
+  readonly #members: MemberConnections;
+  /** The connections that rest on a certificate, each with a function that tells whether it is still permitted. */
+  readonly #permitted = new Map<Socket, () => boolean>();
+  readonly #timer: NodeJS.Timeout;
+
+  constructor(inside: Inside, { secure, access, certificate }: DoorSecurity, log: Log) {
+    this.#inside = inside;
+    this.#secure = secure;
+    this.#entrance = access === undefined && certificate === undefined ? null : new Entrance(access, certificate, log);
+    this.#log = log;
+    this.#gate = new Gate(
+      () => inside.gate,
+      () => inside.hold(),
+    );
+    this.#members = new MemberConnections(inside.peers);
+    this.#timer = setInterval(() => this.#check(), CHECK_MS).unref();
+    this.#server = createServer({ noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEPALIVE_MS }, (socket) =>
+      this.#accept(socket),
+    );
+  }
+
+  async listen(at: Address): Promise<Address> {
+    const address = await listenAt(this.#server, at);
+    this.#server.on('error', (error) => this.#log.warn({}, `a client was not accepted: ${error.message}`));
+    return address;
+  }
+
+  /** Ends the sessions with the primary. One at another member may never end by itself, as when its machine hangs. */
+  endSessions(): void {
+    for (const socket of this.#sessions) socket.destroy();
+    this.#sessions.clear();
+  }
+
+  close(): void {
+    clearInterval(this.#timer);
+    this.#server.close();
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
+  #check(): void {
+    for (const [socket, isPermitted] of this.#permitted) if (!isPermitted()) socket.destroy();
+    this.#members.check();
+  }
+
+  #accept(socket: Socket): void {
+    const isFull = this.#sockets.size >= CONNECTIONS_MAX;
+    // A session takes a second descriptor, for its connection to the primary.
+    if (isFull || !DESCRIPTORS.grant('session', 2)) {
+      const refusal = writeError('53300', isFull ? `there are ${CONNECTIONS_MAX} connections already` : NO_DESCRIPTORS);
+      socket.on('error', () => undefined).end(refusal, () => socket.destroy());
+      return;
+    }
+    this.#sockets.add(socket);
+    socket.on('error', () => undefined).on('close', () => this.#sockets.delete(socket));
+    this.#serve(socket).catch((thrown) => {
+      this.#log.debug?.({ peer: socket.remoteAddress ?? null }, `a client was refused: ${messageOf(thrown)}`);
+      if (!socket.destroyed) socket.end(writeError('08P01', messageOf(thrown)));
+    });
+  }
+
+  async #serve(raw: Socket): Promise<void> {
+    const entrance = this.#entrance;
+    let socket = raw;
+    /** The other side, once a secure connection has told who it is. */
+    let principal: Principal | null = null;
+    for (;;) {
+      const opening = await readOpening(socket);
+      if (opening === null) return void socket.destroy();
+      const { first } = opening;
+      if (first.kind === 'encryption' || first.kind === 'handshake') {
+        const isWanted = entrance !== null && principal === null && (first.kind === 'handshake' || first.isTls);
+        if (first.kind === 'encryption') socket.write(isWanted ? 'S' : 'N');
+        else if (!isWanted) throw new Error('this server speaks no TLS');
+        if (!isWanted) continue;
+        const secure = await entrance.secure(socket, first.kind === 'encryption' || first.isClient);
+        if (secure === null) return;
+        ({ socket, principal } = secure);
+        socket.on('error', () => undefined);
+        continue;
+      }
+      // Clients ask for this in plain text, also if their session is secure. The request holds a secret.
+      if (first.kind === 'cancel') return this.#cancel(socket, opening.bytes);
+      if (first.kind === 'member') return this.#serveMember(socket, first.request, principal);
+      const role = first.parameters.get('user') ?? '';
+      const refusal = role === OWN_ROLE ? OWN_ROLE_REFUSAL : (entrance?.refusalOf(principal, role) ?? null);
+      if (refusal !== null) return void socket.end(writeError('28000', refusal.message, refusal.advice));
+      if (entrance?.hasCertificates === true) {
+        this.#permitted.set(socket, () => entrance.refusalOf(principal, role) === null);
+        socket.on('close', () => this.#permitted.delete(socket));
+      }
+      return this.#serveClient(socket, first, opening, entrance?.needsPassword(principal) === true);
+    }
+  }
+
+  async #serveClient(
+    socket: Socket,
+    { version, parameters }: Extract<First, { kind: 'startup' }>,
+    { bytes }: Opening,
+    needsPassword: boolean,
+  ): Promise<void> {
+    const options = parameters.get('options') ?? '';
+    const option = OPTION.exec(options)?.[1];
+    const isHere = option === 'read=here';
+    if (option !== undefined && !isHere) {
+      const text = `connections have no option barista.${option}`;
+      return void socket.end(writeError('22023', text, 'Write barista.read=here to read at this member.'));
+    }
+    // The primary would take changes, and the next one at this member would not.
+    const readOnly = new Map(parameters).set('options', `${options} -c default_transaction_read_only=on`);
+    const startup = isHere ? writeStartup(version, readOnly) : bytes;
+    const until = performance.now() + WAIT_MS_MAX;
+    while (!socket.destroyed) {
+      const there = isHere ? await this.#reachHere() : await this.#reachPrimary();
+      if (there !== null) {
+        there.socket.write(startup);
+        // PostgreSQL speaks first. If it is lost before, the client can still go to the next primary.
+        const first = await readBytes(there.socket, AUTHENTICATED.length, WAIT_MS_MAX);
+        if (first !== null && !(needsPassword && first.equals(AUTHENTICATED))) {
+          there.socket.unshift(first);
+          new Session(socket, there.socket, {
+            gate: there.gate,
+            isReadOnly: isHere,
+            isAsynchronous: isAsynchronous(bytes),
+          });
+          return;
+        }
+        there.socket.destroy();
+        if (first !== null) {
+          const hint = `${MISSING_CERTIFICATE.advice} Or have pg_hba.conf ask for a password.`;
+          return void socket.end(writeError('28000', MISSING_CERTIFICATE.message, hint));
+        }
+      }
+      if (performance.now() > until || this.#inside.hasDiskFault) {
+        return void socket.end(this.#noPrimary(isHere));
+      }
+      await pause(TRY_AGAIN_MS);
+    }
+  }
+
+  /** Tells a client that has waited in vain what to do. */
+  #noPrimary(isHere: boolean): Buffer {
+    if (!this.#inside.isMember) {
+      const hint = 'Found the group first, or have the replica join it: see `barista group status`.';
+      return writeError('57P03', 'this replica is no member of a group yet', hint);
+    }
+    if (this.#inside.hasDiskFault) {
+      const hint = 'Connect to another member: `barista group status` names them.';
+      return writeError('57P03', 'this member takes no part in its group, since its disk fails', hint);
+    }
+    const text = isHere ? 'this member does not follow the primary yet' : 'no member leads PostgreSQL';
+    return writeError('57P03', text, 'A majority of the members must run: see `barista group status`.');
+  }
+
+  async #reachHere(): Promise<Reached | null> {
+    if (this.#inside.isPrimary) return this.#reachPrimary();
+    const socket = this.#inside.isReadable ? await reachSocket(this.#inside.socket) : null;
+    return socket && { socket };
+  }
+
+  async #reachPrimary(): Promise<Reached | null> {
+    const { gate, primary } = this.#inside;
+    if (gate === 'open') {
+      const socket = await this.#openSession();
+      return socket && { socket, gate: this.#gate };
+    }
+    // Another member holds back itself what must not be known yet.
+    const socket = primary === null ? null : await reach(primary, 'session', this.#secure);
+    if (socket === null || primary?.epoch !== this.#inside.epoch) {
+      socket?.destroy();
+      return null;
+    }
+    return { socket: this.#registered(socket) };
+  }
+
+  /** Connects to the primary at this member, for as long as it leads. */
+  async #openSession(): Promise<Socket | null> {
+    const there = this.#inside.gate === 'open' ? await reachSocket(this.#inside.socket) : null;
+    // The member may have lost the lead meanwhile.
+    if (there === null || this.#inside.gate !== 'open') {
+      there?.destroy();
+      return null;
+    }
+    return this.#registered(there);
+  }
+
+  #registered(session: Socket): Socket {
+    this.#sessions.add(session);
+    return session.on('close', () => this.#sessions.delete(session));
+  }
+
+  async #serveMember(socket: Socket, request: MemberRequest, principal: Principal | null): Promise<void> {
+    const inside = this.#inside;
+    const hasCertificates = this.#entrance?.hasCertificates === true;
+    const certified =
+      principal?.kind === 'replica' ? inside.numberOf(givenNameOf(principal.id as ReplicaId)) : undefined;
+    const member = hasCertificates ? certified : request.member;
+    const isCurrent = (): boolean => request.epoch === inside.epoch && inside.isPrimary;
+    const isKnown =
+      member === undefined ? !hasCertificates && inside.secret === undefined : inside.peers.isMember(member);
+    const isAccepted =
+      isKnown && isCurrent() && (await authenticateMember(socket, request, inside.secret)) && isCurrent();
+    const wal = isAccepted && request.wants === 'wal' ? await reachSocket(inside.socket) : null;
+    answerMember(socket, isAccepted && (wal !== null || request.wants === 'session'));
+    if (!socket.writable) return void wal?.destroy();
+    if (member !== undefined) this.#members.add(member, socket);
+    return wal === null ? this.#serveRelayed(socket) : join(socket, wal);
+  }
+
+  /** Serves a client that another member has admitted. That member tries again if the connection ends without an answer. */
+  async #serveRelayed(socket: Socket): Promise<void> {
+    const opening = await readOpening(socket);
+    if (opening?.first.kind === 'cancel') return this.#cancel(socket, opening.bytes);
+    const isClient = opening?.first.kind === 'startup' && opening.first.parameters.get('user') !== OWN_ROLE;
+    const there = isClient ? await this.#openSession() : null;
+    if (opening === null || there === null) return void socket.destroy();
+    there.write(opening.bytes);
+    new Session(socket, there, { gate: this.#gate, isRelayed: true, isAsynchronous: isAsynchronous(opening.bytes) });
+  }
+
+  /** Brings a cancel request to where its session may be, also while responses are held. PostgreSQL ignores those of others. */
+  async #cancel(socket: Socket, bytes: Buffer): Promise<void> {
+    const { primary, socket: own } = this.#inside;
+    const places = await Promise.all([reachSocket(own), primary && reach(primary, 'session', this.#secure)]);
+    // A client continues once the connection has ended, and expects the request to have arrived by then.
+    await Promise.all(places.map((place) => place && readBytes(place.on('error', () => undefined).end(bytes), 1)));
+    for (const place of places) place?.destroy();
+    socket.end();
+  }
+}
+
+const OWN_ROLE_REFUSAL = refuse(`role "${OWN_ROLE}" is for Barista itself`, 'Connect as user=postgres.');
+
+function isAsynchronous(startup: Buffer): boolean {
+  return ASYNCHRONOUS_COMMIT.test(startup.toString('latin1').replaceAll('\0', '='));
+}

@@ -1,0 +1,156 @@
+import {
+  existsSync,
+  lchownSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+} from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Log } from '../../../base/log.js';
+import { syncDirectory } from '../../../disk/node/directory.js';
+import { replaceFile } from '../../../disk/node/replace-file.js';
+import type { Standing } from '../failover/ports.js';
+import type { Workspace } from './workspace.js';
+
+/** The folder beside `data` in which its replacement is built. */
+export const STAGED = 'data-new';
+/** The same inside a tablespace, or inside a `pg_wal` that is on another disk. */
+export const STAGED_INSIDE = 'barista-new';
+
+/** A folder outside the data directory, and the symbolic link in the data directory that points to it. */
+export interface External {
+  readonly link: string;
+  readonly folder: string;
+}
+
+/** A replacement that is complete and durable. Once this is on the disk, the swap is finished even after a crash. */
+interface Swap {
+  readonly standing: Standing;
+  readonly externals: readonly External[];
+  /** The suffix of the names under which the old data is set aside. */
+  readonly suffix: string;
+  readonly keepsOld: boolean;
+  readonly isOldAside: boolean;
+}
+
+/** The data directory of a member's PostgreSQL, and its standing. Data is never deleted before its replacement is in place. */
+export class DataDirectory {
+  readonly #workspace: Workspace;
+  readonly #log: Log;
+  readonly #standingFile: string;
+  readonly #swapFile: string;
+  #standing: Standing | null = null;
+
+  constructor(workspace: Workspace, log: Log) {
+    this.#workspace = workspace;
+    this.#log = log;
+    this.#standingFile = join(workspace.folder, 'standing.json');
+    this.#swapFile = join(workspace.folder, 'swap.json');
+  }
+
+  /** Reads the standing, and finishes a swap that was interrupted. */
+  async open(): Promise<void> {
+    await this.#finishSwap();
+    if (!this.hasData) rmSync(this.#standingFile, { force: true });
+    this.#standing = readJson<Standing>(this.#standingFile);
+  }
+
+  /** A base backup writes the control file last. */
+  get hasData(): boolean {
+    return existsSync(join(this.#workspace.data, 'global', 'pg_control'));
+  }
+
+  get standing(): Standing | null {
+    return this.hasData ? this.#standing : null;
+  }
+
+  save(standing: Standing): void {
+    replaceFile(this.#standingFile, JSON.stringify(standing));
+    this.#standing = standing;
+  }
+
+  /** Removes what an earlier attempt has staged. */
+  async clearStaged(folders: readonly string[]): Promise<void> {
+    await this.#finishSwap();
+    const staged = [join(this.#workspace.folder, STAGED), ...folders.map((folder) => join(folder, STAGED_INSIDE))];
+    for (const path of staged) await rm(path, { recursive: true, force: true });
+  }
+
+  /** Replaces the data by the staged data, which must be durable. */
+  async swap(standing: Standing, externals: readonly External[], keepsOld: boolean): Promise<void> {
+    const suffix = `before-${new Date().toISOString().replaceAll(/[:.-]/g, '')}`;
+    replaceFile(
+      this.#swapFile,
+      JSON.stringify({ standing, externals, suffix, keepsOld, isOldAside: false } satisfies Swap),
+    );
+    await this.#finishSwap();
+  }
+
+  /** Each step can be repeated. */
+  async #finishSwap(): Promise<void> {
+    const swap = readJson<Swap>(this.#swapFile);
+    if (swap === null) return;
+    const { folder, data } = this.#workspace;
+    const { externals, suffix } = swap;
+    const [staged, old] = [join(folder, STAGED), join(folder, `data-${suffix}`)];
+    const asideOf = (external: External): string => join(external.folder, `barista-${suffix}`);
+    if (!swap.isOldAside) {
+      if (existsSync(data)) renameSync(data, old);
+      for (const external of externals) {
+        // A tablespace may also hold the folders of other versions of PostgreSQL.
+        const names = readdirSync(external.link === 'pg_wal' ? external.folder : join(external.folder, STAGED_INSIDE));
+        this.#move(
+          names.filter((name) => !/^(?:barista-|lost\+found$)/.test(name)),
+          external.folder,
+          asideOf(external),
+        );
+        if (existsSync(join(old, external.link))) this.#link(join(old, external.link), asideOf(external));
+      }
+      replaceFile(this.#swapFile, JSON.stringify({ ...swap, isOldAside: true }));
+    }
+    if (existsSync(staged)) {
+      for (const external of externals) {
+        const inside = join(external.folder, STAGED_INSIDE);
+        if (existsSync(inside)) this.#move(readdirSync(inside), inside, external.folder);
+        this.#link(join(staged, external.link), external.folder);
+        rmSync(inside, { recursive: true, force: true });
+      }
+      renameSync(staged, data);
+    }
+    this.save(swap.standing);
+    for (const path of [old, ...externals.map(asideOf)].filter((one) => existsSync(one))) {
+      if (!swap.keepsOld || readdirSync(path).length === 0) await rm(path, { recursive: true, force: true });
+      else
+        this.#log.warn(
+          { path },
+          `the previous PostgreSQL data of this member was moved to ${path}: delete it when it is no longer needed`,
+        );
+    }
+    rmSync(this.#swapFile);
+    syncDirectory(folder);
+  }
+
+  #move(names: readonly string[], from: string, to: string): void {
+    if (mkdirSync(to, { recursive: true, mode: 0o700 }) !== undefined) this.#workspace.give(to);
+    for (const name of names) if (existsSync(join(from, name))) renameSync(join(from, name), join(to, name));
+    for (const folder of [from, to]) syncDirectory(folder);
+  }
+
+  #link(path: string, target: string): void {
+    if (lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === false) return;
+    rmSync(path, { force: true });
+    symlinkSync(target, path);
+    const { runsAs } = this.#workspace.installation;
+    if (runsAs !== null) lchownSync(path, runsAs.uid, runsAs.gid);
+    syncDirectory(join(path, '..'));
+  }
+}
+
+function readJson<T>(path: string): T | null {
+  return existsSync(path) ? (JSON.parse(readFileSync(path, 'utf8')) as T) : null;
+}

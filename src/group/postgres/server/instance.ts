@@ -1,0 +1,161 @@
+import { type FSWatcher, watch } from 'node:fs';
+import { setTimeout as pause } from 'node:timers/promises';
+import type pg from 'pg';
+import { BaristaError } from '../../../base/errors.js';
+import { type Configuration, type Pinned, USER_FILES } from './configuration.js';
+import {
+  CANNOT_CONNECT_NOW,
+  ControlConnection,
+  OWN_ROLE,
+  QueryError,
+  type Row,
+  sessionOptions,
+} from './control-connection.js';
+import type { Postmaster } from './postmaster.js';
+import type { Workspace } from './workspace.js';
+
+/** The milliseconds between two health checks. */
+const HEALTH_MS = 2_000;
+/** The most milliseconds that a primary may take to start, including its recovery. */
+const START_MS = 600_000;
+/** An unused replication slot is reported once it retains this many bytes of WAL. */
+const SLOT_BYTES_MAX = 2 ** 30;
+
+/** The errors of a connection to a server that has not opened yet. */
+const NOT_OPEN = [CANNOT_CONNECT_NOW, 'ENOENT', 'ECONNREFUSED'];
+
+const HEALTH = `select array(select name from pg_settings where pending_restart order by name),
+  (select min(slot_name::text) from pg_replication_slots where not active and
+    case when pg_is_in_recovery() then pg_last_wal_replay_lsn() else pg_current_wal_lsn() end - restart_lsn > ${SLOT_BYTES_MAX})`;
+
+/** One run of the server, from its start to its exit: its process, its pinned configuration, and Barista's connection to it. */
+export class Instance {
+  role: 'primary' | 'standby';
+  /** True once the server has accepted a connection. */
+  hasOpened = false;
+  hasExited = false;
+  /** True once Barista has asked the standby to end its recovery. */
+  isPromoting = false;
+  /** True if Barista's role lacks an attribute that it cannot grant itself. */
+  isRoleDamaged = false;
+  /** The settings that take effect at the next restart. */
+  pendingRestart: readonly string[] = [];
+  /** An unused replication slot that retains much WAL; null if there is none. */
+  staleSlot: string | null = null;
+  readonly postmaster: Postmaster;
+  /** The configuration of a connection to the server. */
+  readonly address: pg.ClientConfig;
+  readonly #connection: ControlConnection;
+  readonly #configuration: Configuration;
+  readonly #watcher: FSWatcher | null;
+  #pinned: Pinned;
+  #checkedAt = 0;
+
+  constructor(
+    role: Instance['role'],
+    postmaster: Postmaster,
+    port: number,
+    pinned: Pinned,
+    workspace: Workspace,
+    configuration: Configuration,
+  ) {
+    this.role = role;
+    this.postmaster = postmaster;
+    this.address = { host: workspace.sockets, port, options: sessionOptions(workspace.installation.version) };
+    this.#connection = new ControlConnection(this.address);
+    this.#configuration = configuration;
+    this.#pinned = pinned;
+    this.#watcher = this.#watch(workspace.data);
+    void postmaster.exited.then(() => {
+      this.hasExited = true;
+      this.#watcher?.close();
+      this.#connection.close();
+    });
+  }
+
+  get pinned(): Pinned {
+    return this.#pinned;
+  }
+
+  /** Changes the pinned configuration, and repairs it if a user has changed the files. */
+  pin(change: Partial<Pinned> = {}): void {
+    this.#pinned = { ...this.#pinned, ...change };
+    if (!this.hasExited && this.#configuration.pin(this.#pinned)) this.postmaster.reload();
+  }
+
+  row(sql: string, limitMs?: number): Promise<Row> {
+    return this.#connection.row(sql, limitMs);
+  }
+
+  /** Resolves to null while the server does not accept connections yet. Also checks the server's health now and then. */
+  async rowIfOpen(sql: string): Promise<Row | null> {
+    try {
+      const row = await this.row(sql);
+      this.hasOpened = true;
+      await this.#repeatEarlyReload();
+      if (performance.now() < this.#checkedAt + HEALTH_MS) return row;
+      this.#checkedAt = performance.now();
+      await this.postmaster.probe();
+      const [pending, slot] = await this.row(HEALTH);
+      this.pendingRestart = pending as readonly string[];
+      this.staleSlot = slot as string | null;
+      return row;
+    } catch (thrown) {
+      if (thrown instanceof QueryError && (this.hasExited || NOT_OPEN.includes(thrown.state))) return null;
+      throw thrown;
+    }
+  }
+
+  /** A user who has saved access rules may have reloaded before they were copied into the file that the server reads. */
+  async #repeatEarlyReload(): Promise<void> {
+    const savedAt = this.#configuration.rulesSavedAt;
+    if (savedAt === null) return;
+    const [loadedAt] = await this.row('select extract(epoch from pg_conf_load_time())::float8 * 1000');
+    if (Number(loadedAt) < savedAt || this.#configuration.rulesSavedAt !== savedAt) return;
+    this.#configuration.rulesSavedAt = null;
+    this.postmaster.reload();
+  }
+
+  /** Restores the attributes of Barista's role through its open connection, before the next login needs them. */
+  async repairRole(): Promise<void> {
+    try {
+      await this.row(`alter role ${OWN_ROLE} superuser login replication`);
+      this.isRoleDamaged = false;
+    } catch (thrown) {
+      if (!(thrown instanceof QueryError)) throw thrown;
+      this.isRoleDamaged = true;
+    }
+  }
+
+  async untilOpen(): Promise<void> {
+    for (const until = performance.now() + START_MS; (await this.rowIfOpen('select')) === null; await pause(20)) {
+      if (this.hasExited || performance.now() > until) {
+        throw new BaristaError('ERR_START', 'PostgreSQL did not start', { advice: 'Its log has the cause.' });
+      }
+    }
+  }
+
+  /** Ends the sessions of clients: all, or those of the TCP port. */
+  async endSessions(which: 'all' | 'direct'): Promise<void> {
+    const filter = which === 'direct' ? 'client_addr is not null' : 'pid <> pg_backend_pid()';
+    await this.row(
+      `select count(pg_terminate_backend(pid)) from pg_stat_activity where backend_type = 'client backend' and ${filter}`,
+    );
+  }
+
+  /** Repairs an `alter system` of a pinned setting before its client can reload. Without a watch the next check does. */
+  #watch(data: string): FSWatcher | null {
+    const repair = (_: unknown, name: string | null): void => {
+      try {
+        if (name === null || USER_FILES.includes(name)) this.pin();
+      } catch {
+        // The next check fails in the same way, and reports it.
+      }
+    };
+    try {
+      return watch(data, { persistent: false }, repair).on('error', () => undefined);
+    } catch {
+      return null;
+    }
+  }
+}

@@ -1,0 +1,572 @@
+import { existsSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { BaristaError, messageOf, toBaristaError } from '../../../base/errors.js';
+import type { Log } from '../../../base/log.js';
+import { type Done, fail, succeed } from '../../../base/outcome.js';
+import type { SecureDialer } from '../../../net/secure-dialer.js';
+import type {
+  PrimaryConfig,
+  PrimaryStatus,
+  Replayed,
+  Server,
+  StandbyStatus,
+  Standing,
+  Upstream,
+} from '../failover/ports.js';
+import { FOREIGN, majorityOf } from '../failover/record.js';
+import { type History, type Lsn, parseLsn } from '../failover/timeline.js';
+import { type DirectOptions, DirectPort, scramVerifier, streamingPassword } from '../proxy/direct-port.js';
+import { adoptDatabase, createDatabase } from './bootstrap.js';
+import { Configuration, type Pinned } from './configuration.js';
+import { ControlConnection, OWN_ROLE, QueryError, type Row } from './control-connection.js';
+import { DataDirectory } from './data-directory.js';
+import { Instance } from './instance.js';
+import { Postmaster, stopOrphan } from './postmaster.js';
+import { Rebuild } from './rebuild.js';
+import { ServerLog } from './server-log.js';
+import { demandedLimits, type Limits, limitsInLog } from './standby-limits.js';
+import { TimelineFiles } from './timeline-files.js';
+import { type LocatePrimary, STANDBY_PREFIX, WalSource } from './wal-source.js';
+import type { Workspace } from './workspace.js';
+
+/** The port in the name of the socket of a server that has no TCP port. */
+const SOCKET_PORT = 5432;
+/** The milliseconds for which a clean shutdown of a primary waits for its standbys, and the limit for that of a standby. */
+const PRIMARY_STOP_MS = 3_000;
+const STANDBY_STOP_MS = 10_000;
+/** The most milliseconds for the checkpoint before a shutdown, and for a promotion or another long statement. */
+const CHECKPOINT_MS = 5_000;
+const LONG_MS = 600_000;
+/** The milliseconds for which a fenced standby may delay its replay, or refuse connections after it. */
+const REPLAY_GRACE_MS = 500;
+const OPEN_GRACE_MS = 5_000;
+/** A smaller database is copied instead of rewound, because `pg_rewind` fetches about as much WAL. */
+const REWOUND_BYTES_MIN = 256 * 1024 * 1024;
+/** A new primary skips this many transaction ids beyond the last that it knows of, so that `txid_status` is not misled. */
+const SKIPPED_XIDS = 5_000;
+
+/** A receiver whose WAL the primary has removed also has this status, for a moment of each attempt. */
+const IS_STREAMING = `status = 'streaming' and (written_lsn > receive_start_lsn or
+  pid in (select pid from pg_stat_activity where backend_start < clock_timestamp() - interval '250 ms'))`;
+
+/** The settings that the guarantees need, and that never change. The command line overrides every file. */
+const FIXED_SETTINGS = {
+  unix_socket_permissions: '0700',
+  logging_collector: 'off',
+  log_destination: 'stderr',
+  log_min_messages: 'warning',
+  lc_messages: 'C',
+  fsync: 'on',
+  wal_level: 'replica',
+  wal_log_hints: 'on',
+  hot_standby: 'on',
+  // One syncfs shortens crash recovery.
+  ...(process.platform === 'linux' ? { recovery_init_sync_method: 'syncfs' } : {}),
+  // After a crash another member takes over sooner than this one recovers.
+  restart_after_crash: 'off',
+  wal_retrieve_retry_interval: '100ms',
+  // A standby gets WAL from the elected primary and nowhere else, and replays all of it.
+  restore_command: '',
+  primary_slot_name: '',
+  recovery_target_timeline: 'latest',
+} as const;
+
+export interface LocalServerParts {
+  readonly workspace: Workspace;
+  readonly direct: DirectOptions;
+  readonly locate: LocatePrimary;
+  readonly secure: SecureDialer | undefined;
+  readonly log: Log;
+  /** Called when a commit may have become visible without the acknowledgement of the standbys. */
+  readonly onUnreplicatedCommit: () => void;
+}
+
+/** Performs the operations of the failover state machine on a real PostgreSQL. */
+export class LocalServer implements Server {
+  readonly #workspace: Workspace;
+  readonly #log: Log;
+  readonly #directory: DataDirectory;
+  readonly #configuration: Configuration;
+  readonly #timelines: TimelineFiles;
+  readonly #direct: DirectPort;
+  readonly #source: WalSource;
+  readonly #rebuild: Rebuild;
+  readonly #serverLog: ServerLog;
+  #instance: Instance | null = null;
+  /** Why the last server exited by itself; null once another has opened. */
+  #exit: string | null = null;
+  /** The settings by which the next standby exceeds its configuration, and whether they must be determined first. */
+  #limits: Limits = {};
+  #areLimitsDue = false;
+  #ignoresApplyDelay = false;
+  /** The password that the running primary has for its standbys. */
+  #password: string | null = null;
+  /** Since when `replayed` has been waiting for the replay to end, and for the server to open. */
+  #replayingSince: number | null = null;
+  #closedSince: number | null = null;
+
+  constructor({ workspace, direct, locate, secure, log, onUnreplicatedCommit }: LocalServerParts) {
+    this.#workspace = workspace;
+    this.#log = log;
+    this.#directory = new DataDirectory(workspace, log);
+    this.#configuration = new Configuration(workspace, direct.isSecure);
+    this.#timelines = new TimelineFiles(workspace);
+    this.#direct = new DirectPort(workspace, direct);
+    this.#source = new WalSource(workspace, this.#direct, locate, secure, log);
+    this.#rebuild = new Rebuild(workspace, this.#directory);
+    this.#serverLog = new ServerLog(join(workspace.folder, 'postgresql.log'), log, onUnreplicatedCommit);
+  }
+
+  async open(): Promise<void> {
+    await this.#directory.open();
+    if (this.standing !== null) await stopOrphan(this.#workspace.data);
+    await this.#direct.choose();
+    await this.#source.listen();
+  }
+
+  /** Releases everything. The server must be stopped. */
+  close(): void {
+    this.#source.close();
+    this.#serverLog.close();
+  }
+
+  get role(): Server['role'] {
+    return this.#instance?.role ?? null;
+  }
+
+  get hasData(): boolean {
+    return this.#directory.hasData;
+  }
+
+  get standing(): Standing | null {
+    return this.#directory.standing;
+  }
+
+  get settings(): string {
+    return guarded(() => this.#configuration.systemSettings);
+  }
+
+  get directPort(): number | undefined {
+    return this.#direct.port;
+  }
+
+  /** The Unix socket of the server. */
+  get socket(): string {
+    return this.#workspace.socketOf(this.#direct.port ?? SOCKET_PORT);
+  }
+
+  get pendingRestart(): readonly string[] {
+    return this.#instance?.pendingRestart ?? [];
+  }
+
+  /** A condition that needs an operator; null if there is none. */
+  get problem(): string | null {
+    const { hasOpened = false, staleSlot = null, isRoleDamaged = false } = this.#instance ?? {};
+    if (isRoleDamaged)
+      return `the role ${OWN_ROLE} was altered: run alter role ${OWN_ROLE} superuser login replication`;
+    if (this.#exit !== null && !hasOpened) {
+      return `PostgreSQL has exited: ${this.#exit}. Fix that, or move ${this.#workspace.data} away to have the database copied`;
+    }
+    return staleSlot === null
+      ? null
+      : `the unused replication slot ${staleSlot} retains more than 1 GiB of WAL: drop it`;
+  }
+
+  save(standing: Standing): void {
+    this.#directory.save(standing);
+  }
+
+  takeSettings(settings: string): void {
+    if (guarded(() => this.#configuration.takeSystemSettings(settings))) this.#instance?.postmaster.reload();
+  }
+
+  create(standing: Standing, done: Done<void>): void {
+    perform(done, () => createDatabase(this.#workspace, this.#directory, standing));
+  }
+
+  adopt(standing: Standing, done: Done<void>): void {
+    perform(done, async () => {
+      await adoptDatabase(this.#workspace, () => this.#prepare(this.#pinnedFor(null)), this.#log);
+      // The target of a point-in-time recovery has been reached, and would stop a standby.
+      this.takeSettings(this.settings.replaceAll(/^[ \t]*(?:recovery_target|restore_command).*\n?/gim, ''));
+      this.save(standing);
+    });
+  }
+
+  copy(upstream: Upstream, standing: Standing, keepsOld: boolean, done: Done<void>): void {
+    this.#source.openForTools(upstream);
+    perform(done, () => this.#rebuild.copy(standing, keepsOld).catch(blamePrimary));
+  }
+
+  isWorthRewinding(done: Done<boolean>): void {
+    perform(done, async () => {
+      if (this.#workspace.installation.program('pg_rewind') === null) return false;
+      const [bytes] = await this.#running().row('select sum(pg_database_size(oid))::float8 from pg_database', LONG_MS);
+      return Number(bytes) >= REWOUND_BYTES_MIN;
+    });
+  }
+
+  rewind(upstream: Upstream, done: Done<void>): void {
+    this.#source.openForTools(upstream);
+    perform(done, () => this.#rebuild.rewind(upstream.timeline).catch(blamePrimary));
+  }
+
+  trim(timeline: number): void {
+    guarded(() => this.#timelines.trim(timeline));
+  }
+
+  startStandby(done: Done<void>): void {
+    perform(done, async () => {
+      const pinned = this.#pinnedFor(null);
+      this.#prepare(pinned);
+      this.#workspace.write(join(this.#workspace.data, 'standby.signal'), '');
+      this.#timelines.dropUnused();
+      // Raised limits last for one run, so that lower ones take effect at a restart.
+      const demanded = this.#areLimitsDue
+        ? await demandedLimits(this.#workspace, this.#configuration.files).catch(() => ({}))
+        : {};
+      this.#limits = demanded ?? this.#limits;
+      this.#areLimitsDue = false;
+      const delay = this.#ignoresApplyDelay ? { recovery_min_apply_delay: 0 } : {};
+      this.#ignoresApplyDelay = false;
+      await this.#start('standby', pinned, { ...this.#limits, ...delay });
+    });
+  }
+
+  startPrimary(config: PrimaryConfig, done: Done<string>): void {
+    perform(done, async () => systemOf(await this.#startPrimary(config)));
+  }
+
+  async #startPrimary(config: PrimaryConfig): Promise<Instance> {
+    const pinned = this.#pinnedFor(config);
+    this.#prepare(pinned);
+    rmSync(join(this.#workspace.data, 'standby.signal'), { force: true });
+    this.#limits = {};
+    const instance = await this.#start('primary', pinned, {});
+    await instance.untilOpen();
+    return instance;
+  }
+
+  /** Copies the certificate of the direct port again, and has a running server read it. */
+  reloadCertificate(): void {
+    this.#direct.tlsDefaults();
+    this.#instance?.postmaster.reload();
+  }
+
+  #pinnedFor(config: PrimaryConfig | null): Pinned {
+    const standbyNames = config === null ? '' : standbyNamesOf(config);
+    return { standbyNames, source: this.#source.relayed, admitsStandbys: false, admitsClients: false };
+  }
+
+  /** Writes the configuration files, and returns the settings that name them. */
+  #prepare(pinned: Pinned): Readonly<Record<string, string>> {
+    this.#configuration.prepare(this.#direct.tlsDefaults());
+    this.#configuration.pin(pinned);
+    return this.#configuration.files;
+  }
+
+  async #start(role: Instance['role'], pinned: Pinned, more: Readonly<Record<string, number>>): Promise<Instance> {
+    const workspace = this.#workspace;
+    await stopOrphan(workspace.data);
+    await this.#direct.choose();
+    this.#source.reset();
+    [this.#password, this.#replayingSince, this.#closedSince] = [null, null, null];
+    const port = this.#direct.port ?? SOCKET_PORT;
+    const sockets = { unix_socket_directories: workspace.sockets };
+    const settings = { ...FIXED_SETTINGS, ...this.#configuration.files, ...this.#direct.settings, ...sockets, ...more };
+    const postmaster = new Postmaster(workspace, port, settings, this.#serverLog);
+    const instance = new Instance(role, postmaster, port, pinned, workspace, this.#configuration);
+    this.#instance = instance;
+    void postmaster.exited.then(async (signal) => {
+      if (this.#instance !== instance) return;
+      this.#instance = null;
+      this.#areLimitsDue = true;
+      // The end of its log may arrive after its exit.
+      await pause(20);
+      if (!instance.hasOpened) this.#limits = { ...this.#limits, ...limitsInLog(this.#serverLog.tail) };
+      const exit = signal ?? this.#serverLog.lastErrors;
+      if (exit !== this.#exit || instance.hasOpened) this.#log.warn({}, `PostgreSQL has ended by itself: ${exit}`);
+      this.#exit = exit;
+    });
+    return instance;
+  }
+
+  stop(how: 'fast' | 'immediate', done: Done<void>): void {
+    perform(done, () => this.#stop(how));
+  }
+
+  async #stop(how: 'fast' | 'immediate'): Promise<void> {
+    const instance = this.#instance;
+    if (instance === null) return;
+    this.#instance = null;
+    if (instance.hasOpened) this.#exit = null;
+    // A standby that is restarted for another reason still needs its raised limits.
+    this.#areLimitsDue ||= Object.keys(this.#limits).length > 0;
+    const fastMs = instance.role === 'primary' ? PRIMARY_STOP_MS : STANDBY_STOP_MS;
+    await instance.postmaster.stop(how === 'fast' ? fastMs : 0);
+  }
+
+  fence(): void {
+    [this.#replayingSince, this.#closedSince] = [null, null];
+    try {
+      this.#source.fence(this.#instance);
+    } catch (thrown) {
+      // The standby keeps streaming, and so reports no position, until `replayed` has written the configuration.
+      this.#log.warn({}, `PostgreSQL: ${messageOf(thrown)}`);
+    }
+  }
+
+  replayed(isUrgent: boolean, done: Done<Replayed | null>): void {
+    perform(done, async () => {
+      const instance = this.#instance;
+      if (instance === null) return null;
+      instance.pin();
+      await this.#checkRecovery(instance);
+      if (!this.#source.isExhausted) {
+        instance.postmaster.wake();
+        this.#replayingSince ??= performance.now();
+        if (isUrgent && performance.now() > this.#replayingSince + REPLAY_GRACE_MS) await this.#unblockReplay(instance);
+        return null;
+      }
+      const row = await instance.rowIfOpen('select pg_last_wal_replay_lsn()::text');
+      const target = this.#timelines.newest;
+      if (row === null) {
+        this.#closedSince ??= performance.now();
+        return performance.now() < this.#closedSince + OPEN_GRACE_MS ? null : { position: null, system: null, target };
+      }
+      const [system, timeline] = await identify(instance);
+      return { position: { timeline: Number(timeline), lsn: parseLsn(`${row[0]}`) }, system: `${system}`, target };
+    });
+  }
+
+  /** Ends what holds up the replay: queries of clients, a pause, or `recovery_min_apply_delay`. */
+  async #unblockReplay(instance: Instance): Promise<void> {
+    this.#replayingSince = performance.now();
+    const [type, event] =
+      (await instance.rowIfOpen(
+        "select wait_event_type, wait_event from pg_stat_activity where backend_type = 'startup'",
+      )) ?? [];
+    if (event === 'RecoveryPause' || event === 'RecoveryApplyDelay') {
+      [this.#areLimitsDue, this.#ignoresApplyDelay] = [true, true];
+      await this.#stop('immediate');
+    } else if (type === 'Lock' || type === 'BufferPin' || `${event}`.startsWith('RecoveryConflict')) {
+      this.#log.info({}, 'queries at this standby delay the failover: their sessions are ended');
+      await instance.endSessions('all');
+    }
+  }
+
+  follow(upstream: Upstream, member: number | null): void {
+    guarded(() => {
+      if (this.#source.follow(this.#instance, upstream, member))
+        this.#timelines.fillBelow(upstream.timeline, upstream.history);
+    });
+  }
+
+  /** Stops a standby that a user has promoted. Its timeline has no epoch, so its data must never stand for election. */
+  async #checkRecovery(instance: Instance): Promise<void> {
+    if (instance.isPromoting || existsSync(join(this.#workspace.data, 'standby.signal'))) return;
+    const { standing } = this.#directory;
+    const [isInRecovery] = (await instance.rowIfOpen('select pg_is_in_recovery()')) ?? [];
+    if (isInRecovery !== false || standing === null) return;
+    this.#directory.save({ ...standing, generation: FOREIGN });
+    await this.#stop('immediate');
+    throw new BaristaError('ERR_START', 'this standby was promoted by hand: its data is set aside, and copied again');
+  }
+
+  standbyStatus(done: Done<StandbyStatus>): void {
+    perform(done, async () => {
+      const instance = this.#instance;
+      instance?.pin();
+      if (instance !== null) await this.#checkRecovery(instance);
+      const row =
+        await instance?.rowIfOpen(`select pg_last_wal_replay_lsn()::text, pg_get_wal_replay_pause_state() = 'paused',
+          (select greatest(coalesce(latest_end_lsn - pg_last_wal_replay_lsn(), 0), 0)::float8 from pg_stat_wal_receiver where ${IS_STREAMING}),
+          coalesce(extract(epoch from clock_timestamp() - pg_last_xact_replay_timestamp()) * 1000, 0)::float8`);
+      const [lsn = '', isPaused, bytes = null, ms] = row ?? [];
+      if (instance !== null) {
+        this.#source.observe(instance, bytes !== null);
+        if (bytes === null) instance.postmaster.wake();
+        if (isPaused === true) await this.#raiseLimits();
+      }
+      const behind =
+        bytes === null ? null : { bytes: Number(bytes), ms: bytes === 0 ? 0 : Math.max(Math.round(Number(ms)), 0) };
+      return { isOpen: row != null, behind, replayed: parseLsn(`${lsn}`) };
+    });
+  }
+
+  /** PostgreSQL pauses its replay when the primary raises a limit. Only a restart helps. */
+  async #raiseLimits(): Promise<void> {
+    const demanded = await demandedLimits(this.#workspace, this.#configuration.files);
+    const isRaised =
+      demanded === null ||
+      this.pendingRestart.length > 0 ||
+      Object.entries(demanded).some(([name, value]) => value > (this.#limits[name] ?? 0));
+    if (!isRaised) return;
+    this.#log.info({}, 'PostgreSQL restarts, because the primary has raised a limit');
+    this.#areLimitsDue = true;
+    await this.#stop('fast');
+  }
+
+  canCatchUp(_upstream: Upstream, replayed: Lsn, done: Done<boolean>): void {
+    perform(done, async () => {
+      const instance = this.#running();
+      const [received] = await instance.row('select pg_last_wal_receive_lsn()::text');
+      const primary = await ControlConnection.once(
+        this.#rebuild.primary,
+        `select (select system_identifier::text from pg_control_system()), pg_size_bytes(current_setting('wal_segment_size')),
+          (select min(substr(name, 9)) from pg_ls_waldir() where name ~ '^[0-9A-F]{24}$')`,
+      ).catch(() => null);
+      if (primary === null) return true;
+      const [system, segmentBytes, oldest] = primary as readonly [string, string, string];
+      const oldestLsn =
+        Number.parseInt(oldest.slice(0, 8), 16) * 2 ** 32 + Number.parseInt(oldest.slice(8), 16) * Number(segmentBytes);
+      return system === (await systemOf(instance)) && oldestLsn <= Math.max(replayed, parseLsn(`${received ?? ''}`));
+    });
+  }
+
+  promote(config: PrimaryConfig, done: Done<History>): void {
+    perform(done, async () => {
+      const instance = this.#running();
+      instance.pin({ standbyNames: standbyNamesOf(config), admitsClients: false });
+      // Their sessions would become writable, and bypass the gate.
+      await instance.endSessions('all');
+      this.#timelines.fillBelow(config.epoch, []);
+      instance.isPromoting = true;
+      const [isPromoted] = await instance.row(`select pg_promote(true, ${LONG_MS / 1_000})`, LONG_MS);
+      if (isPromoted !== true) throw new BaristaError('ERR_CONN', 'the promotion did not finish');
+      instance.role = 'primary';
+      const history = this.#timelines.historyOf(config.epoch);
+      this.#timelines.fillBelow(config.epoch, history);
+      if (Object.keys(this.#limits).length > 0) {
+        // A primary that kept the limits of its predecessor would never let them fall.
+        await instance.row('checkpoint', LONG_MS);
+        await this.#stop('fast');
+        await this.#startPrimary(config);
+      } else void ControlConnection.once(instance.address, 'checkpoint', LONG_MS).catch(() => undefined);
+      return history;
+    });
+  }
+
+  primaryStatus(config: PrimaryConfig, flushes: boolean, done: Done<PrimaryStatus>): void {
+    perform(done, async () => {
+      const instance = this.#running();
+      const standbyNames = standbyNamesOf(config);
+      instance.pin({ standbyNames });
+      await this.#admitStandbys(instance, config);
+      if (flushes) await instance.row("select pg_logical_emit_message(true, 'barista', '')");
+      const row =
+        await instance.rowIfOpen(`select current_setting('synchronous_standby_names'), pg_current_wal_flush_lsn()::text,
+          pg_snapshot_xmax(pg_current_snapshot())::text,
+          array(select application_name || ' ' || flush_lsn from pg_stat_replication where usename = '${OWN_ROLE}' and flush_lsn is not null),
+          (select rolsuper and rolcanlogin and rolreplication from pg_roles where rolname = '${OWN_ROLE}')`);
+      if (row === null) throw new BaristaError('ERR_CONN', 'PostgreSQL is shutting down');
+      const [names, flushed, xid, lines, isRoleIntact] = row as readonly [
+        string,
+        string,
+        string,
+        readonly string[],
+        boolean,
+      ];
+      if (isRoleIntact) instance.isRoleDamaged = false;
+      else await instance.repairRole();
+      const standbys = new Map<number, Lsn>();
+      for (const line of lines) {
+        const [, member, lsn = ''] = new RegExp(`^${STANDBY_PREFIX}(\\d+) (.*)`).exec(line) ?? [];
+        if (member !== undefined)
+          standbys.set(Number(member), Math.max(parseLsn(lsn), standbys.get(Number(member)) ?? 0));
+      }
+      // A reload may have failed on an error in the user's file, or may have read a file that was repaired since.
+      if (names !== standbyNames) instance.postmaster.reload();
+      return { isConfigured: names === standbyNames, flushed: parseLsn(flushed), standbys, xid: Number(xid) };
+    });
+  }
+
+  /** Sets the password of this epoch, and only then opens the TCP port for standbys. */
+  async #admitStandbys(instance: Instance, { secret, epoch }: PrimaryConfig): Promise<void> {
+    const password = secret === undefined || this.#direct.port === undefined ? null : streamingPassword(secret, epoch);
+    if (password === null || password === this.#password) return;
+    await instance.row(`alter role ${OWN_ROLE} password '${scramVerifier(password)}'`);
+    await instance.row(
+      `select count(pg_terminate_backend(pid)) from pg_stat_replication where usename = '${OWN_ROLE}' and client_addr is not null`,
+    );
+    this.#password = password;
+    instance.pin({ admitsStandbys: true });
+  }
+
+  skipXids(xid: number, done: Done<void>): void {
+    const loop = `for i in 1..${SKIPPED_XIDS} + greatest(${xid} - txid_current(), 0) loop perform txid_current(); rollback; end loop;`;
+    perform(done, async () => void (await this.#running().row(`do $$ begin ${loop} end $$`, LONG_MS)));
+  }
+
+  checkpoint(done: Done<void>): void {
+    const address = this.#instance?.address;
+    perform(done, async () => {
+      if (address !== undefined)
+        await ControlConnection.once(address, 'checkpoint', CHECKPOINT_MS).catch(() => undefined);
+    });
+  }
+
+  admit(isAdmitted: boolean): void {
+    const instance = this.#instance;
+    if (instance === null || !this.#direct.hasClients || instance.pinned.admitsClients === isAdmitted) return;
+    const change = async (): Promise<void> => {
+      instance.pin({ admitsClients: isAdmitted });
+      // A connection may have been accepted just before the reload.
+      for (const ms of [0, 50, 500]) {
+        await pause(ms, undefined, { ref: false });
+        if (!instance.pinned.admitsClients && !instance.hasExited) await instance.endSessions('direct');
+      }
+    };
+    change().catch((thrown: unknown) => {
+      // Clients must not stay connected to a server that cannot be controlled.
+      if (!isAdmitted && !(thrown instanceof QueryError) && this.#instance === instance)
+        void this.#stop('immediate').catch(() => undefined);
+    });
+  }
+
+  #running(): Instance {
+    if (this.#instance === null) throw new BaristaError('ERR_CONN', 'PostgreSQL is not running');
+    return this.#instance;
+  }
+}
+
+/** The value of `synchronous_standby_names` with which a majority of the voters stores each commit. */
+function standbyNamesOf({ voters, self }: PrimaryConfig): string {
+  const count = majorityOf(voters) - Number(voters.includes(self));
+  const names = voters.filter((number) => number !== self).map((number) => `"${STANDBY_PREFIX}${number}"`);
+  return count === 0 ? '' : `ANY ${count} (${names.join(', ')})`;
+}
+
+/** Resolves to the system identifier and the timeline of the last record that the server has replayed or written. */
+function identify({ address }: Instance): Promise<Row> {
+  return ControlConnection.once({ ...address, replication: 'true' }, 'IDENTIFY_SYSTEM');
+}
+
+async function systemOf(instance: Instance): Promise<string> {
+  return `${(await instance.row('select system_identifier::text from pg_control_system()'))[0]}`;
+}
+
+/** A primary that does not respond is no reason to stop the server of this member. */
+function blamePrimary(thrown: unknown): never {
+  const error = toBaristaError(thrown, 'ERR_STORAGE');
+  throw error.code === 'ERR_TIMEOUT'
+    ? new BaristaError('ERR_CONN', 'the primary does not respond', { cause: error })
+    : error;
+}
+
+function perform<T>(done: Done<T>, work: () => Promise<T>): void {
+  work().then(
+    (value) => done(succeed(value)),
+    (thrown: unknown) => done(fail(toBaristaError(thrown, 'ERR_STORAGE'))),
+  );
+}
+
+/** Gives an error of the file system a code, so that the state machine retries the step. */
+function guarded<T>(work: () => T): T {
+  try {
+    return work();
+  } catch (thrown) {
+    throw toBaristaError(thrown, 'ERR_STORAGE');
+  }
+}

@@ -1,0 +1,80 @@
+import { closeSync, existsSync, fstatSync, openSync, renameSync, writeSync } from 'node:fs';
+import type { Readable } from 'node:stream';
+import type { Log } from '../../../base/log.js';
+
+/** The size at which the file is rotated, and the number of older files that are kept. */
+const FILE_BYTES_MAX = 16 * 1024 * 1024;
+const OLD_FILES_MAX = 4;
+/** The most characters at the end of the log that are kept in memory. */
+const TAIL_MAX = 4_000;
+
+/**
+ * PostgreSQL makes a commit visible if its wait for the standbys is cancelled, and logs this just before. A client can
+ * forge the text, so it only ever makes the member more careful.
+ */
+const CANCELLED_WAIT = 'wait for synchronous replication';
+
+/** Writes PostgreSQL's log to a file of its own. */
+export class ServerLog {
+  /** The end of the current server's log. It is for display: clients can write any text into it. */
+  tail = '';
+  readonly #path: string;
+  readonly #log: Log;
+  readonly #onCancelledWait: () => void;
+  #file: number | null = null;
+  #bytes = 0;
+
+  constructor(path: string, log: Log, onCancelledWait: () => void) {
+    this.#path = path;
+    this.#log = log;
+    this.#onCancelledWait = onCancelledWait;
+  }
+
+  /** Reads the log of a server that has just been started. */
+  read(stream: Readable): void {
+    this.tail = '';
+    stream.on('data', (chunk: Buffer) => {
+      const text = chunk.toString();
+      if ((this.tail.slice(1 - CANCELLED_WAIT.length) + text).includes(CANCELLED_WAIT)) this.#onCancelledWait();
+      this.tail = (this.tail + text).slice(-TAIL_MAX);
+      if (this.#log.debug !== undefined)
+        for (const line of text.trimEnd().split('\n')) this.#log.debug({}, `PostgreSQL: ${line}`);
+      this.#write(chunk);
+    });
+  }
+
+  /** The messages that most likely explain why the server exited. */
+  get lastErrors(): string {
+    const messagesOf = (pattern: RegExp): readonly string[] =>
+      [...this.tail.matchAll(pattern)].map(([, text = '']) => text);
+    const errors = messagesOf(/\b(?:FATAL|PANIC): +(?!the database system is)(.*)/g);
+    return (errors.length > 0 ? errors : messagesOf(/\bLOG: +(.*)/g)).slice(-3).join('; ');
+  }
+
+  close(): void {
+    if (this.#file !== null) closeSync(this.#file);
+    this.#file = null;
+  }
+
+  #write(chunk: Buffer): void {
+    try {
+      if (this.#bytes >= FILE_BYTES_MAX) this.#rotate();
+      if (this.#file === null) {
+        this.#file = openSync(this.#path, 'a', 0o600);
+        this.#bytes = fstatSync(this.#file).size;
+      }
+      this.#bytes += writeSync(this.#file, chunk);
+    } catch {
+      // A full disk loses log lines, and must not stop the member.
+    }
+  }
+
+  #rotate(): void {
+    this.close();
+    this.#bytes = 0;
+    for (let age = OLD_FILES_MAX; age > 0; age--) {
+      const newer = age === 1 ? this.#path : `${this.#path}.${age - 1}`;
+      if (existsSync(newer)) renameSync(newer, `${this.#path}.${age}`);
+    }
+  }
+}

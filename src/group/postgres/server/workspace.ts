@@ -1,0 +1,200 @@
+import { type ChildProcess, type ChildProcessByStdio, spawn } from 'node:child_process';
+import {
+  chownSync,
+  closeSync,
+  lchownSync,
+  lstatSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  renameSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
+import type { Readable, Writable } from 'node:stream';
+import { BaristaError, messageOf } from '../../../base/errors.js';
+import type { Log } from '../../../base/log.js';
+import type { Installation } from './installation.js';
+
+/** The port in the name of the Unix socket at which the relay to the primary listens. */
+export const RELAY_PORT = 1;
+
+/** The most characters of a program's output that are kept. */
+const OUTPUT_MAX = 8_000;
+/** The most bytes in the path of a Unix socket, on macOS. */
+const SOCKET_PATH_MAX = 103;
+
+/**
+ * Runs beside this process, and reads the process id of each server that is started. When this process ends, in any
+ * way, it stops the last server and removes the temporary folders.
+ */
+const WATCHDOG = `while read -r line; do pid=$line; done
+if [ -n "$pid" ] && kill -QUIT "$pid"; then
+  for _ in 1 2 3 4 5 6 7 8 9 10; do kill -0 "$pid" || break; sleep 0.3; done
+fi
+rm -rf "$@"`;
+
+/** Variables that would redirect PostgreSQL's tools, make PostgreSQL speak for the service, or reveal a token to it. */
+const HIDDEN_VARIABLES = /^(?:PG|LC_|BARISTA_|NOTIFY_SOCKET$|WATCHDOG_|LISTEN_)/;
+
+/** The folders of a member's PostgreSQL, and the way to run its programs there. */
+export class Workspace {
+  readonly installation: Installation;
+  /** Holds the data directory and Barista's files about it. */
+  readonly folder: string;
+  /** The same folder, as PostgreSQL's programs must name it. */
+  readonly place: string;
+  /** A temporary folder for sockets and secrets, which only the user of PostgreSQL can enter. */
+  readonly sockets: string;
+  readonly #log: Log;
+  /** The open folder, which programs inherit as descriptor 3. */
+  readonly #handle: number;
+  readonly #watchdog: ChildProcessByStdio<Writable, null, null>;
+
+  /** Without `dataDir` the database ends with this process. */
+  constructor(installation: Installation, dataDir: string | null, log: Log) {
+    this.installation = installation;
+    this.#log = log;
+    this.sockets = temporaryFolder('barista-pg-');
+    this.folder = dataDir === null ? temporaryFolder('barista-data-') : join(dataDir, 'postgres');
+    const temporary = dataDir === null ? [this.sockets, this.folder] : [this.sockets];
+    this.#watchdog = spawn('/bin/sh', ['-c', WATCHDOG, 'sh', ...temporary], {
+      stdio: ['pipe', 'ignore', 'ignore'],
+      cwd: '/',
+      detached: true,
+    });
+    this.#watchdog.on('error', () => undefined).unref();
+    this.#watchdog.stdin.on('error', () => undefined);
+    mkdirSync(this.folder, { recursive: true, mode: 0o700 });
+    this.give(this.folder);
+    this.give(this.sockets);
+    this.#handle = openSync(this.folder, 'r');
+    // The user of PostgreSQL may have no access to the folders above. It needs none to use a descriptor that it inherits.
+    this.place = installation.runsAs !== null && process.platform === 'linux' ? '/proc/self/fd/3' : this.folder;
+  }
+
+  get data(): string {
+    return join(this.folder, 'data');
+  }
+
+  socketOf(port: number): string {
+    return join(this.sockets, `.s.PGSQL.${port}`);
+  }
+
+  /** Makes the user of PostgreSQL the owner of a file. */
+  give(path: string): void {
+    const { runsAs } = this.installation;
+    if (runsAs !== null) chownSync(path, runsAs.uid, runsAs.gid);
+  }
+
+  /** The same for a folder and all that is in it. */
+  giveAll(path: string): void {
+    const { runsAs } = this.installation;
+    if (runsAs === null) return;
+    lchownSync(path, runsAs.uid, runsAs.gid);
+    if (lstatSync(path).isDirectory()) for (const name of readdirSync(path)) this.giveAll(join(path, name));
+  }
+
+  /** Replaces a file of PostgreSQL's user atomically. Bytes that are not UTF-8 are kept as Latin-1. */
+  write(path: string, text: string, isFlushed = true): void {
+    writeFileSync(`${path}.new`, text, { encoding: 'latin1', mode: 0o600, flush: isFlushed });
+    this.give(`${path}.new`);
+    renameSync(`${path}.new`, path);
+  }
+
+  /** Starts a server, which does not outlive this process. */
+  spawnServer(words: readonly string[]): ChildProcess {
+    const child = spawn(this.#program('postgres'), words, {
+      ...this.#spawnOptions({}),
+      stdio: ['ignore', 'ignore', 'pipe', this.#handle],
+      // Ctrl-C in Barista's terminal is not meant for PostgreSQL.
+      detached: true,
+    });
+    this.#watchdog.stdin.write(`${child.pid}\n`);
+    // Its process id may soon be reused.
+    child.once('exit', () => this.#watchdog.stdin.write('\n'));
+    return child;
+  }
+
+  /** Runs one of PostgreSQL's programs, and resolves to its output. */
+  tool(name: string, words: readonly string[], options: RunOptions = {}): Promise<string> {
+    return this.run(this.#program(name), words, options);
+  }
+
+  /** Makes everything in these folders durable. One `syncfs` is much faster than flushing a thousand files. */
+  async sync(folders: readonly string[] = []): Promise<void> {
+    await this.run('sync', process.platform === 'linux' ? ['-f', this.place, ...folders] : []);
+  }
+
+  /** Runs a program as the user of PostgreSQL, and resolves to its output. */
+  async run(program: string, words: readonly string[], { feed, env = {} }: RunOptions = {}): Promise<string> {
+    const name = basename(program);
+    const child = spawn(program, words, {
+      ...this.#spawnOptions(env),
+      stdio: [feed === undefined ? 'ignore' : 'pipe', 'pipe', 'pipe', this.#handle],
+    });
+    const outputs = ['', ''];
+    for (const [n, stream] of [child.stdout, child.stderr].entries()) {
+      (stream as Readable).setEncoding('utf8').on('data', (text: string) => {
+        outputs[n] = (outputs[n] + text).slice(-OUTPUT_MAX);
+      });
+    }
+    const begun = performance.now();
+    const ended = new Promise<string | null>((resolve) => {
+      child.once('error', (error) => resolve(error.message));
+      child.once('close', (status, signal) => resolve(status === 0 ? null : `it exited with ${signal ?? status}`));
+    });
+    const input = child.stdin?.on('error', () => undefined);
+    const feedError = input === undefined ? null : await feed?.(input).then(() => null, messageOf);
+    input?.end();
+    const exitError = await ended;
+    this.#log.debug?.({ ms: Math.round(performance.now() - begun) }, `${name} has ended`);
+    const [output = '', complaint = ''] = outputs;
+    if (exitError === null && !feedError) return output;
+    const lines = complaint.trim().split('\n');
+    const cause = lines.find((line) => /\b(?:error|FATAL|PANIC):/.test(line)) ?? lines.at(-1);
+    throw new BaristaError('ERR_START', `${name} failed: ${feedError || cause || exitError}`, {
+      advice: 'Fix the cause; it is tried again.',
+    });
+  }
+
+  close(): void {
+    closeSync(this.#handle);
+    this.#watchdog.stdin.end();
+  }
+
+  #spawnOptions(more: NodeJS.ProcessEnv): { readonly cwd: string; readonly env: NodeJS.ProcessEnv } {
+    const inherited = Object.entries(process.env).filter(([name]) => !HIDDEN_VARIABLES.test(name));
+    return { ...this.installation.runsAs, cwd: '/', env: { ...Object.fromEntries(inherited), LC_ALL: 'C', ...more } };
+  }
+
+  #program(name: string): string {
+    const path = this.installation.program(name);
+    if (path !== null) return path;
+    const advice = 'Install all of it, as with `apt install postgresql`.';
+    throw new BaristaError('ERR_START', `this installation of PostgreSQL has no ${name}`, { advice });
+  }
+}
+
+interface RunOptions {
+  /** Writes the program's standard input. */
+  readonly feed?: (input: Writable) => Promise<void>;
+  readonly env?: NodeJS.ProcessEnv;
+}
+
+function temporaryFolder(prefix: string): string {
+  const advice = 'Set TMPDIR to a writable folder with a short path.';
+  if (Buffer.byteLength(join(tmpdir(), `${prefix}123456`, '.s.PGSQL.65535')) > SOCKET_PATH_MAX) {
+    throw new BaristaError('ERR_START', `the path of the temporary folder ${tmpdir()} is too long for a socket`, {
+      advice,
+    });
+  }
+  try {
+    return mkdtempSync(join(tmpdir(), prefix));
+  } catch (thrown) {
+    const message = `PostgreSQL needs a temporary folder, and ${tmpdir()} cannot be used: ${messageOf(thrown)}`;
+    throw new BaristaError('ERR_START', message, { advice, cause: thrown });
+  }
+}

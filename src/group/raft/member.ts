@@ -1,0 +1,858 @@
+import { assert } from '../../base/outcome.js';
+import type { Random } from '../../base/random.js';
+import {
+  type Entry,
+  isBehind,
+  isSamePosition,
+  type MemberNumber,
+  type Members,
+  type Position,
+  partOf,
+  type SnapshotHead,
+} from './entry.js';
+import { EntryLog } from './entry-log.js';
+import { Followers } from './followers.js';
+import type { Append, Appended, Ask, Envelope, Fetch, Message, Piece, Support, Tail } from './message.js';
+import type { Order } from './order.js';
+
+/*
+ * A member of a group that agrees on a log. It knows no time, no network and no disk, in the manner of etcd's raft: each
+ * method is one step, and `take` returns what its caller has to do. The duties of the caller, in this order:
+ *
+ * 1. Step: call `receive`, `tick`, `propose`, `read` and the others one at a time, with the time as an argument.
+ * 2. Take: after one or more steps, call `take`. Do the work of one batch before that of the next.
+ * 3. Send what is in `send`, at once.
+ * 4. Persist: write `state`, cut the log at `truncateFrom`, append `entries`, store `pieces`, and flush.
+ * 5. Then send `answers`, and call `persisted` with the number of the batch.
+ * 6. Apply `agreed` to the machine, in order, and answer `reads` once it has applied up to their index.
+ *
+ * A step that returns false, or null, has changed nothing.
+ */
+
+/** The promises that a member must never forget. */
+export interface MemberState {
+  readonly epoch: number;
+  /** The member that this one supports as the leader of `epoch`; null if it supports none yet. */
+  readonly supports: MemberNumber | null;
+}
+
+export interface MemberLimits {
+  /** A member that hears no leader for this long stands itself. A leader that hears no majority for this long resigns. */
+  readonly electionMs: number;
+  readonly heartbeatMs: number;
+  /** About how many bytes of commands one message carries. */
+  readonly messageBytes: number;
+  /** How many messages with entries may be on their way to a follower. */
+  readonly messagesMax: number;
+}
+
+export const MEMBER_LIMITS: MemberLimits = {
+  electionMs: 500,
+  heartbeatMs: 50,
+  messageBytes: 1024 * 1024,
+  messagesMax: 32,
+};
+
+/** How many times as long as usual a member gives elections at most, where answers take long. */
+const PATIENCE_MAX = 16;
+
+/** A disk that takes this many elections for a flush hangs. Beside a large change it may take longer than one. */
+const HANGING_ELECTIONS = 3;
+
+export interface MemberParts {
+  readonly self: MemberNumber;
+  readonly order: Order;
+  readonly random: Random;
+  readonly limits?: MemberLimits;
+  /** The state, the snapshot and the entries that were persisted. */
+  readonly state: MemberState;
+  readonly snapshot: SnapshotHead;
+  readonly entries: readonly Entry[];
+  /** The index up to which the machine has applied the log. */
+  readonly applied: number;
+  readonly now: number;
+}
+
+/** All that a member must not forget, beside the data of its snapshot. */
+export interface Compacted {
+  readonly state: MemberState;
+  readonly snapshot: SnapshotHead;
+  readonly entries: readonly Entry[];
+}
+
+/** The same with the data of the snapshot, as a log keeps it. */
+export interface GroupRecords extends Compacted {
+  readonly data: Uint8Array;
+}
+
+/** A read that may be answered once the machine has applied the log up to `index`. */
+export interface ConfirmedRead {
+  readonly read: number;
+  readonly index: number;
+}
+
+/** The work that steps have left for the caller. */
+export interface Batch {
+  readonly number: number;
+  readonly send: readonly Envelope[];
+  readonly state: MemberState | null;
+  readonly truncateFrom: number | null;
+  readonly entries: readonly Entry[];
+  readonly pieces: readonly Piece[];
+  readonly answers: readonly Envelope[];
+  readonly agreed: readonly Entry[];
+  readonly reads: readonly ConfirmedRead[];
+  /** Reads that this member can no longer confirm, since it does not lead any more. */
+  readonly lostReads: readonly number[];
+}
+
+type Role = 'follower' | 'candidate' | 'leader';
+
+/** A candidate, with the supporters that it has heard. */
+interface Standing {
+  readonly epoch: number;
+  readonly isTrial: boolean;
+  readonly isHandedOver: boolean;
+  readonly since: number;
+  readonly supporters: Map<MemberNumber, Position>;
+  /** The supporter whose log is being taken over; null if that is not under way. */
+  source: MemberNumber | null;
+}
+
+/** Reads that wait for a majority to confirm, in the round `round`, that this member leads. */
+interface WaitingReads {
+  readonly round: number;
+  readonly index: number;
+  readonly reads: readonly number[];
+}
+
+export class Member {
+  readonly self: MemberNumber;
+  readonly #order: Order;
+  readonly #random: Random;
+  readonly #limits: MemberLimits;
+  readonly #log: EntryLog;
+  /** True while somebody waits here for what is agreed. The leader then tells it at once, and else a little later. */
+  isWaiting = false;
+  #state: MemberState;
+  /** The time of the last step. */
+  #now: number;
+  #role: Role = 'follower';
+  #leader: MemberNumber | null = null;
+  #agreed: number;
+  /** The index up to which entries were given to the machine. */
+  #applied: number;
+  /** The index up to which the log is on disk. */
+  #durable: number;
+  /** When this member acts next if it hears no leader; for a leader, when it looks whether a majority is in reach. */
+  #deadline: number;
+  #heartbeatAt = 0;
+  /** True if this leader is to tell all followers what is agreed, also if nobody waits there. */
+  #isTellingDue = false;
+  /** When this member last heard from the leader. */
+  #heard = Number.NEGATIVE_INFINITY;
+  /** The time-outs in a row without a leader. */
+  #silences = 0;
+  /** How many times as long as usual this member gives elections: more where the others have answered too late. */
+  #patience = 1;
+  #standing: Standing | null = null;
+  #followers: Followers | null = null;
+  #round = 0;
+  /** Reads that came since the last round began. */
+  #newReads: number[] = [];
+  #waitingReads: WaitingReads[] = [];
+  #handingOver: MemberNumber | null = null;
+  /** The piece of a leader's snapshot that is expected next. */
+  #receiving: { readonly snapshot: SnapshotHead; offset: number } | null = null;
+
+  #batches = 0;
+  /** Batches that are not on disk yet, with the end of the log in each. */
+  #unflushed: { readonly number: number; readonly since: number; last: number }[] = [];
+  /** True if entries were appended that the followers are not sent yet. */
+  #isBringDue = false;
+  #send: Envelope[] = [];
+  #answers: Envelope[] = [];
+  #isStateDue = false;
+  #truncateFrom: number | null = null;
+  #entries: Entry[] = [];
+  #pieces: Piece[] = [];
+  #reads: ConfirmedRead[] = [];
+  #lostReads: number[] = [];
+
+  constructor(parts: MemberParts) {
+    this.self = parts.self;
+    this.#order = parts.order;
+    this.#random = parts.random;
+    this.#limits = parts.limits ?? MEMBER_LIMITS;
+    this.#state = parts.state;
+    this.#log = new EntryLog(parts.snapshot, parts.entries);
+    assert(parts.applied >= parts.snapshot.index, 'the machine holds at least the snapshot');
+    this.#applied = Math.min(parts.applied, this.#log.last.index);
+    this.#agreed = this.#applied;
+    this.#durable = this.#log.last.index;
+    this.#now = parts.now;
+    this.#deadline = parts.now + this.#order.pauseMs(this.#limits.electionMs, 0, this.#random);
+  }
+
+  get state(): MemberState {
+    return this.#state;
+  }
+
+  get epoch(): number {
+    return this.#state.epoch;
+  }
+
+  get isLeader(): boolean {
+    return this.#role === 'leader';
+  }
+
+  /** The member that leads, as far as this one knows. */
+  get leader(): MemberNumber | null {
+    return this.#leader;
+  }
+
+  get members(): Members {
+    return this.#log.members;
+  }
+
+  /** The members before the last change. */
+  get membersBefore(): Members {
+    return this.#log.membersBefore;
+  }
+
+  get last(): Position {
+    return this.#log.last;
+  }
+
+  /** The index up to which the log is agreed, as far as this member knows. */
+  get agreed(): number {
+    return this.#agreed;
+  }
+
+  /** True once an entry of this leader's own epoch is agreed. Until then it knows not all that is, and may not read. */
+  get isSettled(): boolean {
+    return this.isLeader && this.#log.at(this.#agreed)?.epoch === this.epoch;
+  }
+
+  /** For each other member, the index up to which it is known to hold the log; null unless this member leads. */
+  get matches(): ReadonlyMap<MemberNumber, number> | null {
+    return this.#followers?.matches() ?? null;
+  }
+
+  /** For each other member, when it was last heard; null unless this member leads. */
+  get heardAt(): ReadonlyMap<MemberNumber, number> | null {
+    return this.#followers?.heardAt() ?? null;
+  }
+
+  /** All that this member holds, beside the data of its snapshot. */
+  get held(): Compacted {
+    const { start, last } = this.#log;
+    return { state: this.#state, snapshot: start, entries: this.#log.slice(start.index + 1, last.index) };
+  }
+
+  /** True while another member is brought the snapshot. With a new one it would begin again. */
+  get isBringingSnapshot(): boolean {
+    return this.#followers?.isBringing(this.#now - this.#limits.electionMs) ?? false;
+  }
+
+  /** True if this member leads, and is not about to hand that over. */
+  get takesCommands(): boolean {
+    return this.isLeader && this.#handingOver === null;
+  }
+
+  /** Adds a command to the log. Returns its position, at which it may yet be lost; null if this member cannot lead it. */
+  propose(command: Uint8Array): Position | null {
+    if (!this.takesCommands) return null;
+    return this.#append(command, null);
+  }
+
+  /**
+   * Changes the members, by one voter or witness at a time, so that every majority of the old ones meets every majority
+   * of the new ones. Returns the position of the change; null while another one is not agreed yet.
+   */
+  change(members: Members): Position | null {
+    if (!this.isSettled || this.#handingOver !== null || this.#log.changedAt > this.#agreed) return null;
+    if (countDifferences(this.members, members) > 1 || !hasVoter(members)) return null;
+    const position = this.#append(null, members);
+    this.#followers?.follow(members, this.self, this.#log.last.index, this.#now);
+    return position;
+  }
+
+  /** Asks that the read be confirmed: its number is in `reads` or in `lostReads` of a later batch. False if this member does not lead. */
+  read(read: number): boolean {
+    if (!this.isLeader) return false;
+    this.#newReads.push(read);
+    return true;
+  }
+
+  /** Asks the leader to tell now what is agreed. */
+  wait(): void {
+    if (this.isLeader || this.#leader === null) return;
+    this.#send.push({ to: this.#leader, message: { kind: 'wait', epoch: this.epoch } });
+  }
+
+  /** Hands the leadership over to a voter. No command is taken until that has led to something. */
+  handOver(to: MemberNumber): boolean {
+    if (!this.isLeader || to === this.self || partOf(this.members, to) !== 'voter') return false;
+    // Another call must not put off the look whether a majority is in reach.
+    if (this.#handingOver === null) this.#deadline = this.#now + this.#limits.electionMs;
+    this.#handingOver = to;
+    this.#tryHandOver();
+    return true;
+  }
+
+  /**
+   * Lets a snapshot that the caller has made of the machine at `index` stand for the entries up to there. Returns all
+   * that is to be stored beside the snapshot, in place of all before it.
+   */
+  compact(index: number): Compacted | null {
+    if (index > Math.min(this.#applied, this.#durable) || index <= this.#log.start.index) return null;
+    const snapshot = this.#log.compact(index);
+    return { state: this.#state, snapshot, entries: this.#log.slice(index + 1, this.last.index) };
+  }
+
+  /** Lets time go by. Call it at least every `heartbeatMs`. */
+  tick(now: number): void {
+    this.#now = now;
+    // A leader whose disk hangs would keep all others waiting.
+    if (this.isLeader && this.#isHanging) return this.#follow(this.epoch, null);
+    if (this.isLeader) return this.#lead();
+    if (now < this.#deadline) return;
+    this.#leader = null;
+    this.#silences += 1;
+    this.#wait();
+    this.#stand(this.#order.hasTrial, false);
+  }
+
+  get #isHanging(): boolean {
+    const oldest = this.#unflushed[0];
+    return oldest !== undefined && this.#now - oldest.since > HANGING_ELECTIONS * this.#limits.electionMs;
+  }
+
+  /** The heartbeat, and the look whether a majority is in reach. */
+  #lead(): void {
+    const followers = this.#followers as Followers;
+    if (this.#now >= this.#deadline) {
+      this.#handingOver = null;
+      this.#deadline = this.#now + this.#limits.electionMs;
+      if (!this.#isMajority((number) => followers.isHeard(number, this.#now - this.#limits.electionMs))) {
+        return this.#follow(this.epoch, null);
+      }
+    }
+    this.#isTellingDue = true;
+    if (this.#now < this.#heartbeatAt) return;
+    this.#heartbeatAt = this.#now + this.#limits.heartbeatMs;
+    for (const number of followers.numbers()) this.#bring(number, true);
+  }
+
+  receive(from: MemberNumber, message: Message, now: number): void {
+    this.#now = now;
+    const { kind, epoch } = message;
+    if (kind === 'ask') return this.#asked(from, message);
+    if (kind === 'support' && message.isTrial) return this.#supported(from, message);
+    if (epoch > this.epoch) this.#follow(epoch, kind === 'append' || kind === 'piece' ? from : null);
+    if (epoch < this.epoch) {
+      // The sender hears of the later epoch.
+      if (kind === 'append' || kind === 'piece') this.#answerAppend(from, { before: { index: 0 }, round: 0 }, false, 0);
+      return;
+    }
+    switch (kind) {
+      case 'support':
+        return this.#supported(from, message);
+      case 'append':
+        return this.#appendFrom(from, message);
+      case 'appended':
+        return this.#appended(from, message);
+      case 'fetch':
+        return this.#fetched(from, message);
+      case 'tail':
+        return this.#takeTail(from, message);
+      case 'piece':
+        return this.#takePiece(from, message);
+      case 'pieceTaken':
+        if (this.#followers?.tookPiece(from, message, this.#now) === true) this.#bring(from, false);
+        return;
+      case 'alive':
+        this.#followers?.hear(from, this.#now);
+        return;
+      case 'agreed':
+        // The same entry has the same ones before it.
+        if (this.#log.has(message.position)) this.#agreed = Math.max(this.#agreed, message.position.index);
+        return;
+      case 'wait':
+        this.#followers?.waits(from);
+        return;
+      case 'handOver':
+        if (this.#leader === from) this.#stand(false, true);
+    }
+  }
+
+  /** The work that the steps since the last batch have left; null if there is none. */
+  take(): Batch | null {
+    this.#bringAll();
+    this.#confirmReads();
+    this.#announce();
+    const agreed = this.#takeAgreed();
+    const lists = [this.#send, this.#entries, this.#pieces, this.#answers, agreed, this.#reads, this.#lostReads];
+    if (!this.#isStateDue && this.#truncateFrom === null && lists.every(({ length }) => length === 0)) return null;
+    const batch: Batch = {
+      number: ++this.#batches,
+      send: this.#send,
+      state: this.#isStateDue ? this.#state : null,
+      truncateFrom: this.#truncateFrom,
+      entries: this.#entries,
+      pieces: this.#pieces,
+      answers: this.#answers,
+      agreed,
+      reads: this.#reads,
+      lostReads: this.#lostReads,
+    };
+    this.#unflushed.push({ number: batch.number, since: this.#now, last: this.#log.last.index });
+    this.#send = [];
+    this.#isStateDue = false;
+    this.#truncateFrom = null;
+    this.#entries = [];
+    this.#pieces = [];
+    this.#answers = [];
+    this.#reads = [];
+    this.#lostReads = [];
+    return batch;
+  }
+
+  /** Notes that a batch, and all before it, are on disk. */
+  persisted(number: number): void {
+    for (let next = this.#unflushed[0]; next !== undefined && next.number <= number; next = this.#unflushed[0]) {
+      this.#unflushed.shift();
+      this.#durable = Math.max(this.#durable, next.last);
+    }
+    if (this.isLeader) {
+      this.#agree();
+      this.#isBringDue ||= [...this.members.values()].some(({ part }) => part === 'witness');
+    }
+    // A member without others has its own support as soon as that is on disk.
+    if (this.#standing !== null && this.#unflushed.length === 0) this.#count(this.#standing);
+  }
+
+  // The log.
+
+  #append(command: Uint8Array | null, members: Members | null): Position {
+    const { epoch } = this;
+    const index = this.#log.last.index + 1;
+    this.#extend([{ index, epoch, command, members }]);
+    this.#isBringDue = true;
+    return { index, epoch };
+  }
+
+  #extend(entries: readonly Entry[]): void {
+    this.#log.append(entries);
+    for (const entry of entries) this.#entries.push(entry);
+  }
+
+  /** Takes entries that stand behind a position which is in the log. */
+  #takeEntries(entries: readonly Entry[]): void {
+    const first = entries.findIndex((entry) => entry.index > this.#log.start.index && !this.#log.has(entry));
+    if (first < 0) return;
+    const { index } = entries[first] as Entry;
+    if (index <= this.#log.last.index) this.#truncate(index);
+    this.#extend(entries.slice(first));
+  }
+
+  #truncate(from: number): void {
+    assert(from > this.#agreed, 'what is agreed is never taken back');
+    this.#log.truncate(from);
+    this.#durable = Math.min(this.#durable, from - 1);
+    for (const batch of this.#unflushed) batch.last = Math.min(batch.last, from - 1);
+    this.#entries = this.#entries.filter(({ index }) => index < from);
+    this.#truncateFrom = Math.min(this.#truncateFrom ?? from, from);
+  }
+
+  #takeAgreed(): readonly Entry[] {
+    const upTo = Math.min(this.#agreed, this.#durable);
+    if (upTo <= this.#applied) return [];
+    const agreed = this.#log.slice(this.#applied + 1, upTo);
+    this.#applied = upTo;
+    return agreed;
+  }
+
+  // Elections.
+
+  /** Goes on as a follower in an epoch. */
+  #follow(epoch: number, leader: MemberNumber | null): void {
+    if (epoch > this.epoch) this.#enter({ epoch, supports: null });
+    if (this.isLeader) {
+      this.#lostReads = [...this.#lostReads, ...this.#newReads, ...this.#waitingReads.flatMap(({ reads }) => reads)];
+      this.#newReads = [];
+      this.#waitingReads = [];
+      this.#followers = null;
+      this.#handingOver = null;
+    }
+    if (this.#role !== 'follower' || leader !== null) this.#wait();
+    this.#role = 'follower';
+    this.#standing = null;
+    this.#leader = leader;
+  }
+
+  #enter(state: MemberState): void {
+    this.#state = state;
+    this.#isStateDue = true;
+  }
+
+  /** Gives the leader, or others that may stand, another while. */
+  #wait(): void {
+    const electionMs = this.#patience * this.#limits.electionMs;
+    this.#deadline = this.#now + this.#order.pauseMs(electionMs, this.#silences, this.#random);
+  }
+
+  /**
+   * The members among whom this one may stand for the leadership; null if it may not. One that was removed may be needed until
+   * the others have agreed: they may lack the last entries.
+   */
+  get #voters(): Members | null {
+    const { members, membersBefore, changedAt } = this.#log;
+    const among = changedAt > this.#agreed && !members.has(this.self) ? membersBefore : members;
+    return partOf(among, this.self) === 'voter' ? among : null;
+  }
+
+  /** Stands for the leadership, if the members and the order allow it. */
+  #stand(isTrial: boolean, isHandedOver: boolean): void {
+    const voters = this.#voters;
+    if (voters === null) return;
+    const epoch = isHandedOver ? this.epoch + 1 : this.#order.epochFor(this.self, this.epoch, this.#silences, voters);
+    if (epoch === null) return;
+    if (!isTrial) this.#enter({ epoch, supports: this.self });
+    this.#role = 'candidate';
+    this.#leader = null;
+    const supporters = new Map([[this.self, this.last]]);
+    this.#standing = { epoch, isTrial, isHandedOver, since: this.#now, supporters, source: null };
+    this.#ask(this.#standing);
+    if (isTrial) this.#count(this.#standing);
+  }
+
+  /** Asks the members for support that have not given it. */
+  #ask({ epoch, isTrial, isHandedOver, supporters }: Standing): void {
+    for (const [number, { part }] of this.members) {
+      if (part === 'learner' || supporters.has(number)) continue;
+      // The candidate's own support must be on disk before others count on it.
+      this.#answers.push({ to: number, message: { kind: 'ask', epoch, isTrial, isHandedOver, last: this.last } });
+    }
+  }
+
+  #asked(from: MemberNumber, { epoch, isTrial, isHandedOver, last }: Ask): void {
+    const hasLeader = this.isLeader || (this.#leader !== null && this.#now - this.#heard < this.#limits.electionMs);
+    // A member that was cut off, or removed, does not disturb a leader that works.
+    const isHeeded = !hasLeader || isHandedOver;
+    if (!isTrial && isHeeded && epoch > this.epoch) this.#follow(epoch, null);
+    const { supports } = this.#state;
+    const isFree = epoch > this.epoch || (epoch === this.epoch && (supports === null || supports === from));
+    const isGiven = isHeeded && isFree && !(this.#order.refusesBehind && isBehind(last, this.last));
+    if (isGiven && !isTrial) {
+      this.#enter({ epoch, supports: from });
+      this.#wait();
+    }
+    const answered = isTrial && isGiven ? epoch : this.epoch;
+    const message = { kind: 'support', epoch: answered, isTrial, isGiven, last: this.last } as const;
+    this.#answers.push({ to: from, message });
+  }
+
+  #supported(from: MemberNumber, { epoch, isTrial, isGiven, last }: Support): void {
+    if (!isGiven && epoch > this.epoch) return this.#follow(epoch, null);
+    const standing = this.#standing;
+    if (!isTrial && this.#leader === null) this.#learnPatience(standing);
+    if (standing === null || !isGiven || epoch !== standing.epoch || isTrial !== standing.isTrial) return;
+    standing.supporters.set(from, last);
+    this.#count(standing);
+  }
+
+  /** Gives elections longer if an answer came after this member had given up, and less again if it came soon. */
+  #learnPatience(standing: Standing | null): void {
+    const isLate = standing === null || standing.isTrial;
+    const isSoon = !isLate && this.#now - standing.since < (this.#patience * this.#limits.electionMs) / 8;
+    if (isLate) this.#patience = Math.min(2 * this.#patience, PATIENCE_MAX);
+    else if (isSoon) this.#patience = Math.max(this.#patience / 2, 1);
+  }
+
+  #count(standing: Standing): void {
+    const { supporters, isTrial, source } = standing;
+    if (source !== null || !this.#isMajority((number) => supporters.has(number))) return;
+    if (isTrial) return this.#stand(false, false);
+    if (this.#unflushed.length > 0 || this.#isStateDue) return;
+    let best = this.last;
+    for (const last of supporters.values()) if (isBehind(best, last)) best = last;
+    if (isSamePosition(best, this.last)) return this.#begin();
+    const holder = [...supporters].find(
+      ([number, last]) => isSamePosition(last, best) && partOf(this.members, number) === 'voter',
+    );
+    // Only a witness knows of the last entries. The member that has them must lead.
+    if (holder === undefined) return this.#follow(this.epoch, null);
+    standing.source = holder[0];
+    this.#fetch(holder[0], Math.min(this.last.index, best.index));
+  }
+
+  #fetch(from: MemberNumber, after: number): void {
+    this.#send.push({ to: from, message: { kind: 'fetch', epoch: this.epoch, after } });
+  }
+
+  #fetched(from: MemberNumber, { after }: Fetch): void {
+    if (this.#state.supports !== from) return;
+    const before = this.#log.at(after);
+    const entries = before === null ? [] : this.#log.slice(after + 1, this.last.index, this.#limits.messageBytes);
+    this.#send.push({ to: from, message: { kind: 'tail', epoch: this.epoch, before, entries } });
+  }
+
+  /** Takes over the log of a supporter, as a whole: a hole would put changes on a state that they were not made for. */
+  #takeTail(from: MemberNumber, { before, entries }: Tail): void {
+    const standing = this.#standing;
+    if (standing === null || standing.source !== from) return;
+    // Another member, which is less far behind, must lead.
+    if (before === null) return this.#follow(this.epoch, null);
+    if (!this.#log.has(before)) {
+      if (before.index <= this.#agreed) return this.#follow(this.epoch, null);
+      return this.#fetch(from, before.index - 1);
+    }
+    this.#takeEntries(entries);
+    const best = standing.supporters.get(from) as Position;
+    if (!this.#log.has(best)) return this.#fetch(from, entries.at(-1)?.index ?? before.index);
+    // The members may be others in this log, and a majority of these must support the leader.
+    standing.source = null;
+    standing.supporters.set(this.self, this.last);
+    if (this.#voters === null) return this.#follow(this.epoch, null);
+    this.#ask(standing);
+    this.#count(standing);
+  }
+
+  /** Begins to lead, with an entry of its own epoch: once that is agreed, so is all before it. */
+  #begin(): void {
+    this.#role = 'leader';
+    this.#leader = this.self;
+    this.#standing = null;
+    this.#silences = 0;
+    this.#deadline = this.#now + this.#patience * this.#limits.electionMs;
+    this.#heartbeatAt = this.#now + this.#limits.heartbeatMs;
+    this.#followers = new Followers(this.#limits.messagesMax);
+    this.#followers.follow(this.members, this.self, this.last.index, this.#now);
+    this.#append(null, null);
+  }
+
+  #isMajority(isCounted: (number: MemberNumber) => boolean): boolean {
+    let [count, all] = [0, 0];
+    for (const [number, { part }] of this.members) {
+      if (part === 'learner') continue;
+      all += 1;
+      if (number === this.self || isCounted(number)) count += 1;
+    }
+    return count > all / 2;
+  }
+
+  // The leader's side.
+
+  /** Brings the followers what was appended since the last batch, in one message each. */
+  #bringAll(): void {
+    if (!this.#isBringDue) return;
+    this.#isBringDue = false;
+    for (const number of this.#followers?.numbers() ?? []) this.#bring(number, false);
+  }
+
+  /** Brings a follower the next entries. With `isSign`, it is sent at least a sign of life. */
+  #bring(to: MemberNumber, isSign: boolean): void {
+    const followers = this.#followers as Followers;
+    const { epoch } = this;
+    const isWitness = partOf(this.members, to) === 'witness';
+    // A witness must not be the only one that has an entry after a power cut: it supports no member that lacks it.
+    const last = isWitness ? Math.min(this.last.index, this.#durable) : this.last.index;
+    for (let isFirst = true; ; isFirst = false) {
+      const next = followers.nextOf(to);
+      const before = this.#log.at(next - 1);
+      if (before === null || next <= this.#log.start.index) return this.#bringSnapshot(to, isSign);
+      const isDue = next <= last && followers.mayBring(to);
+      if (!isDue && !(isSign && isFirst)) return;
+      const found = isDue ? this.#log.slice(next, last, this.#limits.messageBytes) : [];
+      const entries = isWitness ? found.map(withoutData) : found;
+      const message: Append = { kind: 'append', epoch, before, entries, agreed: this.#agreed, round: this.#round };
+      this.#send.push({ to, message });
+      followers.asked(to, this.#round);
+      followers.told(to, this.#agreed);
+      if (entries.length > 0) followers.brought(to, (entries.at(-1) as Entry).index);
+    }
+  }
+
+  /** Brings the next piece, and the same one again if no answer came for as long as an election waits. */
+  #bringSnapshot(to: MemberNumber, isSign: boolean): void {
+    const { epoch } = this;
+    const snapshot = this.#log.start;
+    const lostAt = this.#now - this.#limits.electionMs;
+    const followers = this.#followers as Followers;
+    const offset = followers.offsetOf(to, snapshot, this.#now, lostAt);
+    if (offset !== null) {
+      // A witness needs no data.
+      const isLast = partOf(this.members, to) === 'witness';
+      this.#send.push({ to, message: { kind: 'piece', epoch, snapshot, offset, bytes: new Uint8Array(), isLast } });
+    } else if (isSign) {
+      const before = { index: snapshot.index, epoch: snapshot.epoch };
+      const message: Append = { kind: 'append', epoch, before, entries: [], agreed: this.#agreed, round: this.#round };
+      this.#send.push({ to, message });
+      followers.asked(to, this.#round);
+    }
+  }
+
+  #appended(from: MemberNumber, answer: Appended): void {
+    const followers = this.#followers;
+    if (followers === null || !followers.answered(from, answer, this.#now)) return;
+    if (answer.isTaken) {
+      this.#agree();
+      if (this.#handingOver === from) this.#tryHandOver();
+    }
+    if (this.isLeader) this.#bring(from, false);
+  }
+
+  /** Raises the index up to which entries are agreed. Only entries of this leader's own epoch are counted. */
+  #agree(): void {
+    const followers = this.#followers as Followers;
+    const held = [...this.members]
+      .filter(([, { part }]) => part !== 'learner')
+      .map(([number]) => (number === this.self ? this.#durable : followers.matchOf(number)))
+      .sort((a, b) => b - a);
+    const index = held[Math.floor(held.length / 2)] ?? 0;
+    if (index <= this.#agreed || this.#log.at(index)?.epoch !== this.epoch) return;
+    this.#agreed = index;
+    // A leader that was removed leads until the others know it.
+    if (!this.members.has(this.self) && this.#log.changedAt <= index) this.#follow(this.epoch, null);
+  }
+
+  /**
+   * Tells followers up to where entries are agreed: at once where somebody waits for it. The others hear it with the next
+   * entries, or with the next tick.
+   */
+  #announce(): void {
+    const position = this.#log.at(this.#agreed);
+    const isDue = this.#isTellingDue;
+    this.#isTellingDue = false;
+    if (this.#followers === null || position === null) return;
+    for (const to of this.#followers.toTell(position.index, isDue)) {
+      this.#followers.told(to, position.index);
+      this.#send.push({ to, message: { kind: 'agreed', epoch: this.epoch, position } });
+    }
+  }
+
+  #tryHandOver(): void {
+    const to = this.#handingOver;
+    if (to === null || this.#followers?.matchOf(to) !== this.last.index) return;
+    this.#send.push({ to, message: { kind: 'handOver', epoch: this.epoch } });
+  }
+
+  /** Confirms reads for which a majority has said that this member leads, and begins a round for those that came since. */
+  #confirmReads(): void {
+    const followers = this.#followers;
+    if (followers === null || !this.isSettled) return;
+    if (this.#newReads.length > 0 && this.#waitingReads.length === 0) {
+      this.#round += 1;
+      this.#waitingReads.push({ round: this.#round, index: this.#agreed, reads: this.#newReads });
+      this.#newReads = [];
+      // The others hear of the round with the next heartbeat.
+      for (const number of followers.prompt()) {
+        if (partOf(this.members, number) !== 'learner') this.#bring(number, true);
+      }
+    }
+    for (let next = this.#waitingReads[0]; next !== undefined; next = this.#waitingReads[0]) {
+      const { round, index, reads } = next;
+      if (!this.#isMajority((number) => followers.roundOf(number) >= round)) return;
+      this.#waitingReads.shift();
+      for (const read of reads) this.#reads.push({ read, index });
+    }
+  }
+
+  // The follower's side.
+
+  #appendFrom(from: MemberNumber, message: Append): void {
+    this.#heardLeader(from);
+    const { before, entries, agreed } = message;
+    // The answer waits for the disk, and the leader must not take that for silence.
+    if (this.#unflushed.length > 0 && !this.#isHanging) {
+      this.#send.push({ to: from, message: { kind: 'alive', epoch: this.epoch } });
+    }
+    // Agreed entries are the same everywhere.
+    const isBelow = before.index < this.#agreed;
+    if (!isBelow && !this.#log.has(before)) {
+      return this.#answerAppend(from, message, false, this.#lastBefore(before.index));
+    }
+    const rest = isBelow ? entries.filter(({ index }) => index > this.#agreed) : entries;
+    this.#takeEntries(rest);
+    const upTo = Math.max(entries.at(-1)?.index ?? before.index, isBelow ? this.#agreed : 0);
+    this.#agreed = Math.max(this.#agreed, Math.min(agreed, upTo));
+    this.#answerAppend(from, message, true, upTo);
+  }
+
+  #heardLeader(from: MemberNumber): void {
+    assert(!this.isLeader, 'an epoch has one leader');
+    this.#follow(this.epoch, from);
+    this.#heard = this.#now;
+    this.#silences = 0;
+  }
+
+  /** The last index up to which the log may equal the leader's, which has another entry at `index`. */
+  #lastBefore(index: number): number {
+    if (index > this.last.index) return this.last.index;
+    const wrong = this.#log.at(index)?.epoch;
+    let at = index - 1;
+    while (at > this.#agreed && this.#log.at(at)?.epoch === wrong) at -= 1;
+    return Math.max(at, this.#agreed);
+  }
+
+  #answerAppend(
+    to: MemberNumber,
+    { before, round }: { readonly before: { readonly index: number }; readonly round: number },
+    isTaken: boolean,
+    index: number,
+  ): void {
+    const { epoch, isWaiting } = this;
+    const message = { kind: 'appended', epoch, isTaken, index, before: before.index, round, isWaiting } as const;
+    this.#answers.push({ to, message });
+  }
+
+  #takePiece(from: MemberNumber, piece: Piece): void {
+    this.#heardLeader(from);
+    const { snapshot, offset, bytes, isLast } = piece;
+    const answer = (taken: number): void => {
+      this.#answers.push({
+        to: from,
+        message: { kind: 'pieceTaken', epoch: this.epoch, index: snapshot.index, offset: taken },
+      });
+    };
+    if (snapshot.index <= this.#agreed || this.#log.has(snapshot)) return answer(-1);
+    if (this.#receiving === null || !isSamePosition(this.#receiving.snapshot, snapshot)) {
+      this.#receiving = { snapshot, offset: 0 };
+    }
+    const receiving = this.#receiving;
+    if (offset !== receiving.offset) return answer(receiving.offset);
+    this.#pieces.push(piece);
+    receiving.offset += bytes.length;
+    if (!isLast) return answer(receiving.offset);
+    this.#receiving = null;
+    this.#log.restart(snapshot);
+    this.#entries = [];
+    this.#truncateFrom = null;
+    for (const batch of this.#unflushed) batch.last = 0;
+    this.#agreed = snapshot.index;
+    this.#applied = snapshot.index;
+    this.#durable = 0;
+    answer(-1);
+  }
+}
+
+function withoutData(entry: Entry): Entry {
+  return entry.command === null ? entry : { ...entry, command: new Uint8Array() };
+}
+
+function hasVoter(members: Members): boolean {
+  return [...members.values()].some(({ part }) => part === 'voter');
+}
+
+/** The number of members that are counted in one of two groups only, or hold data in one of them only. */
+function countDifferences(before: Members, after: Members): number {
+  const counted = (members: Members, number: MemberNumber): string => {
+    const part = partOf(members, number);
+    return part === null || part === 'learner' ? 'not counted' : part;
+  };
+  return [...new Set([...before.keys(), ...after.keys()])].filter(
+    (number) => counted(before, number) !== counted(after, number),
+  ).length;
+}

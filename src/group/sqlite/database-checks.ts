@@ -1,0 +1,132 @@
+import { BaristaError } from '../../base/errors.js';
+import { type Done, fail, succeed } from '../../base/outcome.js';
+import type { SqlReply, SqlRequest } from '../host/calls.js';
+import type { DatabaseHost } from '../host/ports.js';
+import { decodeAnswer, encodeAnswer, encodeParameters, NO_COUNTS } from '../machine/sql-values.js';
+import { begunAnew } from './proposals.js';
+
+/** The checks whose results are kept for the other members. */
+const KEPT = 8;
+/** The time in which the other members must tell theirs, in milliseconds. */
+const OTHERS_MS = 60_000;
+const ANSWER_BYTES_MAX = 8 * 1024 * 1024;
+
+/** By table, a checksum of its pages, as the process of a database answers it; null if it could not tell. */
+type Digest = Uint8Array | null;
+
+interface Check {
+  digest: Digest | undefined;
+  readonly waiting: ((digest: Digest) => void)[];
+}
+
+export interface CheckParts {
+  readonly database: string;
+  readonly host: DatabaseHost;
+  /** Has the process compute a digest of the database, as it is at the entry `index`, which was applied last. */
+  readonly order: (index: number, done: (digest: Digest) => void) => void;
+  /** Called when this member differs from a majority, with the first table that does. */
+  readonly onWrong: (table: string) => void;
+}
+
+/**
+ * Compares a database with those of the other members, at one place of the log. Each member computes a digest there, asks
+ * the others for theirs, and holds with the majority.
+ */
+export class DatabaseChecks {
+  readonly #parts: CheckParts;
+  readonly #checks = new Map<number, Check>();
+  /** Checks that this leader has begun, in the order of the log, with the callers that wait for them. */
+  #begun: { readonly check: Check; readonly done: Done<SqlReply> }[] = [];
+
+  constructor(parts: CheckParts) {
+    this.#parts = parts;
+  }
+
+  /** Begins a check as the leader, whose database is as agreed. An entry of the log is to follow at once. */
+  begin(done: Done<SqlReply>): void {
+    this.#begun.push({ check: this.#start(this.#parts.host.applied), done });
+  }
+
+  /** Notes the entry of a check. `isOwn`: this leader has begun it. */
+  applied(index: number, isOwn: boolean): void {
+    const begun = isOwn ? this.#begun.shift() : undefined;
+    const check = begun?.check ?? this.#start(index);
+    this.#checks.set(index, check);
+    for (const old of [...this.#checks.keys()].slice(0, -KEPT)) this.#checks.delete(old);
+    whenKnown(check, (own) => this.#compare(index, own, begun?.done ?? (() => undefined)));
+  }
+
+  /** Drops what this member has begun as the leader, since it leads no more or its process has ended. */
+  end(): void {
+    for (const { done } of this.#begun.splice(0)) done(fail(begunAnew()));
+  }
+
+  /** Tells another member the digest at an index. */
+  answer({ after }: SqlRequest, done: Done<SqlReply>): void {
+    const check = this.#checks.get(after);
+    const unknown = new BaristaError('ERR_SNAPSHOT', `there is no digest at ${after}`, { advice: 'Check again.' });
+    if (check === undefined) return done(fail(unknown));
+    whenKnown(check, (digest) => done(digest === null ? fail(unknown) : succeed({ index: after, answer: digest })));
+  }
+
+  #start(index: number): Check {
+    const check: Check = { digest: undefined, waiting: [] };
+    this.#parts.order(index, (digest) => {
+      check.digest = digest;
+      for (const waiting of check.waiting.splice(0)) waiting(digest);
+    });
+    return check;
+  }
+
+  #compare(index: number, own: Digest, done: Done<SqlReply>): void {
+    const { host, database, onWrong } = this.#parts;
+    const request = { ...ASKED, database, after: index, budgetMs: OTHERS_MS };
+    host.askOthers(request, (others) => {
+      const all = [
+        { member: host.self, digest: own },
+        ...others.map(({ member, reply }) => ({ member, digest: reply?.answer ?? null })),
+      ];
+      const known = all.flatMap(({ digest }) => (digest === null ? [] : [Buffer.from(digest).toString('latin1')]));
+      const right = known.find((text) => known.filter((other) => other === text).length > all.length / 2);
+      const wrong = all.flatMap(({ member, digest }) => {
+        if (digest === null || right === undefined) return [];
+        const table = firstDifference(digest, Buffer.from(right, 'latin1'));
+        return table === null ? [] : [{ member, table }];
+      });
+      const mine = wrong.find(({ member }) => member === host.self);
+      if (mine !== undefined) onWrong(mine.table);
+      const columns = ['member', 'table'].map((name) => ({ name, type: null }));
+      const rows = wrong.map(({ member, table }) => [BigInt(member), table]);
+      const answer = encodeAnswer(columns, rows, () => NO_COUNTS, ANSWER_BYTES_MAX);
+      done(succeed({ index, answer: answer as Uint8Array }));
+    });
+  }
+}
+
+/** The parts of a request for a digest that say nothing. */
+const ASKED = {
+  kind: 'digest',
+  text: '',
+  parameters: encodeParameters([]),
+  client: 'member',
+  clientTime: 0,
+  answered: 0,
+  transaction: 0,
+  at: 'here',
+  foreignKeys: true,
+  looseQuotes: false,
+  isAgain: false,
+} as const;
+
+function whenKnown({ digest, waiting }: Check, done: (digest: Digest) => void): void {
+  if (digest === undefined) waiting.push(done);
+  else done(digest);
+}
+
+/** The first table with another checksum; null if there is none. */
+function firstDifference(digest: Uint8Array, right: Uint8Array): string | null {
+  const sumsOf = (bytes: Uint8Array): ReadonlyMap<string, unknown> =>
+    new Map(decodeAnswer(bytes, Number).rows.map(([name, sum]) => [name as string, sum]));
+  const [ours, theirs] = [sumsOf(digest), sumsOf(right)];
+  return [...new Set([...theirs.keys(), ...ours.keys()])].find((name) => ours.get(name) !== theirs.get(name)) ?? null;
+}

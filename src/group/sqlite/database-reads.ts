@@ -1,0 +1,75 @@
+import { BaristaError } from '../../base/errors.js';
+import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
+import type { SqlReply, SqlRequest } from '../host/calls.js';
+import { errcodeOf, NO_ANSWER, TAKES_LONGER } from '../machine/sql-values.js';
+import type { DatabaseReaders } from './database-readers.js';
+import type { LongAnswers } from './long-answers.js';
+import { isDiskCode } from './process/disk-fault.js';
+import type { Statement } from './process/messages.js';
+import { begunAnew } from './proposals.js';
+
+/** Executes a query, whose result holds up to the log entry `index`. Returns a function that cancels it. */
+export function startRead(
+  request: SqlRequest,
+  index: number,
+  { readers, answers }: { readonly readers: DatabaseReaders; readonly answers: LongAnswers },
+  done: (reply: Outcome<SqlReply>, commits: number) => void,
+): () => void {
+  const pieces = request.piece === undefined ? undefined : answers.newFile();
+  let isLong = false;
+  const end = readers.read(statementOf(request, pieces), (answer, commits, isPart) => {
+    if (answer === null) {
+      answers.release(request);
+      return done(fail(begunAnew()), 0);
+    }
+    // A client may have left before the process hears of it.
+    if (isLong) return answers.grow(request, !isPart);
+    // Another member may have room.
+    if (!isPart && isDiskCode(errcodeOf(answer))) return done(fail(diskFails('this member is full or broken')), 0);
+    isLong = isPart;
+    done(
+      pieces !== undefined && isPart ? answers.begin(request, pieces, index, end) : succeed({ index, answer }),
+      commits,
+    );
+  });
+  return end;
+}
+
+/** Answers with a piece of a long answer, or releases one. Returns false for another request. */
+export function answerPiece(answers: LongAnswers, request: SqlRequest, done: Done<SqlReply>): boolean {
+  if (request.kind === 'release') {
+    answers.release(request);
+    done(succeed({ index: 0, answer: NO_ANSWER }));
+    return true;
+  }
+  const { piece = 0, budgetMs } = request;
+  if (piece === 0 && !answers.has(request)) return false;
+  answers.answer(request, piece, budgetMs, done);
+  return true;
+}
+
+export function statementOf(
+  request: SqlRequest,
+  pieces: string | undefined,
+): Statement & { readonly kind: 'begin' | 'run' } {
+  const { kind, text, parameters, foreignKeys, looseQuotes, session } = request;
+  const isScript = kind === 'script';
+  return {
+    kind: kind === 'begin' ? kind : 'run',
+    isScript,
+    text,
+    parameters,
+    foreignKeys,
+    looseQuotes,
+    pieces,
+    session,
+  };
+}
+
+export function diskFails(what: string): BaristaError {
+  return new BaristaError('ERR_NO_MAJORITY', `the disk of ${what}`);
+}
+
+export function tooLong(): BaristaError {
+  return new BaristaError('ERR_SQL_BUSY', TAKES_LONGER, { reason: 'still-executing' });
+}

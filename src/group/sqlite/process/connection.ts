@@ -1,0 +1,381 @@
+import { DatabaseSync, type DatabaseSyncInstance, type StatementSyncInstance } from '@photostructure/sqlite';
+import { firstWordOf, statementsOf } from '../../machine/split-sql.js';
+import {
+  decodeParameters,
+  encodeAnswer,
+  encodeFailure,
+  encodePieces,
+  NO_COUNTS,
+  type SqlColumn,
+  type SqlCounts,
+  type SqlFailure,
+  type SqlValue,
+  UNENDED,
+} from '../../machine/sql-values.js';
+import { Counters, unshifted } from './counters.js';
+import type { ConnectionOptions, Statement } from './messages.js';
+import { substituteFor } from './pragmas.js';
+import { allowsSharing, notableWordsOf, planScript } from './script-plan.js';
+import { failureOf } from './sqlite-failure.js';
+import { type Prepared, StatementCache } from './statement-cache.js';
+import { type Scope, StatementGuard } from './statement-guard.js';
+
+/** The most bytes of an answer. It must fit into a message, with room for what goes around it. */
+const ANSWER_BYTES_MAX = 15 * 1024 * 1024;
+/** The bytes at which a piece of a long answer ends. With one more row it fits into a message too. */
+const PIECE_BYTES = 512 * 1024;
+/** The pages that a writer keeps in memory: 16 MiB. A transaction that changes more writes some of them several times. */
+const CACHED_PAGES = 4096;
+/** The number of closed connections after which garbage is collected. Their statements hold files open until then. */
+const COLLECT_AFTER = 32;
+
+const TOO_LONG = `the rows, or one of them, take more than ${ANSWER_BYTES_MAX} bytes: ask for fewer columns or rows at a time`;
+const CHANGES = /changes/i;
+
+/** The character at which SQLite's interface ends a text. It would drop the rest of a value, or of a statement. */
+const NUL = '\0';
+
+let closedCount = 0;
+
+/** Takes a piece of an answer that is not the last one. */
+export type TakePiece = (piece: Uint8Array) => void;
+
+type Row = readonly SqlValue[];
+
+/** A connection to a database, for the statements of clients. `SharedConnection` passes it from one call to the next. */
+export class Connection {
+  readonly #db: DatabaseSyncInstance;
+  readonly #guard: StatementGuard;
+  readonly #statements: StatementCache;
+  readonly #counters: Counters;
+  readonly #version: StatementSyncInstance;
+  /** The committed schema as it was at the last `refresh`. */
+  #schema = { version: Number.NaN, words: '' };
+
+  constructor(path: string, { foreignKeys, looseQuotes }: ConnectionOptions, isReader: boolean) {
+    this.#db = new DatabaseSync(path, {
+      readOnly: isReader,
+      // Dumps of virtual tables write to the schema.
+      defensive: false,
+      enableForeignKeyConstraints: foreignKeys,
+      enableDoubleQuotedStringLiterals: looseQuotes,
+      timeout: 10_000,
+    });
+    // With `writable_schema` a malformed schema is no error here, so a client can still connect to repair it.
+    if (!isReader) {
+      this.#db.exec(`pragma writable_schema = on; pragma wal_autocheckpoint = 0; pragma synchronous = off;
+        pragma cache_size = ${CACHED_PAGES}; pragma writable_schema = reset`);
+    }
+    this.#guard = new StatementGuard(foreignKeys, isReader);
+    this.#db.setAuthorizer(this.#guard.authorize);
+    this.#statements = new StatementCache(this.#db);
+    this.#counters = new Counters(this.#db);
+    this.#version = this.#db.prepare('pragma schema_version');
+  }
+
+  get isTransaction(): boolean {
+    return this.#db.isTransaction;
+  }
+
+  /** True if statements may have left something in the connection that `resetCounters` does not remove. */
+  get isTouched(): boolean {
+    return this.#guard.isTouched;
+  }
+
+  /** True if the connection has temporary objects, attached databases or changed settings. */
+  get hasState(): boolean {
+    if (!this.#guard.isTouched) return false;
+    if (this.#guard.settings.size > 0) return true;
+    const names = this.#db.prepare('pragma database_list').all() as { readonly name: string }[];
+    if (names.some(({ name }) => name !== 'main' && name !== 'temp')) return true;
+    try {
+      return this.#db.prepare('select 1 from temp.sqlite_schema').get() !== undefined;
+    } catch {
+      return true;
+    }
+  }
+
+  get lastInsertRowid(): bigint {
+    return this.#counters.read().lastInsertRowid;
+  }
+
+  /** False if the last `refresh` could not load the schema. `resetCounters` would then load its valid part, and hide the error. */
+  get isSchemaValid(): boolean {
+    return !Number.isNaN(this.#schema.version);
+  }
+
+  /** True if statements of different calls can share a transaction on the current schema. */
+  get allowsSharing(): boolean {
+    return this.isSchemaValid && allowsSharing(this.#schema.words);
+  }
+
+  /** True if a view, trigger or default calls `total_changes()`, which is right only on a new connection. */
+  get needsNewCounters(): boolean {
+    return /total_changes/i.test(this.#schema.words);
+  }
+
+  /** Loads the committed schema if it has changed. Some pragmas, and `explain`, would use the cached one. */
+  refresh(): void {
+    try {
+      const version = this.#schemaVersion();
+      if (version !== this.#schema.version) this.#schema = { version, words: this.#schemaWords() };
+    } catch {
+      // The client's statement reports a malformed schema, unless it repairs it or needs none.
+      this.#schema = { version: Number.NaN, words: '' };
+    }
+  }
+
+  /** Hides the counters of earlier calls from the next statement; from all following ones if `next` is null. */
+  resetCounters(next: Statement | null, rowid = 0n): void {
+    const isRowidEnough = next?.isScript === false && !CHANGES.test(next.text) && !CHANGES.test(this.#schema.words);
+    if (isRowidEnough) this.#counters.setRowid(rowid);
+    else this.#counters.reset(rowid);
+    this.#guard.isTotalShifted = this.#counters.isShifted;
+  }
+
+  /** Applies the option `foreignKeys` of the next call. */
+  setForeignKeys(foreignKeys: boolean): void {
+    if (this.#guard.foreignKeys === foreignKeys) return;
+    this.#guard.foreignKeys = foreignKeys;
+    this.own(`pragma foreign_keys = ${foreignKeys}`);
+  }
+
+  /** Raises the schema version after a direct edit of the schema, so that every connection reloads it. */
+  publishSchemaEdit(isCommitted: boolean): void {
+    const edit = this.#guard.schemaEdit;
+    this.#guard.schemaEdit = null;
+    if (edit === null || !isCommitted) return;
+    const now = this.#schemaVersion();
+    const before = this.isSchemaValid ? this.#schema.version : now;
+    if (edit === 'rows' || now <= before) this.tryOwn(`pragma schema_version = ${Math.max(before, now) + 1}`);
+  }
+
+  close(): void {
+    this.#statements.clear();
+    // SQLite keeps a connection until its statements are finalized, which only the garbage collector does.
+    this.tryOwn('pragma temp_store = memory; pragma shrink_memory');
+    this.#db.close();
+    if (++closedCount % COLLECT_AFTER === 0) globalThis.gc?.();
+  }
+
+  /** Executes a statement that no client has sent. */
+  own(sql: string): void {
+    this.#inScope('own', () => this.#db.exec(sql));
+  }
+
+  /** The same, for one that may fail. Returns null if it did not. */
+  tryOwn(sql: string): SqlFailure | null {
+    try {
+      this.own(sql);
+      return null;
+    } catch (thrown) {
+      return failureOf(thrown);
+    }
+  }
+
+  /**
+   * Executes a client's statements, and returns their answer. With `take` it passes on a long one in pieces, and returns the
+   * last. Outside the scope `transaction`, no transaction is open afterwards.
+   */
+  run(statement: Statement, scope: Exclude<Scope, 'own'>, take?: TakePiece): Uint8Array {
+    const { text, isScript } = statement;
+    if (text.includes(NUL)) return encodeFailure(failureOf('the text of SQL has the character U+0000'));
+    const result = this.#inScope(scope, () => (isScript ? this.#runScript(text) : this.#runOne(statement, take)));
+    const isUnended = scope !== 'transaction' && this.isTransaction;
+    if (isUnended) this.own('rollback');
+    if (!(result instanceof Uint8Array)) return encodeFailure(result);
+    if (!isUnended) return result;
+    if (isScript) return encodeFailure(UNENDED);
+    return encodeFailure(failureOf('a transaction is begun with begin() or transaction(), or by a text of exec'));
+  }
+
+  #inScope<T>(scope: Scope, work: () => T): T {
+    const before = this.#guard.scope;
+    this.#guard.scope = scope;
+    try {
+      return work();
+    } finally {
+      this.#guard.scope = before;
+    }
+  }
+
+  #runOne({ text, parameters }: Statement, take?: TakePiece): Uint8Array | SqlFailure {
+    try {
+      const { list, named } = decodeParameters(parameters);
+      for (const value of list) refuseNul(value);
+      for (const name in named) refuseNul(named[name]);
+      const values: readonly unknown[] = named === null ? list : [named, ...list];
+      const slots = named === null ? `${list.length}` : `${list.length}${JSON.stringify(Object.keys(named))}`;
+      const prepared = this.#prepare(text, slots);
+      if (prepared.hasRows && !prepared.isReturning) return this.#rowsOf(prepared, values, take);
+      if (prepared.hasRows) return this.#runReturning(prepared, values, take);
+      const counts = prepared.statement.run(...values);
+      return encodeAnswer([], [], () => (prepared.hasCounts ? counts : NO_COUNTS), ANSWER_BYTES_MAX) as Uint8Array;
+    } catch (thrown) {
+      return this.#failureOf(thrown);
+    }
+  }
+
+  #prepare(text: string, slots: string): Prepared {
+    const guard = this.#guard;
+    guard.takeRefusal();
+    guard.ignored = null;
+    // Settings such as `count_changes` alter the columns of statements.
+    if (guard.settings.size > 0) this.#statements.clear();
+    const prepared = this.#statements.prepare(this.#counters.shift(text), slots);
+    const substitute = guard.ignored === null || firstWordOf(text) !== 'PRAGMA' ? null : substituteFor(guard.ignored);
+    return substitute === null ? prepared : this.#statements.prepare(substitute, slots);
+  }
+
+  #rowsOf({ statement, isReturning }: Prepared, values: readonly unknown[], take?: TakePiece): Uint8Array {
+    const iterator = statement.iterate(...values) as IterableIterator<Row>;
+    try {
+      const rows = begun(iterator);
+      // The schema may have changed since the statement was prepared. SQLite has noticed by the first row.
+      let columns: readonly SqlColumn[] = statement.columns();
+      if (this.#counters.isShifted) columns = columns.map(({ name, type }) => ({ name: unshifted(name), type }));
+      const counts = (): SqlCounts => (isReturning ? this.#counts() : NO_COUNTS);
+      const answer =
+        take === undefined
+          ? encodeAnswer(columns, rows, counts, ANSWER_BYTES_MAX)
+          : inPieces(columns, rows, counts, take);
+      if (answer === null) throw new Error(TOO_LONG);
+      return answer;
+    } finally {
+      // Until it is reset, a statement holds its snapshot, and raises its error again in the next call.
+      iterator.return?.();
+    }
+  }
+
+  /** Executes a change that returns rows. If they turn out to be too many, nothing is changed. */
+  #runReturning(prepared: Prepared, values: readonly unknown[], take?: TakePiece): Uint8Array {
+    const isWithin = this.isTransaction;
+    const { total } = this.#counters.read();
+    this.own('savepoint answer');
+    let answer: Uint8Array;
+    try {
+      // Outside a transaction the answer is replicated with the commit, so it must be one piece.
+      answer = this.#rowsOf(prepared, values, isWithin ? take : undefined);
+    } catch (thrown) {
+      if (isWithin && !this.isTransaction) throw thrown;
+      this.own(this.isTransaction ? 'rollback to answer' : 'savepoint answer');
+      this.#counters.discountSince(total);
+      const coded = (thrown as Error).message === TOO_LONG ? null : errorOf(() => prepared.statement.run(...values));
+      // The second execution supplies the result code, and the rows that `or fail` keeps.
+      if (this.isTransaction) this.own(coded === null ? 'rollback to answer; release answer' : 'release answer');
+      throw coded ?? thrown;
+    }
+    this.own('release answer');
+    return answer;
+  }
+
+  #runScript(text: string): Uint8Array | SqlFailure {
+    const outcome = this.#runAtOnce(text);
+    if (typeof outcome !== 'boolean') return outcome;
+    for (const part of outcome ? [] : statementsOf(text)) {
+      try {
+        this.#db.exec(this.#counters.shift(part.text));
+      } catch (thrown) {
+        return { ...this.#failureOf(thrown), offset: part.offset };
+      }
+    }
+    return encodeAnswer([], [], () => this.#counts(), ANSWER_BYTES_MAX) as Uint8Array;
+  }
+
+  /**
+   * Has SQLite execute a whole script, which is several times as fast as one statement after the other. Returns false, with
+   * nothing changed, if the statements must execute one at a time, also to find the one that fails.
+   */
+  #runAtOnce(text: string): boolean | SqlFailure {
+    const isWithin = this.isTransaction;
+    const plan = this.isTouched ? null : planScript(text, isWithin, () => this.#currentSchemaWords());
+    if (plan === null) return false;
+    const { hasTransaction, needsAuthorizer } = plan;
+    const { total } = this.#counters.read();
+    // The savepoint is separate from the text, which would be copied to join them.
+    if (!hasTransaction) this.own('savepoint script');
+    if (!needsAuthorizer) this.#db.setAuthorizer(null);
+    const thrown = errorOf(() => {
+      this.#inScope(hasTransaction ? 'call' : 'transaction', () => this.#db.exec(text));
+      if (!hasTransaction) this.own('release script');
+    });
+    if (!needsAuthorizer) this.#db.setAuthorizer(this.#guard.authorize);
+    if (thrown === null) return true;
+    const failure = this.#failureOf(thrown);
+    // A full disk ends the client's transaction. A second pass would commit each statement by itself.
+    if (isWithin && !this.isTransaction) return failure;
+    if (this.isTransaction) this.own(isWithin ? 'rollback to script; release script' : 'rollback');
+    this.#counters.discountSince(total);
+    return false;
+  }
+
+  #schemaVersion(): number {
+    return (this.#version.get() as { readonly schema_version: number }).schema_version;
+  }
+
+  #schemaWords(): string {
+    const query = this.#db.prepare(`select coalesce(group_concat(sql, ' '), '') as sql from main.sqlite_schema`);
+    return notableWordsOf((query.get() as { readonly sql: string }).sql);
+  }
+
+  /** The notable words of the schema with the changes of the open transaction. */
+  #currentSchemaWords(): string {
+    try {
+      return this.#schemaVersion() === this.#schema.version ? this.#schema.words : this.#schemaWords();
+    } catch {
+      return '';
+    }
+  }
+
+  #counts(): SqlCounts {
+    return this.#counters.read();
+  }
+
+  #failureOf(thrown: unknown): SqlFailure {
+    const failure = failureOf(thrown);
+    const refusal = this.#guard.takeRefusal();
+    if (refusal === null) return failure;
+    return refusal.errcode === 1 ? { ...failure, message: refusal.message } : refusal;
+  }
+}
+
+/** Passes on all pieces of an answer but the last, which it returns; null if a row is too long. */
+function inPieces(
+  columns: readonly SqlColumn[],
+  rows: Iterator<Row>,
+  counts: () => SqlCounts,
+  take: TakePiece,
+): Uint8Array | null {
+  let last: Uint8Array | null = null;
+  for (const piece of encodePieces(columns, rows, counts, PIECE_BYTES)) {
+    if (last !== null) take(last);
+    if (piece.length > ANSWER_BYTES_MAX + PIECE_BYTES) return null;
+    last = piece;
+  }
+  return last;
+}
+
+/** Returns the exception of `work`; null if it throws none. */
+function errorOf(work: () => unknown): unknown {
+  try {
+    work();
+    return null;
+  } catch (thrown) {
+    return thrown;
+  }
+}
+
+function refuseNul(value: SqlValue | undefined): void {
+  if (typeof value !== 'string' || !value.includes(NUL)) return;
+  throw new Error('a parameter has the character U+0000, at which SQLite would cut it: store it as a BLOB');
+}
+
+/** Returns the same rows, of which the first has been found already. */
+function begun<T>(rows: IterableIterator<T>): IterableIterator<T> {
+  const first = rows.next();
+  return (function* () {
+    if (first.done === true) return;
+    yield first.value;
+    yield* rows;
+  })();
+}

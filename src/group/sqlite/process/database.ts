@@ -1,0 +1,379 @@
+import { closeSync, fsync, openSync, rmSync } from 'node:fs';
+import { DatabaseSync, type DatabaseSyncInstance } from '@photostructure/sqlite';
+import { type FileLock, lockFile } from '../../../disk/node/file-lock.js';
+import { writeWhole } from '../../../disk/node/write-whole.js';
+import { encodeAnswer, encodeFailure, logicError, NO_ANSWER, NO_COUNTS } from '../../machine/sql-values.js';
+import type { Connection, TakePiece } from './connection.js';
+import { type FileNote, lengthenFile, readNote, writeNote } from './file-note.js';
+import type { ConnectionOptions, Order, Report, Statement } from './messages.js';
+import { PART_BYTES, putChanges, replaceAll, takeChanges } from './page-changes.js';
+import { type FlushFile, hideFirstPage, PAGE_BYTES, PAGES_AT, PageFile } from './page-file.js';
+import { PieceFile } from './piece-file.js';
+import { LOST, type Session, SessionConnections } from './session-connections.js';
+import { SharedConnections } from './shared-connections.js';
+import { digestTables } from './table-digests.js';
+
+/** The answer to an order that was carried out, and to one that was not. */
+const DONE = Uint8Array.of(1);
+const NOT_DONE = Uint8Array.of(0);
+
+/** The frames in SQLite's log at which a checkpoint is due: 64 MiB. Each commit adds whole pages, however little it changes. */
+const LOG_FRAMES = 16 * 1024;
+
+/** Statements that may share a transaction with those of others. */
+const SHARING = /^\s*(?:insert|update|delete|replace)\b/i;
+
+type Run = Extract<Order, { readonly text: string }>;
+type Put = Extract<Order, { readonly kind: 'put' }>;
+
+export interface DatabaseOptions {
+  readonly flush: FlushFile;
+  /** The bytes at which a part of a commit ends. */
+  readonly partBytes: number;
+  /** The frames in SQLite's log at which a checkpoint is due. */
+  readonly logFrames: number;
+}
+
+/**
+ * The database of a member, open for writing. Commits are not flushed: the log of the group has them on disk. So only
+ * pages that the group has agreed on may reach the database file, by a checkpoint that the member orders. All else is
+ * in SQLite's own log, which is dropped at each start.
+ */
+export class Database {
+  readonly #path: string;
+  readonly #lock: FileLock | 'unknown';
+  readonly #options: DatabaseOptions;
+  /** Holds the lock of a writer while commits of others are put, and keeps SQLite's log from being closed. */
+  readonly #keeper: DatabaseSyncInstance;
+  readonly #file: PageFile;
+  readonly #shared: SharedConnections;
+  readonly #sessions: SessionConnections;
+  #note: FileNote;
+  /** True if the file may have pages of entries that are yet to be put. */
+  readonly #isTorn: boolean;
+  /** True until a commit brings back the first page, which may be torn in the file. */
+  #isFirstHidden: boolean;
+  #checksum = 0;
+  /** The most pages that the database had since the last checkpoint. */
+  #pagesPeak = 0;
+  /** True once a change did not fit. Its pages must not reach the file, which would then count as whole. */
+  #isWrong = false;
+  /** True if the last commit was made elsewhere. */
+  #follows = false;
+  #transaction: Connection | null = null;
+  /** The session that has the open transaction; null if a shared connection has it. */
+  #session: Session | null = null;
+  /** The length of the file that is to replace the database with the next commit; 0 if there is none. */
+  #replacement = 0;
+  /** The changes with which it did. */
+  #replaced: readonly Uint8Array[] = [];
+
+  /** Opens the database in a folder; null while another process has it open. */
+  static open(path: string, options: Partial<DatabaseOptions> = {}): Database | null {
+    const { flush = fsync, partBytes = PART_BYTES, logFrames = LOG_FRAMES } = options;
+    const lock = lockFile(`${path}-lock`);
+    return lock === 'held' ? null : new Database(path, lock, { flush, partBytes, logFrames });
+  }
+
+  private constructor(path: string, lock: FileLock | 'unknown', options: DatabaseOptions) {
+    this.#path = path;
+    this.#lock = lock;
+    this.#options = options;
+    this.#shared = new SharedConnections(path, false);
+    this.#sessions = new SessionConnections(path);
+    this.#note = readNote(path);
+    this.#isTorn = this.#note.reached > this.#note.flushed;
+    for (const name of ['wal', 'shm']) rmSync(`${path}-${name}`, { force: true });
+    // The log has everything. A power cut may have left a file that SQLite takes for none of its own.
+    if (this.#note.flushed === 0) rmSync(path, { force: true });
+    lengthenFile(path);
+    const first = this.#isTorn && this.#note.flushed > 0 ? hideFirstPage(path, this.#note.pages) : null;
+    this.#keeper = new DatabaseSync(path, { defensive: false });
+    // A client can commit a malformed schema. Checkpoints must still work.
+    this.#keeper.exec('pragma writable_schema = on');
+    this.#keeper.exec('pragma journal_mode = wal; pragma wal_autocheckpoint = 0; pragma synchronous = off');
+    // SQLite makes its files with the first transaction.
+    this.#keeper.exec('begin immediate; commit');
+    this.#file = new PageFile(path, this.#note.pages);
+    this.#isFirstHidden = first !== null;
+    if (first !== null) this.#file.keep(1, first);
+  }
+
+  get note(): FileNote {
+    return this.#note;
+  }
+
+  get state(): Omit<Report, 'done' | 'changes'> {
+    const { commits, backlog, count } = this.#file;
+    this.#pagesPeak = Math.max(this.#pagesPeak, count);
+    return {
+      commits,
+      isTransaction: this.#transaction?.isTransaction === true,
+      isLogLong: backlog >= this.#options.logFrames || this.#hasShrunk,
+      hasSessionState: this.#sessions.hasState,
+    };
+  }
+
+  /** True if a vacuum has freed a third of the pages, and enough of them. Their space returns with a checkpoint. */
+  get #hasShrunk(): boolean {
+    const { count } = this.#file;
+    return this.#pagesPeak - count >= Math.max(count / 2, this.#options.logFrames / 8);
+  }
+
+  /** Carries out orders, in turn. All that they have committed goes into one report. */
+  carryOut(orders: readonly Order[]): Report {
+    const done: { readonly id: number; readonly answer: Uint8Array }[] = [];
+    for (let at = 0; at < orders.length; ) {
+      const order = orders[at] as Order;
+      const together = this.#together(orders, at);
+      if (order.kind === 'put') this.#put(together as readonly Put[], done);
+      else if (together.length > 1) this.#runTogether(together as readonly Run[], done);
+      else done.push({ id: order.id, answer: this.#answer(order) });
+      at += together.length;
+    }
+    const changes = [...this.#replaced, ...takeChanges(this.#file, this.#options.partBytes)];
+    this.#replaced = [];
+    if (changes.length > 0) this.#follows = false;
+    return { done, changes, ...this.state };
+  }
+
+  /** Carries out a statement, and reports the pieces of its answer as they come. */
+  carryOutInPieces(order: Run, path: string, report: (report: Report) => void): void {
+    const file = new PieceFile(path, order.id, (done) => {
+      const changes = done.isPart === true ? [] : takeChanges(this.#file, this.#options.partBytes);
+      report({ done: [done], changes, ...this.state });
+    });
+    file.end(this.#run(order, file.add));
+  }
+
+  /** Brings all up to the entry `index` into the database file. Calls `done` with false if that cannot be done now. */
+  checkpoint(index: number, done: (isDone: boolean) => void): void {
+    if (this.#isWrong) return done(false);
+    if (index > this.#note.reached) this.#noteDown({ ...this.#note, reached: index });
+    // SQLite begins the log anew with its next commit, and to overwrite a file costs far less than to lengthen one.
+    const isReused = !this.#follows && !this.#hasShrunk && this.#file.capacity <= 2 * this.#options.logFrames;
+    const [result] = this.#keeper.prepare(`pragma wal_checkpoint(${isReused ? 'passive' : 'truncate'})`).all() as {
+      readonly log: number;
+      readonly checkpointed: number;
+    }[];
+    if (result?.log !== result?.checkpointed) return done(false);
+    const pages = this.#file.count;
+    this.#pagesPeak = pages;
+    this.#file.checkpointed();
+    this.#file.flush(this.#options.flush, (error) => {
+      if (error !== null) throw error;
+      if (index > this.#note.flushed) this.#noteDown({ ...this.#note, flushed: index, pages });
+      done(true);
+    });
+  }
+
+  /** Closes the files, for a program that goes on. SQLite then brings all into the database file, agreed or not. */
+  close(): void {
+    this.#shared.close();
+    this.#sessions.close();
+    this.#keeper.close();
+    this.#file.close();
+    if (this.#lock !== 'unknown') this.#lock.release();
+  }
+
+  #noteDown(note: FileNote): void {
+    writeNote(this.#path, note);
+    this.#note = note;
+  }
+
+  /** The orders from `at` on that are carried out as one. */
+  #together(orders: readonly Order[], at: number): readonly Order[] {
+    const first = orders[at] as Order;
+    let end = at + 1;
+    if (first.kind === 'put') while (orders[end]?.kind === 'put') end += 1;
+    if (first.kind === 'run' && this.#transaction === null && isSharing(first)) {
+      for (let next = orders[end]; next !== undefined && isSharing(next) && isAlike(next, first); next = orders[end])
+        end += 1;
+    }
+    return orders.slice(at, end);
+  }
+
+  #answer(order: Order): Uint8Array {
+    switch (order.kind) {
+      case 'run':
+        return this.#run(order);
+      case 'begin':
+        return this.#begin(order);
+      case 'commit':
+      case 'rollback':
+        return this.#end(order.kind);
+      case 'replace':
+        return this.#takePiece(order.bytes);
+      case 'digest':
+        return this.#digest();
+      case 'copy':
+        this.#file.copyTo(order.path);
+        return DONE;
+      default:
+        return NOT_DONE;
+    }
+  }
+
+  #begin(order: Run): Uint8Array {
+    this.#file.abandon();
+    const session = order.session === undefined ? undefined : this.#sessions.acquire(order, order.session);
+    if (session === null) return LOST;
+    const connection = session?.connection ?? this.#shared.acquire(order, null);
+    // A session may have set `query_only`, under which a transaction can only read.
+    if (session === undefined || connection.tryOwn('begin immediate') !== null)
+      connection.own(session === undefined ? 'begin immediate' : 'begin');
+    this.#transaction = connection;
+    this.#session = session ?? null;
+    return NO_ANSWER;
+  }
+
+  #run(statement: Statement, take?: TakePiece): Uint8Array {
+    const { session } = statement;
+    const transaction = this.#transaction;
+    if (transaction === null) {
+      // A leader that ended in the middle of a commit has left a part of it.
+      this.#file.abandon();
+      return session === undefined ? this.#shared.run(statement, take) : this.#sessions.run(statement, session, take);
+    }
+    if (session?.needsState === true && session.id !== this.#session?.id) return LOST;
+    // A conflict with `or rollback` ends the transaction, and what comes next must not take effect alone.
+    if (!transaction.isTransaction) return encodeFailure(OVER);
+    return transaction.run(statement, 'transaction', take);
+  }
+
+  #end(how: 'commit' | 'rollback'): Uint8Array {
+    const transaction = this.#transaction;
+    if (transaction === null) return encodeFailure(OVER);
+    if (this.#replacement > 0) return this.#replace(transaction, how);
+    const isOver = !transaction.isTransaction;
+    const failure = isOver ? null : transaction.tryOwn(how);
+    // SQLite leaves the transaction open, so that its client can mend what is wrong.
+    if (failure !== null) return encodeFailure(failure);
+    transaction.publishSchemaEdit(how === 'commit' && !isOver);
+    return this.#release(transaction, isOver && how === 'commit' ? encodeFailure(OVER) : NO_ANSWER);
+  }
+
+  /** Frees the connection of a transaction that has ended. Returns the answer, with the state of its session. */
+  #release(transaction: Connection, answer: Uint8Array): Uint8Array {
+    const session = this.#session;
+    this.#transaction = null;
+    this.#session = null;
+    if (session !== null) return this.#sessions.release(session, answer);
+    this.#shared.release(transaction);
+    return answer;
+  }
+
+  #digest(): Uint8Array {
+    this.#file.forgetKept();
+    const rows = [...digestTables(this.#keeper, this.#file)].map(([name, sum]) => [name, BigInt(sum)]);
+    const columns = ['name', 'checksum'].map((name) => ({ name, type: null }));
+    return encodeAnswer(columns, rows, () => NO_COUNTS, Number.POSITIVE_INFINITY) as Uint8Array;
+  }
+
+  #takePiece(bytes: Uint8Array): Uint8Array {
+    if (this.#transaction === null) return encodeFailure(OVER);
+    const file = openSync(this.#replacementPath, this.#replacement === 0 ? 'w' : 'r+');
+    try {
+      writeWhole(file, bytes, 0, bytes.length, this.#replacement);
+    } finally {
+      closeSync(file);
+    }
+    this.#replacement += bytes.length;
+    return NO_ANSWER;
+  }
+
+  get #replacementPath(): string {
+    return `${this.#path}-replacement`;
+  }
+
+  /** Ends a transaction that has brought another database. */
+  #replace(transaction: Connection, how: 'commit' | 'rollback'): Uint8Array {
+    if (transaction.isTransaction) transaction.own('rollback');
+    this.#release(transaction, NO_ANSWER);
+    this.#replacement = 0;
+    if (how === 'commit') {
+      const { parts, pages } = replaceAll(this.#file, this.#replacementPath, this.#options.partBytes);
+      this.#publish(pages);
+      this.#replaced = parts;
+    }
+    rmSync(this.#replacementPath);
+    return NO_ANSWER;
+  }
+
+  /** Makes the pages that were put visible to all connections. */
+  #publish(pages: number): void {
+    this.#follows = true;
+    if (this.#isTorn) this.#correctHeader(pages);
+    this.#keeper.exec('begin immediate');
+    this.#file.commit(pages);
+    this.#keeper.exec('commit');
+  }
+
+  /**
+   * Gives the first page the number of pages that the database has. A crash in a checkpoint may have left the first page of a
+   * later entry, which had more of them, and SQLite would refuse the database.
+   */
+  #correctHeader(pages: number): void {
+    const first = Buffer.alloc(PAGE_BYTES);
+    if (this.#file.read(1, first) === null) return;
+    if (first.readUInt32BE(PAGES_AT) === pages && !this.#isFirstHidden) return;
+    this.#isFirstHidden = false;
+    first.writeUInt32BE(pages, PAGES_AT);
+    this.#file.put(1, first);
+  }
+
+  /** Carries out statements of several clients in one transaction, which costs much less. */
+  #runTogether(runs: readonly Run[], done: { readonly id: number; readonly answer: Uint8Array }[]): void {
+    this.#file.abandon();
+    const connection = this.#shared.acquire(runs[0] as Run, runs[0] as Run);
+    if (connection.allowsSharing) connection.own('begin immediate');
+    const answers: Uint8Array[] = [];
+    for (const run of runs) {
+      if (!connection.isTransaction) break;
+      if (answers.length > 0) connection.resetCounters(run);
+      answers.push(connection.run(run, 'transaction'));
+    }
+    // A conflict may have ended the transaction of all.
+    const isWhole = answers.length === runs.length && connection.isTransaction && connection.tryOwn('commit') === null;
+    if (!isWhole && connection.isTransaction) connection.own('rollback');
+    for (const [i, run] of runs.entries()) {
+      done.push({ id: run.id, answer: isWhole ? (answers[i] as Uint8Array) : this.#run(run) });
+    }
+  }
+
+  #put(orders: readonly Put[], done: { readonly id: number; readonly answer: Uint8Array }[]): void {
+    // Another member has led meanwhile, and the clients of these sessions may have continued there.
+    if (this.#transaction === null) this.#sessions.close();
+    let count: number | null = null;
+    const publish = (): void => {
+      if (count === null) return;
+      this.#publish(count);
+      count = null;
+    };
+    for (const { id, isFirst, isLast, changes } of orders) {
+      // A commit in parts is seen as a whole, or not at all if its leader ended before the last part.
+      if (isFirst && !isLast) publish();
+      if (isFirst && count === null) this.#file.abandon();
+      const put = putChanges(this.#file, changes, isFirst ? 0 : this.#checksum);
+      this.#checksum = put.checksum;
+      this.#isWrong ||= !put.isRight && !this.#isTorn;
+      done.push({ id, answer: put.isRight ? DONE : NOT_DONE });
+      if (put.pages === null) continue;
+      const before: number = count ?? this.#file.count;
+      count = put.pages;
+      // Pages that the database loses here are empty when it gets them back.
+      if (count < before) publish();
+    }
+    publish();
+  }
+}
+
+const OVER = logicError('the transaction was rolled back');
+
+function isSharing(order: Order): order is Run {
+  return order.kind === 'run' && !order.isScript && order.session === undefined && SHARING.test(order.text);
+}
+
+function isAlike(a: ConnectionOptions, b: ConnectionOptions): boolean {
+  return a.foreignKeys === b.foreignKeys && a.looseQuotes === b.looseQuotes;
+}

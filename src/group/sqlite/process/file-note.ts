@@ -1,0 +1,52 @@
+import { closeSync, existsSync, ftruncateSync, openSync, readFileSync, readSync, statSync } from 'node:fs';
+import { replaceFile } from '../../../disk/node/replace-file.js';
+import { PAGE_BYTES, PAGES_AT } from './page-file.js';
+
+/** Says what the file of a database holds. It stands beside it, in a file that ends with `-note`. */
+export interface FileNote {
+  /** The file holds all up to this entry of the log, flushed. */
+  readonly flushed: number;
+  /** The number of pages that the database had then. */
+  readonly pages: number;
+  /** Pages of entries up to this one may have reached the file. It is whole again once these are written. */
+  readonly reached: number;
+}
+
+const NEW: FileNote = { flushed: 0, pages: 0, reached: 0 };
+
+export function readNote(path: string): FileNote {
+  const file = `${path}-note`;
+  return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as FileNote) : NEW;
+}
+
+/** True if a database has a note that can be read. */
+export function hasNote(path: string): boolean {
+  try {
+    const note = readNote(path);
+    return note !== NEW && [note.flushed, note.pages, note.reached].every(Number.isSafeInteger);
+  } catch (thrown) {
+    // An error of the disk says nothing about the note, and the database process reports it.
+    return !(thrown instanceof SyntaxError || thrown instanceof TypeError);
+  }
+}
+
+export function writeNote(path: string, note: FileNote): void {
+  replaceFile(`${path}-note`, `${JSON.stringify(note)}\n`);
+}
+
+/**
+ * Gives a file the length that its first page names. After a crash in the middle of a checkpoint it may be shorter, and
+ * SQLite would refuse it.
+ */
+export function lengthenFile(path: string): void {
+  if (!existsSync(path)) return;
+  const file = openSync(path, 'r+');
+  try {
+    const header = Buffer.alloc(32);
+    if (readSync(file, header, 0, 32, 0) < 32) return;
+    const bytes = header.readUInt32BE(PAGES_AT) * PAGE_BYTES;
+    if (statSync(path).size < bytes) ftruncateSync(file, bytes);
+  } finally {
+    closeSync(file);
+  }
+}

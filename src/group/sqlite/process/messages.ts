@@ -1,0 +1,257 @@
+import { ByteReader, ByteWriter } from '../../../base/byte-codec.js';
+import { readList } from '../../machine/group-codec.js';
+import type { SqlSessionCall } from '../../machine/sql-values.js';
+
+/* The messages between a member and the process that has a database open. Each is a frame: 4 bytes of length, and its data. */
+
+/** The path that stands for a database which does not exist. It reads as an empty one. */
+export const ABSENT_PATH = ':memory:';
+
+/** How a connection treats the statements of a request. */
+export interface ConnectionOptions {
+  readonly foreignKeys: boolean;
+  readonly looseQuotes: boolean;
+}
+
+/** A text to carry out: one statement with its parameters, or a script of several. */
+export interface Statement extends ConnectionOptions {
+  readonly isScript: boolean;
+  readonly text: string;
+  /** As `encodeParameters` writes them. */
+  readonly parameters: Uint8Array;
+  /** The file that takes the pieces of a long answer; absent: a long answer is refused. */
+  readonly pieces?: string | undefined;
+  /** Absent: the statement executes on a shared connection. */
+  readonly session?: SqlSessionCall | undefined;
+}
+
+export type Order =
+  /** Carries out statements. `begin` opens a transaction for the next ones, which `commit` and `rollback` end. */
+  | ({ readonly kind: 'run' | 'begin'; readonly id: number } & Statement)
+  | { readonly kind: 'commit' | 'rollback'; readonly id: number }
+  /** Takes the next piece of a file that is to replace the database when the open transaction commits. */
+  | { readonly kind: 'replace'; readonly id: number; readonly bytes: Uint8Array }
+  /** Puts the changes of a commit into the database, or a part of them. */
+  | ({ readonly kind: 'put'; readonly id: number; readonly changes: Uint8Array } & PartOfCommit)
+  /** Brings all up to the entry `index`, which was the last, into the database file, and flushes it. */
+  | { readonly kind: 'checkpoint'; readonly id: number; readonly index: number }
+  /** Answers with a checksum for each table. */
+  | { readonly kind: 'digest'; readonly id: number }
+  /** Writes the database, as it is, to a file. */
+  | { readonly kind: 'copy'; readonly id: number; readonly path: string };
+
+export interface PartOfCommit {
+  readonly isFirst: boolean;
+  readonly isLast: boolean;
+}
+
+export interface Done {
+  readonly id: number;
+  /** Empty for a piece, which is in the file of the order. */
+  readonly answer: Uint8Array;
+  /** True if another piece of the answer follows. */
+  readonly isPart?: boolean;
+}
+
+export interface Report {
+  /** The orders that are done, each with its answer. */
+  readonly done: readonly Done[];
+  /** The changes that they have committed, in parts. */
+  readonly changes: readonly Uint8Array[];
+  /** The number of commits that the database had behind it by then, so that reads can be told from what they saw. */
+  readonly commits: number;
+  /** True if a transaction that a client has begun is open. */
+  readonly isTransaction: boolean;
+  /** True if SQLite's own log has grown so long, or the database has shrunk so much, that a checkpoint is due. */
+  readonly isLogLong?: boolean;
+  /** True if a session has state that would be lost with the process. */
+  readonly hasSessionState?: boolean;
+}
+
+const KINDS: readonly Order['kind'][] = [
+  'run',
+  'begin',
+  'commit',
+  'rollback',
+  'put',
+  'checkpoint',
+  'copy',
+  'replace',
+  'digest',
+];
+
+/** Messages are written here, one after the other, since many small buffers take longer to make than to fill. */
+const WRITER = new ByteWriter(64 * 1024);
+
+/** The bytes at which a frame of orders ends. */
+const ORDERS_BYTES = 8 * 1024 * 1024;
+
+/** Encodes orders in frames. The process carries out each frame as a whole, however many reads bring it. */
+export function encodeOrders(orders: readonly Order[]): readonly Uint8Array[] {
+  const frames: Uint8Array[] = [];
+  for (let at = 0; at < orders.length; ) {
+    frames.push(
+      framed((writer) => {
+        while (at < orders.length && writer.length < ORDERS_BYTES) writeOrder(writer, orders[at++] as Order);
+      }),
+    );
+  }
+  return frames;
+}
+
+function writeOrder(writer: ByteWriter, order: Order): void {
+  writer.number(KINDS.indexOf(order.kind));
+  writer.number(order.id);
+  if (order.kind === 'run' || order.kind === 'begin') {
+    writer.number(Number(order.isScript) + 2 * Number(order.foreignKeys) + 4 * Number(order.looseQuotes));
+    writer.text(order.pieces ?? '');
+    writer.text(order.text);
+    writer.bytes(order.parameters);
+    writeSession(writer, order.session);
+  } else if (order.kind === 'put') {
+    writer.number(Number(order.isFirst) + 2 * Number(order.isLast));
+    writer.bytes(order.changes);
+  } else if (order.kind === 'replace') writer.bytes(order.bytes);
+  else if (order.kind === 'checkpoint') writer.number(order.index);
+  else if (order.kind === 'copy') writer.text(order.path);
+}
+
+function writeSession(writer: ByteWriter, session: SqlSessionCall | undefined): void {
+  writer.number(session === undefined ? 0 : 1 + Number(session.needsState));
+  if (session === undefined) return;
+  writer.text(session.id);
+  writer.number(session.sequence);
+  writer.text(`${session.lastInsertRowid}`);
+}
+
+function readSession(reader: ByteReader): SqlSessionCall | undefined {
+  const mode = reader.number();
+  if (mode === 0) return undefined;
+  return {
+    id: reader.newText(),
+    sequence: reader.number(),
+    needsState: mode === 2,
+    lastInsertRowid: BigInt(reader.newText()),
+  };
+}
+
+/** Decodes the orders of a frame, which share its memory. */
+export function decodeOrders(bytes: Uint8Array): readonly Order[] {
+  const reader = new ByteReader(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length));
+  const orders: Order[] = [];
+  while (reader.remaining > 0) orders.push(readOrder(reader));
+  return orders;
+}
+
+function readOrder(reader: ByteReader): Order {
+  const kind = KINDS[reader.number()] as Order['kind'];
+  const id = reader.number();
+  switch (kind) {
+    case 'run':
+    case 'begin': {
+      const flags = reader.number();
+      return {
+        kind,
+        id,
+        isScript: (flags & 1) !== 0,
+        foreignKeys: (flags & 2) !== 0,
+        looseQuotes: (flags & 4) !== 0,
+        pieces: reader.text() || undefined,
+        text: reader.text(),
+        parameters: reader.view(),
+        session: readSession(reader),
+      };
+    }
+    case 'put': {
+      const flags = reader.number();
+      return { kind, id, isFirst: (flags & 1) !== 0, isLast: (flags & 2) !== 0, changes: reader.view() };
+    }
+    case 'replace':
+      return { kind, id, bytes: reader.view() };
+    case 'checkpoint':
+      return { kind, id, index: reader.number() };
+    case 'copy':
+      return { kind, id, path: reader.newText() };
+    default:
+      return { kind, id };
+  }
+}
+
+/** Encodes a report. Each part of the changes but the last goes before it in a frame of its own, so that none takes long. */
+export function encodeReport(report: Report): readonly Uint8Array[] {
+  const { changes, commits } = report;
+  const before = changes.slice(0, -1).map((part) => ({ done: [], changes: [part], commits, isTransaction: false }));
+  return [...before, report].map((part) => framed((writer) => writePart(writer, part, part === report)));
+}
+
+/** Writes a report with the last part of its changes. */
+function writePart(writer: ByteWriter, report: Report, isWhole: boolean): void {
+  const { done, changes, commits, isTransaction, isLogLong = false, hasSessionState = false } = report;
+  writer.number(Number(isWhole) + 2 * Number(isTransaction) + 4 * Number(isLogLong) + 8 * Number(hasSessionState));
+  writer.number(commits);
+  writer.number(done.length);
+  for (const { id, answer, isPart = false } of done) {
+    writer.number(id);
+    writer.number(Number(isPart));
+    writer.bytes(answer);
+  }
+  const last = changes.at(-1);
+  if (last !== undefined) writer.bytes(last);
+}
+
+/** A frame of a report. `isWhole`: it is the last one. */
+export interface ReportPart extends Report {
+  readonly isWhole: boolean;
+}
+
+export function decodeReport(bytes: Uint8Array): ReportPart {
+  const reader = new ByteReader(bytes);
+  const flags = reader.number();
+  const commits = reader.number();
+  const done = readList(reader, () => ({ id: reader.number(), isPart: reader.number() === 1, answer: reader.bytes() }));
+  const changes = reader.remaining > 0 ? [reader.view()] : [];
+  return {
+    done,
+    changes,
+    commits,
+    isWhole: (flags & 1) !== 0,
+    isTransaction: (flags & 2) !== 0,
+    isLogLong: (flags & 4) !== 0,
+    hasSessionState: (flags & 8) !== 0,
+  };
+}
+
+/** Writes a message after 4 bytes with its length. */
+function framed(write: (writer: ByteWriter) => void): Uint8Array {
+  WRITER.word(0);
+  write(WRITER);
+  const bytes = WRITER.cut();
+  new DataView(bytes.buffer, bytes.byteOffset).setUint32(0, bytes.length - 4, true);
+  return bytes;
+}
+
+/** Cuts a stream into the messages of its frames. */
+export class Frames {
+  #parts: Buffer[] = [];
+  #length = 0;
+
+  add(data: Buffer): readonly Buffer[] {
+    this.#parts.push(data);
+    this.#length += data.length;
+    const messages: Buffer[] = [];
+    for (let needed = this.#needed(); needed !== null && this.#length >= needed; needed = this.#needed()) {
+      const all = this.#parts.length === 1 ? (this.#parts[0] as Buffer) : Buffer.concat(this.#parts);
+      messages.push(all.subarray(4, needed));
+      this.#parts = all.length === needed ? [] : [all.subarray(needed)];
+      this.#length -= needed;
+    }
+    return messages;
+  }
+
+  /** The bytes of the next frame; null if its length is not there yet. */
+  #needed(): number | null {
+    if (this.#length < 4) return null;
+    if ((this.#parts[0] as Buffer).length < 4) this.#parts = [Buffer.concat(this.#parts)];
+    return 4 + (this.#parts[0] as Buffer).readUInt32LE(0);
+  }
+}

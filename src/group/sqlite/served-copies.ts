@@ -1,0 +1,93 @@
+import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
+import { type Done, fail, succeed } from '../../base/outcome.js';
+import type { Cancel, Timers } from '../../base/time.js';
+import { removeLeftover, removeLeftovers } from '../../disk/node/remove-leftover.js';
+import type { SqlCopyPiece, SqlCopyRequest } from '../host/calls.js';
+
+const PIECE_BYTES = 4 * 1024 * 1024;
+/** A copy that nobody asks for ends after this time, in milliseconds. */
+const KEPT_MS = 60_000;
+/** The most copies of a database at a time. Each takes as much room as the database. */
+export const COPIES_MAX = 3;
+
+interface Copy {
+  readonly file: number;
+  readonly index: number;
+  cancel: Cancel;
+}
+
+/** Makes a copy of the database in a file. Answers with the index of the last entry that it has. */
+export type MakeCopy = (path: string, done: Done<number>) => void;
+
+/** Copies of a database that others fetch piece by piece, while the database goes on. */
+export class ServedCopies {
+  readonly #path: string;
+  readonly #timers: Pick<Timers, 'after'>;
+  readonly #make: MakeCopy;
+  readonly #copies = new Map<number, Copy>();
+  #numbers = 0;
+  #underWay = 0;
+
+  constructor(path: string, timers: Pick<Timers, 'after'>, make: MakeCopy) {
+    this.#path = path;
+    this.#timers = timers;
+    this.#make = make;
+    // A member that was killed may have left one.
+    removeLeftovers(`${path}-copy-`);
+  }
+
+  answer({ copy, offset }: SqlCopyRequest, done: Done<SqlCopyPiece>): void {
+    if (copy !== 0) return done(this.#pieceOf(copy, offset));
+    if (this.#copies.size + this.#underWay >= COPIES_MAX) {
+      const message = `${COPIES_MAX} copies of the database are being taken from this member`;
+      return done(fail(new BaristaError('ERR_OVERLOADED', message, { advice: 'Try again in a minute.' })));
+    }
+    const number = ++this.#numbers;
+    const path = `${this.#path}-copy-${number}`;
+    this.#underWay += 1;
+    this.#make(path, (made) => {
+      this.#underWay -= 1;
+      try {
+        if (!made.ok) return done(made);
+        this.#copies.set(number, { file: openSync(path, 'r'), index: made.value, cancel: this.#remover(number) });
+      } catch (thrown) {
+        return done(fail(toBaristaError(thrown, 'ERR_STORAGE')));
+      } finally {
+        // The open file keeps its content without a name, and no longer than this process runs.
+        removeLeftover(path);
+      }
+      done(this.#pieceOf(number, 0));
+    });
+  }
+
+  close(): void {
+    for (const { file, cancel } of this.#copies.values()) {
+      cancel();
+      closeSync(file);
+    }
+    this.#copies.clear();
+  }
+
+  #pieceOf(number: number, offset: number): ReturnType<typeof succeed<SqlCopyPiece>> {
+    const copy = this.#copies.get(number);
+    if (copy === undefined) {
+      return fail(new BaristaError('ERR_SNAPSHOT', 'that copy is gone', { advice: 'Begin another one.' }));
+    }
+    copy.cancel();
+    const { size: length } = fstatSync(copy.file);
+    const bytes = new Uint8Array(Math.min(PIECE_BYTES, Math.max(length - offset, 0)));
+    readSync(copy.file, bytes, 0, bytes.length, offset);
+    copy.cancel = this.#remover(number);
+    return succeed({ copy: number, index: copy.index, length, bytes });
+  }
+
+  #remover(number: number): Cancel {
+    return this.#timers.after(KEPT_MS, () => {
+      const copy = this.#copies.get(number);
+      if (copy === undefined) return;
+      this.#copies.delete(number);
+      closeSync(copy.file);
+    });
+  }
+}

@@ -1,0 +1,185 @@
+import { compareKeys } from '../../../base/ids.js';
+import { isIncluded, isRetryOf, join, stampsOf, summaryOf, withShare } from '../compaction/summary.js';
+import type { WriteLog } from '../log/write-log.js';
+import type { Conflict } from '../messages/conflict.js';
+import type { StorePage } from '../messages/messages.js';
+import { type AcceptStamp, type VersionVector, type Write, withKnowledge } from '../write.js';
+import type { BatchLimits } from './batch.js';
+
+/** The most bytes in a page, whatever the requester asks for. Its conflicts may take as many again. */
+const PAGE_BYTES_MAX = 4 * 1024 * 1024;
+
+export interface PageRequest extends BatchLimits {
+  readonly after: string | null;
+  /** The page ends with this key at the latest; null: with the last key there is. */
+  readonly upTo: string | null;
+  /** False for a requester of an earlier edition, which has no use for tombstones and conflicts. */
+  readonly hasArchive: boolean;
+  /** True if the requester has compacted this write. Bases that rest on such writes alone are left out. */
+  readonly hasCompacted: (stamp: AcceptStamp) => boolean;
+}
+
+/** Cuts the next page of the base store. It may have no entries though keys are left. */
+export function cutPage<Op, Value>(log: WriteLog<Op, Value>, request: PageRequest): StorePage<Op> {
+  const { after, hasArchive, hasCompacted } = request;
+  const { archive, limits } = log;
+  const writesMax = Math.min(request.writesMax, limits.basePageEntriesMax);
+  const bytesMax = Math.min(request.bytesMax, PAGE_BYTES_MAX);
+  const entries: Write<Op>[] = [];
+  let [bytes, looked, last, upTo] = [0, 0, after, request.upTo];
+  for (const key of merged(archive.keys(after ?? undefined), hasArchive ? archive.deleted(after) : [].values())) {
+    if (upTo !== null && compareKeys(key, upTo) > 0) break;
+    const base = log.storage.base(key) ?? (hasArchive ? archive.tombstone(key) : null);
+    const isSent = base !== null && !stampsOf(base).every(hasCompacted);
+    if (isSent) bytes += log.bytesOf(base);
+    const isFull = isSent && entries.length > 0 && (entries.length >= writesMax || bytes > bytesMax);
+    if (isFull || looked++ >= limits.basePageKeysMax) {
+      upTo = last;
+      break;
+    }
+    if (isSent) entries.push(base);
+    last = key;
+  }
+  const page = { time: log.baseTime, vector: log.baseVector.clone(), after, entries, upTo };
+  if (!hasArchive) return page;
+  let room = PAGE_BYTES_MAX;
+  const lost = log.ledger.all.filter((conflict) => {
+    if (!isWithin(conflict.key, page) || writesOf(conflict).every(hasCompacted)) return false;
+    if (log.ledger.isDismissed(conflict)) return false;
+    room -= conflict.key.length + log.rules.machine.sizeOf(conflict.operation);
+    return room >= 0;
+  });
+  return { ...page, forgotten: archive.forgotten.clone(), lost };
+}
+
+/** Yields the keys of two ascending sequences in order, each once. */
+function* merged(a: Iterator<string>, b: Iterator<string>): Generator<string, undefined> {
+  try {
+    for (let [x, y] = [a.next(), b.next()]; x.done !== true || y.done !== true; ) {
+      const side = x.done === true ? 1 : y.done === true ? -1 : compareKeys(x.value, y.value);
+      yield side <= 0 ? x.value : y.value;
+      if (side <= 0) x = a.next();
+      if (side >= 0) y = b.next();
+    }
+  } finally {
+    a.return?.();
+    b.return?.();
+  }
+  return undefined;
+}
+
+function isWithin(key: string, { after, upTo }: Pick<StorePage<unknown>, 'after' | 'upTo'>): boolean {
+  return (after === null || compareKeys(key, after) > 0) && (upTo === null || compareKeys(key, upTo) <= 0);
+}
+
+function writesOf<Op>({ lost, winner }: Conflict<Op>): readonly AcceptStamp[] {
+  return winner === null ? [lost.stamp] : [lost.stamp, winner.stamp];
+}
+
+/**
+ * Joins a page of a peer's base store with the bases here. That only adds to what the replica knows, so a transfer may
+ * end after any page. `theirs` is the vector that the peer claims. Returns the number of keys that changed.
+ */
+export function joinPage<Op, Value>(log: WriteLog<Op, Value>, page: StorePage<Op>, theirs: VersionVector): number {
+  const { seen, ledger } = log;
+  log.baseTime = Math.max(log.baseTime, page.time);
+  for (const conflict of page.lost ?? []) {
+    // Otherwise this replica has judged the conflict by itself, and may have dropped it since.
+    const isNew = !writesOf(conflict).every(({ origin, acceptTime }) => seen.covers(origin, acceptTime));
+    if (isNew || log.get({ key: conflict.key, ...conflict.lost.stamp }) !== undefined) ledger.add(conflict);
+  }
+  let changed = 0;
+  for (const entry of page.entries) if (joinEntry(log, entry, page.vector, theirs)) changed += 1;
+  return changed;
+}
+
+function joinEntry<Op, Value>(
+  log: WriteLog<Op, Value>,
+  entry: Write<Op>,
+  compacted: VersionVector,
+  theirs: VersionVector,
+): boolean {
+  const { storage, rules, seen, ledger } = log;
+  const { isBlind, isDelete } = rules.machine;
+  const { key } = entry;
+  let other = log.withSummary(entry, compacted);
+  for (const write of [...storage.history(key)]) {
+    if (isRetryOf(entry, write, rules)) log.drop(write);
+    if (isBlind(write.operation) || !compacted.covers(write.origin, write.acceptTime)) continue;
+    if (isIncluded(other, write, rules)) continue;
+    // The peer has compacted this operation, and it had no effect.
+    other = withKnowledge(other, { summary: withShare(summaryOf(other, rules), write, 0) });
+  }
+  const stored = storage.base(key) ?? log.archive.tombstone(key);
+  const own = stored && log.withSummary(stored, log.baseVector);
+  const { base, loser = null, isInexact = false } = own === null ? { base: other } : join(own, other, rules);
+  if (loser !== null && isInexact) ledger.lost(loser, loser === own ? other : (own ?? other), 'overwritten');
+  else if (loser !== null && !isDelete(loser.operation)) {
+    if (!(loser === own ? theirs : seen).covers(loser.origin, loser.acceptTime)) ledger.overwritten(loser, base);
+  }
+  if (base === own) return false;
+  log.setBase(key, base);
+  for (const write of storage.history(key)) {
+    if (theirs.covers(write.origin, write.acceptTime) && log.order(write, base) <= 0) continue;
+    // A conflict that the log shows must outlast the loser's removal from it.
+    const isShown = write.over !== undefined && log.get(base) !== undefined;
+    ledger.arrived(write, base, { isClaimed: true, isKnown: seen.covers(base.origin, base.acceptTime) && !isShown });
+  }
+  return true;
+}
+
+/**
+ * Drops the bases in the range of a page that the peer has deleted, if this replica has missed deletes whose tombstones
+ * are gone. The peer has compacted all that such a base rests on, and has no anchor for its key. True if there were any.
+ */
+export function dropForgotten<Op, Value>(log: WriteLog<Op, Value>, page: StorePage<Op>): boolean {
+  const { archive, rules, storage } = log;
+  const { vector, forgotten = vector, after, upTo } = page;
+  if (log.seen.dominates(forgotten)) return false;
+  const latest = forgotten.highestTime();
+  const keys: string[] = [];
+  for (const key of archive.keys(after ?? undefined)) {
+    if (upTo !== null && compareKeys(key, upTo) > 0) break;
+    keys.push(key);
+  }
+  const entries = new Map(keys.length === 0 ? [] : page.entries.map((entry) => [entry.key, entry]));
+  let isAny = false;
+  for (const key of keys) {
+    const [own, entry] = [storage.base(key), entries.get(key)];
+    if (own === null || own.acceptTime > latest || rules.machine.isDelete(own.operation)) continue;
+    if (entry !== undefined && summaryOf(entry, rules).anchor !== null) continue;
+    if (!stampsOf(own).every(({ origin, acceptTime }) => vector.covers(origin, acceptTime))) continue;
+    log.setBase(key, null);
+    isAny = true;
+  }
+  if (upTo === null) archive.forgotten.merge(forgotten);
+  return isAny;
+}
+
+/** How long folding stays paused after the last request for a part of the base store, in milliseconds. */
+const PIN_MS = 60_000;
+
+/** The longest pause, in milliseconds. */
+const PIN_MS_MAX = 60 * 60_000;
+
+/** Pauses folding while a peer copies the base store, or a watch reads it. `now` is the wall clock in milliseconds. */
+export class BasePin {
+  /** The end and the beginning of the pause; null if there is none. */
+  #pinned: { until: number; readonly since: number } | null = null;
+
+  /** Begins or prolongs the pause, since a part was asked for. */
+  renew(now: number): void {
+    this.#pinned = { until: now + PIN_MS, since: this.#pinned?.since ?? now };
+  }
+
+  holds(now: number): boolean {
+    if (this.#pinned !== null && now >= Math.min(this.#pinned.until, this.#pinned.since + PIN_MS_MAX)) {
+      this.#pinned = null;
+    }
+    return this.#pinned !== null;
+  }
+
+  fingerprint(): string {
+    return `pinned ${this.#pinned?.until} ${this.#pinned?.since}`;
+  }
+}

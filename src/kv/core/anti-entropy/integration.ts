@@ -1,0 +1,295 @@
+import type { Origin, ReplicaId } from '../../../base/ids.js';
+import { ARCHIVE_KEYS, ORIGINS_MAX } from '../../../base/limits.js';
+import { type Refused, refused } from '../../../base/outcome.js';
+import { INHERITED_HORIZON, type Retention } from '../compaction/retention.js';
+import type { WriteLog } from '../log/write-log.js';
+import type { Membership } from '../membership/membership.js';
+import { dropWrites } from '../membership/restamp.js';
+import {
+  ASK_AGAIN,
+  type Correction,
+  type DeferredPull,
+  type Integrated,
+  type PullBatch,
+  type PullRequest,
+  type Renewal,
+  type StoreCursor,
+  type StorePage,
+} from '../messages/messages.js';
+import type { AwaitedStore, StoreProgress } from '../ports.js';
+import { checkBatch, firstAhead } from '../refusals.js';
+import { type AcceptClock, VersionVector, type Write } from '../write.js';
+import { dropForgotten, joinPage } from './base-transfer.js';
+import type { Comparisons } from './comparison.js';
+import type { Transfers } from './transfers.js';
+import { admitted, type ReplicaLimits, type Trust } from './trust.js';
+
+export interface IntegrationParts<Op, Value> {
+  readonly self: Origin;
+  readonly log: WriteLog<Op, Value>;
+  readonly members: Membership;
+  readonly transfers: Transfers;
+  readonly retention: Retention;
+  readonly comparisons: Comparisons<Op, Value>;
+  readonly clock: AcceptClock;
+  readonly pages: StoreProgress | null;
+  readonly awaited: AwaitedStore | null;
+  readonly corrections: readonly Correction[];
+  /** Saves the state that is kept beside the writes. */
+  readonly save: () => void;
+  /** Null: every replica is trusted in all it says. */
+  readonly trust: Trust<Op> | null;
+}
+
+/** Nothing more is taken from the peer for the moment. */
+const NOTHING_MORE: Integrated = { kind: 'integrated', more: false, fresh: false };
+
+/** The requester's side of a pull. It applies the batches that peers answer. */
+export class Integration<Op, Value> {
+  readonly #parts: IntegrationParts<Op, Value>;
+  /** The position in the pages of a peer's base store; null unless they are being joined. */
+  pages: StoreProgress | null;
+  /** The peer that sends these pages; null if there is none, or the peer was lost. */
+  #pagesPeer: ReplicaId | null = null;
+  /** Set from the first page until the writes in the pages are claimed. */
+  awaited: AwaitedStore | null;
+  corrections: readonly Correction[];
+
+  constructor(parts: IntegrationParts<Op, Value>) {
+    this.#parts = parts;
+    this.pages = parts.pages;
+    this.awaited = parts.awaited;
+    this.corrections = parts.corrections;
+  }
+
+  get store(): StoreCursor | null {
+    return this.pages && { time: this.pages.time, after: this.pages.after };
+  }
+
+  get isJoining(): boolean {
+    return this.#pagesPeer !== null;
+  }
+
+  /** True while the replica lacks too much to serve sessions: it is new, or has dropped keys and awaits the log. */
+  get isBehind(): boolean {
+    return this.awaited?.isBehind === true;
+  }
+
+  get #isNew(): boolean {
+    const { log, self } = this.#parts;
+    return [...log.seen.entries()].every(([origin, time]) => time === 0 || origin === self);
+  }
+
+  /** The state beside the other parts, as text. Objects with equal texts answer every further step alike. */
+  fingerprint(): string {
+    const { time, after, vector, target } = this.pages ?? {};
+    const { from, isBehind, vector: awaited } = this.awaited ?? {};
+    return `${time} ${after} ${vector} ${target} from ${this.#pagesPeer} ${from} ${isBehind} ${awaited}`;
+  }
+
+  interrupted(peer: ReplicaId): void {
+    if (this.#pagesPeer === peer) this.#pagesPeer = null;
+  }
+
+  take(
+    peer: ReplicaId,
+    request: PullRequest,
+    whole: PullBatch<Op>,
+    now: number,
+  ): Integrated | DeferredPull | Refused | Renewal {
+    const { transfers, clock, log, members, self, trust, save } = this.#parts;
+    if (members.isRetired(self)) return refused('ERR_RETIRED', `${self} was retired, and has yet to begin again`);
+    if (!transfers.isUnderWay(peer)) return ASK_AGAIN;
+    const base = whole.resumed && request.resume !== null ? request.resume.received : request.seen;
+    const wrong = checkBatch(whole, peer, request, base, self, log) ?? this.#checkSender(whole);
+    if (wrong !== null) return wrong;
+    if (members.runs(whole.from, whole.edition)) save();
+    const limits = trust?.limitsOf(peer) ?? null;
+    if (this.#correct(whole.corrections ?? [], limits)) return ASK_AGAIN;
+    const batch = this.#withoutCorrected(whole);
+    if (limits !== null) return this.#takeWithin(limits, peer, batch, base, now);
+    const successor = members.successorIn(batch.seen);
+    if (successor !== null) {
+      return { kind: 'renew', message: `${peer} knows of ${successor}, which is later than ${self}` };
+    }
+    const limit = clock.limit(now);
+    clock.observe(batch.seen.highestTime(limit));
+    const { floor } = batch.standing;
+    if (floor > members.attested && floor <= limit && !batch.seen.has(self)) {
+      // A peer of an earlier edition admits this replica once it stamps nothing up to the floor any more.
+      clock.observe(floor);
+      members.promise(clock.latest);
+      save();
+    }
+    if (batch.store !== null) return this.#takePage(peer, batch, batch.store, base, now);
+    const outcome = this.#takeWrites(peer, batch, base, now);
+    const { comparison } = batch;
+    if (outcome.kind !== 'integrated' || outcome.more || !request.compare || !comparison) return outcome;
+    const { page, writes = [] } = comparison;
+    if (this.awaited !== null || (page?.time ?? 0) > limit) return outcome;
+    clock.observe(page?.time ?? 0);
+    const allowed = page && { page: this.#allowedOf(page), writes: this.#thatMayStand(writes) };
+    if (this.#parts.comparisons.take(peer, request.compare, { ...comparison, ...allowed }, batch.seen)) save();
+    return outcome;
+  }
+
+  /** An incarnation of an earlier edition that has ended may resubmit its writes, which would then count twice. */
+  #checkSender({ from, edition = 1 }: PullBatch<Op>): Refused | null {
+    const { members } = this.#parts;
+    if (edition >= 3) return null;
+    if (members.isRetired(from)) return refused('ERR_BEHIND', `${from} was retired, and has not heard of it yet`);
+    const successor = members.successorOf(from);
+    return successor === null ? null : refused('ERR_IDENTITY', `${from} answers, but ${successor} is known`);
+  }
+
+  /** Drops the writes that their replica has stamped again. True if there was a new correction. */
+  #correct(corrections: readonly Correction[], limits: ReplicaLimits | null): boolean {
+    const { log, self, transfers, save } = this.#parts;
+    const fresh = corrections.filter(({ origin, after }) => {
+      const isKnown = this.corrections.some((known) => known.origin === origin && known.after <= after);
+      return !isKnown && origin !== self && limits?.speaksFor(origin) !== false;
+    });
+    if (fresh.length === 0 || this.corrections.length + fresh.length > ORIGINS_MAX) return false;
+    for (const { origin, after } of fresh) dropWrites(log, origin, Math.max(after, log.baseVector.get(origin)));
+    this.corrections = [...this.corrections, ...fresh];
+    transfers.reset();
+    save();
+    return true;
+  }
+
+  /** Leaves out what a peer that has not heard of a correction still has of the first stamps. */
+  #withoutCorrected(batch: PullBatch<Op>): PullBatch<Op> {
+    const stale = this.corrections.filter(({ origin, after }) => batch.seen.get(origin) > after);
+    if (stale.length === 0) return batch;
+    const seen = batch.seen.clone();
+    for (const { origin, after } of stale) {
+      // What a base includes must be claimed, or this replica would never serve a pull again.
+      const compacted = Math.max(this.#parts.log.baseVector.get(origin), this.awaited?.vector.get(origin) ?? 0);
+      seen.lower(origin, Math.min(Math.max(after, compacted), seen.get(origin)));
+    }
+    return { ...batch, seen, writes: batch.writes.filter(({ origin, acceptTime }) => seen.covers(origin, acceptTime)) };
+  }
+
+  /** Takes the writes that a limited peer may bring. */
+  #takeWithin(
+    limits: ReplicaLimits,
+    peer: ReplicaId,
+    whole: PullBatch<Op>,
+    base: VersionVector,
+    now: number,
+  ): Integrated | DeferredPull | Refused {
+    // Others must bring what the cluster has compacted.
+    if (whole.store !== null) return NOTHING_MORE;
+    const { batch, passedOn, denied } = admitted(whole, limits);
+    const looked = base.clone();
+    looked.raiseTo(passedOn);
+    const outcome = this.#takeWrites(peer, batch, looked, now);
+    if (denied === null || outcome.kind !== 'integrated') return outcome;
+    const key = JSON.stringify(denied.key);
+    return refused('ERR_DENIED', `replica ${peer} brings a write under ${key}, which its rights do not cover`);
+  }
+
+  #takeWrites(peer: ReplicaId, batch: PullBatch<Op>, base: VersionVector, now: number): Integrated | DeferredPull {
+    const { transfers, clock, log, members, retention, save } = this.#parts;
+    this.interrupted(peer);
+    const ahead = firstAhead(batch, log.seen, clock.limit(now));
+    // `ahead` is not in the batch if it is an entry of the vector, for writes that are still to come.
+    const end = ahead === null ? -1 : batch.writes.indexOf(ahead as Write<Op>);
+    const taken = end === -1 ? batch.writes : batch.writes.slice(0, end);
+    clock.observe(taken.at(-1)?.acceptTime ?? 0);
+    log.insertAllReceived(this.#thatMayStand(taken), { unnamed: members.isMixed ? batch.seen : null });
+    const first = taken.find(({ origin, acceptTime }) => !log.seen.covers(origin, acceptTime));
+    const isMarked = first !== undefined && retention.arrived(first.acceptTime, now);
+    const snapshot = batch.resumed ? transfers.snapshot(peer) : null;
+    if (ahead === null && !batch.more) return this.#finish(peer, batch, snapshot, isMarked);
+    const received = base.clone();
+    received.raiseTo(taken);
+    // Nobody compacts these writes while their replica may still bring the rest.
+    if (first !== undefined) for (const [origin] of received.entries()) if (batch.seen.has(origin)) log.letIn(origin);
+    transfers.advance(peer, { received, target: batch.seen, snapshot }, ahead !== null);
+    save();
+    if (ahead === null) return ASK_AGAIN;
+    return { kind: 'deferred', origin: ahead.origin, aheadMs: clock.aheadMs(ahead.acceptTime, now) };
+  }
+
+  /** Leaves out the writes that no replica may hold. All leave out the same ones, so they may be claimed all the same. */
+  #thatMayStand<W extends Pick<Write<Op>, 'key' | 'operation'>>(writes: readonly W[]): readonly W[] {
+    const { trust } = this.#parts;
+    const mayStand = ({ key, operation }: W): boolean =>
+      !key.startsWith(ARCHIVE_KEYS) && trust?.mayStand(key, operation) !== false;
+    return writes.every(mayStand) ? writes : writes.filter(mayStand);
+  }
+
+  #allowedOf(page: StorePage<Op>): StorePage<Op> {
+    return { ...page, entries: this.#thatMayStand(page.entries) };
+  }
+
+  /**
+   * Ends a transfer of which nothing is left: this replica may claim what the peer claims. `snapshot` covers the writes
+   * that came in pages.
+   */
+  #finish(peer: ReplicaId, batch: PullBatch<Op>, snapshot: VersionVector | null, isMarked: boolean): Integrated {
+    const { log, transfers, members, retention, save } = this.#parts;
+    const { report, replaced, edition = 1 } = batch;
+    const before = [transfers.latest, this.pages, this.awaited];
+    let isChanged = isMarked || snapshot !== null || (replaced !== undefined && !log.replaced.dominates(replaced));
+    if (replaced !== undefined) log.replaced.merge(replaced);
+    if (snapshot !== null) log.dropCompacted(snapshot);
+    // A new replica does not wait for the source of its first pages once another peer has given it all it has.
+    if (this.isBehind && !this.isJoining && this.#isNew) this.awaited &&= { ...this.awaited, isBehind: false };
+    const fresh = log.claim(batch.seen);
+    transfers.finish(peer, log.seen);
+    if (this.pages !== null && log.seen.dominates(this.pages.vector)) [this.pages, this.#pagesPeer] = [null, null];
+    if (report !== null) isChanged = members.adopt(report) || isChanged;
+    const horizon = batch.horizon ?? (edition < 3 ? INHERITED_HORIZON : undefined);
+    if (horizon !== undefined) isChanged = retention.adopt(horizon) || isChanged;
+    const { awaited } = this;
+    // The source has nothing more to bring, or is gone.
+    const isOver =
+      awaited !== null && !this.isJoining && (awaited.from === batch.from || members.hasEnded(awaited.from));
+    if (awaited !== null && (isOver || log.seen.dominates(awaited.vector))) this.awaited = null;
+    if (isChanged || [transfers.latest, this.pages, this.awaited].some((it, i) => it !== before[i])) save();
+    return { kind: 'integrated', more: false, fresh };
+  }
+
+  #takePage(
+    peer: ReplicaId,
+    { from, seen: target, resumed }: PullBatch<Op>,
+    page: StorePage<Op>,
+    base: VersionVector,
+    now: number,
+  ): Integrated | DeferredPull {
+    const { log, clock, transfers, save } = this.#parts;
+    // The pages of one peer are taken at a time.
+    if (this.#pagesPeer !== null && this.#pagesPeer !== peer) return NOTHING_MORE;
+    if (page.time > clock.limit(now)) return { kind: 'deferred', origin: from, aheadMs: clock.aheadMs(page.time, now) };
+    // Another transfer brought these writes after the page was requested.
+    if (log.seen.dominates(page.vector)) return ASK_AGAIN;
+    const earlier = page.after === null ? null : this.pages;
+    // An earlier page may lack a write that was pruned, so the peer must have the one that replaced it.
+    if (page.after !== null && (earlier?.after !== page.after || !target.dominates(earlier.target))) {
+      if (earlier?.after === page.after) this.pages = null;
+      return ASK_AGAIN;
+    }
+    clock.observe(page.time);
+    const isBehind = dropForgotten(log, page) || this.#isNew || this.isBehind;
+    joinPage(log, this.#allowedOf(page), target);
+    if (target.has(from)) log.letIn(from);
+    const awaited = page.vector.clone();
+    if (this.awaited !== null) awaited.merge(this.awaited.vector);
+    this.awaited = { from, vector: awaited, isBehind };
+    // The peer may have compacted more since the first page, which the keys of that page lack.
+    const shared = ([origin, time]: [Origin, number]) => [origin, Math.min(time, page.vector.get(origin))] as const;
+    const vector = new VersionVector(Array.from((earlier ?? page).vector.entries(), shared));
+    this.pages = page.upTo === null ? null : { time: page.time, after: page.upTo, vector, target };
+    this.#pagesPeer = page.upTo === null ? null : peer;
+    if (page.upTo === null) {
+      const [received, snapshot] = [base.clone(), vector];
+      received.merge(vector);
+      snapshot.merge((resumed ? transfers.snapshot(peer) : null) ?? vector);
+      transfers.advance(peer, { received, target, snapshot }, false);
+    }
+    save();
+    return ASK_AGAIN;
+  }
+}

@@ -1,0 +1,41 @@
+import type { PullBatch, PullRequest, Resume, StoreCursor } from '../messages/messages.js';
+
+/**
+ * Returns the request that follows `batch`, the answer to `request`, if all of the batch is taken; null if that cannot
+ * be told. It claims no more than `request` did. So it may leave before the batch is taken or durable, and the peer
+ * works on the next one meanwhile. The answer is of use if this request `standsFor` the one that is made then.
+ */
+export function pullAhead<Op>(request: PullRequest, batch: PullBatch<Op>): PullRequest | null {
+  const { more, store, resumed, writes, seen } = batch;
+  if (!more || request.report) return null;
+  if (store !== null) {
+    const { time, upTo } = store;
+    return upTo === null ? null : { ...request, store: { time, after: upTo } };
+  }
+  const base = resumed && request.resume !== null ? request.resume.received : request.seen;
+  const received = base.clone();
+  received.raiseTo(writes);
+  // The batch will be refused, and may name more origins than a request has room for.
+  if (received.size > base.sizeWith(seen)) return null;
+  return { ...request, resume: { received, target: seen } };
+}
+
+/** True if the answer to `ahead` may be taken as an answer to `next`: `ahead` claims nothing that `next` does not. */
+export function standsFor(ahead: PullRequest, next: PullRequest): boolean {
+  return (
+    next.seen.dominates(ahead.seen) &&
+    isWithin(ahead.resume, next.resume) &&
+    isSamePlace(ahead.store, next.store) &&
+    ahead.report === next.report &&
+    ahead.writesMax === next.writesMax
+  );
+}
+
+function isWithin(ahead: Resume | null, next: Resume | null): boolean {
+  if (ahead === null || next === null) return ahead === next;
+  return next.target.equals(ahead.target) && next.received.dominates(ahead.received);
+}
+
+function isSamePlace(ahead: StoreCursor | null, next: StoreCursor | null): boolean {
+  return ahead?.time === next?.time && ahead?.after === next?.after;
+}

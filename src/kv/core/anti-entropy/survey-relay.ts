@@ -1,0 +1,217 @@
+import { type Origin, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
+import { ORIGINS_MAX } from '../../../base/limits.js';
+import type { Standpoint, Survey, SurveyAnswer, SurveyNews } from '../messages/survey.js';
+import { VersionVector } from '../write.js';
+
+/** How long a survey is passed on and answered, in milliseconds. An asker that still waits begins another. */
+export const SURVEY_MS = 10_000;
+/** How long a neighbour may take to answer by itself, in milliseconds. */
+const SILENT_MS = 500;
+/** The most surveys that a replica takes part in at a time. Beyond this the oldest is dropped. */
+const SURVEYS_MAX = 256;
+/** The most origins that all surveys and their answers may name together. */
+const WEIGHT_MAX = 16 * ORIGINS_MAX;
+/** The most origins in one message. They fit into a frame beside its other fields. */
+const MESSAGE_WEIGHT_MAX = 2 * ORIGINS_MAX;
+
+interface Noted<T> {
+  readonly item: T;
+  /** Grows with every item. A neighbour was told all items up to some number. */
+  readonly number: number;
+}
+
+/** The destinations of answers: `homes` are the neighbours to tell, and `mine` answers this replica's own surveys. */
+interface Taken {
+  readonly homes: ReadonlySet<ReplicaId>;
+  readonly mine: readonly SurveyAnswer[];
+}
+
+interface Open extends Noted<Survey> {
+  /** The neighbour that asked first, which the answers go to; null if this replica asks. */
+  readonly home: ReplicaId | null;
+  /** The neighbours that need not be asked, since others have passed them the survey. */
+  readonly asked: Set<ReplicaId>;
+  readonly since: number;
+  readonly answers: Map<Origin, Noted<SurveyAnswer>>;
+  weight: number;
+}
+
+/**
+ * Passes surveys from neighbour to neighbour, and the answers back. An answer goes home on the way on which the survey
+ * came first, so the ways are a tree. Every replica passes a survey on once, and each replica on the way home passes an
+ * answer on once.
+ */
+export class SurveyRelay {
+  readonly #open = new Map<number, Open>();
+  /** For each neighbour, the number up to which it was told. */
+  readonly #told = new Map<ReplicaId, number>();
+  #number = 0;
+  #weight = 0;
+
+  get size(): number {
+    return this.#open.size;
+  }
+
+  /** Begins a survey of this replica. */
+  begin(survey: Survey, now: number): void {
+    this.#add(survey, null, [], now);
+  }
+
+  /**
+   * Takes the surveys and answers that a neighbour passes on. The neighbour asks those of `told` itself. `all` is true
+   * if any neighbour may have to be told.
+   */
+  heard(
+    from: ReplicaId,
+    { asked: surveys, answers }: SurveyNews,
+    told: readonly ReplicaId[],
+    now: number,
+  ): Taken & { readonly all: boolean } {
+    let all = false;
+    for (const survey of surveys) {
+      const known = this.#open.get(survey.id);
+      known?.asked.add(from);
+      if (known !== undefined || sizeOf(survey) > MESSAGE_WEIGHT_MAX) continue;
+      this.#add(survey, from, [from, ...told], now);
+      all = true;
+    }
+    return { all, ...this.take(answers.filter((answer) => sizeOf(answer) <= MESSAGE_WEIGHT_MAX)) };
+  }
+
+  /**
+   * Returns the answers that this replica can give beyond its earlier ones. It also answers for neighbours that it
+   * asked and that have long been silent, by the vectors that they have shown: a neighbour of an earlier version never
+   * answers itself. The caller gives the answers to `take` once they are durable.
+   */
+  answers(
+    { origin, seen, knowsAll }: Standpoint,
+    neighbours: readonly (readonly [Origin, VersionVector])[],
+    now: number,
+  ): readonly SurveyAnswer[] {
+    const answers: SurveyAnswer[] = [];
+    for (const open of this.#open.values()) {
+      const age = now - open.since;
+      if (age < 0 || age > SURVEY_MS) {
+        this.#drop(open.item.id);
+        continue;
+      }
+      if (open.home !== null) answers.push(...answerOf(open, origin, seen, knowsAll));
+      if (age < SILENT_MS) continue;
+      for (const [member, held] of neighbours) {
+        if (!open.asked.has(replicaIdOf(member))) answers.push(...answerOf(open, member, held, true));
+      }
+    }
+    return answers;
+  }
+
+  /** Takes answers, and says where they go. */
+  take(answers: readonly SurveyAnswer[]): Taken {
+    const homes = new Set<ReplicaId>();
+    const mine: SurveyAnswer[] = [];
+    for (const answer of answers) {
+      const open = this.#open.get(answer.survey);
+      if (open === undefined || !this.#note(open, answer)) continue;
+      if (open.home === null) mine.push(answer);
+      else homes.add(open.home);
+    }
+    return { homes, mine };
+  }
+
+  /**
+   * Returns the next message to a neighbour about surveys; null if there is none. It counts as told unless `forget` is
+   * called. `more` is true if there is more to tell.
+   */
+  next(peer: ReplicaId): (SurveyNews & { readonly more: boolean }) | null {
+    const told = this.#told.get(peer) ?? 0;
+    if (told === this.#number) return null;
+    const due: (Noted<Survey> | Noted<SurveyAnswer>)[] = [];
+    for (const open of this.#open.values()) {
+      if (open.number > told && !open.asked.has(peer)) due.push(open);
+      if (open.home !== peer) continue;
+      for (const answer of open.answers.values()) if (answer.number > told) due.push(answer);
+    }
+    due.sort((a, b) => a.number - b.number);
+    const surveys: Survey[] = [];
+    const answers: SurveyAnswer[] = [];
+    let weight = 0;
+    let upTo = this.#number;
+    for (const { item, number } of due) {
+      weight += sizeOf(item);
+      if (weight > MESSAGE_WEIGHT_MAX && surveys.length + answers.length > 0) break;
+      upTo = number;
+      if ('survey' in item) answers.push(item);
+      else surveys.push(item);
+    }
+    const more = surveys.length + answers.length < due.length;
+    this.#told.set(peer, more ? upTo : this.#number);
+    return due.length === 0 ? null : { asked: surveys, answers, more };
+  }
+
+  /** Notes that the neighbour may not have heard what it was told. It is told everything again. */
+  forget(peer: ReplicaId): void {
+    this.#told.delete(peer);
+  }
+
+  #add(survey: Survey, home: ReplicaId | null, asked: readonly ReplicaId[], since: number): void {
+    const weight = sizeOf(survey);
+    const number = ++this.#number;
+    this.#open.set(survey.id, { item: survey, number, home, asked: new Set(asked), since, answers: new Map(), weight });
+    this.#weigh(weight);
+  }
+
+  /** Stores an answer. True if it says more than was known of its member. */
+  #note(open: Open, answer: SurveyAnswer): boolean {
+    const last = open.answers.get(answer.member)?.item;
+    const isNew =
+      last === undefined ||
+      !last.holds.dominates(answer.holds) ||
+      (last.beyond === undefined && answer.beyond !== undefined);
+    if (!isNew) return false;
+    open.answers.set(answer.member, { item: answer, number: ++this.#number });
+    const weight = sizeOf(answer);
+    open.weight += weight;
+    this.#weigh(weight);
+    return true;
+  }
+
+  #weigh(weight: number): void {
+    this.#weight += weight;
+    while (this.#open.size > SURVEYS_MAX || (this.#weight > WEIGHT_MAX && this.#open.size > 1)) {
+      this.#drop(this.#open.keys().next().value as number);
+    }
+  }
+
+  #drop(id: number): void {
+    this.#weight -= this.#open.get(id)?.weight ?? 0;
+    this.#open.delete(id);
+  }
+}
+
+/** The answer of a member that holds `seen`, if it says more than the member's last one; else none. */
+function answerOf({ item, answers }: Open, member: Origin, seen: VersionVector, knowsAll: boolean): SurveyAnswer[] {
+  const last = answers.get(member)?.item;
+  const { id: survey, writes, whole } = item;
+  if (last?.holds.size === writes.size && (whole === undefined || last.beyond !== undefined)) return [];
+  const holds = heldOf(writes, seen);
+  if (knowsAll && whole !== undefined && last?.beyond === undefined && seen.dominates(whole)) {
+    return [{ survey, member, holds, beyond: beyond(whole, seen) }];
+  }
+  return holds.size > (last?.holds.size ?? 0) ? [{ survey, member, holds }] : [];
+}
+
+/** The entries of `writes` that `seen` covers. */
+function heldOf(writes: VersionVector, seen: VersionVector): VersionVector {
+  return new VersionVector([...writes.entries()].filter(([origin, time]) => seen.covers(origin, time)));
+}
+
+/** The entries of `seen` that `whole` does not cover, or does not have. */
+function beyond(whole: VersionVector, seen: VersionVector): VersionVector {
+  return new VersionVector(
+    [...seen.entries()].filter(([origin, time]) => time > whole.get(origin) || !whole.has(origin)),
+  );
+}
+
+function sizeOf(item: Survey | SurveyAnswer): number {
+  if ('survey' in item) return 1 + item.holds.size + (item.beyond?.size ?? 0);
+  return 1 + item.writes.size + (item.whole?.size ?? 0);
+}

@@ -1,0 +1,193 @@
+import type { Done } from '../../base/outcome.js';
+import { ANYBODY, type Principal } from '../../base/principal.js';
+import type {
+  LinkRequest,
+  LogReply,
+  LogRequest,
+  RetireRequest,
+  StabilizeReply,
+  StabilizeRequest,
+  Status,
+  StoreReply,
+  StoreRequest,
+  UnlinkRequest,
+} from './messages/admin.js';
+import type { BundleOffer, ExportReply, ExportRequest, ImportBatch, ImportReply } from './messages/bundle.js';
+import type { ConflictsReply, ConflictsRequest } from './messages/conflict.js';
+import type { DigestReply, DigestRequest } from './messages/digest.js';
+import type { HistoryReply, HistoryRequest } from './messages/history.js';
+import type {
+  BatchPart,
+  BatchRequest,
+  News,
+  PullBatch,
+  PullRequest,
+  ReadReply,
+  ReadRequest,
+  WriteReply,
+  WriteRequest,
+} from './messages/messages.js';
+import type {
+  HoldsReply,
+  HoldsRequest,
+  ReadManyReply,
+  ReadManyRequest,
+  ScanReply,
+  ScanRequest,
+  WriteState,
+  WriteStateRequest,
+} from './messages/read.js';
+import type { WatchReply, WatchRequest } from './messages/watch.js';
+
+type Call<Request, Reply> = readonly [Request, Reply];
+
+/**
+ * Every call that a replica answers, with its request and its reply. To add one, add a line here and in `HAS_REQUEST`,
+ * its codecs in src/rpc/services.ts, and a method of the driver. Every connection then has it: over the wire, within a
+ * process and in simulations.
+ */
+interface Calls<Op, Value> {
+  readonly write: Call<Submission<Op>, WriteReply>;
+  readonly read: Call<ReadRequest, ReadReply<Value>>;
+  readonly readMany: Call<ReadManyRequest, ReadManyReply<Value>>;
+  readonly scan: Call<ScanRequest, ScanReply<Value>>;
+  readonly holds: Call<HoldsRequest, HoldsReply>;
+  readonly writeState: Call<WriteStateRequest, WriteState>;
+  readonly watch: Call<WatchRequest, WatchReply<Value>>;
+  readonly history: Call<HistoryRequest, HistoryReply<Op>>;
+  readonly conflicts: Call<ConflictsRequest, ConflictsReply<Op>>;
+  readonly authenticate: Call<AuthenticateRequest, AuthenticateReply>;
+  readonly pull: Call<PullRequest, PullBatch<Op>>;
+  readonly news: Call<News, void>;
+  readonly status: Call<undefined, Status>;
+  readonly link: Call<LinkRequest, void>;
+  readonly unlink: Call<UnlinkRequest, void>;
+  readonly stabilize: Call<StabilizeRequest, StabilizeReply>;
+  readonly store: Call<StoreRequest, StoreReply<Value>>;
+  readonly log: Call<LogRequest, LogReply<Op>>;
+  readonly retire: Call<RetireRequest, void>;
+  readonly digest: Call<DigestRequest, DigestReply>;
+  /** Returns the next part of a bundle. The replica keeps nothing for the one after it. */
+  readonly exportBatch: Call<ExportRequest, ExportReply<Op>>;
+  /** Begins to pull the writes that a bundle offers. The reply has the replica's first request. */
+  readonly beginImport: Call<BundleOffer, ImportReply>;
+  /** Brings the answer to the replica's last request. The reply has the next one. */
+  readonly importBatch: Call<ImportBatch<Op>, ImportReply>;
+  readonly shutdown: Call<undefined, void>;
+}
+
+export type CallName = keyof Calls<never, never>;
+export type RequestOf<Op, Value, Name extends CallName> = Calls<Op, Value>[Name][0];
+type ReplyOf<Op, Value, Name extends CallName> = Calls<Op, Value>[Name][1];
+
+/** False for calls without a request: their methods take none. */
+const HAS_REQUEST: Readonly<Record<CallName, boolean>> = {
+  write: true,
+  read: true,
+  readMany: true,
+  scan: true,
+  holds: true,
+  writeState: true,
+  watch: true,
+  history: true,
+  conflicts: true,
+  authenticate: true,
+  pull: true,
+  news: true,
+  status: false,
+  link: true,
+  unlink: true,
+  stabilize: true,
+  store: true,
+  log: true,
+  retire: true,
+  digest: true,
+  exportBatch: true,
+  beginImport: true,
+  importBatch: true,
+  shutdown: false,
+};
+
+export const CALL_NAMES = Object.keys(HAS_REQUEST) as readonly CallName[];
+
+/** The methods that answer these calls. Each calls `done` exactly once. `principal` makes the call; absent: anybody. */
+export type Answering<Op, Value, Names extends CallName = CallName> = {
+  [Name in Names]: RequestOf<Op, Value, Name> extends undefined
+    ? (done: Done<ReplyOf<Op, Value, Name>>, principal?: Principal) => void
+    : (request: RequestOf<Op, Value, Name>, done: Done<ReplyOf<Op, Value, Name>>, principal?: Principal) => void;
+};
+
+/**
+ * The methods that send these calls to a replica. Each calls `done` exactly once, within `timeoutMs`: with the reply,
+ * with ERR_CONN, ERR_TIMEOUT or ERR_CLOSED, or with the coded error that the replica answered.
+ */
+export type Asking<Op, Value, Names extends CallName = CallName> = {
+  [Name in Names]: RequestOf<Op, Value, Name> extends undefined
+    ? (timeoutMs: number, done: Done<ReplyOf<Op, Value, Name>>) => void
+    : (request: RequestOf<Op, Value, Name>, timeoutMs: number, done: Done<ReplyOf<Op, Value, Name>>) => void;
+};
+
+/**
+ * Has `service` answer the call `name`, which `principal` makes. The request and the reply are those of that call. Every
+ * call over a network comes through here.
+ */
+export function answerCall(
+  service: Readonly<Record<CallName, unknown>>,
+  name: CallName,
+  request: unknown,
+  done: Done<never>,
+  principal: Principal = ANYBODY,
+): void {
+  const answer = service[name] as (...words: readonly unknown[]) => void;
+  if (HAS_REQUEST[name]) answer.call(service, request, done, principal);
+  else answer.call(service, done, principal);
+}
+
+/** Returns the service with some of its answers replaced. */
+export function withAnswers<Op, Value>(
+  service: Answering<Op, Value>,
+  replaced: Partial<Answering<Op, Value>>,
+): Answering<Op, Value> {
+  const own = CALL_NAMES.map((name) => [name, (service[name] as () => void).bind(service)]);
+  return { ...(Object.fromEntries(own) as Answering<Op, Value>), ...replaced };
+}
+
+abstract class AbstractCaller {
+  /** Sends the call `name`. The request and the reply are those of that call. */
+  abstract call(name: CallName, request: unknown, timeoutMs: number, done: Done<never>): void;
+}
+
+for (const name of CALL_NAMES) {
+  const value = HAS_REQUEST[name]
+    ? function (this: AbstractCaller, request: unknown, timeoutMs: number, done: Done<never>): void {
+        this.call(name, request, timeoutMs, done);
+      }
+    : function (this: AbstractCaller, timeoutMs: number, done: Done<never>): void {
+        this.call(name, undefined, timeoutMs, done);
+      };
+  Object.defineProperty(AbstractCaller.prototype, name, { value, configurable: true, writable: true });
+}
+
+/** The base class of connections. It has a method for each call, and each of them calls `call`. */
+export const Caller = AbstractCaller as unknown as abstract new <Op, Value>() => Asking<Op, Value>;
+
+/** A client's request to write one operation, or a batch of them. */
+export type Submission<Op> = WriteRequest<Op> | BatchRequest<Op>;
+
+export function isBatch<Op>(request: Submission<Op>): request is BatchRequest<Op> {
+  return 'parts' in request;
+}
+
+export function partsOf<Op>(request: Submission<Op>): readonly BatchPart<Op>[] {
+  return isBatch(request) ? request.parts : [request];
+}
+
+/** Says who makes the calls of a connection. */
+export interface AuthenticateRequest {
+  readonly token: string;
+}
+
+export interface AuthenticateReply {
+  /** The user whose token it is. All further calls of the connection are those of this user. */
+  readonly user: Extract<Principal, { kind: 'user' }>;
+}

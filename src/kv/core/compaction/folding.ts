@@ -1,0 +1,87 @@
+import { assert } from '../../../base/outcome.js';
+import type { Summary } from '../../../base/summary-codec.js';
+import { Effects, KeyFold, type KeyRules, startAt, startOf } from '../log/key-history.js';
+import type { WriteLog } from '../log/write-log.js';
+import { stampOf, type VersionVector, type Write, withKnowledge } from '../write.js';
+import { commutes, isIncluded, NO_WRITES, REPEATS_MAX, summaryOf, totalOf, withWrite } from './summary.js';
+
+/**
+ * Compacts the claimed writes on `key` up to the accept time `upTo`. They leave the log, and one write that stands for
+ * them becomes the key's base. `rules` know what the operations read under other keys before any write was compacted,
+ * and `compacted` is the base vector at that time.
+ */
+export function foldKey<Op, Value>(
+  log: WriteLog<Op, Value>,
+  key: string,
+  upTo: number,
+  rules: KeyRules<Op, Value>,
+  compacted: VersionVector,
+): void {
+  const { machine } = rules;
+  const history = log.storage.history(key);
+  const claimed = history.filter(({ origin, acceptTime }) => log.seen.covers(origin, acceptTime));
+  const due = claimed.filter(({ acceptTime }) => acceptTime <= upTo);
+  const [only] = due;
+  if (only === undefined) return;
+  const stored = log.storage.base(key);
+  log.ledger.compacting(stored, claimed, due.length);
+  const effects = new Effects(claimed, log.rules);
+  const effective = due.filter((write) => effects.take(write));
+  for (const { origin, acceptTime } of due) log.baseVector.raise(origin, acceptTime);
+  // A retry of a compacted write would take effect without it.
+  const repeats = history.filter((write) => write.acceptTime > upTo && effects.yields(write));
+
+  const valued = effective.filter(({ replaced }) => replaced !== true);
+  const blind = valued.findLastIndex(({ operation }) => machine.isBlind(operation));
+  const before = stored ?? (blind < 0 ? log.archive.tombstone(key) : null);
+  const explicit = before && log.withSummary(before, compacted);
+  let base = comeTo(startAt(explicit, valued[blind], rules), valued.slice(blind + 1), rules);
+  if (base === explicit) base = before;
+  if (base !== null && repeats.length > 0) {
+    const summary = summaryOf(base, rules, compacted);
+    const kept = [...summary.repeats.filter(({ acceptTime }) => acceptTime > upTo), ...repeats.map(stampOf)];
+    base = withKnowledge(base, { summary: { ...summary, repeats: kept.slice(-REPEATS_MAX) } });
+  }
+
+  const isPrefix = history[due.length - 1] === due.at(-1);
+  for (const write of repeats) log.drop(write);
+  // A base that is the last of these writes is not stored a second time.
+  if (isPrefix && base !== null && base === due.at(-1) && !machine.isDelete(base.operation)) {
+    if (due.length > 1) log.remove(key, 0, due.length - 1);
+    return log.settle(key);
+  }
+  if (isPrefix) log.remove(key, 0, due.length);
+  else for (const write of due) log.drop(write);
+  if (base !== null && (base !== before || (base === stored && machine.isDelete(base.operation))))
+    log.setBase(key, base);
+}
+
+/** Applies operations that read their key to `start`, and returns the base that stands for the result. */
+function comeTo<Op, Value>(
+  start: Write<Op> | null,
+  writes: readonly Write<Op>[],
+  rules: KeyRules<Op, Value>,
+): Write<Op> | null {
+  if (writes.length === 0) return start;
+  const { machine, order } = rules;
+  const fold = new KeyFold(start && startOf(start, rules), rules);
+  const initial = start === null ? NO_WRITES : summaryOf(start, rules);
+  let summary: Summary = initial;
+  let part = start?.part;
+  for (const write of writes) {
+    if (isIncluded(start, write, rules)) continue;
+    const { expires } = fold;
+    // The end of a time to live acts as a delete.
+    if (expires !== null && expires <= write.acceptTime) {
+      summary = { ...NO_WRITES, anchor: { origin: (start ?? write).origin, acceptTime: expires - 1 } };
+    }
+    if (!fold.take(write)) continue;
+    const isMisplaced = start !== null && order(write, start) < 0 && !commutes(initial, write.operation, machine);
+    summary = withWrite(isMisplaced ? { ...summary, isInexact: true } : summary, write, machine);
+    part ??= write.part;
+  }
+  const folded = fold.folded();
+  assert(folded?.kind !== 'unknown', 'only what can be told is compacted');
+  if (folded === null || summary === initial) return start;
+  return totalOf(folded.last, machine.total(folded.value, folded.expires), summary, part);
+}

@@ -1,0 +1,185 @@
+import { conflictOf, losersOf } from '../conflicts/conflicts.js';
+import { nameOf } from '../fates.js';
+import { isOver, knows, startOf } from '../log/key-history.js';
+import type { WriteLog } from '../log/write-log.js';
+import type { Conflict } from '../messages/conflict.js';
+import { type AcceptStamp, hasSameStamp, nameStamp, nameWrite, VersionVector, type Write } from '../write.js';
+import { anchored, commutes, isIncluded, join, summaryOf } from './summary.js';
+
+/** How many writes after the compacted ones are searched for a patch that overwrites one of these. */
+const PATCHES_AHEAD = 256;
+
+interface Entry<Op> {
+  readonly conflict: Conflict<Op>;
+  /** The replica's uptime when it recorded the conflict, in milliseconds. */
+  readonly at: number;
+  readonly label: string;
+}
+
+/** The circumstances in which a write meets a base. */
+interface Arrival {
+  /** True if some replica has claimed the base without the write. Then the writer of the base had not seen the write. */
+  readonly isClaimed: boolean;
+  /** True if the writer may have seen the base without saying so. */
+  readonly isKnown: boolean;
+}
+
+type Label<Op> = [at: number, conflict: Omit<Conflict<Op>, 'operation'>];
+
+/**
+ * Keeps the conflicts that the log cannot show: those whose losing write is compacted, and those between a write and a
+ * base. Each stays until it is dismissed, is too old, or is the oldest of too many.
+ */
+export class Ledger<Op, Value> {
+  readonly #log: WriteLog<Op, Value>;
+  readonly #uptime: () => number;
+  /** By the name of the losing write, the oldest first. Read on first use. */
+  #loaded: Map<string, Entry<Op>> | null = null;
+  #bytes = 0;
+  /** The number of conflicts that were dropped for lack of room since the start. */
+  evicted = 0;
+
+  constructor(log: WriteLog<Op, Value>, uptime: () => number) {
+    this.#log = log;
+    this.#uptime = uptime;
+  }
+
+  get size(): number {
+    return this.#entries.size;
+  }
+
+  get all(): readonly Conflict<Op>[] {
+    return Array.from(this.#entries.values(), ({ conflict }) => conflict);
+  }
+
+  find(key: string, stamp: AcceptStamp): Conflict<Op> | undefined {
+    return this.#entries.get(nameWrite({ key, ...stamp }))?.conflict;
+  }
+
+  add(conflict: Conflict<Op>): void {
+    const { operation, ...rest } = conflict;
+    const { key, lost } = rest;
+    const known = this.find(key, lost.stamp);
+    const { isTotal, equal } = this.#log.rules.machine;
+    // A total has the stamp of its last write, and stands for more.
+    if (known !== undefined && (!isTotal(operation) || equal(operation, known.operation))) return;
+    this.#remove(nameWrite({ key, ...lost.stamp }));
+    const at = this.#uptime();
+    const label = JSON.stringify([at, rest] satisfies Label<Op>);
+    this.#log.archive.setConflict(label, { ...lost.stamp, client: lost.client, clientTime: 0, key, operation });
+    this.#index(this.#entries, { conflict, at, label });
+    const { conflictsMax, conflictBytesMax } = this.#log.limits;
+    this.evicted += this.#dropWhile(() => this.size > conflictsMax || this.#bytes > conflictBytesMax);
+  }
+
+  /** Drops the conflicts that are too old. True if there were any. */
+  expire(): boolean {
+    return this.#dropWhile(({ at }) => at + this.#log.limits.conflictMsMax <= this.#uptime()) > 0;
+  }
+
+  /** Records the losers among the first `count` writes of `history`, which are about to be compacted. */
+  compacting(base: Write<Op> | null, history: readonly Write<Op>[], count: number): void {
+    const { rules, order, replaced } = this.#log;
+    const { isBlind, isPatch, dismissed } = rules.machine;
+    const last = history[count - 1] as Write<Op>;
+    if (history.length === 1 && isBlind(last.operation)) return;
+    const due = history.slice(0, count);
+    const ahead = due.some(({ operation }) => isPatch(operation)) ? PATCHES_AHEAD : 0;
+    const end = Math.max(count + ahead, history.findLastIndex(({ operation }) => isBlind(operation)) + 1);
+    const relevant = history.slice(0, end);
+    for (const loser of losersOf(base, relevant, rules, false)) {
+      if (order(loser.write, last) <= 0)
+        this.add(conflictOf(loser, base, relevant, { order, replaced, told: NOTHING }));
+    }
+    for (const { key, operation } of due) {
+      const stamp = dismissed(operation);
+      if (stamp !== null) this.#remove(`${stamp} ${key}`);
+    }
+  }
+
+  /** Records what a write loses, or causes to lose, by arriving where `base` is. */
+  arrived(write: Write<Op>, base: Write<Op>, { isClaimed, isKnown }: Arrival): void {
+    const { rules, order, storage } = this.#log;
+    const { machine } = rules;
+    const isBlind = machine.isBlind(write.operation);
+    if (order(write, base) > 0) {
+      if (!isBlind || isKnown || knows(write, base) || machine.isDelete(base.operation)) return;
+      if (isOver(startOf(base, rules), write.acceptTime)) return;
+      const isBetween = (other: Write<Op>): boolean => order(base, other) < 0 && order(other, write) < 0;
+      const isFirst = !storage.history(write.key).some((other) => isBetween(other) && machine.isBlind(other.operation));
+      if (isFirst) this.overwritten(base, write);
+      return;
+    }
+    if (write.replaced === true || machine.dismissed(write.operation) !== null) return;
+    const summary = summaryOf(base, rules);
+    const { anchor } = summary;
+    if (anchor !== null && order(write, anchor) < 0) {
+      const isUnseen = base.over !== undefined && order(base.over, write) < 0 && !knows(base, write);
+      if (isClaimed || isUnseen) this.overwritten(write, base);
+    } else if (isIncluded(base, write, rules)) return;
+    else if (isBlind) {
+      const late = anchored(write, rules);
+      if (join(base, late, rules).loser === late) this.lost(write, base, 'overwritten');
+    } else if (!commutes(summary, write.operation, machine)) {
+      this.lost(write, base, machine.effectOf(write.operation) === 'seed' ? 'inapplicable' : 'late');
+    }
+  }
+
+  /** Records that `winner` overwrote a write without having seen it, unless that is the same client's. */
+  overwritten(loser: Write<Op>, winner: Write<Op>): void {
+    const isOwn = loser.client === winner.client && loser.summary === undefined;
+    if (!isOwn && loser.replaced !== true && !hasSameStamp(loser, winner)) this.lost(loser, winner, 'overwritten');
+  }
+
+  lost(loser: Write<Op>, winner: Write<Op>, rule: Conflict<Op>['rule']): void {
+    const { key, operation } = loser;
+    this.add({ key, lost: nameOf(loser), operation, rule, winner: nameOf(winner), concurrent: 'yes' });
+  }
+
+  /** True if the log has a dismissal of the conflict. */
+  isDismissed({ key, lost }: Conflict<Op>): boolean {
+    const { storage, rules } = this.#log;
+    const name = nameStamp(lost.stamp);
+    return storage.history(key).some(({ operation }) => rules.machine.dismissed(operation) === name);
+  }
+
+  get #entries(): Map<string, Entry<Op>> {
+    if (this.#loaded !== null) return this.#loaded;
+    const entries = this.#log.archive.conflicts().map(([label, { operation }]) => {
+      const [at, rest] = JSON.parse(label) as Label<Op>;
+      return { conflict: { ...rest, operation }, at, label };
+    });
+    this.#loaded = new Map();
+    for (const entry of entries.sort((a, b) => a.at - b.at)) this.#index(this.#loaded, entry);
+    return this.#loaded;
+  }
+
+  #index(entries: Map<string, Entry<Op>>, entry: Entry<Op>): void {
+    entries.set(nameWrite({ key: entry.conflict.key, ...entry.conflict.lost.stamp }), entry);
+    this.#bytes += this.#bytesOf(entry);
+  }
+
+  #bytesOf({ label, conflict }: Entry<Op>): number {
+    return label.length + this.#log.rules.machine.sizeOf(conflict.operation);
+  }
+
+  /** Drops the oldest conflicts while `isDue` holds, and returns their number. */
+  #dropWhile(isDue: (entry: Entry<Op>) => boolean): number {
+    const before = this.size;
+    for (const [name, entry] of this.#entries) {
+      if (!isDue(entry)) break;
+      this.#remove(name);
+    }
+    return before - this.size;
+  }
+
+  #remove(name: string): void {
+    const entry = this.#entries.get(name);
+    if (entry === undefined) return;
+    this.#entries.delete(name);
+    this.#bytes -= this.#bytesOf(entry);
+    this.#log.archive.setConflict(entry.label, null);
+  }
+}
+
+const NOTHING = new VersionVector();

@@ -1,0 +1,112 @@
+import { DEFAULT_HORIZON_MS } from '../../../base/limits.js';
+import type { Horizon } from '../messages/messages.js';
+
+/** Writes with accept times from `time` on arrived in the interval that ends at `until`, in milliseconds. */
+interface Mark {
+  until: number;
+  time: number;
+}
+
+/** The number of intervals into which a period is divided. A write is retained for up to one interval longer. */
+const INTERVALS = 16;
+
+/** The horizon of a cluster that an earlier edition founded. It prevails over the default of a new replica. */
+export const INHERITED_HORIZON: Horizon = { ms: null, setAt: 1 };
+
+export interface RetentionState {
+  readonly horizon: Horizon;
+  readonly uptime: number;
+  readonly recent: readonly Mark[];
+  readonly waiting: readonly Mark[];
+}
+
+/**
+ * Knows when writes arrived, since every retention period counts from then. The horizon is measured in uptime, so
+ * neither a wall clock that jumps nor a machine that was switched off gives up on the other members.
+ */
+export class Retention {
+  horizon: Horizon;
+  readonly #retainedMs: number;
+  /** Arrivals by the wall clock, and by uptime. */
+  readonly #recent: Mark[];
+  readonly #waiting: Mark[];
+  #uptime: number;
+  /** The steady clock when `#uptime` was reached. */
+  #at: number | null = null;
+
+  /** `retainedMs` is how long a write stays in the log at least. */
+  constructor(retainedMs: number, stored: RetentionState | null, isUpgraded: boolean) {
+    this.#retainedMs = retainedMs;
+    this.horizon = stored?.horizon ?? (isUpgraded ? INHERITED_HORIZON : { ms: DEFAULT_HORIZON_MS, setAt: 0 });
+    this.#uptime = stored?.uptime ?? 0;
+    this.#recent = copied(stored?.recent ?? []);
+    this.#waiting = copied(stored?.waiting ?? (isUpgraded ? [{ until: 0, time: 0 }] : []));
+  }
+
+  get state(): RetentionState {
+    const [recent, waiting] = [copied(this.#recent), copied(this.#waiting)];
+    return { horizon: this.horizon, uptime: this.#uptime, recent, waiting };
+  }
+
+  /** The time for which the replica has run, over all its starts, in milliseconds. */
+  get uptime(): number {
+    return this.#uptime;
+  }
+
+  /** Counts the time since the last call. `steady` is the reading of a clock that nobody sets. */
+  advance(steady: number): void {
+    this.#uptime += Math.max(0, Math.floor(steady) - (this.#at ?? steady));
+    this.#at = Math.floor(steady);
+  }
+
+  /** Takes over a horizon if it was set later. True if it was. */
+  adopt(horizon: Horizon): boolean {
+    const length = ({ ms }: Horizon): number => ms ?? Number.MAX_SAFE_INTEGER;
+    const isLater = (horizon.setAt - this.horizon.setAt || length(horizon) - length(this.horizon)) > 0;
+    if (isLater) this.horizon = horizon;
+    return isLater;
+  }
+
+  /** Notes that writes from the accept time `time` on arrived. True if that must be stored. */
+  arrived(time: number, now: number): boolean {
+    const isNew = note(this.#waiting, time, this.#uptime, this.horizon.ms ?? DEFAULT_HORIZON_MS);
+    return (this.#retainedMs > 0 && note(this.#recent, time, now, this.#retainedMs)) || isNew;
+  }
+
+  /** The accept time up to which every write has been here for long enough to be compacted. */
+  retained(now: number): number {
+    return olderThan(this.#recent, now, this.#retainedMs);
+  }
+
+  /** The accept time up to which every write has been here for longer than the horizon. */
+  get overdue(): number {
+    return this.horizon.ms === null ? 0 : olderThan(this.#waiting, this.#uptime, this.horizon.ms);
+  }
+}
+
+function copied(marks: readonly Mark[]): Mark[] {
+  return marks.map((mark) => ({ ...mark }));
+}
+
+function note(marks: Mark[], time: number, now: number, periodMs: number): boolean {
+  const last = marks.at(-1);
+  if (last !== undefined && now <= last.until) {
+    if (time >= last.time) return false;
+    last.time = time;
+    return true;
+  }
+  marks.push({ until: now + Math.floor(periodMs / INTERVALS), time });
+  const [first, second] = marks;
+  if (marks.length > 2 * INTERVALS && first !== undefined && second !== undefined) {
+    second.time = Math.min(first.time, second.time);
+    marks.shift();
+  }
+  return true;
+}
+
+function olderThan(marks: Mark[], now: number, periodMs: number): number {
+  // The clock may have been set back, or the period shortened.
+  for (const mark of marks) mark.until = Math.min(mark.until, now + Math.floor(periodMs / INTERVALS));
+  while (marks[0] !== undefined && marks[0].until + periodMs <= now) marks.shift();
+  return Math.max(0, Math.min(...marks.map(({ time }) => time - 1)));
+}

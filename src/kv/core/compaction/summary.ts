@@ -1,0 +1,258 @@
+import { compareOrigins } from '../../../base/ids.js';
+import type { StateMachine } from '../../../base/state-machine.js';
+import type { Share, Summary } from '../../../base/summary-codec.js';
+import {
+  type AcceptStamp,
+  hasSameStamp,
+  type StampOrder,
+  stampOf,
+  type VersionVector,
+  type Write,
+  withKnowledge,
+} from '../write.js';
+
+/*
+ * A base says which writes it includes, so two bases of one key can be joined, and a write can arrive after later ones
+ * were compacted. The result of a join includes all that either side did. Of two bases that include the same, every
+ * replica picks the same one. So replicas that keep joining their bases converge.
+ */
+
+interface Rules<Op, Value> {
+  readonly machine: StateMachine<Op, Value>;
+  readonly order: StampOrder;
+}
+
+export const NO_WRITES: Summary = {
+  anchor: null,
+  shares: [],
+  repeats: [],
+  kind: 'none',
+  isSeeded: false,
+  isInexact: false,
+  legacy: 0,
+};
+
+/**
+ * The summary of a base. A put or a delete is its own anchor. A total of an earlier edition has none: it includes the
+ * writes up to its stamp that `compacted` covers.
+ */
+export function summaryOf<Op, Value>(
+  base: Write<Op>,
+  { machine }: Rules<Op, Value>,
+  compacted?: VersionVector,
+): Summary {
+  const { summary, operation, origin, acceptTime } = base;
+  if (summary !== undefined) return summary;
+  if (!machine.isBlind(operation)) return withWrite(NO_WRITES, base, machine);
+  if (!machine.isTotal(operation)) return { ...NO_WRITES, anchor: stampOf(base) };
+  const shares = [...new Map([...(compacted?.entries() ?? []), [origin, acceptTime]])].map(([of, time]) => {
+    return { origin: of, first: 0, acceptTime: Math.min(time, acceptTime), sum: 0 };
+  });
+  return { ...NO_WRITES, shares, legacy: acceptTime };
+}
+
+/** Returns a blind write of the log as a base. An earlier edition may have resubmitted a total as such a write. */
+export function anchored<Op, Value>(write: Write<Op>, { machine }: Rules<Op, Value>): Write<Op> {
+  if (!machine.isTotal(write.operation)) return write;
+  return withKnowledge(write, { summary: { ...NO_WRITES, anchor: stampOf(write) } });
+}
+
+/** Adds an operation that reads its key, and changed the value. */
+export function withWrite<Op, Value>(summary: Summary, write: Write<Op>, machine: StateMachine<Op, Value>): Summary {
+  const effect = machine.effectOf(write.operation);
+  if (effect === 'seed') return { ...withShare(summary, write, 0), isSeeded: true };
+  const next = withShare(summary, write, typeof effect === 'number' ? effect : 0);
+  const kind = typeof effect === 'number' ? 'sum' : effect;
+  const isSame = (summary.kind === 'none' || summary.kind === kind) && next.shares.every(isSafe);
+  return isSame ? { ...next, kind } : { ...next, kind: 'other', shares: next.shares.map((it) => ({ ...it, sum: 0 })) };
+}
+
+function isSafe({ sum }: Share): boolean {
+  return Number.isSafeInteger(sum);
+}
+
+export function withShare(summary: Summary, { origin, acceptTime }: AcceptStamp, amount: number): Summary {
+  const { first = acceptTime, sum = 0 } = shareOf(summary, origin) ?? {};
+  const others = summary.shares.filter((share) => share.origin !== origin);
+  return { ...summary, shares: [...others, { origin, first, acceptTime, sum: sum + amount }] };
+}
+
+function shareOf({ shares }: Pick<Summary, 'shares'>, origin: string): Share | undefined {
+  return shares.find((share) => share.origin === origin);
+}
+
+/** True if the operation has the same effect wherever it stands among the summarized ones. */
+export function commutes<Op, Value>(
+  { kind, isSeeded }: Summary,
+  operation: Op,
+  machine: StateMachine<Op, Value>,
+): boolean {
+  const effect = machine.effectOf(operation);
+  return (typeof effect === 'number' ? 'sum' : effect) === kind ? kind !== 'other' : kind === 'none' && !isSeeded;
+}
+
+function covers(summary: Summary, stamp: AcceptStamp, order: StampOrder): boolean {
+  if (summary.anchor !== null && order(stamp, summary.anchor) <= 0) return true;
+  return (shareOf(summary, stamp.origin)?.acceptTime ?? 0) >= stamp.acceptTime;
+}
+
+/** True if the write must not be applied to the base: it is a part of it, or was overwritten. */
+export function isIncluded<Op, Value>(base: Write<Op> | null, write: AcceptStamp, rules: Rules<Op, Value>): boolean {
+  if (base === null || (base.summary === undefined && write.acceptTime > base.acceptTime)) return false;
+  return covers(summaryOf(base, rules), write, rules.order);
+}
+
+/** True if the write is known to be another copy of an operation that the base includes. */
+export function isRetryOf<Op>(base: Write<Op>, write: Write<Op>, rules: { readonly retryWindow: number }): boolean {
+  if (base.summary?.repeats.some((stamp) => hasSameStamp(stamp, write)) === true) return true;
+  if (base.client !== write.client || base.clientTime !== write.clientTime || write.resubmitted === true) return false;
+  return !hasSameStamp(base, write) && Math.abs(base.acceptTime - write.acceptTime) < rules.retryWindow;
+}
+
+/** The stamps of the last writes that a base rests on, one for each origin. */
+export function stampsOf<Op>(base: Write<Op>): readonly AcceptStamp[] {
+  const { anchor, shares, legacy } = base.summary ?? NO_WRITES;
+  return [base, ...(anchor === null ? [] : [anchor]), ...shares.filter(({ acceptTime }) => acceptTime > legacy)];
+}
+
+export interface Joined<Op> {
+  readonly base: Write<Op>;
+  /** The side whose value is not in the result; null if both are. */
+  readonly loser: Write<Op> | null;
+  /** True if the loser was not simply overwritten: a replay of all writes would have kept some of it. */
+  readonly isInexact: boolean;
+}
+
+/** Joins two bases of one key. The result is one of them if that includes the other. */
+export function join<Op, Value>(a: Write<Op>, b: Write<Op>, rules: Rules<Op, Value>): Joined<Op> {
+  const { order } = rules;
+  const [x, y] = [a, b].map((base) => sideOf(base, rules)) as [Side<Op, Value>, Side<Op, Value>];
+  const [later, earlier] = rank(x, y, rules) >= 0 ? [x, y] : [y, x];
+  for (const [one, other] of [[later, earlier] as const, [earlier, later] as const]) {
+    const { anchor, shares } = other.summary;
+    const isOver = one.summary.anchor !== null && order(other.base, one.summary.anchor) < 0;
+    const stamps = anchor === null ? shares : [anchor, ...shares];
+    if (isOver || stamps.every((stamp) => covers(one.summary, stamp, order))) {
+      return { base: one.base, loser: isOver ? other.base : null, isInexact: false };
+    }
+  }
+  const { anchor } = later.summary;
+  const isLive = (share: AcceptStamp): boolean => anchor === null || order(share, anchor) > 0;
+  const [last, lost] = order(a, b) === 0 ? [later, earlier] : order(a, b) > 0 ? [x, y] : [y, x];
+  const build = (start: Side<Op, Value>, value: Value | undefined, fields: Partial<Summary>): Write<Op> => {
+    const other = start === x ? y : x;
+    const further = furtherThan(start, other).filter(isLive);
+    const own = start.summary.shares.filter(
+      (it) => isLive(it) && shareOf({ shares: further }, it.origin) === undefined,
+    );
+    const repeats = [...x.summary.repeats, ...y.summary.repeats].filter(isLive).slice(-REPEATS_MAX);
+    const summary = { ...start.summary, anchor, shares: [...own, ...further], repeats, ...fields };
+    return totalOf(last.base, rules.machine.total(value, start.expires), summary, a.part ?? b.part);
+  };
+  // Start from the later put or delete if possible, else from the value before it. So no increment is lost.
+  for (const [start, other] of [[later, earlier] as const, [earlier, later] as const]) {
+    const added = add(start, other, isLive, rules);
+    if (added === null) continue;
+    const isLost = start === earlier && !isSameAnchor(x, y);
+    const isOutbid = other.summary.isSeeded && other.summary.kind === 'none' && other.digest !== start.digest;
+    const base = build(start, added.value, { kind: added.kind, isInexact: start.summary.isInexact || isLost });
+    return { base, loser: isLost || isOutbid ? other.base : null, isInexact: isLost || isOutbid };
+  }
+  const base = build(last, last.value, { kind: 'other', isInexact: true });
+  return { base, loser: lost.digest === last.digest ? null : lost.base, isInexact: true };
+}
+
+/** The most retries that a base remembers. */
+export const REPEATS_MAX = 16;
+
+/** Makes a base that stands for several writes, under the stamp and name of the last. */
+export function totalOf<Op>(last: Write<Op>, operation: Op, summary: Summary, part: true | undefined): Write<Op> {
+  const { origin, acceptTime, client, clientTime, key } = last;
+  const total = { origin, acceptTime, client, clientTime, key, operation, summary };
+  return part === undefined ? total : { ...total, part };
+}
+
+interface Side<Op, Value> {
+  readonly base: Write<Op>;
+  readonly summary: Summary;
+  readonly value: Value | undefined;
+  readonly expires: number | null;
+  readonly digest: number;
+}
+
+function sideOf<Op, Value>(base: Write<Op>, rules: Rules<Op, Value>): Side<Op, Value> {
+  const folding = rules.machine.begin(undefined);
+  folding.apply(base.operation, base.acceptTime);
+  const value = folding.value();
+  return {
+    base,
+    summary: summaryOf(base, rules),
+    value,
+    expires: folding.expires,
+    // A delete ranks above the expired value that it has replaced.
+    get digest() {
+      return value === undefined ? Number.MAX_SAFE_INTEGER : rules.machine.digest(value);
+    },
+  };
+}
+
+/** Orders sides alike on every replica: by anchor, then exact before inexact, then by the earlier first operation. */
+function rank<Op, Value>(x: Side<Op, Value>, y: Side<Op, Value>, { order }: Rules<Op, Value>): number {
+  const [a, b] = [x.summary, y.summary];
+  const firstOf = ({ shares }: Summary): AcceptStamp | undefined =>
+    shares.map(({ origin, first }) => ({ origin, acceptTime: first })).sort(order)[0];
+  const compare = (one: AcceptStamp | null = null, other: AcceptStamp | null = null): number =>
+    one === null || other === null ? Number(one !== null) - Number(other !== null) : order(one, other);
+  return (
+    compare(a.anchor, b.anchor) ||
+    Number(b.isInexact) - Number(a.isInexact) ||
+    compare(firstOf(b), firstOf(a)) ||
+    order(x.base, y.base) ||
+    x.digest - y.digest ||
+    (x.expires ?? 0) - (y.expires ?? 0)
+  );
+}
+
+function isSameAnchor<Op, Value>({ summary: a }: Side<Op, Value>, { summary: b }: Side<Op, Value>): boolean {
+  return a.anchor === null || b.anchor === null ? a.anchor === b.anchor : hasSameStamp(a.anchor, b.anchor);
+}
+
+/** The shares of `other` that reach further than those of `start`, in an order that is the same on every replica. */
+function furtherThan<Op, Value>(start: Side<Op, Value>, other: Side<Op, Value>): readonly Share[] {
+  return other.summary.shares
+    .filter(({ origin, acceptTime }) => acceptTime > (shareOf(start.summary, origin)?.acceptTime ?? 0))
+    .sort((a, b) => compareOrigins(a.origin, b.origin));
+}
+
+/** Adds the operations that only `other` has to the value of `start`; null if their effect cannot be told apart. */
+function add<Op, Value>(
+  start: Side<Op, Value>,
+  other: Side<Op, Value>,
+  isLive: (stamp: AcceptStamp) => boolean,
+  { machine }: Rules<Op, Value>,
+): { readonly value: Value | undefined; readonly kind: Summary['kind'] } | null {
+  const [ours, theirs] = [start.summary, other.summary];
+  const kind = ours.kind === 'none' ? theirs.kind : ours.kind;
+  if (kind === 'other' || (theirs.kind !== 'none' && theirs.kind !== kind)) return null;
+  if (theirs.isSeeded && start.value === undefined) return null;
+  const further = furtherThan(start, other).filter(isLive);
+  if (further.some(({ acceptTime }) => acceptTime >= (start.expires ?? Number.POSITIVE_INFINITY))) return null;
+  if (kind === 'union') {
+    const isAlike = isSameAnchor(start, other) && !theirs.isSeeded && ours.legacy === theirs.legacy;
+    const value = isAlike ? machine.union(start.value, other.value) : undefined;
+    return value === undefined ? null : { value, kind };
+  }
+  let amount = 0;
+  for (const { origin, first, sum } of further) {
+    const own = shareOf(ours, origin);
+    // Both sums must begin at one point, or the other must have all that counts.
+    const isAligned = first === 0 ? ours.legacy === theirs.legacy && (own?.first ?? 0) === 0 : first === own?.first;
+    const isApart = first > (own?.acceptTime ?? ours.anchor?.acceptTime ?? 0) && first > ours.legacy;
+    if (!isAligned && !isApart && !(first > 0 && own?.first !== 0 && isLive({ origin, acceptTime: first })))
+      return null;
+    amount += sum - (own !== undefined && (isAligned || isLive(own)) ? own.sum : 0);
+  }
+  if (theirs.kind === 'none' && amount === 0) return { value: start.value, kind };
+  const value = machine.add(start.value, amount);
+  return value === undefined ? null : { value, kind };
+}

@@ -1,0 +1,362 @@
+import type { ClientId, Origin } from '../../../base/ids.js';
+import { type Refused, refused } from '../../../base/outcome.js';
+import { type Fate, fatesOf, isBeneath, nameOf, type WriteName } from '../fates.js';
+import { type KeyRules, knows, positionOf, SeenWrites } from '../log/key-history.js';
+import { type KeyWindow, windowOf } from '../log/key-window.js';
+import type { LogWalk } from '../log/log-walk.js';
+import type { WriteLog } from '../log/write-log.js';
+import type {
+  Concurrent,
+  Conflict,
+  ConflictCursor,
+  ConflictsReply,
+  ConflictsRequest,
+  LossRule,
+} from '../messages/conflict.js';
+import {
+  type AcceptStamp,
+  hasSameStamp,
+  nameStamp,
+  type StampOrder,
+  saysMore,
+  VersionVector,
+  type Write,
+} from '../write.js';
+
+/** The most conflicts in one reply, whatever the request allows. */
+const CONFLICTS_MAX = 4_096;
+/** A reply that has this many bytes takes no more conflicts. */
+const BYTES_MAX = 1024 * 1024;
+/**
+ * The most writes that one reply looks at, on any key. The other writes in the histories of their keys do not count.
+ */
+const LOOKED_AT_MAX = 4_096;
+/**
+ * How many times `LOOKED_AT_MAX` a reply looks at to finish a part that an earlier reply began. If that is not enough,
+ * it begins the part anew.
+ */
+const BEGUN_TIMES_MAX = 4;
+/** The number of losing writes whose first winner is remembered. */
+const LOSERS_KEPT_MAX = 16_384;
+/** A patch is compared with this many concurrent patches of each origin. */
+const PATCHES_MAX = 64;
+
+export interface ConflictsParts<Op, Value> {
+  readonly log: WriteLog<Op, Value>;
+  readonly walk: LogWalk<Op, Value>;
+  /** True while this replica's claims have gaps. */
+  readonly isBehind: () => boolean;
+  /** True if writes of the origin name the writes that they overwrote. */
+  readonly saysOver: (origin: Origin) => boolean;
+}
+
+type Reply<Op> = ConflictsReply<Op> | Refused;
+
+interface Range {
+  readonly first: AcceptStamp;
+  readonly last: AcceptStamp;
+}
+
+/** The claimed writes that one reply speaks of: `end` covers them, and earlier replies did not speak of them. */
+interface Part {
+  /** For each key, the first and the last stamp of these writes, and of the writes whose results they may change. */
+  readonly keys: ReadonlyMap<string, Range>;
+  readonly end: VersionVector;
+  /** True if no write is left after these. */
+  readonly isAll: boolean;
+}
+
+/**
+ * Reports which writes lost, and to which. Each reply speaks of the next claimed writes in stamp order. For each of
+ * their keys, it reports the writes that lost to them, and those of them that lost to writes of earlier replies. So
+ * each pair of writes is reported once, whichever of the two came later. The ledger adds the conflicts that have left the
+ * log. The replica keeps nothing about the client.
+ */
+export class Conflicts<Op, Value> {
+  readonly #parts: ConflictsParts<Op, Value>;
+  /**
+   * By the stamp of a losing write, the first winner that was found. It keeps the loss from being reported again with
+   * another winner. That would happen when the winner's client overwrites it and it is pruned, or when a new write
+   * comes to stand between. The map is bounded: a forgotten loss is reported again.
+   */
+  readonly #firstWinners = new Map<string, AcceptStamp>();
+
+  constructor(parts: ConflictsParts<Op, Value>) {
+    this.#parts = parts;
+  }
+
+  /** Returns the next conflicts; ERR_BEHIND while this replica takes over writes that it missed. */
+  next({ prefix, from, conflictsMax }: ConflictsRequest): Reply<Op> {
+    const { log, walk, isBehind } = this.#parts;
+    if (isBehind()) return refused('ERR_BEHIND', 'the replica is itself taking over what it missed');
+    if (from.kind === 'cursor') {
+      const { cursor } = from;
+      return walk.lacking(cursor.target) ?? this.#nextFrom(prefix, cursor, conflictsMax);
+    }
+    if (from.kind === 'now') return replyOf([], standing(log.seen), false);
+    if (from.kind === 'start') return replyOf([], standing(new VersionVector()), true);
+    const { origin, acceptTime } = from.stamp;
+    const lacking = walk.lacking(new VersionVector([[origin, acceptTime]]));
+    return lacking ?? replyOf([], standing(walk.behind(from.stamp)), true);
+  }
+
+  #nextFrom(prefix: string, from: ConflictCursor, conflictsMax: number): Reply<Op> {
+    const { log } = this.#parts;
+    const { told, target, after } = from;
+    // The part that an earlier reply began may have grown, but no replica begins one as large as this.
+    const begun = after === null ? null : this.#part(prefix, told, target, BEGUN_TIMES_MAX);
+    if (begun?.isAll === false) return this.#nextFrom(prefix, { ...from, after: null }, conflictsMax);
+    const { keys, end } = begun ?? this.#part(prefix, told, log.seen);
+    const known = log.rulesUnder((write) => isCovered(told, write));
+    const claimed = log.rulesUnder((write) => isCovered(log.seen, write));
+    // A winner that came in a page is never claimed if its transfer was cut and its replica lost.
+    const isTold = (vector: VersionVector, { lost, winner }: Conflict<Op>): boolean =>
+      isCovered(vector, lost.stamp) &&
+      (winner === null || isCovered(vector, winner.stamp) || !isCovered(log.seen, winner.stamp));
+    const losses = [...keys]
+      .flatMap(([key, range]) => this.#lossesOn(key, range, from, end, { known, claimed }))
+      .filter(({ key, lost }) => log.ledger.find(key, lost.stamp) === undefined)
+      .concat(log.ledger.all.filter((it) => it.key.startsWith(prefix) && isTold(end, it) && !isTold(told, it)))
+      .sort((a, b) => log.order(a.lost.stamp, b.lost.stamp));
+    const conflicts: Conflict<Op>[] = [];
+    let bytes = 0;
+    for (const conflict of losses) {
+      const [{ stamp }, last] = [conflict.lost, conflicts.at(-1)?.lost.stamp];
+      if ((after !== null && log.order(stamp, after) <= 0) || log.ledger.isDismissed(conflict)) continue;
+      const isFull = conflicts.length >= Math.min(conflictsMax, CONFLICTS_MAX) || bytes >= BYTES_MAX;
+      if (isFull && last !== undefined && !hasSameStamp(last, stamp)) {
+        return replyOf(conflicts, { told, target: end, after: last }, true);
+      }
+      conflicts.push(conflict);
+      bytes += conflict.key.length + log.rules.machine.sizeOf(conflict.operation);
+    }
+    return replyOf(conflicts, { told: end, target: log.seen.clone(), after: null }, !end.dominates(log.seen));
+  }
+
+  /**
+   * Takes the first writes that `upTo` covers and `told` does not: as many as one reply may look at, or `times` as
+   * many.
+   */
+  #part(prefix: string, told: VersionVector, upTo: VersionVector, times = 1): Part {
+    const { log, walk } = this.#parts;
+    const keys = new Map<string, Range>();
+    const end = told.clone();
+    const merge = walk.beyond(told, upTo);
+    let looked = 0;
+    for (let write = merge.peek(); write !== undefined; merge.advance(), write = merge.peek()) {
+      if (looked >= times * LOOKED_AT_MAX) return { keys, end, isAll: false };
+      // Writes that read this key may have lost since this write came.
+      const changed = [write, ...log.dependentsOf(write.key, write)].filter(({ key }) => key.startsWith(prefix));
+      looked += 1;
+      end.raise(write.origin, write.acceptTime);
+      for (const { key, origin, acceptTime } of changed) {
+        const stamp = { origin, acceptTime };
+        const range = keys.get(key);
+        if (range === undefined) keys.set(key, { first: stamp, last: stamp });
+        else if (log.order(stamp, range.last) > 0) keys.set(key, { ...range, last: stamp });
+        else if (log.order(stamp, range.first) < 0) keys.set(key, { ...range, first: stamp });
+      }
+    }
+    end.merge(upTo);
+    return { keys, end, isAll: true };
+  }
+
+  /**
+   * The writes on the key that have lost, judged by all claimed writes, and that this part must report. `end` covers
+   * such a write and its winner. Either `told` does not cover them both, or by the writes that `told` covers the one
+   * had not lost to the other: a third write came between.
+   */
+  #lossesOn(
+    key: string,
+    range: Range,
+    from: ConflictCursor,
+    end: VersionVector,
+    rules: LossRules<Op, Value>,
+  ): readonly Conflict<Op>[] {
+    const { told } = from;
+    const { log, saysOver } = this.#parts;
+    const { seen, order, replaced } = log;
+    const { base, writes, isSure } = this.#windowOf(key, range, told);
+    const history = writes.filter((write) => isCovered(seen, write));
+    const known = history.filter((write) => isCovered(told, write));
+    const hadLost = new Map<Write<Op>, string>();
+    for (const { write, winner } of losersOf(base, known, rules.known, isSure)) hadLost.set(write, wordsOf(winner));
+    const losses: Conflict<Op>[] = [];
+    for (const loser of losersOf(base, history, rules.claimed, isSure)) {
+      const { write, winner } = loser;
+      const isReached = isCovered(end, write) && (winner === null || isCovered(end, winner.stamp));
+      if (!isReached || hadLost.get(write) === wordsOf(winner)) continue;
+      if (winner !== null && this.#hadLostBefore(write, winner, from)) continue;
+      losses.push(conflictOf(loser, base, history, { order, replaced, told, saysOver }));
+    }
+    return losses;
+  }
+
+  /** The part of the key's history that decides which writes in the range have lost, and to which. */
+  #windowOf(key: string, { first, last }: Range, told: VersionVector): KeyWindow<Op> {
+    const { log } = this.#parts;
+    const history = log.storage.history(key);
+    const whole = { base: log.storage.base(key), writes: history, start: 0, isSure: false };
+    if (log.hasBeyond(log.seen)) return whole;
+    // The write just before the range may have lost to the first write in it.
+    const from = Math.max(0, positionOf(history, first, log.order) - 1);
+    const to = Math.min(history.length, positionOf(history, last, log.order) + 1);
+    const { isBlind, isPatch } = log.rules.machine;
+    if (history.slice(from, to).some(({ operation }) => isPatch(operation))) return whole;
+    return windowOf(log, key, from, to, {
+      isOpen: !history.slice(from + 1, to).some(({ operation }) => isBlind(operation)),
+      isEnd: told.highestTime() <= last.acceptTime,
+    });
+  }
+
+  /**
+   * True if this client was already told that the write lost to another winner. That is known only for clients that
+   * were up to date at the time: a client that came later was not told of writes that had been pruned by then.
+   */
+  #hadLostBefore(write: Write<Op>, winner: WriteName, { told, target }: ConflictCursor): boolean {
+    const name = nameStamp(write);
+    const first = this.#firstWinners.get(name);
+    if (first !== undefined) {
+      const wasAtEnd = told.dominates(target) && !isCovered(told, winner.stamp);
+      return wasAtEnd && isCovered(told, write) && isCovered(told, first);
+    }
+    this.#firstWinners.set(name, winner.stamp);
+    if (this.#firstWinners.size > LOSERS_KEPT_MAX) {
+      const [oldest] = this.#firstWinners.keys();
+      if (oldest !== undefined) this.#firstWinners.delete(oldest);
+    }
+    return false;
+  }
+}
+
+interface Evidence {
+  readonly order: StampOrder;
+  readonly replaced: VersionVector;
+  readonly told: VersionVector;
+  readonly saysOver?: (origin: Origin) => boolean;
+}
+
+export function conflictOf<Op>(
+  { write, rule, winner }: Loser<Op>,
+  base: Write<Op> | null,
+  history: readonly Write<Op>[],
+  evidence: Evidence,
+): Conflict<Op> {
+  const there = winner === null ? undefined : history[positionOf(history, winner.stamp, evidence.order)];
+  const other = winner !== null && there !== undefined && hasSameStamp(there, winner.stamp) ? there : base;
+  const concurrent = other === null ? 'unknown' : areConcurrent(write, other, rule, evidence);
+  return { key: write.key, lost: nameOf(write), operation: write.operation, rule, winner, concurrent };
+}
+
+/**
+ * Says whether two writes were made without knowledge of each other.
+ *
+ * A blind winner names the writes that it overwrote, unless a replica of edition 1 accepted it. A loser that it does
+ * not name is concurrent.
+ *
+ * In other cases the client's vector may tell. A claimed vector that covers a write dominates the vector that its
+ * accepter claimed at the time, since vectors are only handed on whole. So if the client was told of the later write
+ * and not of the earlier one, the accepter of the later one did not claim the earlier one. A replica that accepted
+ * both knew the first. A resubmitted write was known elsewhere before, so nothing can be said of it.
+ */
+function areConcurrent<Op>(lost: Write<Op>, winner: Write<Op>, rule: LossRule, evidence: Evidence): Concurrent {
+  const { order, replaced, told, saysOver } = evidence;
+  const [earlier, later] = order(lost, winner) < 0 ? [lost, winner] : [winner, lost];
+  if (later.resubmitted === true) return 'unknown';
+  if (earlier.resubmitted === true || replaced.covers(earlier.origin, earlier.acceptTime)) return 'unknown';
+  if (rule === 'overwritten' && (saysMore(winner) || saysOver?.(winner.origin) !== false)) return 'yes';
+  if (earlier.origin === later.origin) return 'no';
+  // A replica that knew the earlier write would have given the later one a higher accept time.
+  if (earlier.acceptTime === later.acceptTime) return 'yes';
+  return isCovered(told, later) && !isCovered(told, earlier) ? 'yes' : 'unknown';
+}
+
+/** The rules by the writes that were told before, and by all claimed writes. */
+interface LossRules<Op, Value> {
+  readonly known: KeyRules<Op, Value>;
+  readonly claimed: KeyRules<Op, Value>;
+}
+
+function wordsOf(winner: WriteName | null): string {
+  return winner === null ? '' : nameStamp(winner.stamp);
+}
+
+function isCovered(vector: VersionVector, { origin, acceptTime }: AcceptStamp): boolean {
+  return vector.covers(origin, acceptTime);
+}
+
+interface Loser<Op> {
+  readonly write: Write<Op>;
+  readonly rule: LossRule;
+  readonly winner: WriteName | null;
+}
+
+/**
+ * Returns the writes of a key that have lost. A write that its own client overwrote has not lost, nor has one that the
+ * overwriting replica held. A write without effect has lost only if it does not apply: otherwise its operation takes
+ * effect elsewhere, or is not needed.
+ */
+export function losersOf<Op, Value>(
+  base: Write<Op> | null,
+  history: readonly Write<Op>[],
+  rules: KeyRules<Op, Value>,
+  isSure: boolean,
+): readonly Loser<Op>[] {
+  const fates = fatesOf(base, history, rules, 0, isSure).writes;
+  const losers: Loser<Op>[] = [];
+  const seenWrites = new SeenWrites();
+  /** The clients with a later blind write that takes effect. */
+  const blinds = new Set<ClientId>();
+  /** By origin, the later patches that take effect before the next blind write, the latest first. */
+  const patches = new Map<Origin, Write<Op>[]>();
+  const { machine } = rules;
+  for (let at = history.length - 1; at >= 0; at--) {
+    const write = history[at] as Write<Op>;
+    const fate = fates[at] as Fate;
+    if (base !== null && isBeneath(base, write, rules)) continue;
+    if (fate.kind === 'no-effect') {
+      const isLost = fate.rule === 'inapplicable' && machine.dismissed(write.operation) === null;
+      if (isLost) losers.push({ write, rule: 'inapplicable', winner: fate.by });
+      continue;
+    }
+    const isBlind = machine.isBlind(write.operation);
+    const isSeen = seenWrites.take(write, isBlind) || write.replaced === true;
+    const isOverwritten = fate.kind === 'overwritten' && !isSeen && !blinds.has(write.client);
+    if (isOverwritten) losers.push({ write, rule: 'overwritten', winner: fate.by });
+    if (isBlind) blinds.add(write.client);
+    if (isBlind) patches.clear();
+    if (!machine.isPatch(write.operation)) continue;
+    const winner = isOverwritten ? undefined : patchOver(write, patches.values(), rules);
+    if (winner !== undefined) losers.push({ write, rule: 'overwritten', winner: nameOf(winner) });
+    const own = patches.get(write.origin) ?? [];
+    own.push(write);
+    patches.set(write.origin, own);
+  }
+  return losers.reverse();
+}
+
+/** The first of the later patches that changes a field of this one to something else, and had not seen it. */
+function patchOver<Op, Value>(
+  patch: Write<Op>,
+  later: Iterable<readonly Write<Op>[]>,
+  { machine, order }: KeyRules<Op, Value>,
+): Write<Op> | undefined {
+  let first: Write<Op> | undefined;
+  for (const run of later) {
+    for (let at = run.length - 1; at >= Math.max(0, run.length - PATCHES_MAX); at--) {
+      const other = run[at] as Write<Op>;
+      if (other.after === undefined || knows(other, patch) || (first !== undefined && order(first, other) < 0)) break;
+      if (other.client !== patch.client && machine.collide(patch.operation, other.operation)) first = other;
+    }
+  }
+  return first;
+}
+
+/** The cursor of a client that was told of all that `told` covers. */
+function standing(told: VersionVector): ConflictCursor {
+  return { told: told.clone(), target: told.clone(), after: null };
+}
+
+function replyOf<Op>(conflicts: readonly Conflict<Op>[], cursor: ConflictCursor, more: boolean): ConflictsReply<Op> {
+  return { kind: 'conflicts', conflicts, cursor, more };
+}

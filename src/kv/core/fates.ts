@@ -1,0 +1,163 @@
+import type { ClientId } from '../../base/ids.js';
+import { anchored, isIncluded, join, summaryOf } from './compaction/summary.js';
+import { Effects, type KeyRules, readingsOf, yieldsTo } from './log/key-history.js';
+import { type AcceptStamp, stampOf, type Write } from './write.js';
+
+/** A write, and the client that wrote it. */
+export interface WriteName {
+  readonly stamp: AcceptStamp;
+  readonly client: ClientId;
+}
+
+/**
+ * Why a write changed nothing where it stands:
+ *
+ * - `repeat`: the operation already took effect under another stamp, `by`;
+ * - `outdated`: its client overwrote it with a later operation, `by`, which stands before this retry;
+ * - `anew`: a replica of an earlier edition resubmitted it, as `by`;
+ * - `met`: the set is already as the operation wants it, as `by` left it;
+ * - `inapplicable`: it does not apply to the value that `by` left, or its merge procedure leaves that value.
+ */
+export type NoEffect = 'repeat' | 'outdated' | 'anew' | 'met' | 'inapplicable';
+
+/** The outcome of a write on its key. */
+export type Fate =
+  /** The value of the key rests on it. */
+  | { readonly kind: 'stands' }
+  /** It took effect, and was overwritten by `by`, the next blind write that takes effect. */
+  | { readonly kind: 'overwritten'; readonly by: WriteName }
+  /** It took effect, and its value has expired since. */
+  | { readonly kind: 'expired' }
+  /** It changed nothing. `by` is null only if the key was never written before. */
+  | { readonly kind: 'no-effect'; readonly rule: NoEffect; readonly by: WriteName | null }
+  /** This replica cannot tell: the write is, or rests on, a merge whose procedure it lacks. `lacks` names that. */
+  | { readonly kind: 'unknown'; readonly lacks: string };
+
+const STANDS: Fate = { kind: 'stands' };
+const EXPIRED: Fate = { kind: 'expired' };
+
+/** The outcomes of the writes on one key. */
+export interface KeyFates {
+  /** The outcome of the key's base; null if there is none. */
+  readonly base: Fate | null;
+  /** The outcome of each write of the history, in its order. */
+  readonly writes: readonly Fate[];
+}
+
+/**
+ * Returns the outcome of each write on a key by the accept time `asOf`, in one pass. It agrees with `foldHistory`, and
+ * says why. By default `asOf` is the accept time of the last write. `isSure` says that every write takes effect.
+ */
+export function fatesOf<Op, Value>(
+  base: Write<Op> | null,
+  history: readonly Write<Op>[],
+  rules: KeyRules<Op, Value>,
+  asOf = 0,
+  isSure = false,
+): KeyFates {
+  const { machine, order } = rules;
+  /** The base, joined with the late puts and deletes so far. */
+  let compacted = base;
+  const effects = isSure ? null : new Effects(history, rules);
+  /** True after a blind write whose value was dropped: it is not known what the next operations found. */
+  let isGone = false;
+  const folding = machine.begin(undefined);
+  if (base !== null) folding.apply(base.operation, base.acceptTime);
+  /** The write that left the value as it is. */
+  let last = base;
+  let ofBase = base === null ? null : STANDS;
+  const fates: Fate[] = [];
+  let standing: number[] = [];
+  const effective = new Map<ClientId, Write<Op>[]>();
+  const leave = (fate: Fate): void => {
+    for (const before of standing) fates[before] = fate;
+    if (ofBase === STANDS) ofBase = fate;
+    standing = [];
+  };
+  const expireBy = (acceptTime: number): void => {
+    if (folding.expires !== null && folding.expires <= acceptTime) leave(EXPIRED);
+  };
+  for (const [position, write] of history.entries()) {
+    if (effects !== null) {
+      const own = effective.get(write.client) ?? [];
+      if (!effects.take(write)) {
+        fates.push(whyYielded(write, own, history, rules));
+        continue;
+      }
+      own.push(write);
+      effective.set(write.client, own);
+    }
+    if (write.replaced === true && write.resubmitted === true) {
+      // The write that overwrote it stands before this copy, which was resubmitted.
+      fates.push({ kind: 'no-effect', rule: 'outdated', by: last === null ? null : nameOf(last) });
+      continue;
+    }
+    if (compacted !== null && isBeneath(compacted, write, rules)) {
+      let isLost = false;
+      if (write.replaced !== true && !isIncluded(compacted, write, rules)) {
+        const joined = join(compacted, anchored(write, rules), rules);
+        for (const before of standing.splice(0)) fates[before] = { kind: 'overwritten', by: nameOf(write) };
+        [compacted, isLost] = [joined.base, joined.isInexact];
+        folding.apply(compacted.operation, compacted.acceptTime);
+      }
+      const { anchor } = summaryOf(compacted, rules);
+      isLost ||= anchor !== null && order(write, anchor) < 0;
+      fates.push(isLost ? { kind: 'overwritten', by: nameOf(compacted) } : STANDS);
+      if (!isLost) standing.push(position);
+      continue;
+    }
+    expireBy(write.acceptTime);
+    if (machine.isBlind(write.operation)) {
+      leave({ kind: 'overwritten', by: nameOf(write) });
+      isGone = write.replaced === true;
+    }
+    if (isGone) {
+      last = write;
+      standing.push(position);
+      fates.push(STANDS);
+      continue;
+    }
+    const hasChanged = folding.apply(write.operation, write.acceptTime, readingsOf(write, rules));
+    if (folding.lacks !== null) {
+      fates.push({ kind: 'unknown', lacks: folding.lacks });
+    } else if (hasChanged) {
+      last = write;
+      standing.push(position);
+      fates.push(STANDS);
+    } else {
+      const rule = folding.isMet(write.operation) ? 'met' : 'inapplicable';
+      fates.push({ kind: 'no-effect', rule, by: last === null ? null : nameOf(last) });
+    }
+  }
+  expireBy(asOf);
+  return { base: ofBase, writes: fates };
+}
+
+/** True if the base decides the outcome of the write: it includes it, or the write is a put or delete before it. */
+export function isBeneath<Op, Value>(base: Write<Op>, write: Write<Op>, rules: KeyRules<Op, Value>): boolean {
+  return rules.machine.isBlind(write.operation) ? rules.order(write, base) <= 0 : isIncluded(base, write, rules);
+}
+
+/** Says why a write takes no effect. `own` has the writes of its client that take effect before it. */
+function whyYielded<Op, Value>(
+  write: Write<Op>,
+  own: readonly Write<Op>[],
+  history: readonly Write<Op>[],
+  rules: KeyRules<Op, Value>,
+): Fate {
+  const earlier = own.findLast((other) => yieldsTo(write, other, rules));
+  if (earlier !== undefined) {
+    const rule = earlier.clientTime === write.clientTime ? 'repeat' : 'outdated';
+    return { kind: 'no-effect', rule, by: nameOf(earlier) };
+  }
+  const anew = history.find((other) => other.acceptTime > write.acceptTime && isResubmittedAs(write, other));
+  return { kind: 'no-effect', rule: 'anew', by: anew === undefined ? null : nameOf(anew) };
+}
+
+function isResubmittedAs(write: Write<unknown>, later: Write<unknown>): boolean {
+  return later.resubmitted === true && later.client === write.client && later.clientTime === write.clientTime;
+}
+
+export function nameOf(write: Write<unknown>): WriteName {
+  return { stamp: stampOf(write), client: write.client };
+}

@@ -1,0 +1,66 @@
+import { type Fate, fatesOf } from '../fates.js';
+import type { HistoryReply, HistoryRequest, PastBase, PastWrite, Stage } from '../messages/history.js';
+import { type AcceptStamp, stampOf, type Write } from '../write.js';
+import { positionOf } from './key-history.js';
+import { windowOf } from './key-window.js';
+import type { WriteLog } from './write-log.js';
+
+/** The most writes on one page, whatever the request allows. */
+const WRITES_MAX = 4_096;
+/** A page that has this many bytes takes no more writes. */
+const BYTES_MAX = 1024 * 1024;
+
+type Page<Op> = Extract<HistoryReply<Op>, { kind: 'history' }>;
+
+/**
+ * Returns a page of the writes on a key that this replica still holds, each with its outcome by the accept time `asOf`.
+ */
+export function historyPage<Op, Value>(
+  log: WriteLog<Op, Value>,
+  { key, after, only, writesMax }: Omit<HistoryRequest, 'needs'>,
+  stageOf: (stamp: AcceptStamp) => Stage,
+  asOf: number,
+): Page<Op> {
+  const { storage, order, rules } = log;
+  const base = storage.base(key);
+  const history = storage.history(key);
+  const asked = only ?? after;
+  const place = asked === null ? 0 : positionOf(history, asked, order);
+  const isThere = place < history.length && asked !== null && order(history[place] as Write<Op>, asked) === 0;
+  const kept = only === null ? undefined : log.ledger.find(key, only);
+  if (kept !== undefined) {
+    const { lost, operation, rule, winner: by } = kept;
+    const fate: Fate =
+      by !== null && rule === 'overwritten' ? { kind: rule, by } : { kind: 'no-effect', rule: 'inapplicable', by };
+    const outcome = rule === 'late' ? ({ fate: { kind: 'stands' }, late: true } as const) : { fate };
+    const write = { ...lost, operation, ...outcome, stage: stageOf(lost.stamp), resubmitted: false };
+    return { kind: 'history', base: null, writes: [write], more: false };
+  }
+  const from = only === null && isThere ? place + 1 : place;
+  const most = only === null ? Math.min(writesMax, WRITES_MAX) : Number(isThere);
+  const to = Math.min(from + most, history.length);
+  const window = windowOf(log, key, from, to, { isOpen: true, isEnd: false });
+  const fates = fatesOf(window.base, window.writes, rules, asOf, window.isSure);
+  const writes: PastWrite<Op>[] = [];
+  let bytes = 0;
+  for (let position = from; position < to && bytes < BYTES_MAX; position++) {
+    const write = history[position] as Write<Op>;
+    const fate = fates.writes[position - window.start] as Fate;
+    bytes += log.bytesOf(write);
+    const { client, operation, resubmitted, replaced } = write;
+    const stamp = stampOf(write);
+    const past = { stamp, client, operation, fate, stage: stageOf(stamp), resubmitted: resubmitted === true };
+    // Clients would take what is left of the operation for a value.
+    writes.push(replaced === true ? { ...past, operation: rules.machine.total(undefined, null), replaced } : past);
+  }
+  const more = only === null && from + writes.length < history.length;
+  const isBaseAsked = base !== null && (asked === null || (only !== null && order(base, only) === 0));
+  if (!isBaseAsked) return { kind: 'history', base: null, writes, more };
+  const ofBase = window.start === 0 ? fates : fatesOf(base, history, rules, asOf);
+  return { kind: 'history', base: baseOf(base, ofBase.base), writes, more };
+}
+
+function baseOf<Op>(write: Write<Op>, fate: PastBase<Op>['fate'] | null): PastBase<Op> {
+  const { client, operation } = write;
+  return { stamp: stampOf(write), client, operation, fate: fate ?? { kind: 'stands' } };
+}

@@ -1,0 +1,70 @@
+import { marked, type Write } from '../write.js';
+import type { ValueUnder } from './key-history.js';
+import type { WriteLog } from './write-log.js';
+
+/** A history with fewer writes than this is always used whole. */
+const LONG_MIN = 512;
+/** How many writes before and after the requested ones are searched for the bounds of a window. */
+const BESIDE_MAX = 4_096;
+
+/** A part of a key's history that is enough to tell the outcomes of some writes in it. */
+export interface KeyWindow<Op> {
+  /** A write that sets the value before the window; null if there is none, or it makes no difference. */
+  readonly base: Write<Op> | null;
+  readonly writes: readonly Write<Op>[];
+  /** The position of the first of these writes in the history. */
+  readonly start: number;
+  /** True if each of these writes takes effect, whichever others are there. */
+  readonly isSure: boolean;
+}
+
+/**
+ * Returns the part of the history that decides the outcomes of the writes from position `from` on, before `to`. It
+ * reaches from the last blind write before them to the first one after them, so the cost is in proportion to what is
+ * asked for. If the history is short, or no such part is enough, it is the whole history. `isOpen` says that only the
+ * value before these writes matters, and not how it came to be. `isEnd` says that nothing after them matters.
+ */
+export function windowOf<Op, Value>(
+  log: WriteLog<Op, Value>,
+  key: string,
+  from: number,
+  to: number,
+  { isOpen, isEnd }: { readonly isOpen: boolean; readonly isEnd: boolean },
+): KeyWindow<Op> {
+  const { storage, rules } = log;
+  const history = storage.history(key);
+  const whole = { base: storage.base(key), writes: history, start: 0, isSure: false };
+  if (history.length < LONG_MIN || rules.readings !== undefined) return whole;
+  if (whole.base !== null && (history[0] as Write<Op>).acceptTime <= whole.base.acceptTime) return whole;
+  const takesEffect = log.histories.surelyTakesEffect(key);
+  const isSure = (at: number): boolean => takesEffect(history[at] as Write<Op>);
+  const isWall = (at: number): boolean => {
+    const { operation, replaced, resubmitted } = history[at] as Write<Op>;
+    return rules.machine.isBlind(operation) && !(replaced === true && resubmitted === true) && isSure(at);
+  };
+  let start = Math.min(from, history.length - 1);
+  const first = Math.max(0, start - BESIDE_MAX);
+  while (start > first && !isWall(start)) start -= 1;
+  const isInMiddle = start > 0 && !isWall(start);
+  if (isInMiddle && !isOpen) return whole;
+  if (isInMiddle) start = from;
+  let end = to;
+  if (!isEnd && log.histories.mayHaveBlind(key)) {
+    const last = Math.min(history.length, to + BESIDE_MAX);
+    while (end < last && !isWall(end)) end += 1;
+    if (end === last && last < history.length) return whole;
+    end += 1;
+  }
+  const base = isInMiddle ? baseOf(log, log.histories.readBefore(key, start)) : start === 0 ? whole.base : null;
+  if (base === undefined) return whole;
+  const writes = history.slice(start, end);
+  if (!writes.every((_, i) => isSure(start + i))) return whole;
+  return { base, writes, start, isSure: true };
+}
+
+/** Returns a write that sets the value; undefined if this replica cannot tell the value. */
+function baseOf<Op, Value>(log: WriteLog<Op, Value>, value: ValueUnder<Op, Value>): Write<Op> | null | undefined {
+  if (value === null) return null;
+  if (value.kind === 'unknown') return undefined;
+  return marked({ ...value.last, operation: log.rules.machine.total(value.value, value.expires) }, false, false);
+}

@@ -1,0 +1,454 @@
+import type { ClientId } from '../../../base/ids.js';
+import { type Refused, refused } from '../../../base/outcome.js';
+import { isBatch, partsOf, type Submission } from '../calls.js';
+import { isIncluded } from '../compaction/summary.js';
+import { CORE_LIMITS, type CoreLimits } from '../limits.js';
+import type { BatchPart, WriteReply } from '../messages/messages.js';
+import type { KeyEntry, ReplicaStorage } from '../ports.js';
+import { hasSameStamp, stampOf, type Write } from '../write.js';
+import {
+  Effects,
+  type Folded,
+  type FoldPoint,
+  foldHistory,
+  isSuperseded,
+  KeyFold,
+  type KeyRules,
+  setsValue,
+  startOf,
+  type ValueUnder,
+} from './key-history.js';
+import type { WriteLog } from './write-log.js';
+
+/** About how many bytes are kept for each write, and for each mark beside its value. */
+const WRITE_BYTES = 100;
+const MARK_BYTES = 200;
+
+/** The most bytes of a value that is kept where several writes have a part in it. */
+const FOLDED_BYTES_MAX = 4_096;
+
+/** The value before the write at `position`. */
+interface Mark<Op, Value> {
+  readonly position: number;
+  readonly point: FoldPoint<Op, Value>;
+  readonly bytes: number;
+}
+
+/** An index of one long history. */
+interface Kept<Op, Value> {
+  /** By client and client time: the writes of that name, in order. */
+  readonly names: Map<ClientId, Map<number, readonly Write<Op>[]>>;
+  /** By client, the highest client time that it ever had here. */
+  readonly highest: Map<ClientId, number>;
+  /** The number of blind writes. */
+  blinds: number;
+  writes: number;
+  /** Ascending by position. */
+  marks: Mark<Op, Value>[];
+  /**
+   * The value at the last position that was read, if that was not the end. A caller that goes through the writes which
+   * read this key asks for a later position next.
+   */
+  asked: Mark<Op, Value> | null;
+  bytes: number;
+}
+
+/**
+ * Makes it cheap to read long histories and to recognise retries in them. It keeps the writes by their names, and
+ * marks: the values at a few positions, closer together towards the end, where most writes come. So the cost of a read
+ * is in proportion to the writes since the last read, or to the distance from the end. The result is always that of
+ * folding the whole history. All this is in memory, bounded, and built anew when it is needed.
+ */
+export class LongHistories<Op, Value> {
+  readonly #storage: Pick<ReplicaStorage<Op>, 'history' | 'base'>;
+  readonly #rules: KeyRules<Op, Value>;
+  readonly #limits: CoreLimits;
+  readonly #longMin: number;
+  /** In the order of their last use. */
+  readonly #kept = new Map<string, Kept<Op, Value>>();
+  #bytes = 0;
+  /** The values of histories, long or not, where more than one write counts: keys are read more often than written. */
+  readonly #folded = new Map<string, Folded<Op, Value>>();
+
+  constructor(storage: Pick<ReplicaStorage<Op>, 'history' | 'base'>, rules: KeyRules<Op, Value>) {
+    this.#storage = storage;
+    this.#rules = rules;
+    this.#limits = rules.limits ?? CORE_LIMITS;
+    this.#longMin = this.#limits.longWritesMin;
+  }
+
+  read(key: string): ValueUnder<Op, Value> {
+    return this.#cameTo(key) ?? this.#noted(key, this.readBefore(key, this.#storage.history(key).length));
+  }
+
+  /** The value of the key before the write at position `end`. */
+  readBefore(key: string, end: number): ValueUnder<Op, Value> {
+    const kept = this.#of(key);
+    if (kept === null) return foldHistory(this.#storage.base(key), this.#storage.history(key), this.#rules, end);
+    return this.#read(key, kept, end);
+  }
+
+  /** Does the same as `read`, for a caller that has the key's base and history. */
+  readEntry(key: string, { base, history }: KeyEntry<Op>): ValueUnder<Op, Value> {
+    if (history.length >= this.#longMin) return this.read(key);
+    return this.#cameTo(key) ?? this.#noted(key, foldHistory(base, history, this.#rules));
+  }
+
+  #cameTo(key: string): Folded<Op, Value> | undefined {
+    // Looking up a new key is slow, so an empty map is not searched: reads of plain puts pay nothing.
+    return this.#folded.size === 0 ? undefined : this.#folded.get(key);
+  }
+
+  /** Returns the value of the key, and keeps it if that is worth while. */
+  #noted(key: string, value: ValueUnder<Op, Value>): ValueUnder<Op, Value> {
+    if (value?.kind !== 'value' || value.basis === null) return value;
+    if (this.#rules.machine.sizeOfValue(value.value) > FOLDED_BYTES_MAX) return value;
+    if (this.#folded.size >= this.#limits.foldedKeysMax) this.#folded.clear();
+    this.#folded.set(key, value);
+    return value;
+  }
+
+  /**
+   * The client's writes on the key under that client time, in order. `isPast` is true if the client may have writes
+   * there under a later client time.
+   */
+  named(
+    key: string,
+    client: ClientId,
+    clientTime: number,
+  ): { readonly writes: readonly Write<Op>[]; readonly isPast: boolean } {
+    const kept = this.#of(key);
+    if (kept !== null) {
+      const writes = kept.names.get(client)?.get(clientTime) ?? [];
+      return { writes, isPast: (kept.highest.get(client) ?? 0) > clientTime };
+    }
+    let writes: readonly Write<Op>[] = [];
+    let isPast = false;
+    for (const write of this.#storage.history(key)) {
+      if (write.client !== client) continue;
+      if (write.clientTime === clientTime) writes = [...writes, write];
+      else isPast ||= write.clientTime > clientTime;
+    }
+    return { writes, isPast };
+  }
+
+  /** True if the write at `position` of the key's history takes effect. */
+  takesEffect(key: string, position: number): boolean {
+    const [history, kept] = [this.#storage.history(key), this.#of(key)];
+    return kept === null ? !isSuperseded(history, position, this.#rules) : this.#takesEffect(history, position, kept);
+  }
+
+  /**
+   * Returns a test that tells if a write on the key takes effect whichever others are there. That is so if no other
+   * write has its name and, for a blind write, its client has none under a later client time. The test is false if only
+   * a look at each write could tell.
+   */
+  surelyTakesEffect(key: string): (write: Write<Op>) => boolean {
+    const kept = this.#of(key);
+    if (kept === null) return () => false;
+    const { names, highest } = kept;
+    return ({ client, clientTime, operation }) => {
+      if (names.get(client)?.get(clientTime)?.length !== 1) return false;
+      return !this.#rules.machine.isBlind(operation) || clientTime >= (highest.get(client) ?? 0);
+    };
+  }
+
+  /** False if no write on the key is blind, as far as that is known without a look at each write. */
+  mayHaveBlind(key: string): boolean {
+    return this.#kept.get(key)?.blinds !== 0;
+  }
+
+  /** The accept time of the client's first write on the key; 0 if only a look at each write could tell. */
+  firstOf({ key, client }: Write<Op>): number {
+    const times = this.#kept.get(key)?.names.get(client);
+    if (times === undefined || times.size > this.#limits.clientTimesMax) return 0;
+    return Math.min(...[...times.values()].flatMap((copies) => copies.map(({ acceptTime }) => acceptTime)));
+  }
+
+  /** Notes that the write was inserted at `position`. */
+  inserted(write: Write<Op>, position: number): void {
+    if (this.#folded.size > 0) this.#folded.delete(write.key);
+    // The look-up takes longer than all else here, and mostly nothing is kept.
+    if (this.#kept.size === 0) return;
+    const kept = this.#kept.get(write.key);
+    if (kept === undefined) return;
+    this.#name(kept, write, false);
+    this.#weigh(kept, WRITE_BYTES);
+    // A resubmitted write also cancels the effect of copies that stand before it.
+    this.#forgetMarks(kept, write.resubmitted === true ? 0 : position);
+  }
+
+  /** Notes that the write was removed from `position`. */
+  removed(write: Write<Op>, position: number): void {
+    this.#folded.delete(write.key);
+    const kept = this.#kept.get(write.key);
+    if (kept === undefined) return;
+    const times = kept.names.get(write.client);
+    const left = times?.get(write.clientTime)?.filter((other) => !hasSameStamp(other, write)) ?? [];
+    if (left.length > 0) times?.set(write.clientTime, left);
+    else times?.delete(write.clientTime);
+    kept.writes -= 1;
+    if (this.#rules.machine.isBlind(write.operation)) kept.blinds -= 1;
+    this.#weigh(kept, -WRITE_BYTES);
+    this.#forgetMarks(kept, write.resubmitted === true ? 0 : position);
+    if (kept.writes === 0) this.#drop(write.key, kept);
+  }
+
+  /** Notes that the base of the key was replaced. */
+  based(key: string): void {
+    this.#folded.delete(key);
+    const kept = this.#kept.get(key);
+    // Also forget the value before the first write.
+    if (kept !== undefined) this.#forgetMarks(kept, -1);
+  }
+
+  /** Notes that the write at `position`, which reads other keys, may have another result. */
+  rerun(key: string, position: number): void {
+    this.#folded.delete(key);
+    const kept = this.#kept.get(key);
+    if (kept !== undefined) this.#forgetMarks(kept, position);
+  }
+
+  #of(key: string): Kept<Op, Value> | null {
+    let kept = this.#kept.get(key);
+    if (kept === undefined) {
+      const history = this.#storage.history(key);
+      if (history.length < this.#longMin || history.length * WRITE_BYTES > this.#limits.longBytesMax) return null;
+      kept = { names: new Map(), highest: new Map(), blinds: 0, writes: 0, marks: [], asked: null, bytes: 0 };
+      for (const write of history) this.#name(kept, write, true);
+      this.#weigh(kept, history.length * WRITE_BYTES);
+    } else {
+      this.#kept.delete(key);
+    }
+    this.#kept.set(key, kept);
+    for (const [other, least] of this.#kept) {
+      if (this.#bytes <= this.#limits.longBytesMax || other === key) break;
+      this.#drop(other, least);
+    }
+    return kept;
+  }
+
+  /** Adds the write to the index. `isLast` says that it stands after all writes there. */
+  #name(kept: Kept<Op, Value>, write: Write<Op>, isLast: boolean): void {
+    const { client, clientTime } = write;
+    let times = kept.names.get(client);
+    if (times === undefined) {
+      times = new Map();
+      kept.names.set(client, times);
+    }
+    const copies = times.get(clientTime);
+    // Several writes have one name only if the operation was sent again.
+    if (copies === undefined) times.set(clientTime, [write]);
+    else times.set(clientTime, isLast ? [...copies, write] : this.#inOrder(write.key, [...copies, write]));
+    kept.highest.set(client, Math.max(kept.highest.get(client) ?? 0, clientTime));
+    kept.writes += 1;
+    if (this.#rules.machine.isBlind(write.operation)) kept.blinds += 1;
+  }
+
+  /** Sorts the copies by the history, which has them all by now. */
+  #inOrder(key: string, copies: readonly Write<Op>[]): readonly Write<Op>[] {
+    return this.#storage.history(key).filter((write) => copies.some((copy) => hasSameStamp(copy, write)));
+  }
+
+  #read(key: string, kept: Kept<Op, Value>, end: number): ValueUnder<Op, Value> {
+    const history = this.#storage.history(key);
+    const { asked } = kept;
+    const nearest = kept.marks.findLast(({ position }) => position <= end) ?? null;
+    const isNearer = asked !== null && asked.position <= end && asked.position > (nearest?.position ?? -1);
+    const mark = isNearer ? asked : nearest;
+    let from = mark?.position ?? 0;
+    let point = mark?.point ?? null;
+    const base = this.#storage.base(key);
+    for (let at = 0; base !== null && kept.blinds > 0 && at < end; at++) {
+      const write = history[at] as Write<Op>;
+      if (this.#rules.order(write, base) > 0) break;
+      // A late put or delete is joined with the base, which the marks do not know.
+      if (setsValue(write, this.#rules)) return foldHistory(base, history, this.#rules, end);
+    }
+    if (point === null && base !== null) point = startOf(base, this.#rules);
+    const start = kept.blinds === 0 ? -1 : this.#lastBlind(history, from, end, kept);
+    if (start >= 0) {
+      point = startOf(history[start] as Write<Op>, this.#rules);
+      from = start + 1;
+    }
+    const fold = new KeyFold(point, this.#rules);
+    const { markGap } = this.#limits;
+    const places = placesOfMarks(from, end, markGap);
+    for (let i = from; i < end; i++) {
+      if (places.at(-1) === i) {
+        places.pop();
+        if (fold.lacks === null) this.#mark(kept, i, fold.point());
+      }
+      const write = history[i] as Write<Op>;
+      if (write.replaced === true || isIncluded(base, write, this.#rules)) continue;
+      if (this.#takesEffect(history, i, kept)) fold.take(write);
+    }
+    if (end - from >= markGap && fold.lacks === null) this.#mark(kept, end, fold.point());
+    if (end < history.length && fold.lacks === null) this.#setAsked(kept, this.#markAt(end, fold.point()));
+    return fold.folded();
+  }
+
+  /** The position of the last blind write that takes effect, from `from` on and before `end`; -1 if there is none. */
+  #lastBlind(history: readonly Write<Op>[], from: number, end: number, kept: Kept<Op, Value>): number {
+    for (let i = end - 1; i >= from; i--) {
+      if (setsValue(history[i] as Write<Op>, this.#rules) && this.#takesEffect(history, i, kept)) return i;
+    }
+    return -1;
+  }
+
+  /** Gives the result of `isSuperseded`, which is called only if the write's name does not decide it. */
+  #takesEffect(history: readonly Write<Op>[], position: number, kept: Kept<Op, Value>): boolean {
+    const write = history[position] as Write<Op>;
+    const copies = kept.names.get(write.client)?.get(write.clientTime) ?? [];
+    const { isBlind } = this.#rules.machine;
+    if (isBlind(write.operation)) {
+      if (copies.length === 1 && write.clientTime >= (kept.highest.get(write.client) ?? 0)) return true;
+      return !isSuperseded(history, position, this.#rules);
+    }
+    if (copies.length === 1) return true;
+    // Only copies with its name can keep this one from taking effect. A blind copy may itself yield to other writes.
+    if (copies.some(({ operation }) => isBlind(operation))) return !isSuperseded(history, position, this.#rules);
+    const effects = new Effects(copies, this.#rules);
+    for (const copy of copies) {
+      const isEffective = effects.take(copy);
+      if (hasSameStamp(copy, write)) return isEffective;
+    }
+    return false;
+  }
+
+  #mark(kept: Kept<Op, Value>, position: number, point: FoldPoint<Op, Value>): void {
+    const after = kept.marks.filter((mark) => mark.position > position);
+    const marks = [...kept.marks.filter((mark) => mark.position < position), this.#markAt(position, point), ...after];
+    // The marks stand further apart the further they are from the end.
+    const spaced: Mark<Op, Value>[] = [];
+    let gap = 0;
+    for (const mark of marks.reverse()) {
+      const last = spaced.at(-1);
+      if (last !== undefined && last.position - mark.position < gap) continue;
+      if (last !== undefined) gap = gap === 0 ? this.#limits.markGap : 2 * gap;
+      spaced.push(mark);
+    }
+    this.#setMarks(kept, spaced.reverse());
+  }
+
+  #markAt(position: number, point: FoldPoint<Op, Value>): Mark<Op, Value> {
+    const bytes = MARK_BYTES + (point.value === undefined ? 0 : this.#rules.machine.sizeOfValue(point.value));
+    return { position, point, bytes };
+  }
+
+  /** Forgets the marks after `position`. */
+  #forgetMarks(kept: Kept<Op, Value>, position: number): void {
+    if (kept.asked !== null && kept.asked.position > position) this.#setAsked(kept, null);
+    if (kept.marks.length === 0 || (kept.marks.at(-1)?.position ?? 0) <= position) return;
+    this.#setMarks(
+      kept,
+      kept.marks.filter((mark) => mark.position <= position),
+    );
+  }
+
+  #setMarks(kept: Kept<Op, Value>, marks: Mark<Op, Value>[]): void {
+    const bytesOf = (of: readonly Mark<Op, Value>[]): number => of.reduce((sum, { bytes }) => sum + bytes, 0);
+    this.#weigh(kept, bytesOf(marks) - bytesOf(kept.marks));
+    kept.marks = marks;
+  }
+
+  #setAsked(kept: Kept<Op, Value>, asked: Mark<Op, Value> | null): void {
+    this.#weigh(kept, (asked?.bytes ?? 0) - (kept.asked?.bytes ?? 0));
+    kept.asked = asked;
+  }
+
+  #weigh(kept: Kept<Op, Value>, bytes: number): void {
+    kept.bytes += bytes;
+    this.#bytes += bytes;
+  }
+
+  #drop(key: string, kept: Kept<Op, Value>): void {
+    this.#kept.delete(key);
+    this.#bytes -= kept.bytes;
+  }
+}
+
+/**
+ * The positions for marks between `from` and `length`, the last one first. The last gap is `markGap`, and each is twice
+ * as long as the one after it.
+ */
+function placesOfMarks(from: number, length: number, markGap: number): number[] {
+  const places: number[] = [];
+  for (let gap = markGap, at = length - gap; at > from; gap *= 2, at -= gap) places.push(at);
+  return places;
+}
+
+/**
+ * Answers a request whose client time names an operation that is here already; null if the operation is new. A retry
+ * gets the first answer again. Another operation is refused, and so is a blind one that a later operation of its client
+ * has overtaken. A batch is a retry if each of its parts is here, or overtaken, and no other part is.
+ */
+export function answerRetry<Op, Value>(log: WriteLog<Op, Value>, request: Submission<Op>): WriteReply | Refused | null {
+  const parts = partsOf(request);
+  const found = parts.map((part) => sameOrLater(log, request, part));
+  const earlier = found.filter((write) => write !== null);
+  if (earlier.length === 0) return null;
+  const { client, clientTime } = request;
+  const same = earlier.filter((write) => write.clientTime === clientTime).sort(log.order);
+  const [first] = same;
+  if (first === undefined) {
+    const message = `client ${client} wrote this key at its time ${earlier[0]?.clientTime} already, so its time ${clientTime} is past`;
+    return refused('ERR_CLIENT_TIME', message);
+  }
+  const isOther = found.some((write, i) => {
+    if (write === null) return true;
+    return write.clientTime === clientTime && !isSame(log, write, parts[i] as BatchPart<Op>, isBatch(request));
+  });
+  if (isOther || hasOthers(log, first, parts)) {
+    const what = isBatch(request) ? 'another operation' : 'another operation on this key';
+    return refused('ERR_CLIENT_TIME', `time ${clientTime} of client ${client} already names ${what}`);
+  }
+  return { kind: 'accepted', stamp: stampOf(first) };
+}
+
+/**
+ * The client's write on the key with the request's client time. If there is none and the operation is blind, a write
+ * with a later client time; null if there is none either.
+ */
+function sameOrLater<Op, Value>(
+  log: WriteLog<Op, Value>,
+  { client, clientTime }: Submission<Op>,
+  { key, operation }: BatchPart<Op>,
+): Write<Op> | null {
+  const base = log.storage.base(key);
+  const folded = base !== null && base.client === client && base.clientTime >= clientTime ? base : null;
+  if (folded?.clientTime === clientTime) return folded;
+  const { writes, isPast } = log.histories.named(key, client, clientTime);
+  const [same = null] = writes;
+  if (same !== null || !log.rules.machine.isBlind(operation)) return same;
+  if (folded !== null || !isPast) return folded;
+  return log.storage.history(key).find((write) => write.client === client && write.clientTime > clientTime) ?? null;
+}
+
+/**
+ * True if `earlier` may be the same operation. A total has the name of the last operation that it stands for, and no
+ * longer tells what that was. Nor does a write whose value was dropped.
+ */
+function isSame<Op, Value>(
+  log: WriteLog<Op, Value>,
+  earlier: Write<Op>,
+  { operation }: BatchPart<Op>,
+  isPart: boolean,
+): boolean {
+  const { isTotal, equal } = log.rules.machine;
+  if (earlier.replaced === true) return (earlier.part === true) === isPart;
+  return isTotal(earlier.operation) || (equal(earlier.operation, operation) && (earlier.part === true) === isPart);
+}
+
+/** True if the batch that the write belongs to has keys that are not among `parts`. */
+function hasOthers<Op, Value>(
+  log: WriteLog<Op, Value>,
+  { origin, acceptTime, part }: Write<Op>,
+  parts: readonly BatchPart<Op>[],
+): boolean {
+  if (part !== true) return false;
+  const keys = new Set(parts.map(({ key }) => key));
+  const run = log.storage.run(origin, acceptTime - 1, acceptTime);
+  for (let next = run.next(); next.done !== true; next = run.next()) if (!keys.has(next.value.key)) return true;
+  return false;
+}

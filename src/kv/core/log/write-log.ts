@@ -1,0 +1,695 @@
+import type { Origin } from '../../../base/ids.js';
+import { ORIGINS_MAX, TIME_MAX } from '../../../base/limits.js';
+import { assert } from '../../../base/outcome.js';
+import type { StateMachine } from '../../../base/state-machine.js';
+import { type BatchLimits, cutBatch, RunMerge } from '../anti-entropy/batch.js';
+import { foldKey } from '../compaction/folding.js';
+import { Ledger } from '../compaction/ledger.js';
+import { isRetryOf, summaryOf, totalOf } from '../compaction/summary.js';
+import { Archive, iterable } from '../conflicts/archive.js';
+import { CORE_LIMITS, type CoreLimits } from '../limits.js';
+import type { KeyEntry, ReplicaStorage } from '../ports.js';
+import {
+  type AcceptStamp,
+  areOneBatch,
+  marked,
+  type StampOrder,
+  VersionVector,
+  type Write,
+  type WriteId,
+  withKnowledge,
+} from '../write.js';
+import { Dependencies } from './dependencies.js';
+import {
+  foldHistory,
+  isOnlyWitness,
+  isPrunedOnArrival,
+  type KeyRules,
+  knowledgeOf,
+  overwrittenSince,
+  positionOf,
+  replacedBatch,
+  replacedSince,
+  type ValueUnder,
+  yieldsTo,
+} from './key-history.js';
+import { LongHistories } from './long-histories.js';
+
+/** About how many bytes a write takes in a batch beside its key and operation. */
+const STAMP_BYTES = 16;
+/** The same for each share of a base. */
+const SHARE_BYTES = 48;
+/** Writes on one key that came late, and the positions where they are inserted one after the other. */
+interface Late<Op> {
+  readonly writes: Write<Op>[];
+  readonly positions: number[];
+}
+
+/** A storage as the log shows it: whatever changes writes goes through the log. */
+type LogStorage<Op> = Pick<ReplicaStorage<Op>, 'history' | 'base' | 'origins' | 'run' | 'count' | 'size'>;
+
+/** Says how writes were received. */
+interface Receipt {
+  /** True if the peer found them missing here, although they are claimed. */
+  readonly isRepair?: boolean;
+  /** The writes that the writer may have overwritten without naming them, since it may run an earlier edition. */
+  readonly unnamed?: VersionVector | null;
+}
+
+interface WriteLogOptions {
+  /** True if no write leaves the log before it is folded, so that operations may read other keys. Default: false. */
+  readonly isWhole?: boolean;
+  /** Returns true if every member can take a write whose value was dropped. Default: true. */
+  readonly canLetGo?: () => boolean;
+  /** Returns false while no write may leave the log before it is folded. Default: true. */
+  readonly prunes?: () => boolean;
+  /**
+   * Called before the writes or the base of a key change, with the write that comes to the key; null if several come,
+   * or some go.
+   */
+  readonly beforeChange?: (key: string, write: AcceptStamp | null) => void;
+  /** Returns the time for which the replica has run, in milliseconds. Default: 0. */
+  readonly uptime?: () => number;
+}
+
+/**
+ * The writes that a replica holds, and the vector that says which of them it may claim. They are a log, and the base
+ * store that older writes were folded into. A late write may stand in the log before writes of the base store.
+ */
+export class WriteLog<Op, Value> {
+  readonly storage: LogStorage<Op>;
+  readonly order: StampOrder;
+  readonly rules: KeyRules<Op, Value>;
+  readonly limits: CoreLimits;
+  /** The writes that the replica may claim to hold. */
+  readonly seen: VersionVector;
+  readonly #kept: ReplicaStorage<Op>;
+  /** The histories of the keys, with an index of those that are long. */
+  readonly histories: LongHistories<Op, Value>;
+  /** Null if operations read only the key that they change. */
+  readonly #dependencies: Dependencies<Op, Value> | null;
+  readonly archive: Archive<Op>;
+  readonly ledger: Ledger<Op, Value>;
+  readonly #canLetGo: () => boolean;
+  readonly #prunes: () => boolean;
+  readonly #beforeChange: (key: string, write: AcceptStamp | null) => void;
+  /**
+   * Keys on which a received write may replace others once it is claimed, or be replaced, with the accept time of the
+   * first such write. Bounded: a forgotten key costs space until it is folded, and nothing else.
+   */
+  #received = new Map<string, number>();
+  /** The keys that are to be pruned, since writes on them were claimed. */
+  #pruning = new Map<string, number>();
+  /**
+   * For each origin, the highest accept time that was received from it. An origin is missing if writes of an earlier
+   * run may be left.
+   */
+  readonly #reached = new Map<Origin, number>();
+  readonly #lacking: Lacking<Op, Value>;
+  /** No write in the log has a lower accept time; null if that has to be looked up. */
+  #oldest: number | null = null;
+  /** No base has a higher accept time. */
+  baseTime: number;
+  /**
+   * For each origin, the accept time up to which its writes were claimed before some of them were moved to another
+   * origin. A session that needs such a write by its first stamp is still served.
+   */
+  readonly replaced: VersionVector;
+  /** For each origin, the highest accept time that is folded into the base store. */
+  readonly baseVector: VersionVector;
+
+  constructor(
+    storage: ReplicaStorage<Op>,
+    rules: KeyRules<Op, Value>,
+    {
+      isWhole = false,
+      canLetGo = () => true,
+      prunes = () => true,
+      beforeChange = () => undefined,
+      uptime = () => 0,
+    }: WriteLogOptions = {},
+  ) {
+    const { order } = rules;
+    this.#canLetGo = canLetGo;
+    this.#prunes = prunes;
+    this.#beforeChange = beforeChange;
+    this.storage = storage;
+    this.#kept = storage;
+    this.order = order;
+    this.#dependencies = isWhole ? new Dependencies({ storage, order, rules, long: () => this.histories }) : null;
+    this.rules = this.#dependencies?.rules ?? rules;
+    this.limits = rules.limits ?? CORE_LIMITS;
+    this.#lacking = new Lacking(rules.machine);
+    this.histories = new LongHistories(storage, this.rules);
+    this.seen = storage.loadSeen().clone();
+    const state = storage.loadState();
+    this.baseTime = state?.baseTime ?? 0;
+    this.baseVector = state?.baseVector.clone() ?? new VersionVector();
+    this.replaced = state?.replaced.clone() ?? new VersionVector();
+    // Earlier editions kept no tombstones.
+    this.archive = new Archive(
+      storage,
+      state?.compaction?.tombstones ?? 0,
+      state?.compaction?.forgotten ?? this.baseVector,
+    );
+    this.ledger = new Ledger(this, uptime);
+  }
+
+  /** The accept time up to which the log is empty. */
+  get emptyUpTo(): number {
+    if (this.#oldest === null) {
+      const firsts = Array.from(this.storage.origins(), (origin) => this.storage.run(origin, 0, TIME_MAX).next().value);
+      this.#oldest = firsts.reduce((oldest, write) => Math.min(oldest, write?.acceptTime ?? TIME_MAX), TIME_MAX);
+    }
+    return (this.#oldest as number) - 1;
+  }
+
+  read(key: string): ValueUnder<Op, Value> {
+    return this.#noted(key, this.histories.read(key));
+  }
+
+  /**
+   * The value of the key as reads of several keys show it: without the parts of batches that `seen` does not cover.
+   *
+   * All parts of a batch are covered at once. Every covered write is here, or the one that replaced it is. So one part
+   * shows with the others, or with what came after them. For a batch that is not claimed yet this does not hold: writes
+   * that the transfer has yet to bring may have replaced some of its parts.
+   */
+  readTogether(key: string, seen: VersionVector): ValueUnder<Op, Value> {
+    return this.readEntry(key, { base: this.storage.base(key), history: this.storage.history(key) }, seen);
+  }
+
+  /** Does the same as `readTogether`, for a caller that has the key's entry. */
+  readEntry(key: string, entry: KeyEntry<Op>, seen: VersionVector): ValueUnder<Op, Value> {
+    const { base, history } = entry;
+    const isShown = (write: Write<Op>): boolean => write.part !== true || seen.covers(write.origin, write.acceptTime);
+    if (history.every(isShown) && !(this.readsOthers(key) && this.hasBeyond(seen)))
+      return this.#noted(key, this.histories.readEntry(key, entry));
+    return foldHistory(base, history.filter(isShown), this.rulesUnder(isShown));
+  }
+
+  /** Takes note of what is missing if the value cannot be told. Writes of an earlier run are first looked at here. */
+  #noted(key: string, value: ValueUnder<Op, Value>): ValueUnder<Op, Value> {
+    if (value?.kind === 'unknown') for (const { operation } of this.storage.history(key)) this.#lacking.note(operation);
+    return value;
+  }
+
+  /** True if some write on the key reads other keys. */
+  readsOthers(key: string): boolean {
+    return this.#dependencies?.isOn(key) === true;
+  }
+
+  /** True if there are writes here that `vector` does not cover, of each origin up to the accept time `upTo`. */
+  hasBeyond(vector: VersionVector, upTo?: (origin: Origin) => number): boolean {
+    for (const origin of this.storage.origins()) {
+      const end = upTo?.(origin) ?? Number.POSITIVE_INFINITY;
+      if (this.storage.run(origin, vector.get(origin), end).next().done !== true) return true;
+    }
+    return false;
+  }
+
+  /**
+   * The writes whose results may change when `write` comes to its key: they read the key behind it, or read what such
+   * writes make of other keys.
+   */
+  dependentsOf(key: string, write: AcceptStamp | null): readonly Write<Op>[] {
+    return this.#dependencies?.dependentsOf(key, write) ?? [];
+  }
+
+  /** The rules as they are if the log holds only the writes for which `isThere` is true. */
+  rulesUnder(isThere: (write: Write<Op>) => boolean): KeyRules<Op, Value> {
+    return this.#dependencies?.under(isThere) ?? this.rules;
+  }
+
+  insert(write: Write<Op>, position: number): void {
+    this.#beforeChange(write.key, write);
+    this.#kept.insert(write, position);
+    this.#inserted(write, position);
+  }
+
+  #inserted(write: Write<Op>, position: number): void {
+    if (write.acceptTime < (this.#oldest ?? 0)) this.#oldest = write.acceptTime;
+    this.#lacking.note(write.operation);
+    this.histories.inserted(write, position);
+    this.#dependencies?.inserted(write);
+  }
+
+  remove(key: string, position: number, count = 1): void {
+    const writes = this.storage.history(key).slice(position, position + count);
+    assert(writes.length === count, 'only what is there is removed');
+    this.#beforeChange(key, null);
+    this.#kept.remove(key, position, count);
+    for (const write of writes) {
+      this.histories.removed(write, position);
+      this.#dependencies?.removed(write);
+    }
+  }
+
+  /**
+   * The merge procedures that operations of the log need and this replica lacks, by name, ascending. It knows the
+   * operations that were looked at since the start.
+   */
+  lacks(): readonly string[] {
+    return this.#lacking.names();
+  }
+
+  /** Makes the first write on the key its base. */
+  settle(key: string): void {
+    const write = this.storage.history(key)[0];
+    assert(write !== undefined, 'only what is there is folded');
+    this.#beforeChange(key, null);
+    this.#kept.settle(key, true);
+    this.histories.removed(write, 0);
+    this.#dependencies?.removed(write);
+    this.#based(key);
+  }
+
+  /** Replaces the base of the key. A tombstone goes to the archive, unless the log has writes that it bears on. */
+  setBase(key: string, base: Write<Op> | null): void {
+    const isTombstone = base !== null && this.rules.machine.isDelete(base.operation);
+    const isArchived = isTombstone && this.storage.history(key).length === 0;
+    if (isArchived) this.archive.bury(base.summary === undefined ? marked(base, false, false) : base);
+    if (isArchived && this.storage.base(key) === null) return;
+    this.#beforeChange(key, null);
+    this.#kept.setBase(key, isArchived ? null : base);
+    this.#based(key);
+  }
+
+  /** Returns the base with a summary if it is a total of an earlier edition, whose base store `compacted` covers. */
+  withSummary(base: Write<Op>, compacted: VersionVector): Write<Op> {
+    if (base.summary !== undefined || !this.rules.machine.isTotal(base.operation)) return base;
+    return totalOf(base, base.operation, summaryOf(base, this.rules, compacted), base.part);
+  }
+
+  #based(key: string): void {
+    this.histories.based(key);
+    this.#dependencies?.based(key);
+  }
+
+  raiseSeen(origin: Origin, acceptTime: number): void {
+    if (this.seen.raise(origin, acceptTime)) this.#kept.saveSeen(origin, acceptTime);
+  }
+
+  /** Makes the origin a member, if there is room. */
+  letIn(origin: Origin): void {
+    if (this.seen.size < ORIGINS_MAX) this.raiseSeen(origin, 0);
+  }
+
+  lowerSeen(origin: Origin, acceptTime: number): void {
+    if (this.seen.lower(origin, acceptTime)) this.#kept.lowerSeen(origin, acceptTime);
+  }
+
+  /** The part of a session's needs that is neither claimed nor replaced; null if there is none. */
+  missing(needs: VersionVector): VersionVector | null {
+    const missing = this.seen.missing(needs);
+    return missing === null ? null : this.replaced.missing(missing);
+  }
+
+  /**
+   * Adds the writes of a client's request, under one stamp of this replica. They stand after the accept time `after`
+   * wherever they are accepted.
+   */
+  accept(writes: readonly Write<Op>[], after: number): void {
+    const { isBlind, isPatch } = this.rules.machine;
+    for (const write of writes) {
+      const { key, operation } = write;
+      const history = this.storage.history(key);
+      const last = history.at(-1);
+      assert(last === undefined || this.order(last, write) < 0, 'an accepted write stands after all that is here');
+      if (!isBlind(operation) && !isPatch(operation)) this.insert(write, history.length);
+      else {
+        const base = this.baseTime === 0 ? null : (this.storage.base(key) ?? this.archive.tombstone(key));
+        const takesEffect = (position: number): boolean => this.histories.takesEffect(key, position);
+        const known = knowledgeOf(
+          { base, history },
+          this.seen,
+          write,
+          Math.min(after, write.acceptTime),
+          this.rules,
+          takesEffect,
+        );
+        this.insert(withKnowledge(write, known), history.length);
+      }
+    }
+    for (const write of writes) {
+      this.raiseSeen(write.origin, write.acceptTime);
+      this.#pruneBehind(write);
+    }
+  }
+
+  /**
+   * Adds a write that a transfer brought, unless it is here already, or one that replaces it is. A write that stands far
+   * from the end of a long history is added to `late` instead.
+   */
+  #insertReceived(received: Write<Op>, receipt: Receipt, late: Map<string, Late<Op>>): void {
+    if ((receipt.isRepair === true ? this.baseVector : this.seen).covers(received.origin, received.acceptTime)) return;
+    const write = this.storage.history(received.key).length > 0 ? this.#withValue(received) : received;
+    const history = this.storage.history(write.key);
+    if (history.length > 0) this.#noteReceived(write.key, write.acceptTime);
+    const position = positionOf(history, write, this.order);
+    const there = history[position];
+    if (there !== undefined && this.order(there, write) === 0) {
+      // The copy here came without its value, from a replica that had the write which overwrote it. That may never
+      // come.
+      if (there.replaced === true && write.replaced !== true) this.#exchange(write, position);
+      return;
+    }
+    if (this.#prunes() && isPrunedOnArrival(history, position, write, this.seen, this.rules)) return;
+    if (this.#isTaken(write) || (this.baseTime > 0 && !this.#meetsBase(write, receipt))) return;
+    const others = late.size === 0 ? undefined : late.get(write.key);
+    if (others === undefined && history.length - position < this.limits.lateWritesMin)
+      return this.insert(write, position);
+    others?.positions.push(position + others.writes.length);
+    others?.writes.push(write);
+    if (others === undefined) late.set(write.key, { writes: [write], positions: [position] });
+  }
+
+  /** Records the conflicts between a received write and the base of its key. False if it is a retry of a compacted one. */
+  #meetsBase(write: Write<Op>, { unnamed }: Receipt): boolean {
+    const { key } = write;
+    const stored = this.storage.base(key);
+    const base = stored ?? (write.acceptTime <= this.baseTime ? this.archive.tombstone(key) : null);
+    if (base === null) return true;
+    if (isRetryOf(base, write, this.rules)) return false;
+    const isAfter = base.client === write.client && base.summary === undefined && this.order(base, write) < 0;
+    if (isAfter && yieldsTo(write, base, this.rules)) return false;
+    if (stored === null) {
+      this.#kept.setBase(key, base);
+      this.#based(key);
+    }
+    const [isClaimed, isKnown] = [this.seen, unnamed].map((it) => it?.covers(base.origin, base.acceptTime) === true);
+    this.ledger.arrived(write, base, { isClaimed: isClaimed === true, isKnown: isKnown === true });
+    return true;
+  }
+
+  /**
+   * Returns the write with the value of another copy of its operation, if it came without its own. Until the write that
+   * overwrote it comes too, other copies yield to it, and the value must not vanish meanwhile. For the same reason, a
+   * copy that is here without its value gets that of `write`. A resubmitted name gets none, since it may stand behind
+   * the write that overwrote it.
+   */
+  #withValue(write: Write<Op>): Write<Op> {
+    const { key, client, clientTime, operation, replaced, resubmitted } = write;
+    const { writes } = this.histories.named(key, client, clientTime);
+    if (writes.length === 0 || resubmitted === true || !this.rules.machine.isBlind(operation)) return write;
+    if (replaced === true) {
+      const copy = writes.find((other) => other.replaced !== true);
+      return copy === undefined ? write : this.#refilled(write, copy.operation);
+    }
+    for (const name of writes) {
+      if (name.replaced !== true || name.resubmitted === true || this.seen.covers(name.origin, name.acceptTime))
+        continue;
+      this.#exchange(this.#refilled(name, operation), positionOf(this.storage.history(key), name, this.order));
+    }
+    return write;
+  }
+
+  /**
+   * Adds the writes that a transfer brought. Writes that stand far from the end of a long history are inserted at once,
+   * since each by itself would move all that stand behind it.
+   */
+  insertAllReceived(received: readonly Write<Op>[], receipt: Receipt = {}): void {
+    const late = new Map<string, Late<Op>>();
+    for (const write of received) this.#insertReceived(write, receipt, late);
+    for (const [key, { writes, positions }] of late) {
+      this.#beforeChange(key, null);
+      this.#kept.insertAll(key, writes, positions);
+      for (const [i, write] of writes.entries()) this.#inserted(write, positions[i] as number);
+    }
+  }
+
+  /**
+   * True if the stamp is in use on another key, and not for another part of the same batch: it was given twice, or a
+   * peer lies. The first write stays. A search is needed only where a transfer that was cut comes again, or among
+   * parts.
+   */
+  #isTaken(write: Write<Op>): boolean {
+    const { origin, acceptTime } = write;
+    const reached = this.#reached.get(origin);
+    const isBeyond = reached !== undefined && acceptTime > reached;
+    const upTo = reached === undefined ? Number.POSITIVE_INFINITY : acceptTime;
+    const there = isBeyond ? undefined : this.storage.run(origin, acceptTime - 1, upTo).next().value;
+    if (isBeyond || (reached === undefined && there === undefined)) this.#reached.set(origin, acceptTime);
+    return there?.acceptTime === acceptTime && !areOneBatch(there, write);
+  }
+
+  /**
+   * Claims the writes that a transfer brought, up to `target`. True if the vector covers writes that it did not cover
+   * before.
+   */
+  claim(target: VersionVector): boolean {
+    let fresh = false;
+    for (const [origin, time] of target.entries()) {
+      if (!this.seen.covers(origin, time)) fresh = true;
+      this.raiseSeen(origin, time);
+    }
+    if (this.#received.size + this.#pruning.size === 0) return fresh;
+    for (const [key, from] of this.#pruning) this.#noteReceived(key, from);
+    this.#pruning = this.#received;
+    this.#received = new Map();
+    this.prune();
+    return fresh;
+  }
+
+  /**
+   * Drops writes that were replaced by newly claimed ones, on some of the keys that have more than one write. True if
+   * keys are left.
+   */
+  prune(): boolean {
+    let left = this.limits.pruneKeys;
+    for (const [key, from] of this.#pruning) {
+      if (left-- === 0) return true;
+      this.#pruning.delete(key);
+      this.#pruneKey(key, from);
+    }
+    return false;
+  }
+
+  #noteReceived(key: string, from: number): void {
+    const noted = this.#received.get(key);
+    if (noted === undefined ? this.#received.size < this.limits.pruningKeysMax : from < noted)
+      this.#received.set(key, from);
+  }
+
+  /** True if the base store holds writes that `vector` does not cover. */
+  isAheadOf(vector: VersionVector): boolean {
+    return !vector.dominates(this.baseVector);
+  }
+
+  /**
+   * Cuts the next writes that `seen` covers and `base` does not, in stamp order. There is at least one if any is left.
+   */
+  cut(base: VersionVector, limits: BatchLimits): { readonly writes: readonly Write<Op>[]; readonly more: boolean } {
+    return cutBatch(this.#kept, this.seen, base, limits, this.order, (write) => this.bytesOf(write));
+  }
+
+  /** About how many writes `seen` covers and `base` does not. */
+  countMissing(base: VersionVector): number {
+    let count = 0;
+    for (const [origin, time] of this.seen.entries()) {
+      const known = base.get(origin);
+      if (known < time) count += this.storage.count(origin, known, time);
+    }
+    return count;
+  }
+
+  /**
+   * Compacts claimed writes up to the accept time `upTo`, about `writesMax` at most, into the base store. It stops
+   * before a write that `waits`, or whose result cannot be told for want of a merge procedure. True if more is left.
+   */
+  fold(upTo: number, writesMax: number, waits: (write: Write<Op>) => boolean): boolean {
+    const merge = new RunMerge<Op>(this.order);
+    for (const origin of this.storage.origins()) {
+      merge.add(this.storage.run(origin, this.emptyUpTo, Math.min(upTo, this.seen.get(origin))));
+    }
+    const due: Write<Op>[] = [];
+    let more = false;
+    for (let write = merge.peek(); write !== undefined; merge.advance(), write = merge.peek()) {
+      // Writes of one accept time are compacted together.
+      more = due.length >= writesMax && write.acceptTime !== due.at(-1)?.acceptTime;
+      if (!more && !this.#lacking.note(write.operation) && !waits(write)) due.push(write);
+      else {
+        upTo = write.acceptTime - 1;
+        while ((due.at(-1)?.acceptTime ?? 0) > upTo) due.pop();
+        break;
+      }
+    }
+    const compacted = this.baseVector.clone();
+    const isClaimed = (write: Write<Op>): boolean => this.seen.covers(write.origin, write.acceptTime);
+    const fold = (rules: KeyRules<Op, Value>): void => {
+      for (const key of new Set(due.map((write) => write.key))) foldKey(this, key, upTo, rules, compacted);
+    };
+    if (this.#dependencies === null) fold(this.rules);
+    else this.#dependencies.fold(due, this.hasBeyond(this.seen) ? isClaimed : null, fold);
+    if (due.length > 0) this.#oldest = null;
+    const expired: Write<Op>[] = [];
+    for (const base of this.archive.expiring(upTo)) if (expired.push(base) >= writesMax) break;
+    const operation = this.rules.machine.total(undefined, null);
+    for (const base of expired) this.setBase(base.key, marked({ ...base, operation }, false, false));
+    if (due.length + expired.length > 0) this.baseTime = Math.max(this.baseTime, upTo);
+    return more || expired.length >= writesMax;
+  }
+
+  /** True if something in the base store has expired by the accept time `upTo`. */
+  hasExpired(upTo: number): boolean {
+    const [first] = this.archive.expiring(upTo);
+    return first !== undefined;
+  }
+
+  /** Drops the writes that `snapshot` covers, since the bases that were joined include them. */
+  dropCompacted(snapshot: VersionVector): void {
+    const keys = new Set<string>();
+    for (const [origin, time] of snapshot.entries()) {
+      for (const { key } of iterable(this.storage.run(origin, 0, time))) keys.add(key);
+    }
+    for (const key of keys) {
+      const stored = this.storage.base(key);
+      // The peer sends nothing for a delete whose tombstone it has dropped.
+      const isNeeded = (write: Write<Op>, at: number): boolean =>
+        this.rules.machine.isDelete(write.operation) &&
+        stored !== null &&
+        this.order(stored, write) < 0 &&
+        this.histories.takesEffect(key, at);
+      const isKept = this.storage
+        .history(key)
+        .map((it, at) => !snapshot.covers(it.origin, it.acceptTime) || isNeeded(it, at));
+      for (let end = isKept.lastIndexOf(false) + 1; end > 0; end = isKept.lastIndexOf(false, end - 1) + 1) {
+        const start = isKept.lastIndexOf(true, end - 1) + 1;
+        this.remove(key, start, end - start);
+        if (start === 0) break;
+        end = start;
+      }
+      const base = this.storage.base(key);
+      if (base !== null && this.rules.machine.isDelete(base.operation)) this.setBase(key, base);
+    }
+    this.baseVector.merge(snapshot);
+    this.#oldest = null;
+  }
+
+  /** Removes a write from the log. True if it was there. */
+  drop(write: Write<Op>): boolean {
+    const position = this.#find(write);
+    if (position === null) return false;
+    this.remove(write.key, position);
+    return true;
+  }
+
+  /** Yields every write of the log in the total order, after `after` if it is not null. */
+  *entries(after: AcceptStamp | null): Generator<Write<Op>> {
+    const merge = new RunMerge<Op>(this.order);
+    for (const origin of this.storage.origins()) {
+      merge.add(this.storage.run(origin, Math.max((after?.acceptTime ?? 0) - 1, 0), Number.POSITIVE_INFINITY));
+    }
+    for (let write = merge.peek(); write !== undefined; merge.advance(), write = merge.peek()) {
+      if (after === null || this.order(write, after) > 0) yield write;
+    }
+  }
+
+  /** About how many bytes a write takes in a batch. */
+  bytesOf(write: Write<Op>): number {
+    const shares = SHARE_BYTES * (write.summary?.shares.length ?? 0);
+    return STAMP_BYTES + write.key.length + this.rules.machine.sizeOf(write.operation) + shares;
+  }
+
+  /** The state beside the storage, as text. Objects with equal texts answer every further step alike. */
+  fingerprint(): string {
+    const keys = `${[...this.#received].sort()} pruning ${[...this.#pruning].sort()}`;
+    const reached = new VersionVector(this.#reached);
+    return `${this.seen} replaced ${this.replaced} base ${this.baseTime} ${this.baseVector} received ${keys} reached ${reached}`;
+  }
+
+  /** The write in the log; undefined if it is not there. */
+  get(id: WriteId): Write<Op> | undefined {
+    const position = this.#find(id);
+    return position === null ? undefined : this.storage.history(id.key)[position];
+  }
+
+  /** The position of the write in its key's history; null if it is not there. */
+  #find(write: WriteId): number | null {
+    const history = this.storage.history(write.key);
+    const position = positionOf(history, write, this.order);
+    const there = history[position];
+    return there !== undefined && this.order(there, write) === 0 ? position : null;
+  }
+
+  /**
+   * Drops the writes on the key that are replaced since writes came that stand at `from` or after. Writes that are not
+   * claimed yet are left for later. Nothing before the accept time `since` can be replaced.
+   */
+  #pruneKey(key: string, from: number, since = 0): void {
+    if (!this.histories.mayHaveBlind(key) || !this.#prunes()) return;
+    const { places, unclaimed } = replacedSince(this.storage.history(key), from, this.seen, this.rules, since);
+    for (const place of places) {
+      const write = this.storage.history(key)[place] as Write<Op>;
+      if (from - write.acceptTime > 2 * this.rules.retryWindow && isOnlyWitness(this.storage.history(key), place))
+        continue;
+      if (write.part !== true) this.remove(key, place);
+      else for (const part of replacedBatch(write, this.storage, this.seen, this.order, this.rules)) this.drop(part);
+    }
+    if (unclaimed !== null) this.#noteReceived(key, unclaimed);
+    this.#letGoOfValues(key, from);
+  }
+
+  /** Drops the values that are overwritten for good since writes came to the key that stand at `from` or after. */
+  #letGoOfValues(key: string, from: number): void {
+    const history = this.storage.history(key);
+    if (history.length < 2 || this.rules.readings !== undefined || !this.#canLetGo()) return;
+    for (const place of overwrittenSince(history, from, this.seen, this.rules)) {
+      const write = history[place] as Write<Op>;
+      this.#exchange({ ...write, operation: this.rules.machine.emptied(write.operation), replaced: true }, place);
+    }
+  }
+
+  /** Returns the write, of which only the name is left, with the value of another copy of its operation. */
+  #refilled({ replaced: _, ...name }: Write<Op>, copy: Op): Write<Op> {
+    return { ...name, operation: this.rules.machine.refilled(name.operation, copy) };
+  }
+
+  /** Replaces the write at `place` by one with the same stamp. */
+  #exchange(write: Write<Op>, place: number): void {
+    this.remove(write.key, place);
+    this.insert(write, place);
+  }
+
+  #pruneBehind(write: Write<Op>): void {
+    assert(this.seen.covers(write.origin, write.acceptTime), 'only what may be claimed replaces older writes');
+    const isAlone = this.storage.history(write.key).length === 1;
+    if (isAlone || !this.rules.machine.isBlind(write.operation) || !this.#prunes()) return;
+    const first = this.histories.firstOf(write);
+    if (first !== write.acceptTime) this.#pruneKey(write.key, write.acceptTime, first);
+    else this.#letGoOfValues(write.key, write.acceptTime);
+  }
+}
+
+/** The most missing merge procedures that are listed. */
+const LACKING_MAX = 64;
+
+/**
+ * Lists the merge procedures that operations of a log need and this replica lacks. It knows the operations that were
+ * looked at since the start.
+ */
+class Lacking<Op, Value> {
+  readonly #machine: StateMachine<Op, Value>;
+  /** By the name of a procedure, an operation that needs it. */
+  readonly #operations = new Map<string, Op>();
+
+  constructor(machine: StateMachine<Op, Value>) {
+    this.#machine = machine;
+  }
+
+  /** Takes note of an operation. True if it needs a procedure that is missing. */
+  note(operation: Op): boolean {
+    const lacks = this.#machine.lacks(operation);
+    if (lacks !== null && this.#operations.size < LACKING_MAX) this.#operations.set(lacks, operation);
+    return lacks !== null;
+  }
+
+  /** The names, ascending, without procedures that this replica has got since. */
+  names(): readonly string[] {
+    if (this.#operations.size === 0) return [];
+    for (const [name, operation] of this.#operations) {
+      if (this.#machine.lacks(operation) === null) this.#operations.delete(name);
+    }
+    return [...this.#operations.keys()].sort();
+  }
+}

@@ -1,0 +1,150 @@
+import type { Origin } from '../../../base/ids.js';
+import { countBefore } from '../../../base/maps.js';
+import { type Refused, refused } from '../../../base/outcome.js';
+import type { PullRequest } from '../messages/messages.js';
+import type { VersionVector } from '../write.js';
+
+interface Life {
+  readonly number: number;
+  /** The accept time up to which the process claimed its own writes in its last request. */
+  readonly claimed: number;
+}
+
+/**
+ * Notices replicas that run on a copy of a data directory, or on an older state of it. Either two processes take turns
+ * under one origin, or one claims less of its own writes than it claimed before.
+ */
+export class CopyDetector {
+  readonly #lives = new Map<Origin, Life>();
+  #copied: string | null = null;
+
+  /**
+   * Says why this replica must give no more stamps: a peer holds stamps under its origin that it never gave. Null if it
+   * may.
+   */
+  get copied(): string | null {
+    return this.#copied;
+  }
+
+  fence(why: string): void {
+    this.#copied ??= why;
+  }
+
+  /** The state as text. Objects with equal texts answer every further step alike. */
+  fingerprint(): string {
+    const lives = [...this.#lives].map(([origin, { number, claimed }]) => `${origin}:${number}:${claimed}`);
+    return `${lives.sort()} ${this.#copied}`;
+  }
+
+  /** Says why a peer's request must not be answered; null if it may be. `seen` is this replica's own vector. */
+  check({ from, life, seen: theirs }: PullRequest, seen: VersionVector): Refused | null {
+    if (!seen.has(from)) return null;
+    const known = this.#lives.get(from);
+    if (known !== undefined && life < known.number) {
+      return refused('ERR_COPIED', `another process has spoken for ${from} since this one was started`);
+    }
+    // Compare with the peer's last claim, not with what is held here. Two requests may leave before a write of the
+    // peer, and the second may arrive after that write came over another connection.
+    const claimed = theirs.get(from);
+    if (known?.number === life && claimed < known.claimed) {
+      const message = `${from} claims its own writes up to ${claimed}, but claimed them up to ${known.claimed} before`;
+      return refused('ERR_COPIED', message);
+    }
+    this.#lives.set(from, { number: life, claimed });
+    return null;
+  }
+}
+
+/** The number of its own stamps, or claims, that a replica remembers. Peers may repeat old ones. */
+const CLAIMS_MAX = 65_536;
+/** The number of its starts that a replica remembers while its writes reach no peer. */
+const GAPS_MAX = 64;
+
+/** The last stamp before a start, and the first one after it. The replica gave none between. */
+export type Gap = readonly [last: number, next: number];
+
+interface OwnStampsParts {
+  /** The accept time up to which earlier processes delivered their writes to a peer; null if that was not stored. */
+  readonly delivered: number | null;
+  readonly gaps: readonly Gap[];
+  /** The last stamp that the replica had given when it was opened. */
+  readonly begun: number;
+  /** True if the replica has a write of its own at this accept time, or has compacted one. */
+  readonly hasWriteAt: (acceptTime: number) => boolean;
+}
+
+/**
+ * Knows which stamps of a replica others can have from it. Any other claim of a peer comes from a copy of its data,
+ * which gives stamps under the same origin.
+ */
+export class OwnStamps {
+  readonly #parts: OwnStampsParts;
+  /** Ascending. */
+  readonly #claimed: number[] = [];
+  /** The accept time up to which its own writes are known to have reached a peer. */
+  delivered: number;
+  gaps: readonly Gap[];
+  /** The last stamp that the replica can share with a copy, since a copy begins with a start. */
+  forkedAt: number;
+  #hasHeard = false;
+
+  constructor(parts: OwnStampsParts) {
+    this.#parts = parts;
+    this.delivered = Math.min(parts.delivered ?? parts.begun, parts.begun);
+    this.gaps = parts.gaps;
+    this.forkedAt = parts.begun;
+  }
+
+  /** The last stamp before the first start since which no peer was heard. The disk may have been reverted to there. */
+  get uncheckedAfter(): number {
+    const open = this.#hasHeard ? undefined : this.gaps.find(([, next]) => next > this.delivered);
+    return open?.[0] ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** Notes the first stamp since the start. */
+  began(acceptTime: number): void {
+    const open = this.gaps.filter(([, next]) => next > this.delivered);
+    this.gaps = [...open, [this.#parts.begun, acceptTime] as const].slice(-GAPS_MAX);
+  }
+
+  /** Notes that a peer may come to claim the replica's writes up to `acceptTime`. */
+  claim(acceptTime: number): void {
+    const claimed = this.#claimed;
+    if (acceptTime > (claimed.at(-1) ?? this.#parts.begun)) claimed.push(acceptTime);
+    else if (!this.#isOld(acceptTime) && !this.#has(acceptTime))
+      claimed.splice(this.#before(acceptTime), 0, acceptTime);
+    if (claimed.length > 2 * CLAIMS_MAX) claimed.splice(0, CLAIMS_MAX);
+  }
+
+  /** Notes that a peer claims the replica's writes up to `acceptTime`. False if it cannot have that from this replica. */
+  heard(acceptTime: number): boolean {
+    const { hasWriteAt } = this.#parts;
+    this.#hasHeard = true;
+    if (acceptTime <= this.delivered) return true;
+    const gap = this.gaps.find(([last, next]) => last < acceptTime && acceptTime < next - 1);
+    if (gap !== undefined) this.forkedAt = gap[0];
+    // The write of an earlier process, or one that is no longer remembered, may have been pruned.
+    const isOld = this.#isOld(acceptTime);
+    // A replica of an earlier edition that resubmits a write lowers its vector to just before that.
+    const isOwn = (isOld ? hasWriteAt(acceptTime) : this.#has(acceptTime)) || hasWriteAt(acceptTime + 1);
+    if (isOwn && gap === undefined) this.delivered = acceptTime;
+    return (isOwn || isOld) && gap === undefined;
+  }
+
+  /** The state as text. Objects with equal texts answer every further step alike. */
+  fingerprint(): string {
+    return `${this.#parts.begun} ${this.delivered} ${this.#claimed} ${this.gaps}`;
+  }
+
+  #isOld(acceptTime: number): boolean {
+    return acceptTime <= this.#parts.begun || (this.#claimed.length >= CLAIMS_MAX && this.#before(acceptTime) === 0);
+  }
+
+  #before(acceptTime: number): number {
+    return countBefore(this.#claimed.length, (at) => (this.#claimed[at] as number) < acceptTime);
+  }
+
+  #has(acceptTime: number): boolean {
+    return this.#claimed[this.#before(acceptTime)] === acceptTime;
+  }
+}

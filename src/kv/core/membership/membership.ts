@@ -1,0 +1,329 @@
+import { hashText } from '../../../base/hash.js';
+import {
+  compareOrigins,
+  incarnationOf,
+  isSetApart,
+  type Origin,
+  type ReplicaId,
+  replicaIdOf,
+} from '../../../base/ids.js';
+import { ORIGINS_MAX, TIME_MAX } from '../../../base/limits.js';
+import { type Attestation, EDITION, type Report } from '../messages/messages.js';
+import type { Standpoint } from '../messages/survey.js';
+import type { ReplicaState } from '../ports.js';
+import type { AcceptClock, VersionVector } from '../write.js';
+
+interface MembershipParts {
+  readonly self: Origin;
+  readonly seen: VersionVector;
+  /** The stored state of an earlier run; null if there was none. */
+  readonly kept: Pick<ReplicaState, 'clock' | 'retired' | 'current' | 'compaction'> | null;
+  /**
+   * The peers that this replica waits for though they may be no members yet: by id, or by address if the id is not
+   * known.
+   */
+  readonly expected: () => Iterable<string>;
+}
+
+/**
+ * Knows who the members are, and what they hold. A member is the newest incarnation of a replica id in `seen`, unless
+ * it was retired. Attestations are taken over from a peer only together with all that the peer claims. So "the member
+ * stamps nothing up to here any more" always also means "and what it stamped up to here is held here".
+ */
+export class Membership {
+  readonly #self: Origin;
+  readonly #seen: VersionVector;
+  readonly #retired: Set<Origin>;
+  readonly #expected: () => Iterable<string>;
+  readonly #attestations = new Map<Origin, Attestation>();
+  #view: readonly Origin[] = [];
+  #inView: ReadonlySet<Origin> = new Set();
+  /** For each replica id, the newest incarnation that is known. */
+  #newest = new Map<ReplicaId, Origin>();
+  #viewName = 0;
+  /** The sizes of `seen` and of the retired when the view was last made. Neither ever loses an origin. */
+  #madeFromSeen = -1;
+  #madeFromRetired = -1;
+  /** The last attestation that this replica made. */
+  #own: Attestation | null = null;
+  /** The editions that other origins run, as far as this replica has heard since it started. */
+  readonly #editions = new Map<Origin, number>();
+  /** The other origins that are known to run edition 2 or later, also from before this replica started. */
+  readonly #current: Set<Origin>;
+  #isMixed: boolean;
+  #attested: number;
+
+  constructor({ self, seen, kept, expected }: MembershipParts) {
+    this.#self = self;
+    this.#expected = expected;
+    this.#seen = seen;
+    this.#attested = kept?.clock ?? 0;
+    this.#retired = new Set(kept?.retired);
+    this.#current = new Set(kept?.current);
+    this.#current.delete(self);
+    this.#isMixed = kept !== null && kept.compaction?.isMixed !== false;
+  }
+
+  /** The members as this replica knows them, by id. */
+  view(): readonly Origin[] {
+    if (this.#seen.size !== this.#madeFromSeen || this.#retired.size !== this.#madeFromRetired) {
+      this.#madeFromSeen = this.#seen.size;
+      this.#madeFromRetired = this.#retired.size;
+      this.#newest = newestOf(this.#self, this.#seen);
+      const isActive = (origin: Origin): boolean => !this.#retired.has(origin) && !isSetApart(replicaIdOf(origin));
+      this.#view = [...this.#newest.values()].filter(isActive).sort(compareOrigins);
+      this.#inView = new Set(this.#view);
+      this.#viewName = hashText(this.#view.join(' '));
+    }
+    return this.#view;
+  }
+
+  /** True if this replica knows of no other member, and waits for none. */
+  get alone(): boolean {
+    const view = this.view();
+    return view.length === 1 && view[0] === this.#self && this.unmet.length === 0;
+  }
+
+  /** The peers that this replica waits for and has never heard of. */
+  get unmet(): readonly string[] {
+    this.view();
+    return [...this.#expected()].filter((peer) => !this.#newest.has(peer as ReplicaId));
+  }
+
+  /** The highest clock that this replica has attested. */
+  get attested(): number {
+    return this.#attested;
+  }
+
+  /** Promises to stamp nothing at or below `clock` any more. */
+  promise(clock: number): void {
+    this.#attested = Math.max(this.#attested, clock);
+  }
+
+  /** The state of this replica that its answers to surveys rest on. */
+  get standpoint(): Standpoint {
+    return { origin: this.#self, seen: this.#seen, retired: this.#retired, knowsAll: this.unmet.length === 0 };
+  }
+
+  get retired(): readonly Origin[] {
+    return [...this.#retired];
+  }
+
+  isRetired(origin: Origin): boolean {
+    return this.#retired.has(origin);
+  }
+
+  isMember(origin: Origin): boolean {
+    this.view();
+    return this.#inView.has(origin);
+  }
+
+  /** True if some incarnation of the id is a member. */
+  hasMember(id: ReplicaId): boolean {
+    this.view();
+    const newest = this.#newest.get(id);
+    return newest !== undefined && this.#inView.has(newest);
+  }
+
+  /** A newer incarnation of the same replica id, if one is known. */
+  successorOf(origin: Origin): Origin | null {
+    this.view();
+    const newest = this.#newest.get(replicaIdOf(origin)) ?? origin;
+    return compareOrigins(newest, origin) > 0 ? newest : null;
+  }
+
+  /**
+   * The newest incarnation of this replica's own id in the `vector` of a peer; null if this one is as new. The highest
+   * possible incarnation does not count, since none could follow it.
+   */
+  successorIn(vector: VersionVector): Origin | null {
+    // Every request is searched for one, and hardly any has one.
+    const start = this.#self.slice(0, this.#self.lastIndexOf('#') + 1);
+    let newest = this.#self;
+    for (const [origin] of vector.entries()) {
+      if (!origin.startsWith(start) || replicaIdOf(origin).length !== start.length - 1) continue;
+      if (incarnationOf(origin) >= TIME_MAX) continue;
+      if (compareOrigins(newest, origin) < 0) newest = origin;
+    }
+    return newest === this.#self ? null : newest;
+  }
+
+  /** The newest known incarnation of `id`; 0 if none is known. */
+  latestOf(id: ReplicaId): number {
+    this.view();
+    const newest = this.#newest.get(id);
+    return newest === undefined ? 0 : incarnationOf(newest);
+  }
+
+  /** True if the origin gives no more stamps: it was retired, or a newer incarnation of its replica id is known. */
+  hasEnded(origin: Origin): boolean {
+    return this.#retired.has(origin) || this.successorOf(origin) !== null;
+  }
+
+  /** Notes which edition a replica runs, as it or another one says. True if that must be stored. */
+  runs(origin: Origin, edition = 1): boolean {
+    if (origin === this.#self || this.#editions.get(origin) === edition || this.#editions.size >= ORIGINS_MAX)
+      return false;
+    this.#editions.set(origin, edition);
+    if (edition < 2) this.#current.delete(origin);
+    else this.#current.add(origin);
+    this.#isMixed ||= edition < EDITION;
+    return true;
+  }
+
+  /** True if a member is known to run edition 1, and so cannot apply all that this replica can. */
+  get hasEarlier(): boolean {
+    return this.#isMixed && this.view().some((member) => this.#editions.get(member) === 1);
+  }
+
+  /** The members that are known to run an earlier edition. */
+  get outdated(): readonly Origin[] {
+    return this.view().filter((member) => (this.#editions.get(member) ?? EDITION) < EDITION);
+  }
+
+  /** True if a member may run an earlier edition. */
+  get isMixed(): boolean {
+    this.#isMixed &&= this.view().some((it) => it !== this.#self && (this.#editions.get(it) ?? 0) < EDITION);
+    return this.#isMixed;
+  }
+
+  /** True if most members, this one among them, have attested a clock after the accept time. */
+  haveMostPassed(time: number): boolean {
+    const present = this.view().filter((it) => it === this.#self || (this.#attestations.get(it)?.clock ?? 0) > time);
+    return 2 * present.length > this.view().length + this.unmet.length;
+  }
+
+  /** Retires the origin. True if it was not retired before. */
+  retire(origin: Origin): boolean {
+    if (this.#retired.has(origin)) return false;
+    this.#retired.add(origin);
+    return true;
+  }
+
+  /** Ends this incarnation. Its attestations do not bind the next one, which is another member. */
+  leave(): void {
+    this.#retired.add(this.#self);
+    this.#attested = 0;
+  }
+
+  /**
+   * The accept time up to which this replica holds every write of every member. Each member has attested,
+   * under the same view, that it stamps nothing up to there any more.
+   */
+  held(clock: number): number {
+    if (this.unmet.length > 0) return 0;
+    let held = clock;
+    for (const member of this.view()) if (member !== this.#self) held = Math.min(held, this.#of(member)?.clock ?? 0);
+    return held;
+  }
+
+  /** The accept time up to which every member holds every write, as far as this replica knows. */
+  stable(clock: number): number {
+    let stable = this.held(clock);
+    for (const member of this.view()) if (member !== this.#self) stable = Math.min(stable, this.#of(member)?.held ?? 0);
+    return stable;
+  }
+
+  /** The other members that attest to hold every write of every member up to `time`. */
+  holding(time: number): readonly Origin[] {
+    return this.view().filter((member) => member !== this.#self && (this.#of(member)?.held ?? 0) >= time);
+  }
+
+  /** The members that were not heard from since the view last changed; if all were, the members that hold least. */
+  waitsFor(): readonly Origin[] {
+    const others = this.view().filter((member) => member !== this.#self);
+    const unheard = others.filter((member) => this.#of(member) === null);
+    if (unheard.length > 0) return unheard;
+    const least = Math.min(...others.map((member) => this.#of(member)?.held ?? 0));
+    return others.filter((member) => (this.#of(member)?.held ?? 0) === least);
+  }
+
+  /** The members that are known to run edition 2 or later. */
+  get current(): readonly Origin[] {
+    return this.view().filter((member) => this.isCurrent(member));
+  }
+
+  isCurrent(origin: Origin): boolean {
+    return origin === this.#self || this.#current.has(origin);
+  }
+
+  /**
+   * True if every member is known to run edition 2 or later, and this replica has heard of all its peers.
+   */
+  get areCurrent(): boolean {
+    return this.unmet.length === 0 && this.view().every((member) => this.isCurrent(member));
+  }
+
+  /**
+   * Returns the report for a peer. It moves the clock up to the time that it attests, which must be durable before the
+   * report leaves.
+   */
+  report(clock: AcceptClock, now: number): Report {
+    const others = this.view()
+      .map((member) => this.#attestations.get(member))
+      .filter((attestation) => attestation !== undefined);
+    // A replica that attests nothing keeps the others from folding, and needs to promise nothing.
+    if (this.unmet.length > 0) return { attestations: others, retired: this.retired };
+    clock.advance(now);
+    const held = this.held(clock.latest);
+    const last = this.#own;
+    // Others take the attestation with the higher clock for the newer one, so a changed one needs a higher clock.
+    if (last === null || ((last.held !== held || last.view !== this.#viewName) && last.clock === clock.latest)) {
+      clock.observe(clock.latest + 1);
+    }
+    const own = {
+      origin: this.#self,
+      clock: clock.latest,
+      held: this.held(clock.latest),
+      view: this.#viewName,
+      edition: EDITION,
+    };
+    this.#own = own;
+    this.promise(clock.latest);
+    return { attestations: [own, ...others], retired: this.retired };
+  }
+
+  /**
+   * Takes over a peer's report. By then this replica must be able to claim all that the peer claims. True if something
+   * changed that must be stored.
+   */
+  adopt(report: Report): boolean {
+    let changed = false;
+    for (const origin of report.retired) {
+      if (origin !== this.#self && this.#retired.size < ORIGINS_MAX) changed = this.retire(origin) || changed;
+    }
+    for (const attestation of report.attestations) {
+      const { origin, clock } = attestation;
+      if (origin === this.#self || !this.#seen.has(origin)) continue;
+      if ((this.#attestations.get(origin)?.clock ?? -1) >= clock) continue;
+      this.#attestations.set(origin, attestation);
+      changed = this.runs(origin, attestation.edition) || changed;
+    }
+    return changed;
+  }
+
+  /** The state beside the members of `seen`, as text. Objects with equal texts answer every further step alike. */
+  fingerprint(): string {
+    const heard = [...this.#attestations.values(), this.#own].map((it) =>
+      it === null ? 'none' : `${it.origin}:${it.clock}:${it.held}:${it.view}`,
+    );
+    const [retired, editions, current] = [this.retired, [...this.#editions], this.current].map((all) => all.toSorted());
+    return `${this.#attested} own ${heard.pop()} others ${heard.sort()} retired ${retired} editions ${editions} current ${current}`;
+  }
+
+  #of(member: Origin): Attestation | null {
+    const attestation = this.#attestations.get(member);
+    return attestation?.view === this.#viewName ? attestation : null;
+  }
+}
+
+/** The newest incarnation of each replica id in `seen`, and of the id of `self`. */
+export function newestOf(self: Origin, seen: VersionVector): Map<ReplicaId, Origin> {
+  const newest = new Map<ReplicaId, Origin>([[replicaIdOf(self), self]]);
+  for (const [origin] of seen.entries()) {
+    const id = replicaIdOf(origin);
+    const known = newest.get(id);
+    if (known === undefined || compareOrigins(known, origin) < 0) newest.set(id, origin);
+  }
+  return newest;
+}

@@ -1,0 +1,79 @@
+import { hashText } from '../../../base/hash.js';
+import { type Origin, originOf, replicaIdOf, setApartFrom } from '../../../base/ids.js';
+import { iterable } from '../conflicts/archive.js';
+import { positionOf } from '../log/key-history.js';
+import type { WriteLog } from '../log/write-log.js';
+import { type AcceptStamp, marked, type Write, withKnowledge, withOperation } from '../write.js';
+
+/*
+ * A write keeps its stamp, except where the stamp itself is wrong: a copy of the replica may have given it too, or it
+ * comes from a clock that was far ahead. The replica then moves these writes to an origin that no process runs under.
+ * They keep their client and client time, so a replica that has both versions in its log applies one.
+ */
+
+/**
+ * Moves the writes of `origin` after the accept time `after` to a new origin, and returns that. `salt` tells this move
+ * from one that a copy makes. The writes keep their accept times, unless `shift` gives the amount by which these are
+ * ahead.
+ */
+export function moveWrites<Op, Value>(
+  log: WriteLog<Op, Value>,
+  origin: Origin,
+  after: number,
+  salt: string,
+  shift: { readonly by: number; readonly span: (ms: number) => number } | null = null,
+): Origin {
+  const claimed = log.seen.get(origin);
+  const apart = originOf(setApartFrom(replicaIdOf(origin)), hashText(`${origin} ${claimed} ${salt}`) || 1);
+  const times = new Map<number, number>();
+  const moved = (stamp: AcceptStamp): AcceptStamp => {
+    if (stamp.origin !== origin || stamp.acceptTime <= after) return stamp;
+    return { origin: apart, acceptTime: times.get(stamp.acceptTime) ?? stamp.acceptTime - (shift?.by ?? 0) };
+  };
+  let last = shift === null ? 0 : lastBefore(log, origin, after);
+  for (const write of dropWrites(log, origin, after)) {
+    const known = [write.over ?? [], write.overToo ?? []].flat().map(moved);
+    if (shift !== null && !times.has(write.acceptTime)) {
+      // The write stays after those that it knew.
+      const sound = known.map(({ acceptTime }) => acceptTime).filter((time) => time <= after);
+      last = Math.max(write.acceptTime - shift.by, last + 1, ...sound.map((time) => time + 1));
+      times.set(write.acceptTime, last);
+    }
+    const { acceptTime } = moved(write);
+    const isSound = (stamp: AcceptStamp): boolean => stamp.acceptTime >= 1 && stamp.acceptTime < acceptTime;
+    const overToo = (write.overToo ?? []).map(moved).filter(isSound);
+    const over = write.over && moved(write.over);
+    let copy = marked({ ...write, origin: apart, acceptTime }, write.resubmitted === true, write.part === true);
+    copy = withKnowledge(copy, {
+      ...(write.after === undefined ? {} : { after: write.after < acceptTime ? write.after : 1 }),
+      ...(over !== undefined && isSound(over) ? { over } : {}),
+      ...(overToo.length === 0 ? {} : { overToo }),
+      ...(write.replaced === true ? { replaced: true } : {}),
+    });
+    if (shift !== null) {
+      copy = withOperation(
+        copy,
+        log.rules.machine.accepted(copy.operation, (ms) => acceptTime + shift.span(ms), true),
+      );
+    }
+    log.insert(copy, positionOf(log.storage.history(copy.key), copy, log.order));
+    log.raiseSeen(apart, acceptTime);
+  }
+  // Sessions need these writes by their first stamps.
+  log.replaced.raise(origin, claimed);
+  return apart;
+}
+
+function lastBefore<Op, Value>(log: WriteLog<Op, Value>, origin: Origin, upTo: number): number {
+  let last = log.baseVector.get(origin);
+  for (const { acceptTime } of iterable(log.storage.run(origin, 0, upTo))) last = acceptTime;
+  return last;
+}
+
+/** Removes the writes of `origin` after the accept time `after` from the log and from the claims, and returns them. */
+export function dropWrites<Op, Value>(log: WriteLog<Op, Value>, origin: Origin, after: number): readonly Write<Op>[] {
+  const writes = [...iterable(log.storage.run(origin, after, Number.POSITIVE_INFINITY))];
+  for (const write of writes) log.drop(write);
+  log.lowerSeen(origin, after);
+  return writes;
+}

@@ -1,0 +1,117 @@
+import { type Origin, originOf, type ReplicaId } from '../../../base/ids.js';
+import type { Outcome } from '../../../base/outcome.js';
+import type { VersionVector, Write } from '../write.js';
+import type {
+  ClusterTerms,
+  Correction,
+  Horizon,
+  PullBatch,
+  PullRequest,
+  Report,
+  Resume,
+  Standing,
+  StoreCursor,
+  StorePage,
+} from './messages.js';
+
+/**
+ * Stands for the requester of a bundle's writes. It is no replica, so nobody takes it for a member. Its id is empty, so
+ * no message from outside can come from it.
+ */
+export const NOBODY: Origin = originOf('' as ReplicaId, 0);
+
+/** Asks for the next part of a bundle. Together the parts are what a replica that holds `since` would get by a pull. */
+export interface ExportRequest {
+  /** The writes that a replica must hold to import the bundle. */
+  readonly since: VersionVector;
+  /**
+   * How far the export has come: the writes of the parts so far and of `since`, and the `seen` of the last part. Null
+   * at first.
+   */
+  readonly resume: Resume | null;
+  readonly store: StoreCursor | null;
+  readonly writesMax: number;
+  readonly bytesMax: number;
+}
+
+export interface ExportReply<Op> {
+  readonly terms: ClusterTerms;
+  /** The next part. Its `report` is set. */
+  readonly batch: PullBatch<Op>;
+}
+
+/** Says which replica's writes a bundle brings, and which of them: those that `seen` covers and `since` does not. */
+export interface BundleOffer {
+  readonly terms: ClusterTerms;
+  readonly from: Origin;
+  readonly since: VersionVector;
+  readonly seen: VersionVector;
+  /** True if there is no bundle: `from` brings its writes itself, since this replica cannot ask for them. */
+  readonly live?: boolean;
+}
+
+/** Answers the last request of the import with this number. */
+export interface ImportBatch<Op> {
+  readonly number: number;
+  /** The batch, or the error if there is none. */
+  readonly batch: Outcome<PullBatch<Op>>;
+}
+
+export interface ImportReply {
+  /** Names the import. */
+  readonly number: number;
+  /** The replica's next request to the bundle; null if it has taken all of it. */
+  readonly request: PullRequest | null;
+}
+
+/** The first block of a bundle. */
+export interface BundleHead {
+  readonly terms: ClusterTerms;
+  /** The replica that made the bundle. */
+  readonly from: Origin;
+  /** The writes that a replica must hold to import the bundle. */
+  readonly since: VersionVector;
+}
+
+/**
+ * A part of a bundle: writes in stamp order that no earlier part has, or a page of the base store. The pages come
+ * first.
+ */
+export interface BundlePart<Op> {
+  readonly writes: readonly Write<Op>[];
+  readonly store: StorePage<Op> | null;
+  /** In the last part of a signed bundle, which has nothing else. */
+  readonly signature?: BundleSignature;
+  /** In the parts of a backup that follow the writes, which have nothing else. */
+  readonly chunk?: SectionChunk;
+}
+
+/** A chunk of a named section. Sections hold the data of a backup that is not in the store. */
+export interface SectionChunk {
+  readonly name: string;
+  /** The size of the whole section. A streamed section has 0 until its last chunk. */
+  readonly length: number;
+  /** 0 starts the section, and discards an unfinished one of the same name. */
+  readonly offset: number;
+  readonly bytes: Uint8Array;
+}
+
+export interface BundleSignature {
+  /** The certificate of the signer, then those between it and the authority, as DER. */
+  readonly certificates: readonly Uint8Array[];
+  readonly signature: Uint8Array;
+}
+
+/** The last block of a bundle. It has the maker's vector, standing and report as of the last part. */
+export interface BundleEnd {
+  readonly seen: VersionVector;
+  readonly standing: Standing;
+  readonly report: Report;
+  /** The number of writes, and of keys of the base store, in all parts. */
+  readonly entries: number;
+  /** As in a `PullBatch`. */
+  readonly replaced?: VersionVector;
+  readonly edition?: number;
+  readonly horizon?: Horizon | undefined;
+  readonly corrections?: readonly Correction[] | undefined;
+}

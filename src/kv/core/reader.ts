@@ -1,0 +1,599 @@
+import { BaristaError } from '../../base/errors.js';
+import { hashText } from '../../base/hash.js';
+import {
+  compareKeys,
+  compareKeysDown,
+  compareOrigins,
+  type Origin,
+  replicaIdOf,
+  setApartFrom,
+} from '../../base/ids.js';
+import { isRefused, type Refused, refused } from '../../base/outcome.js';
+import type { Integration } from './anti-entropy/integration.js';
+import type { Collected } from './anti-entropy/surveyor.js';
+import { stampsOf } from './compaction/summary.js';
+import { Conflicts } from './conflicts/conflicts.js';
+import type { CoreLimits } from './limits.js';
+import { historyPage } from './log/histories.js';
+import { isOver, lackingIs, type ValueUnder } from './log/key-history.js';
+import { LogWalk } from './log/log-walk.js';
+import type { WriteLog } from './log/write-log.js';
+import type { Membership } from './membership/membership.js';
+import type { ConflictsReply, ConflictsRequest } from './messages/conflict.js';
+import type { HistoryReply, HistoryRequest, Stage } from './messages/history.js';
+import type { ReadReply, ReadRequest } from './messages/messages.js';
+import type {
+  FoundValue,
+  KeyRange,
+  ReadManyReply,
+  ReadManyRequest,
+  ScanEntry,
+  ScanReply,
+  ScanRequest,
+  WriteState,
+} from './messages/read.js';
+import type { WatchReply, WatchRequest } from './messages/watch.js';
+import type { KeyEntry, ReplicaStorage } from './ports.js';
+import { Watches } from './watches.js';
+import { type AcceptClock, type AcceptStamp, stampOf, type VersionVector, type Write } from './write.js';
+
+interface ReaderParts<Op, Value> {
+  readonly self: Origin;
+  readonly life: number;
+  readonly log: WriteLog<Op, Value>;
+  readonly members: Membership;
+  readonly integration: Integration<Op, Value>;
+  readonly clock: AcceptClock;
+  /** Pauses folding for a while. `now` is the wall clock in milliseconds. */
+  readonly pin: (now: number) => void;
+}
+
+/** Knowledge of other replicas beyond what they attest. */
+export interface Heard {
+  /** The writes that each is known to hold, or some of them. */
+  readonly holders: readonly (readonly [Origin, VersionVector])[];
+  readonly everywhere: Collected | null;
+}
+
+/**
+ * Answers reads from what a replica holds. It changes nothing but the clock, which passes the accept times at which
+ * values were seen to have expired.
+ */
+export class Reader<Op, Value> {
+  readonly #parts: ReaderParts<Op, Value>;
+  readonly #snapshots: Snapshots<Op, Value>;
+  readonly watches: Watches<Op, Value>;
+  readonly #conflicts: Conflicts<Op, Value>;
+  #observe: (key: string) => void = () => undefined;
+  /** The highest accept time at which a value expired that the present read left out; 0 if there is none. */
+  #expired = 0;
+  /** The wall clock at the last read, in milliseconds. */
+  #now = 0;
+  /** No read moves the clock beyond this accept time. */
+  #limit = 0;
+
+  constructor(parts: ReaderParts<Op, Value>) {
+    this.#parts = parts;
+    let named = 0;
+    this.#snapshots = new Snapshots({
+      read: (key, seen, asOf) => this.#readTogether(key, seen, asOf),
+      readEntry: (key, entry, seen, asOf) =>
+        this.#isTorn(entry.base, seen)
+          ? this.#behind()
+          : this.#foundOf(key, parts.log.readEntry(key, entry, seen), asOf),
+      walk: (after, reverse, visit) => parts.log.archive.walk(after, reverse, visit),
+      seen: () => parts.log.seen,
+      limits: parts.log.limits,
+      name: (now) => hashText(`${parts.self} ${parts.life} ${now} ${++named}`),
+    });
+    const { log, members, clock } = parts;
+    const isGone = (origin: Origin): boolean =>
+      log.seen.has(origin) && !members.isMember(origin) && members.stable(clock.latest) > 0;
+    const walk = new LogWalk(log, isGone);
+    const isBehind = (): boolean => parts.integration.isBehind;
+    const reading = (now: number): number => clock.reading(now);
+    this.watches = new Watches({ log, walk, isBehind, reading, pin: parts.pin });
+    this.#conflicts = new Conflicts({ log, walk, isBehind, saysOver: (origin) => members.isCurrent(origin) });
+  }
+
+  /**
+   * The part of a session's needs that the replica does not meet. While it takes over what it missed its claims have
+   * gaps, and it meets none.
+   */
+  missing(needs: VersionVector | null): VersionVector | null {
+    const { integration, log } = this.#parts;
+    if (needs === null || needs.size === 0) return null;
+    return integration.isBehind ? needs : log.missing(needs);
+  }
+
+  /**
+   * Answers a client's read. Missing needs come before an absent key. `now`, as everywhere here, is the wall clock in
+   * milliseconds.
+   */
+  read(request: ReadRequest, now: number): ReadReply<Value> | Refused {
+    const missing = this.missing(request.needs);
+    if (missing !== null) return { kind: 'missing', missing };
+    const { log } = this.#parts;
+    const asOf = this.#begin(request, now);
+    const found = this.#foundOf(request.key, log.read(request.key), asOf);
+    const missed = this.#end();
+    if (found === null) return missed === null ? { kind: 'absent' } : { kind: 'absent', ...missed };
+    if (isRefused(found)) return found;
+    const { value, stamp, expires, basis } = found;
+    // Hardly any value has more fields, and it is slow to spread an object behind others.
+    return expires === undefined && basis === undefined ? { kind: 'found', value, stamp } : { kind: 'found', ...found };
+  }
+
+  /**
+   * Reads several keys from one state, with all of a batch or nothing of it. ERR_BEHIND while there is no such state.
+   */
+  readMany(request: ReadManyRequest, now: number): ReadManyReply<Value> | Refused {
+    const { keys, needs } = request;
+    const missing = this.missing(needs);
+    if (missing !== null) return { kind: 'missing', missing };
+    const { log } = this.#parts;
+    if (keys.length > 1 && this.#parts.integration.isBehind) return this.#behind();
+    const asOf = this.#begin(request, now);
+    const found = keys.map((key) =>
+      keys.length > 1
+        ? this.#readTogether(key, log.seen, asOf)
+        : this.#foundOf(key, log.readTogether(key, log.seen), asOf),
+    );
+    const missed = this.#end();
+    const values: (FoundValue<Value> | null)[] = [];
+    for (const value of found) {
+      if (value !== null && isRefused(value)) return value;
+      values.push(value);
+    }
+    return { kind: 'values', values, ...missed };
+  }
+
+  /** Reads a page of a range, likewise from one state. The session's needs are checked when that state is taken. */
+  scan(request: ScanRequest, now: number): ScanReply<Value> | Refused {
+    if (request.snapshot !== null) return this.#scan(request, now);
+    const missing = this.missing(request.needs);
+    if (missing !== null) return { kind: 'missing', missing };
+    return this.#parts.integration.isBehind ? this.#behind() : this.#scan(request, now);
+  }
+
+  #scan(request: ScanRequest, now: number): ScanReply<Value> | Refused {
+    const reply = this.#snapshots.scan(request, this.#begin(request, now), now);
+    const missed = this.#end();
+    return reply.kind === 'page' && missed !== null ? { ...reply, ...missed } : reply;
+  }
+
+  /**
+   * Begins a read, and returns the accept time that it is as of. A session may know of a later one than the clock
+   * shows.
+   */
+  #begin({ asOf = 0 }: { readonly asOf?: number }, now: number): number {
+    const { clock } = this.#parts;
+    const reading = clock.reading(now);
+    this.#now = now;
+    this.#limit = Math.max(reading, clock.limit(now));
+    return Math.max(reading, asOf);
+  }
+
+  /**
+   * Ends a read, and returns the highest accept time at which a value expired that it left out; null if there is none.
+   */
+  #end(): { readonly expired: number } | null {
+    const expired = this.#expired;
+    this.#expired = 0;
+    this.#limit = 0;
+    return expired === 0 ? null : { expired };
+  }
+
+  #readTogether(key: string, seen: VersionVector, asOf: number): FoundValue<Value> | Refused | null {
+    const { log } = this.#parts;
+    return this.#isTorn(log.storage.base(key), seen)
+      ? this.#behind()
+      : this.#foundOf(key, log.readTogether(key, seen), asOf);
+  }
+
+  /** True if a page has brought a part of a batch, whose other parts may be still to come. */
+  #isTorn(base: Write<Op> | null, seen: VersionVector): boolean {
+    if (base?.part !== true) return false;
+    const { integration, members } = this.#parts;
+    const isComing = (origin: Origin): boolean =>
+      integration.awaited !== null || members.hasMember(replicaIdOf(origin));
+    return stampsOf(base).some(({ origin, acceptTime }) => !seen.covers(origin, acceptTime) && isComing(origin));
+  }
+
+  #behind(): Refused {
+    return refused(
+      'ERR_BEHIND',
+      `${this.#parts.self} takes over what it missed, and shows one key at a time meanwhile`,
+    );
+  }
+
+  /** Returns the next writes that lost, and the writes that they lost to. */
+  conflicts(request: ConflictsRequest): ConflictsReply<Op> | Refused {
+    const missing = this.missing(request.needs);
+    return missing === null ? this.#conflicts.next(request) : { kind: 'missing', missing };
+  }
+
+  /** Returns a page of the writes on a key. `heard` is as in `stateOf`. */
+  history(request: HistoryRequest, heard: Heard, now: number): HistoryReply<Op> {
+    const missing = this.missing(request.needs);
+    if (missing !== null) return { kind: 'missing', missing };
+    const { log, clock } = this.#parts;
+    return historyPage(log, request, (stamp) => this.#stageOf(stamp, heard), clock.reading(now));
+  }
+
+  /** Returns the next changes for a watch. */
+  watch(request: WatchRequest, now: number): WatchReply<Value> | Refused {
+    const missing = this.missing(request.needs);
+    return missing === null ? this.watches.next(request, now) : { kind: 'missing', missing };
+  }
+
+  /**
+   * Notes that the value under `key` is about to change, since `write` comes or goes; with null, since something else
+   * changes there.
+   */
+  changing(key: string, write: AcceptStamp | null): void {
+    this.#changing(key);
+    for (const dependent of this.#parts.log.dependentsOf(key, write)) this.#changing(dependent.key);
+  }
+
+  #changing(key: string): void {
+    this.#snapshots.changing(key);
+    this.#observe(key);
+  }
+
+  /** Has `observer` called with each key whose writes are about to change. */
+  observe(observer: (key: string) => void): void {
+    this.#observe = observer;
+  }
+
+  /**
+   * Yields the value of every present key, ascending by key, after `after` if it is not null. Throws ERR_PROCEDURE if a
+   * value cannot be told for want of a merge procedure.
+   */
+  *entries(after: string | null, now: number): Generator<{ readonly key: string; readonly value: Value }> {
+    const { log, clock } = this.#parts;
+    const asOf = clock.reading(now);
+    for (const key of log.archive.keys(after ?? undefined)) {
+      const folded = log.read(key);
+      if (folded?.kind === 'unknown') throw new BaristaError('ERR_PROCEDURE', lackingIs(key, folded));
+      if (folded !== null && !isOver(folded, asOf)) yield { key, value: folded.value };
+    }
+  }
+
+  /** The writes that the replica answers for: those that it claims, and those that it claimed under other stamps. */
+  claims(): VersionVector {
+    const { seen, replaced } = this.#parts.log;
+    const claims = seen.clone();
+    claims.merge(replaced);
+    return claims;
+  }
+
+  /**
+   * Visits the keys after `after` at which something is stored, ascending, until `visit` returns false. `found` is the
+   * value at the accept time `asOf`; null if the key is absent.
+   */
+  walk(
+    after: string | null,
+    asOf: number,
+    visit: (key: string, found: FoundValue<Value> | Refused | null, entry: KeyEntry<Op>) => boolean,
+  ): void {
+    const { log } = this.#parts;
+    log.archive.walk(after, false, (key, entry) => {
+      const folded = log.readEntry(key, entry, log.seen);
+      if (folded === null) return visit(key, null, entry);
+      if (folded.kind === 'unknown') return visit(key, refused('ERR_PROCEDURE', lackingIs(key, folded)), entry);
+      if (isOver(folded, asOf)) return visit(key, null, entry);
+      const { value, last, expires } = folded;
+      return visit(key, { value, stamp: stampOf(last), ...(expires === null ? {} : { expires }) }, entry);
+    });
+  }
+
+  /**
+   * Says how far a write has come. The replicas that hold it are known from what the members attest, and from `heard`.
+   */
+  stateOf(stamp: AcceptStamp, heard: Heard): WriteState {
+    const { self, log, members, integration, clock } = this.#parts;
+    const { origin, acceptTime } = this.#claimedFor(stamp);
+    const isHere = !integration.isBehind && log.seen.covers(origin, acceptTime);
+    const holders = new Set<Origin>(isHere ? [self] : []);
+    for (const [peer, seen] of heard.holders) if (seen.covers(origin, acceptTime)) holders.add(peer);
+    // Attestations speak only of the writes of members.
+    const isMembers = isHere && members.isMember(origin);
+    if (isMembers) for (const member of members.holding(acceptTime)) holders.add(member);
+    const view = members.view();
+    const isEverywhere = isHere && this.#isEverywhere(stamp, heard.everywhere);
+    if (isEverywhere) for (const member of heard.everywhere?.members ?? []) holders.add(member);
+    const isAttested = isHere && members.stable(clock.latest) >= acceptTime;
+    const stable = isEverywhere || (isAttested && (isMembers || view.every((member) => holders.has(member))));
+    return {
+      holders: [...holders].sort(compareOrigins),
+      waitsFor: stable ? [] : view.filter((member) => !holders.has(member)),
+      stable,
+    };
+  }
+
+  /** The stamp by which a write is followed. One that this replica has moved counts as held with the last moved write. */
+  #claimedFor(stamp: AcceptStamp): AcceptStamp {
+    const { seen, replaced } = this.#parts.log;
+    if (seen.covers(stamp.origin, stamp.acceptTime) || !replaced.covers(stamp.origin, stamp.acceptTime)) return stamp;
+    const id = setApartFrom(replicaIdOf(stamp.origin));
+    const moved = [...seen.entries()].filter(([origin]) => replicaIdOf(origin) === id).sort((a, b) => b[1] - a[1])[0];
+    return moved === undefined ? stamp : { origin: moved[0], acceptTime: moved[1] };
+  }
+
+  /** True if a survey has shown that every member holds the write, and all that stands before it. */
+  #isEverywhere({ origin, acceptTime }: AcceptStamp, everywhere: Collected | null): boolean {
+    if (everywhere === null || everywhere.time < acceptTime) return false;
+    const { log, members } = this.#parts;
+    // Another replica may have become a member since the survey.
+    const isOfAll = members.unmet.length === 0 && members.view().every((member) => everywhere.members.has(member));
+    return isOfAll && everywhere.seen.covers(origin, acceptTime) && log.seen.dominates(everywhere.seen);
+  }
+
+  /** The value under the key at the accept time `asOf`. */
+  #foundOf(key: string, folded: ValueUnder<Op, Value>, asOf: number): FoundValue<Value> | Refused | null {
+    if (folded === null) return null;
+    if (folded.kind === 'unknown') return refused('ERR_PROCEDURE', lackingIs(key, folded));
+    const { value, last, expires, basis } = folded;
+    if (isOver(folded, asOf)) {
+      // A value that was seen to be gone stays so, and stands before all later writes, even if the wall clock goes
+      // back.
+      const end = expires ?? 0;
+      if (end <= this.#limit) this.#parts.clock.observe(end);
+      this.#expired = Math.max(this.#expired, end);
+      return null;
+    }
+    const stamp = stampOf(last);
+    if (expires === null && basis === null) return { value, stamp };
+    return { value, stamp, ...(expires === null ? {} : this.#endOf(expires)), ...(basis === null ? {} : { basis }) };
+  }
+
+  #endOf(expires: number): { readonly expires: number; readonly endsAt?: number } {
+    const endsAt = this.#parts.clock.wallAt(expires, this.#now);
+    return endsAt === expires ? { expires } : { expires, endsAt };
+  }
+
+  #stageOf(stamp: AcceptStamp, heard: Heard): Stage {
+    if (!this.#parts.log.seen.covers(stamp.origin, stamp.acceptTime)) return 'received';
+    return this.stateOf(stamp, heard).stable ? 'stable' : 'accepted';
+  }
+}
+
+/** A page that has this many bytes takes no more entries. */
+const PAGE_BYTES_MAX = 1024 * 1024;
+
+/** The most states that are held at a time. Beyond that, the one that was used least recently is dropped. */
+const SNAPSHOTS_MAX = 64;
+/** How long a state is held if nobody asks for it, in milliseconds. */
+const SNAPSHOT_IDLE_MS = 60_000;
+/** About how many bytes all states may keep of changed keys. Beyond that, states are dropped, too. */
+const KEPT_BYTES_MAX = 32 * 1024 * 1024;
+/** About how many bytes a kept key takes beside its text and value. */
+const KEPT_BYTES_MIN = 128;
+
+/** The value of a key in a held state; null if it was absent, a refusal if the value cannot be told. */
+type Kept<Value> = Omit<ScanEntry<Value>, 'key'> | Refused | null;
+
+/**
+ * A state that is held for the rest of a scan. It is the present state, but for the keys that have changed since: their
+ * old values are kept.
+ */
+interface Snapshot<Value> {
+  readonly range: KeyRange;
+  readonly reverse: boolean;
+  /** The writes that could be claimed in that state. Parts of other batches are not shown. */
+  readonly seen: VersionVector;
+  /** The accept time that the state shows. Values that expire by then are gone. */
+  readonly asOf: number;
+  /** The scan has passed all keys up to this one. */
+  position: string;
+  readonly kept: Map<string, Kept<Value>>;
+  bytes: number;
+  usedAt: number;
+}
+
+type Cut<Value> = Pick<Extract<ScanReply<Value>, { kind: 'page' }>, 'entries' | 'upTo'>;
+
+interface SnapshotParts<Op, Value> {
+  /**
+   * The present value of the key. Parts of batches count only if `seen` covers them. Values that expire by the accept
+   * time `asOf` are gone.
+   */
+  readonly read: (key: string, seen: VersionVector, asOf: number) => Kept<Value>;
+  /** The writes that can be claimed at present. */
+  readonly seen: () => VersionVector;
+  readonly limits: Pick<CoreLimits, 'scanEntriesMax' | 'scanKeysMax'>;
+  /** Does the same as `read`, for a caller that has the key's entry. */
+  readonly readEntry: (key: string, entry: KeyEntry<Op>, seen: VersionVector, asOf: number) => Kept<Value>;
+  readonly walk: ReplicaStorage<Op>['walk'];
+  /** Returns a number for a new state, which was never given before. */
+  readonly name: (now: number) => number;
+}
+
+/**
+ * Serves ranges of keys in pages. Each page shows one state; with `hold`, all pages of a scan show the same one. Before
+ * a key changes, each scan that has not reached it saves its value. So a scan costs only what changes meanwhile, and
+ * nothing else is copied.
+ */
+class Snapshots<Op, Value> {
+  readonly #parts: SnapshotParts<Op, Value>;
+  /** By number, in the order of their last use. */
+  readonly #open = new Map<number, Snapshot<Value>>();
+  #bytes = 0;
+
+  constructor(parts: SnapshotParts<Op, Value>) {
+    this.#parts = parts;
+  }
+
+  /** Notes that the value under `key` is about to change. */
+  changing(key: string): void {
+    if (this.#open.size === 0) return;
+    for (const snapshot of this.#open.values()) {
+      if (snapshot.kept.has(key) || !isToCome(snapshot, snapshot.position, key)) continue;
+      const now = this.#parts.read(key, snapshot.seen, snapshot.asOf);
+      snapshot.kept.set(key, now);
+      const bytes = bytesOf(key, now);
+      snapshot.bytes += bytes;
+      this.#bytes += bytes;
+    }
+    while (this.#bytes > KEPT_BYTES_MAX) this.#letGoOfOldest();
+  }
+
+  /**
+   * Returns the next page, as of the accept time `reading` unless its state is held. ERR_SNAPSHOT if the state that was
+   * asked for is no longer held. `now` is the wall clock in milliseconds.
+   */
+  scan(request: ScanRequest, reading: number, now: number): ScanReply<Value> | Refused {
+    for (const [number, { usedAt }] of this.#open) if (now - usedAt > SNAPSHOT_IDLE_MS) this.#letGo(number);
+    const { snapshot: number, hold } = request;
+    const held = number === null ? null : this.#find(number, request);
+    if (held === undefined) return refused('ERR_SNAPSHOT', 'the state that the scan began in is not held any more');
+    const asOf = held?.asOf ?? reading;
+    const page = this.#cut(request, { seen: this.#parts.seen(), asOf, kept: new Map(), ...held });
+    if (isRefused(page)) return page;
+    if (!hold || page.upTo === null) {
+      if (number !== null) this.#letGo(number);
+      return { kind: 'page', ...page, snapshot: null };
+    }
+    if (held !== null) held.usedAt = now;
+    return { kind: 'page', ...page, snapshot: number ?? this.#hold(request, page.upTo, asOf, now) };
+  }
+
+  #hold({ range, reverse }: ScanRequest, position: string, asOf: number, now: number): number {
+    if (this.#open.size >= SNAPSHOTS_MAX) this.#letGoOfOldest();
+    const number = this.#parts.name(now);
+    const seen = this.#parts.seen().clone();
+    this.#open.set(number, { range, reverse, seen, asOf, position, kept: new Map(), bytes: 0, usedAt: now });
+    return number;
+  }
+
+  /**
+   * Returns the snapshot, and drops what it kept for the pages before this one. Undefined if it is gone, or belongs to
+   * another scan.
+   */
+  #find(number: number, { range, reverse, after }: ScanRequest): Snapshot<Value> | undefined {
+    const snapshot = this.#open.get(number);
+    if (snapshot === undefined || after === null) return undefined;
+    const isSame =
+      snapshot.reverse === reverse && snapshot.range.from === range.from && snapshot.range.before === range.before;
+    const isPassed = after !== snapshot.position && !isToCome(snapshot, snapshot.position, after);
+    if (!isSame || isPassed) return undefined;
+    this.#open.delete(number);
+    this.#open.set(number, snapshot);
+    snapshot.position = after;
+    for (const [key, kept] of snapshot.kept) {
+      if (isToCome(snapshot, after, key)) continue;
+      snapshot.kept.delete(key);
+      const bytes = bytesOf(key, kept);
+      snapshot.bytes -= bytes;
+      this.#bytes -= bytes;
+    }
+    return snapshot;
+  }
+
+  #cut(
+    request: ScanRequest,
+    { seen, asOf, kept }: Pick<Snapshot<Value>, 'seen' | 'asOf' | 'kept'>,
+  ): Cut<Value> | Refused {
+    const { range, reverse, after } = request;
+    const compare = reverse ? compareKeysDown : compareKeys;
+    const page = new Page<Value>(
+      Math.min(request.entriesMax, this.#parts.limits.scanEntriesMax),
+      this.#parts.limits.scanKeysMax,
+    );
+    const were = [...kept.keys()].filter((key) => isToCome(request, after, key)).sort(compare);
+    let at = 0;
+    /** Takes the kept keys that come before `key`; all of them if that is null. */
+    const takeKept = (key: string | null): boolean => {
+      for (let was = were[at]; was !== undefined && (key === null || compare(was, key) < 0); was = were[++at]) {
+        if (!page.hasRoom() || !page.take(was, kept.get(was) ?? null)) return false;
+      }
+      return true;
+    };
+    // The walk begins after the first key of the range, so that key is looked up.
+    if (!reverse && after === null && range.from !== null && isToCome(request, null, range.from)) {
+      if (!page.take(range.from, this.#parts.read(range.from, seen, asOf))) return page.cut;
+    }
+    const end = reverse ? range.from : range.before;
+    const isPast = (key: string): boolean =>
+      end !== null && (reverse ? compareKeys(key, end) < 0 : compareKeys(key, end) >= 0);
+    this.#parts.walk(after ?? (reverse ? range.before : range.from), reverse, (key, entry) => {
+      if (isPast(key) || !takeKept(key) || !page.hasRoom()) return false;
+      const isKept = were[at] === key;
+      if (isKept) at += 1;
+      return page.take(key, isKept ? (kept.get(key) ?? null) : this.#parts.readEntry(key, entry, seen, asOf));
+    });
+    takeKept(null);
+    return page.cut;
+  }
+
+  #letGoOfOldest(): void {
+    const [oldest] = this.#open.keys();
+    if (oldest !== undefined) this.#letGo(oldest);
+  }
+
+  #letGo(number: number): void {
+    this.#bytes -= this.#open.get(number)?.bytes ?? 0;
+    this.#open.delete(number);
+  }
+}
+
+/** A page that is being filled. */
+class Page<Value> {
+  readonly #entriesMax: number;
+  readonly #keysMax: number;
+  readonly #entries: ScanEntry<Value>[] = [];
+  #bytes = 0;
+  #looked = 0;
+  #last: string | null = null;
+  #refused: Refused | null = null;
+  #isCut = false;
+
+  constructor(entriesMax: number, keysMax: number) {
+    this.#entriesMax = entriesMax;
+    this.#keysMax = keysMax;
+  }
+
+  /** True if the page can take another key. Called only if there is one. */
+  hasRoom(): boolean {
+    this.#isCut ||=
+      this.#entries.length >= this.#entriesMax || this.#looked >= this.#keysMax || this.#bytes >= PAGE_BYTES_MAX;
+    return !this.#isCut;
+  }
+
+  /** Takes the value of the next key. False if that cannot be told: then the page ends before it. */
+  take(key: string, found: Kept<Value>): boolean {
+    if (found !== null && isRefused(found)) {
+      if (this.#looked === 0) this.#refused = found;
+      this.#isCut = true;
+      return false;
+    }
+    this.#looked += 1;
+    this.#last = key;
+    if (found === null) return true;
+    const { value, stamp, expires, basis } = found;
+    this.#entries.push(expires === undefined && basis === undefined ? { key, value, stamp } : { key, ...found });
+    this.#bytes += bytesOf(key, found);
+    return true;
+  }
+
+  get cut(): Cut<Value> | Refused {
+    return this.#refused ?? { entries: this.#entries, upTo: this.#isCut ? this.#last : null };
+  }
+}
+
+/** True if the scan, which has passed the keys up to `position`, has yet to reach `key`. */
+function isToCome(
+  { range, reverse }: Pick<ScanRequest, 'range' | 'reverse'>,
+  position: string | null,
+  key: string,
+): boolean {
+  if (range.from !== null && compareKeys(key, range.from) < 0) return false;
+  if (range.before !== null && compareKeys(key, range.before) >= 0) return false;
+  return position === null || (reverse ? compareKeysDown : compareKeys)(key, position) > 0;
+}
+
+function bytesOf<Value>(key: string, kept: Kept<Value>): number {
+  const value = kept === null || isRefused(kept) ? null : kept.value;
+  return KEPT_BYTES_MIN + 2 * key.length + (ArrayBuffer.isView(value) ? value.byteLength : 0);
+}

@@ -1,0 +1,1019 @@
+import { compareKeys, givenNameOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { ARCHIVE_KEYS } from '../../base/limits.js';
+import { type Refused, refused } from '../../base/outcome.js';
+import type { StateMachine } from '../../base/state-machine.js';
+import { BasePin, cutPage } from './anti-entropy/base-transfer.js';
+import { Comparisons } from './anti-entropy/comparison.js';
+import { Integration } from './anti-entropy/integration.js';
+import { Transfers } from './anti-entropy/transfers.js';
+import { askWithin, newsWithin, partOf, type ReplicaLimits, type Trust } from './anti-entropy/trust.js';
+import { isBatch, partsOf, type Submission } from './calls.js';
+import { Retention } from './compaction/retention.js';
+import { iterable } from './conflicts/archive.js';
+import { nameOf } from './fates.js';
+import { CORE_LIMITS, type CoreLimits } from './limits.js';
+import { isOutOfReach } from './log/key-history.js';
+import { answerRetry } from './log/long-histories.js';
+import { WriteLog } from './log/write-log.js';
+import { CopyDetector, OwnStamps } from './membership/copies.js';
+import { Membership } from './membership/membership.js';
+import { dropWrites, moveWrites } from './membership/restamp.js';
+import { NOBODY } from './messages/bundle.js';
+import {
+  type BatchPart,
+  type ClusterTerms,
+  type DeferredPull,
+  EDITION,
+  type Horizon,
+  type Integrated,
+  type News,
+  type PullBatch,
+  type PullRequest,
+  type ReadReply,
+  type ReadRequest,
+  type Renewal,
+  type StorePage,
+  type WriteReply,
+} from './messages/messages.js';
+import type { Standpoint } from './messages/survey.js';
+import type { ReplicaStorage } from './ports.js';
+import { Reader } from './reader.js';
+import { checkAddress, checkRequest } from './refusals.js';
+import { AcceptClock, type AcceptStamp, acceptTimeSpan, stampOrder, VersionVector, type Write } from './write.js';
+
+/** The least time between two changes of the stored `delivered`, in milliseconds. */
+const DELIVERED_KEPT_MS = 10_000;
+/** The most uptime that a restart takes back, in milliseconds. */
+const UPTIME_KEPT_MS = 600_000;
+/** A clock may be wrong if it is this many milliseconds beyond all that is known of the peers. */
+const JUMP_MS = 360 * 86_400_000;
+/** How long a wrong clock may have run before the first write of it that is still in the log, in milliseconds. */
+const WRONG_CLOCK_MARGIN_MS = 7 * 86_400_000;
+
+export interface ReplicaConfig<Op, Value> {
+  readonly origin: Origin;
+  readonly terms: ClusterTerms;
+  readonly machine: StateMachine<Op, Value>;
+  readonly storage: ReplicaStorage<Op>;
+  /**
+   * How many milliseconds an accept time from others may be ahead of this replica's wall clock, with a hybrid clock.
+   * Null, or absent: any number.
+   */
+  readonly maxDriftMs?: number | null;
+  /**
+   * False in a world where nobody copies the replica's data: then it keeps nothing to notice copies by. Default: true.
+   */
+  readonly hasCopies?: boolean;
+  /**
+   * Returns the milliseconds of a clock that nobody sets. A hybrid clock that is ahead of the wall clock runs on by it;
+   * if this is absent, it stands still meanwhile.
+   */
+  readonly steady?: () => number;
+  /** The number of the replica's process, which grows with each start. */
+  readonly life?: number;
+  /** The peers that the replica is linked with: by id, or by address while the id is not known. */
+  readonly peers?: Iterable<string>;
+  /** Says how far other replicas are trusted. Absent: in all they say. */
+  readonly trust?: Trust<Op> | undefined;
+  /** Replaces some of `CORE_LIMITS`. */
+  readonly limits?: Partial<CoreLimits>;
+}
+
+type Mutable<T> = { -readonly [Field in keyof T]: T[Field] };
+
+export interface PullLimits {
+  readonly writesMax: number;
+  readonly bytesMax: number;
+  /** True to ask for a report of what the members attest. */
+  readonly report?: boolean;
+  /** As in `PullRequest`. */
+  readonly reportHops?: number | undefined;
+  /** True to compare the next range of keys with the peer. */
+  readonly compare?: boolean;
+}
+
+/**
+ * A Bayou replica without I/O. Every method is one step: it takes messages and the wall clock as plain values, and
+ * returns a plain value. Its state is in `storage`, the vectors, and the clock.
+ *
+ * The caller's duty after each step, in this order: flush the storage if it is dirty; then send the step's answer. An
+ * answer that leaves before the flush could be taken back by a crash. Steps may go on while a flush is under way.
+ */
+export class Replica<Op, Value> {
+  readonly origin: Origin;
+  readonly id: ReplicaId;
+  readonly terms: ClusterTerms;
+  readonly #storage: ReplicaStorage<Op>;
+  readonly #clock: AcceptClock;
+  readonly #log: WriteLog<Op, Value>;
+  readonly #members: Membership;
+  readonly #transfers: Transfers;
+  readonly #integration: Integration<Op, Value>;
+  /** Answers reads from what the replica holds. */
+  readonly reader: Reader<Op, Value>;
+  readonly #comparisons: Comparisons<Op, Value>;
+  readonly #retention: Retention;
+  readonly #steady: (() => number) | null;
+  #uptimeKept = 0;
+  readonly #copies = new CopyDetector();
+  readonly #stamps: OwnStamps;
+  readonly #hasCopies: boolean;
+  /** True if a peer has shown that another process gave stamps under this replica's origin. */
+  #hasDouble = false;
+  #hasWritten = false;
+  /** The highest accept time up to which a peer has compacted; null before the first exchange. */
+  #compactedElsewhere: number | null = null;
+  /** True if the last peer found this replica's clock far ahead, and the highest clock that a peer has attested. */
+  #isDisputed = false;
+  #confirmed = 0;
+  /** True if a peer has confirmed that this replica's clock was wrong. */
+  #isClockWrong = false;
+  /** The origin that its own writes were moved to; null if they were not. */
+  #apart: Origin | null = null;
+  /** The accept time up to which its own writes were delivered, as stored last, and the wall clock at that time. */
+  #deliveredKept = 0;
+  #deliveredKeptAt = Number.NEGATIVE_INFINITY;
+  /** The last vectors of peers that hand on what they have to everybody. Kept only if this replica has limits. */
+  readonly #elsewhere = new Map<ReplicaId, VersionVector>();
+  readonly #life: number;
+  readonly #trust: Trust<Op> | null;
+  readonly #retryWindow: number;
+  readonly #pin = new BasePin();
+
+  constructor(config: ReplicaConfig<Op, Value>) {
+    const { origin, terms, machine, storage } = config;
+    this.origin = origin;
+    this.id = replicaIdOf(origin);
+    this.terms = terms;
+    this.#storage = storage;
+    this.#life = config.life ?? 0;
+    this.#trust = config.trust ?? null;
+    this.#retryWindow = acceptTimeSpan(terms.clock, terms.retryWindowMs);
+    this.#clock = new AcceptClock(terms.clock, config.maxDriftMs ?? null, config.steady ?? null);
+    const [order, isWhole] = [stampOrder(terms.tieBreak), terms.history === 'whole'];
+    const rules = { machine, order, retryWindow: this.#retryWindow, limits: { ...CORE_LIMITS, ...config.limits } };
+    const state = storage.loadState();
+    const kept = state?.compaction;
+    const retainedMs = terms.clock === 'hybrid' ? 2 * terms.retryWindowMs : 0;
+    const isUpgraded = kept === undefined && (state !== null || storage.highestTime > 0);
+    this.#retention = new Retention(retainedMs, kept?.retention ?? null, isUpgraded);
+    this.#steady = config.steady ?? null;
+    this.#log = new WriteLog(storage, rules, {
+      isWhole,
+      uptime: () => this.#retention.uptime,
+      canLetGo: () => this.#members.areCurrent,
+      prunes: () => !this.#isLimited,
+      beforeChange: (key, write) => {
+        this.reader.changing(key, write);
+        this.#trust?.changing(key);
+      },
+    });
+    const corrections = kept?.corrections ?? [];
+    this.#clock.observe(Math.max(this.#highestTime(corrections.length > 0), state?.clock ?? 0));
+    // Appends and merges that two sides have each compacted cannot be joined. So a replica that has compacted nothing
+    // waits for its peers first.
+    const expected = (): Iterable<string> => (this.#log.baseTime > 0 ? [] : (config.peers ?? []));
+    this.#members = new Membership({ self: origin, seen: this.#log.seen, kept: state, expected });
+    this.#transfers = new Transfers(
+      state?.resume ? { ...state.resume, snapshot: kept?.snapshot ?? null } : null,
+      (peer) => this.limitsOf(peer) !== null,
+      () => this.#saveState(),
+    );
+    this.#comparisons = new Comparisons(this.#log);
+    // An earlier edition may have stopped in the middle of a base store.
+    const isCut = isUpgraded && (state?.store != null || this.#log.isAheadOf(this.#log.seen));
+    this.#integration = new Integration({
+      self: origin,
+      log: this.#log,
+      members: this.#members,
+      transfers: this.#transfers,
+      clock: this.#clock,
+      retention: this.#retention,
+      comparisons: this.#comparisons,
+      pages: kept?.pages ?? null,
+      awaited: isCut ? { from: origin, vector: this.#log.baseVector.clone(), isBehind: true } : (kept?.awaited ?? null),
+      corrections,
+      save: () => this.#saveState(),
+      trust: this.#trust,
+    });
+    this.reader = new Reader({
+      self: origin,
+      life: this.#life,
+      log: this.#log,
+      members: this.#members,
+      integration: this.#integration,
+      clock: this.#clock,
+      pin: (now) => this.#pin.renew(now),
+    });
+    this.#log.raiseSeen(origin, 0);
+    this.#hasCopies = config.hasCopies !== false;
+    this.#stamps = new OwnStamps({
+      delivered: state?.delivered ?? null,
+      begun: this.lastOwn,
+      gaps: kept?.starts.of === origin ? kept.starts.gaps : [],
+      hasWriteAt: (acceptTime) =>
+        this.#log.baseVector.covers(origin, acceptTime) ||
+        storage.run(origin, acceptTime - 1, acceptTime).next().done !== true,
+    });
+  }
+
+  /** The highest accept time of any write here. That of the storage may be one that `isCorrected`. */
+  #highestTime(isCorrected: boolean): number {
+    const { seen, baseTime } = this.#log;
+    let highest = Math.max(seen.highestTime(), baseTime, isCorrected ? 0 : this.#storage.highestTime);
+    for (const origin of isCorrected ? this.#storage.origins() : []) {
+      for (const write of iterable(this.#storage.run(origin, highest, Number.POSITIVE_INFINITY)))
+        highest = write.acceptTime;
+    }
+    return highest;
+  }
+
+  /** The state that its answers to surveys rest on; null while its claims have gaps. */
+  get standpoint(): Standpoint | null {
+    return this.#integration.isBehind ? null : this.#members.standpoint;
+  }
+
+  /** A copy of the vector of the writes that the replica may claim to hold. */
+  seen(): VersionVector {
+    return this.#log.seen.clone();
+  }
+
+  /** Lets in a member that has no writes yet. */
+  meet(member: Origin): void {
+    this.#log.letIn(member);
+  }
+
+  /** Accepts a client's write, or batch. `now` is the wall clock in milliseconds. */
+  accept(request: Submission<Op>, now: number): WriteReply | Refused {
+    if (this.#copies.copied !== null && this.#apart === null) return refused('ERR_COPIED', this.#copies.copied);
+    const missing = this.reader.missing(request.needs);
+    if (missing !== null) return { kind: 'missing', missing };
+    const again = answerRetry(this.#log, request);
+    if (again !== null) return again;
+    const denied = this.#denied(partsOf(request));
+    if (denied !== null) return denied;
+
+    let known = request.after;
+    const { corrections } = this.#integration;
+    // A session may have been told what this clock shows while it is ahead of the wall clock.
+    if (known > this.#clock.limit(now) && known > this.#clock.reading(now)) {
+      const isCorrected = corrections.some(({ least = 0, upTo }) => least <= known && known <= upTo);
+      if (!isCorrected || !this.#clock.isWrong(known, now)) {
+        const ahead = this.#clock.aheadMs(known, now);
+        const message = `the session of client ${request.client} is ${ahead} ms ahead of the wall clock of replica ${this.id}`;
+        return refused('ERR_CLOCK_DRIFT', message);
+      }
+      known = 0;
+    }
+    if (this.#apart === null && corrections.some(({ origin }) => origin === this.origin)) {
+      return refused(
+        'ERR_CLOCK_DRIFT',
+        `replica ${this.id} has corrected its clock, and has yet to take a new incarnation`,
+      );
+    }
+    this.#keepDelivered(now);
+    const acceptTime = this.#clock.next(known, now);
+    if (acceptTime === null) return refused('ERR_CLOCK_EXHAUSTED', `replica ${this.id} has no accept time left`);
+    const stamp = { origin: this.#apart ?? this.origin, acceptTime };
+    const after = (ms: number): number => this.#clock.after(acceptTime, ms, now);
+    const { machine } = this.#log.rules;
+    const amongReleased = this.#members.hasEarlier;
+    const writes = writesOf(request, stamp, (operation) => machine.accepted(operation, after, amongReleased));
+    const isFirst = this.#hasCopies && !this.#hasWritten;
+    this.#hasWritten = true;
+    if (isFirst) this.#stamps.began(acceptTime);
+    // A copy with a logical clock gives the very same accept times, so only those that batches have claimed count then.
+    if (this.#hasCopies && this.terms.clock === 'hybrid') this.#stamps.claim(acceptTime);
+    this.#log.accept(writes, known);
+    if (this.#retention.arrived(acceptTime, now) || isFirst) this.#saveState();
+    return { kind: 'accepted', stamp };
+  }
+
+  /** Says why this replica does not take these operations from a client; null if it does. */
+  #denied(parts: readonly BatchPart<Op>[]): Refused | null {
+    const { rules } = this.#log;
+    for (const { key, operation } of parts) {
+      if (key.startsWith(ARCHIVE_KEYS)) return refused('ERR_INVALID_KEY', `${JSON.stringify(key)} is reserved`);
+      const lacks = rules.machine.lacks(operation);
+      if (lacks !== null) return refused('ERR_PROCEDURE', `replica ${this.id} has no merge procedure ${lacks}`);
+      if (!isOutOfReach(operation, rules)) continue;
+      const message = `the merge reads other keys, and replica ${this.id} does not keep what stood under them`;
+      return refused('ERR_PRUNED', message);
+    }
+    if (this.#trust === null) return null;
+    for (const { key, operation } of parts) {
+      const why = this.#trust.refusalOf(key, operation);
+      if (why !== null) return refused('ERR_DENIED', why);
+    }
+    return null;
+  }
+
+  /** The limits of another replica; null if it is trusted in all it says. */
+  limitsOf(peer: ReplicaId): ReplicaLimits | null {
+    return this.#trust?.limitsOf(peer) ?? null;
+  }
+
+  /** Says why nothing is exchanged with the peer: its rights were revoked. Null if they were not. */
+  revoked(peer: ReplicaId): Refused | null {
+    if (this.limitsOf(peer)?.isRevoked !== true) return null;
+    return refused('ERR_DENIED', `the rights of replica ${peer} were revoked`);
+  }
+
+  get #isLimited(): boolean {
+    return (this.#trust?.own() ?? null) !== null;
+  }
+
+  /**
+   * For each origin, the first write that only this replica has and may not bring, since it has limits. Either it
+   * accepted the write before it heard of its limits, or it has it of a replica that has ended.
+   */
+  #heldAlone(): readonly AcceptStamp[] {
+    const limits = this.#trust?.own() ?? null;
+    if (limits === null) return [];
+    const alone: AcceptStamp[] = [];
+    for (const [origin, time] of this.#log.seen.entries()) {
+      const isOwn = origin === this.origin;
+      if (!isOwn && !this.#members.hasEnded(origin)) continue;
+      // A replica may end before it has handed on its own writes.
+      const others = [...this.#elsewhere].filter(([peer]) => peer !== replicaIdOf(origin));
+      const run = this.#storage.run(origin, Math.max(0, ...others.map(([, seen]) => seen.get(origin))), time);
+      let next = run.next();
+      const mayBring = isOwn || limits.speaksFor(origin);
+      while (mayBring && next.done !== true && limits.mayWrite(next.value.key)) next = run.next();
+      if (next.done !== true) alone.push(next.value);
+    }
+    return alone;
+  }
+
+  /** Lists writes that were taken out of the log because the others can never get them. */
+  #listDenied(writes: readonly Write<Op>[]): void {
+    const rest = { rule: 'inapplicable', winner: null, concurrent: 'unknown' } as const;
+    for (const write of writes) {
+      this.#log.ledger.add({ key: write.key, lost: nameOf(write), operation: write.operation, ...rest });
+    }
+  }
+
+  /** The part of a peer's claims that its word counts for. */
+  trusted(peer: ReplicaId, claims: VersionVector): VersionVector {
+    const limits = this.limitsOf(peer);
+    return limits === null ? claims : partOf(claims, limits);
+  }
+
+  /** The part of a peer's news that its word counts for. */
+  trustedNews(news: News): News {
+    const limits = this.limitsOf(replicaIdOf(news.from));
+    return limits === null ? news : newsWithin(news, limits);
+  }
+
+  /** Answers a client's read. Missing needs come before an absent key. `now` is the wall clock in milliseconds. */
+  read(request: ReadRequest, now: number): ReadReply<Value> | Refused {
+    return this.reader.read(request, now);
+  }
+
+  /** Says why a peer's request, or news, is not answered; null if it may be. */
+  refusalOf(request: PullRequest | News): Refused | null {
+    const revoked = this.revoked(replicaIdOf(request.from));
+    if (revoked !== null) return revoked;
+    // Not ERR_COPIED: a peer that is told so takes itself for a copy.
+    if (this.#copies.copied !== null)
+      return refused('ERR_FORGED_STAMPS', `${this.origin} is refused: ${this.#copies.copied}`);
+    const refusal = checkRequest(request, this.origin, this.terms, this.#log.seen, this.#members);
+    // The peer may still name the stamps that were moved.
+    if (refusal?.code !== 'ERR_FORGED_STAMPS' || this.#apart === null) return refusal;
+    return refused('ERR_BEHIND', `replica ${this.id} is about to take a new incarnation`);
+  }
+
+  /**
+   * True if a request, or news, is of this cluster and for this replica, whether it is refused or not. Then the later
+   * incarnations of this replica that it names count. Otherwise two replicas that each know a later incarnation of the
+   * other would never answer each other.
+   */
+  isMeant(request: PullRequest | News): boolean {
+    return checkAddress(request, this.origin, this.terms) === null;
+  }
+
+  /**
+   * Takes note of a later incarnation of this replica's id, if a peer's `vector` has one. The id was then started on
+   * other data meanwhile, or its clock was behind when this incarnation began. This replica must take a later
+   * incarnation still.
+   */
+  noteSuccessor(vector: VersionVector): void {
+    const successor = this.#members.successorIn(vector);
+    if (successor !== null) this.#log.letIn(successor);
+    // The replica takes a new incarnation anyway, and may not hear again that others gave stamps under its origin.
+    if (this.successor !== null && !this.#stamps.heard(vector.get(this.origin))) this.#hasDouble = true;
+  }
+
+  /** The latest incarnation of its id that the replica knows of; null if that is this one. */
+  get successor(): Origin | null {
+    return this.#members.successorOf(this.origin);
+  }
+
+  /**
+   * Answers a peer's request for the next batch. The writes and the `seen` that goes with them are cut from one state,
+   * in this step, and nothing is kept for the next one. `now` is the wall clock in milliseconds.
+   *
+   * A requester that lacks part of the base store gets that first, page by page.
+   */
+  serve(request: PullRequest, now: number): PullBatch<Op> | Refused {
+    const refusal = this.refusalOf(request) ?? this.#copies.check(request, this.#log.seen);
+    const log = this.#log;
+    const isPeer = request.from !== NOBODY;
+    // Stamps that only the requester's unfinished transfer knows of are in no batch that this replica pulls.
+    const target = request.resume?.target.get(this.origin) ?? 0;
+    const isReverted = refusal?.code === 'ERR_FORGED_STAMPS' && target > this.lastOwn && target <= this.reading(now);
+    if (isReverted && isPeer && this.limitsOf(replicaIdOf(request.from)) === null) this.#copies.fence(refusal.message);
+    if (refusal !== null) return refusal;
+    if (isPeer) this.#compactedElsewhere = Math.max(this.#compactedElsewhere ?? 0, request.compacted ?? 0);
+    if (isPeer && !this.#hearOwn(request.from, request.seen, now)) {
+      return this.refusalOf(request) as Refused;
+    }
+    if (log.isAheadOf(log.seen))
+      return refused('ERR_BEHIND', `replica ${this.id} is itself taking over what it missed`);
+    this.#clock.observe(request.seen.highestTime(this.#clock.limit(now)));
+    if (isPeer) log.letIn(request.from);
+    if (isPeer && this.#members.runs(request.from, request.edition)) this.#saveState();
+    const report = request.report ? this.#members.report(this.#clock, now) : null;
+    if (report !== null) this.#saveState();
+    const { resume, compare } = request;
+    const resumed = resume !== null && log.seen.dominates(resume.target);
+    this.#stamps.claim(this.lastOwn);
+    const known = resumed ? resume.received : request.seen;
+    // A replica that has not taken the wrong stamps knows that they are not stable, and so not compacted. So does one
+    // that has corrected its own on the word of such a replica.
+    const isSure = this.#hasCorrected || !this.#clock.isWrong(this.#clock.latest, now);
+    const isAhead = isSure && this.#clock.isWrong(Math.max(request.clock, request.seen.highestTime()), now);
+    const { corrections } = this.#integration;
+    const { horizon } = this.#retention;
+    const isPaged = log.isAheadOf(known);
+    const store = isPaged ? this.#page(request, now) : null;
+    const { writes, more } = isPaged ? { writes: [], more: true } : log.cut(known, request);
+    // A requester that gets no more than this batch may claim up to any write of it that it keeps.
+    if (more) for (const { origin, acceptTime } of writes) if (origin === this.origin) this.#stamps.claim(acceptTime);
+    let left = more && resume === null && !isPaged ? log.countMissing(known) - writes.length : null;
+    if (store?.after === null) left = this.#storage.keyCount + this.#storage.size - store.entries.length;
+    const standing = { base: log.baseTime, floor: 0, clock: this.#members.attested, members: this.members.length };
+    const batch: Mutable<PullBatch<Op>> = {
+      from: this.origin,
+      resumed,
+      writes,
+      seen: log.seen.clone(),
+      more,
+      standing,
+      store,
+      left,
+      report,
+      edition: EDITION,
+    };
+    if (log.replaced.size > 0) batch.replaced = log.replaced.clone();
+    if (corrections.length > 0) batch.corrections = corrections;
+    if (horizon.setAt > 0) batch.horizon = horizon;
+    if (isAhead) batch.isAhead = true;
+    if (compare !== undefined && !more && this.#integration.awaited === null) {
+      batch.comparison = this.#comparisons.answer(compare, this.reading(now), now);
+    }
+    return batch;
+  }
+
+  /** Cuts the next page of the base store. A requester that has missed no forgotten delete gets only what it lacks. */
+  #page(
+    { from, seen, store, edition = 1, compacted = 0, writesMax, bytesMax }: PullRequest,
+    now: number,
+  ): StorePage<Op> {
+    this.#pin.renew(now);
+    const upTo = seen.dominates(this.#log.archive.forgotten) ? compacted : 0;
+    return cutPage(this.#log, {
+      after: store?.time === this.#log.baseTime ? store.after : null,
+      upTo: null,
+      writesMax,
+      bytesMax,
+      hasArchive: edition >= 3 || from === NOBODY,
+      hasCompacted: ({ origin, acceptTime }) => acceptTime <= upTo && seen.covers(origin, acceptTime),
+    });
+  }
+
+  /**
+   * Returns the next request to a peer. It goes on with the transfer from that peer, or with one that was cut, or
+   * begins one.
+   */
+  nextPull(peer: ReplicaId, limits: PullLimits): PullRequest {
+    const seen = this.#log.seen.clone();
+    const resume = this.#transfers.resume(peer, this.#log.seen);
+    const theirs = this.limitsOf(peer);
+    return {
+      terms: this.terms,
+      from: this.origin,
+      to: peer,
+      seen,
+      resume: theirs === null ? resume : askWithin(seen, resume, theirs),
+      store: this.#integration.store,
+      report: limits.report === true,
+      reportHops: limits.reportHops,
+      clock: this.#members.attested,
+      life: this.#life,
+      outside: false,
+      compacted: this.#log.baseTime === 0 ? undefined : Math.min(this.#log.emptyUpTo, this.#log.baseTime),
+      compare:
+        theirs === null && (limits.compare || this.isComparing(peer)) ? this.#comparisons.request(peer) : undefined,
+      // One write is enough to find out whether the transfer still has to wait.
+      writesMax: this.#transfers.waits(peer) ? 1 : limits.writesMax,
+      bytesMax: limits.bytesMax,
+      edition: EDITION,
+    };
+  }
+
+  /**
+   * Takes a peer's batch, the answer to `request`. It is checked whole before any of it is kept. `seen` takes in the
+   * peer's vector with the reply that leaves nothing. Only then may the writes that arrived be claimed, served to
+   * others, or replace older ones.
+   *
+   * A batch with a write too far ahead of the wall clock (`now`, in milliseconds) is taken up to there, as if the peer
+   * had sent no more. So nothing is dropped, and nothing is claimed that was not taken.
+   */
+  integrate(
+    peer: ReplicaId,
+    request: PullRequest,
+    batch: PullBatch<Op>,
+    now: number,
+  ): Integrated | DeferredPull | Refused | Renewal {
+    const { corrections } = this.#integration;
+    const outcome = this.#integration.take(peer, request, batch, now);
+    // The writes that were dropped may have dragged the clock along.
+    if (corrections !== this.#integration.corrections && this.#clock.isWrong(this.#clock.latest, now)) {
+      this.#clock.reset(Math.max(this.#highestTime(true), this.#members.attested));
+    }
+    const isTrusted = this.limitsOf(peer) === null;
+    if (isTrusted) this.#compactedElsewhere = Math.max(this.#compactedElsewhere ?? 0, batch.standing.base);
+    if (outcome.kind === 'refused' && outcome.code === 'ERR_FORGED_STAMPS' && isTrusted)
+      this.#copies.fence(outcome.message);
+    if (outcome.kind === 'refused' || outcome.kind === 'renew') return outcome;
+    if (outcome.kind === 'integrated') this.#hearOwn(batch.from, batch.seen, now);
+    if (!isTrusted || (outcome.kind === 'integrated' && outcome.more)) return outcome;
+    for (const { origin, acceptTime } of outcome.kind === 'integrated' && !this.isBehind ? this.#heldAlone() : []) {
+      if (origin === this.origin) return { kind: 'renew', message: `replica ${this.id} has writes beyond its limits` };
+      // Until every member was heard from, another one may still bring what was written by a replica that has ended.
+      if (this.stable > 0) this.#listDenied(dropWrites(this.#log, origin, acceptTime - 1));
+    }
+    this.#isDisputed = batch.isAhead === true;
+    this.#confirmed = Math.max(this.#confirmed, batch.standing.clock);
+    this.#isClockWrong = this.#isDisputed && this.#canCorrectClock(batch.standing.base, now);
+    if (!this.#isClockWrong) return outcome;
+    return { kind: 'renew', message: `the clock of replica ${this.id} was far ahead, as replica ${peer} confirms` };
+  }
+
+  /** True if the clock is far ahead of the wall clock, and would be right after its own writes were stamped again. */
+  #canCorrectClock(compactedElsewhere: number, now: number): boolean {
+    const limit = this.#clock.wallLimit(now);
+    if (!this.#clock.isWrong(this.#clock.latest, now)) return false;
+    if (Math.max(this.#log.baseTime, this.stable, compactedElsewhere) > limit) return false;
+    // Replicas that hold each other's wrong stamps would wait for each other, so each goes first, at doubling intervals.
+    const hasOthers = [...this.#log.seen.entries()].some(([origin, time]) => time > limit && !this.#isOwn(origin));
+    const own = this.#integration.corrections.filter(({ origin, after }) => this.#isOwn(origin) && after <= limit);
+    const since = acceptTimeSpan('hybrid', now - 1_000 * 2 ** own.length);
+    return !hasOthers || own.every(({ after }) => after < since);
+  }
+
+  get #hasCorrected(): boolean {
+    return this.#integration.corrections.some(({ origin }) => this.#isOwn(origin));
+  }
+
+  #isOwn(origin: Origin): boolean {
+    return givenNameOf(replicaIdOf(origin)) === givenNameOf(this.id);
+  }
+
+  /** True while the replica locates a difference from the peer, so that the next pull is due at once. */
+  isComparing(peer: ReplicaId): boolean {
+    return this.#comparisons.isLocating(peer);
+  }
+
+  /** True if a peer of an earlier edition has not let this replica in, and would with the next request. */
+  mayEnter(request: PullRequest, { seen, standing: { floor } }: PullBatch<Op>): boolean {
+    return request.clock < floor && floor <= this.#members.attested && this.lastOwn === 0 && !seen.has(this.origin);
+  }
+
+  /**
+   * Notes what a peer claims of this replica's writes. False if that shows that another process gives stamps under its
+   * origin.
+   */
+  #hearOwn(peer: Origin, vector: VersionVector, now: number): boolean {
+    const isLimited = this.limitsOf(replicaIdOf(peer)) !== null;
+    if (!isLimited && this.#isLimited) this.#elsewhere.set(replicaIdOf(peer), vector);
+    if (!this.#hasCopies) return true;
+    const claimed = vector.get(this.origin);
+    if (!this.#stamps.heard(claimed) && !isLimited) {
+      this.#copies.fence(
+        `${peer} holds writes of ${this.origin} up to ${claimed}, which this replica never told it of`,
+      );
+      return false;
+    }
+    this.#keepDelivered(now);
+    return true;
+  }
+
+  /**
+   * Stores now and then up to where its own writes have reached a peer. It also does so as it accepts a write. That may
+   * replace the last write that a peer has, and after a restart nothing else would show that the peer's claim came from
+   * here.
+   */
+  #keepDelivered(now: number): void {
+    const { delivered } = this.#stamps;
+    if (delivered === this.#deliveredKept || now < this.#deliveredKeptAt + DELIVERED_KEPT_MS) return;
+    this.#deliveredKept = delivered;
+    this.#deliveredKeptAt = now;
+    this.#saveState();
+  }
+
+  /** Notes that a peer refuses this replica as a copy. It gives no more stamps. */
+  fence(why: string): void {
+    this.#copies.fence(why);
+  }
+
+  /** Returns the news for `peer`, which holds `known` or has been told of it; null if there is none. */
+  nextNews(peer: ReplicaId, known: VersionVector): News | null {
+    const fresh = known.missing(this.#log.seen);
+    return fresh === null ? null : { terms: this.terms, from: this.origin, to: peer, fresh };
+  }
+
+  /** The part of a peer's vector that this replica may not claim and could take; null if there is none. */
+  missing(theirs: VersionVector, now: number): VersionVector | null {
+    return this.#log.seen.missing(theirs, this.#clock.limit(now));
+  }
+
+  /** Notes that the pull from `peer` was cut. The next one goes on from there. */
+  interrupted(peer: ReplicaId): void {
+    this.#transfers.interrupt(peer);
+    this.#integration.interrupted(peer);
+  }
+
+  /** Drops some of the writes that were replaced by those that a pull brought. True if more are left to drop. */
+  prune(): boolean {
+    return this.#log.prune();
+  }
+
+  /**
+   * Compacts some of the writes that are stable, or have waited for longer than the horizon. It also drops what has
+   * expired. True if more is left to do. `now` is the wall clock in milliseconds.
+   */
+  compact(now: number): boolean {
+    const [log, retention] = [this.#log, this.#retention];
+    const { foldWrites, tombstonesMax, aloneWritesMax } = log.limits;
+    retention.advance(this.#steady?.() ?? now);
+    log.ledger.expire();
+    const isCounting = this.#storage.size > 0 || log.ledger.size > 0;
+    if (isCounting && retention.uptime >= this.#uptimeKept + UPTIME_KEPT_MS) this.#saveState();
+    if (this.#integration.isBehind || this.#integration.isJoining || this.#pin.holds(now)) return false;
+    const { tombstones } = log.archive;
+    const isSweeping = log.archive.sweep(tombstonesMax, foldWrites, log.baseTime);
+    if (tombstones !== log.archive.tombstones) this.#saveState();
+    if (!this.hasToFold(now)) return isSweeping;
+    const isShort = this.#storage.size <= aloneWritesMax;
+    if (this.#members.alone) this.#clock.advance(now);
+    // A limited replica must keep its writes until others have them, since nobody takes its base store.
+    const overdue = this.#isLimited
+      ? 0
+      : Math.min(retention.overdue, isShort ? this.#plausible(now) : this.reading(now));
+    const isNew = log.baseTime === 0 && this.retired.every((origin) => this.#isOwn(origin));
+    const stable = isNew && this.#members.alone && isShort ? 0 : this.stable;
+    this.#claimOrphans(stable, overdue, now);
+    // Every retry that could yield to a write is here when the write is compacted.
+    const sure = stable - 2 * this.#retryWindow;
+    const upTo = Math.min(
+      Math.max(sure, Math.min(overdue, this.reading(now) - 2 * this.#retryWindow)),
+      retention.retained(now),
+      ...this.#heldAlone().map(({ acceptTime }) => acceptTime - 1),
+    );
+    if (upTo <= log.emptyUpTo && !log.hasExpired(upTo)) return isSweeping;
+    // If most members are elsewhere they may compact too, and only increments, puts and deletes can be joined then.
+    const { isBlind, effectOf } = log.rules.machine;
+    const isCautious = isShort && upTo > sure && (this.#members.alone || !this.#members.haveMostPassed(upTo));
+    // If its disk was reverted, the share of this origin would replace the one that a peer has.
+    const unchecked = this.#members.alone ? Number.POSITIVE_INFINITY : this.#stamps.uncheckedAfter;
+    const waits = ({ origin, acceptTime, operation }: Write<Op>): boolean =>
+      isCautious &&
+      acceptTime > sure &&
+      !isBlind(operation) &&
+      (effectOf(operation) === 'other' || (origin === this.origin && acceptTime > unchecked));
+    const more = log.fold(upTo, foldWrites, waits);
+    this.#saveState();
+    return more || isSweeping || log.archive.tombstones > tombstonesMax;
+  }
+
+  /**
+   * The clock's reading, unless the clock may be wrong: then the last accept time that a peer is known to have. Wrong
+   * stamps can be corrected only while they are in the log.
+   */
+  #plausible(now: number): number {
+    let known = this.#stamps.delivered;
+    for (const [origin, time] of this.#log.seen.entries()) if (time > known && !this.#isOwn(origin)) known = time;
+    const last = Math.max(known, this.#confirmed);
+    const hasJumped = last > 0 && this.reading(now) - last > acceptTimeSpan(this.terms.clock, JUMP_MS);
+    return hasJumped || this.#isDisputed || this.#members.alone ? known : this.reading(now);
+  }
+
+  /**
+   * Claims the writes that a cut transfer brought, once nobody is going to bring the rest: their origin has ended and
+   * every member was heard from since, or they have waited for longer than the horizon.
+   */
+  #claimOrphans(stable: number, overdue: number, now: number): void {
+    const log = this.#log;
+    for (const origin of [...this.#storage.origins()]) {
+      const upTo = stable > 0 && this.#members.hasEnded(origin) ? Number.POSITIVE_INFINITY : overdue;
+      const first = this.#storage.run(origin, log.seen.get(origin), upTo).next().value;
+      if (first === undefined || origin === this.origin) continue;
+      // The pages of that transfer may lack what stands before these writes.
+      if (this.#integration.awaited !== null || this.#transfers.isBringing(origin, log.seen)) continue;
+      const orphans = [...iterable(this.#storage.run(origin, log.seen.get(origin), Number.POSITIVE_INFINITY))];
+      log.claim(new VersionVector([[origin, (orphans.at(-1) ?? first).acceptTime]]));
+      this.#retention.arrived(first.acceptTime, now);
+      this.#saveState();
+    }
+  }
+
+  /** Sets how long writes wait for absent members, for the whole cluster; null: for ever. */
+  setHorizon(ms: number | null, now: number): void {
+    const { horizon } = this.#retention;
+    if (horizon.setAt > 1 && horizon.ms === ms) return;
+    this.#retention.adopt({ ms, setAt: Math.max(Math.floor(now), horizon.setAt + 1, 2) });
+    this.#saveState();
+  }
+
+  get horizon(): Horizon {
+    return this.#retention.horizon;
+  }
+
+  /**
+   * Takes note that a replica will not return under its present incarnation, so that nobody waits for it any more.
+   * Should it return all the same, it takes another incarnation, and its writes count under their first stamps.
+   */
+  retire(id: ReplicaId): Refused | null {
+    if (id === this.id) return refused('ERR_IDENTITY', `replica ${id} cannot retire itself: ask another one`);
+    const origin = this.#members.view().find((member) => replicaIdOf(member) === id);
+    if (origin === undefined) return refused('ERR_UNKNOWN_ID', `replica ${this.id} knows of no member ${id}`);
+    this.#members.retire(origin);
+    const { awaited } = this.#integration;
+    if (awaited !== null && replicaIdOf(awaited.from) === id) this.#integration.awaited = null;
+    this.#saveState();
+    return null;
+  }
+
+  /** Ends this incarnation. The next step is to open the storage under a new one. */
+  leave(now: number): void {
+    const log = this.#log;
+    const salt = `${this.#life} ${now}`;
+    const move = (origin: Origin, after: number, shift: Parameters<typeof moveWrites>[4] = null): void => {
+      const apart = moveWrites(log, origin, after, salt, shift);
+      this.#members.retire(apart);
+      this.#retention.arrived(
+        this.#storage.run(apart, 0, Number.POSITIVE_INFINITY).next().value?.acceptTime ?? after,
+        now,
+      );
+      if (origin === this.origin) this.#apart = apart;
+    };
+    const denied = this.#heldAlone().find(({ origin }) => origin === this.origin);
+    if (this.#apart === null && (this.copied !== null || this.#hasDouble)) {
+      // The copy may share the writes before a start. Those that a peer has compacted would count twice if they moved.
+      const shared = Math.min(this.#stamps.forkedAt, this.#compactedElsewhere ?? Number.POSITIVE_INFINITY);
+      move(this.origin, Math.max(this.#stamps.delivered, shared, log.baseVector.get(this.origin)));
+    } else if (this.#apart === null && this.#isClockWrong) {
+      const span = (ms: number): number => acceptTimeSpan('hybrid', ms);
+      const [wall, upTo] = [span(Math.floor(now)), this.reading(now)];
+      const after = Math.max(wall, log.baseTime, Math.min(this.#stamps.delivered, this.#clock.wallLimit(now)));
+      for (const [origin, time] of log.seen.clone().entries()) {
+        if (origin !== this.origin && (time <= after || !this.#isOwn(origin))) continue;
+        const first = this.#storage.run(origin, after, Number.POSITIVE_INFINITY).next().value?.acceptTime ?? upTo;
+        const least = Math.max(after, first - span(WRONG_CLOCK_MARGIN_MS));
+        move(origin, after, { by: upTo - wall, span });
+        this.#integration.corrections = [...this.#integration.corrections, { origin, after, upTo, least }];
+      }
+      this.#clock.reset(this.#highestTime(true));
+    } else if (this.#apart === null && denied !== undefined) {
+      // A peer with limits of its own may have the denied writes. It drops them because nobody else claims them.
+      const own = [...iterable(this.#storage.run(this.origin, denied.acceptTime - 1, Number.POSITIVE_INFINITY))];
+      const isDenied = ({ key }: Write<Op>): boolean => this.#trust?.own()?.mayWrite(key) === false;
+      const times = new Set(own.filter(isDenied).map(({ acceptTime }) => acceptTime));
+      this.#listDenied(own.filter((write) => times.has(write.acceptTime) && log.drop(write)));
+      // They may have pruned earlier ones, so all that is not known to be elsewhere is moved.
+      const claims = [log.baseVector, ...this.#elsewhere.values()];
+      move(this.origin, Math.max(...claims.map((seen) => seen.get(this.origin))));
+    }
+    this.#members.leave();
+    this.#transfers.reset();
+    this.#saveState();
+  }
+
+  /** The newest incarnation of a replica id that this replica knows of; 0 if it knows none. */
+  latestOf(id: ReplicaId): number {
+    return this.#members.latestOf(id);
+  }
+
+  get members(): readonly Origin[] {
+    return this.#members.view();
+  }
+
+  /** The accept time of its own last write; 0 if it has none. */
+  get lastOwn(): number {
+    return this.#log.seen.get(this.origin);
+  }
+
+  /**
+   * By how many milliseconds its own last write is ahead of the wall clock, if that is more than others accept; else 0.
+   * The wall clock was set back since.
+   */
+  lastOwnAheadMs(now: number): number {
+    return this.lastOwn > this.#clock.wallLimit(now) ? this.#clock.aheadMs(this.lastOwn, now) : 0;
+  }
+
+  /** The accept time up to which its own writes are known to have reached a peer, also before the last start. */
+  get delivered(): number {
+    return this.#stamps.delivered;
+  }
+
+  /** The number of its own writes in the log after an accept time, counted up to `max`. */
+  ownWritesAfter(acceptTime: number, max: number): number {
+    const run = this.#storage.run(this.origin, acceptTime, Number.POSITIVE_INFINITY);
+    let count = 0;
+    while (count < max && run.next().done !== true) count += 1;
+    run.return?.();
+    return count;
+  }
+
+  /** True if the replica has left, and so must be opened under a new incarnation. */
+  get hasLeft(): boolean {
+    return this.#members.isRetired(this.origin);
+  }
+
+  /** Yields the value of every present key, ascending by key, after `after` if it is not null. */
+  entries(after: string | null, now: number): Generator<{ readonly key: string; readonly value: Value }> {
+    return this.reader.entries(after, now);
+  }
+
+  /**
+   * Yields the write log in the total order, after `after` if it is not null. That includes writes of a transfer under
+   * way.
+   */
+  log(after: AcceptStamp | null): Generator<Write<Op>> {
+    return this.#log.entries(after);
+  }
+
+  /** True if there are writes to fold, or there may be expired values to drop, as soon as that is stable. */
+  hasToFold(now: number): boolean {
+    return this.#storage.size > 0 || this.#log.hasExpired(this.reading(now) - 2 * this.#retryWindow);
+  }
+
+  /** The accept time that the replica's clock shows. Values that expire by then are gone. */
+  reading(now: number): number {
+    return this.#clock.reading(now);
+  }
+
+  get logSize(): number {
+    return this.#storage.size;
+  }
+
+  get counts(): Readonly<Record<'keys' | 'tombstones' | 'conflicts' | 'evicted', number>> {
+    const [{ tombstones }, { size: conflicts, evicted }] = [this.#log.archive, this.#log.ledger];
+    return { keys: this.#storage.keyCount - tombstones - conflicts, tombstones, conflicts, evicted };
+  }
+
+  /** The ranges of keys that were found equal to a peer's, and the keys that were repaired, since the start. */
+  get comparisons(): { readonly equal: number; readonly repaired: number } {
+    return this.#comparisons.counts;
+  }
+
+  hasEnded(origin: Origin): boolean {
+    return this.#members.hasEnded(origin);
+  }
+
+  /** The members that run an earlier edition, and so cannot take late writes. */
+  get outdated(): readonly Origin[] {
+    return this.#members.outdated;
+  }
+
+  /** True if the store may show writes that came in pages, and are not claimed yet. */
+  get isJoining(): boolean {
+    return this.#integration.awaited !== null;
+  }
+
+  /** No compacted write has a higher accept time; 0 if there are none. */
+  get base(): number {
+    return this.#log.baseTime;
+  }
+
+  /** Every member holds every write up to this accept time, as far as this replica knows; 0 if it cannot tell. */
+  get stable(): number {
+    return this.#members.stable(this.#clock.latest);
+  }
+
+  /** The writes that unfinished transfers have brought, each under the target of its peer. */
+  get received(): readonly VersionVector[] {
+    return this.#transfers.received;
+  }
+
+  /** True while the replica takes over what it missed. Its claims have gaps, so it meets no session's needs. */
+  get isBehind(): boolean {
+    return this.#integration.isBehind;
+  }
+
+  /**
+   * Says why the replica gives no more stamps: it runs on a copy of its data, or on an older state. Null if it gives
+   * them.
+   */
+  get copied(): string | null {
+    return this.#copies.copied;
+  }
+
+  /** The members that keep writes from being stable. */
+  get waitsFor(): readonly Origin[] {
+    return this.#members.waitsFor();
+  }
+
+  /** The merge procedures that operations here need and the replica lacks, by name. Values that rest on them wait. */
+  get lacks(): readonly string[] {
+    return this.#log.lacks();
+  }
+
+  /**
+   * Peers that the replica is linked with and has never heard from, by id or address. It has folded nothing yet, and
+   * does not begin before it hears from them.
+   */
+  get unmet(): readonly string[] {
+    return this.#members.unmet;
+  }
+
+  get retired(): readonly Origin[] {
+    return this.#members.retired;
+  }
+
+  /**
+   * All of the replica's state beside its storage, as text. Replicas with equal texts, over equal storages, answer
+   * every further step alike, so an exhaustive search takes them for one. Each part's text must have all that the part
+   * keeps.
+   *
+   * `restarts` adds the state that is read only after a restart. `lives` adds what is known of the processes that
+   * asked. That makes no difference if each further request comes from a newer process than the ones before.
+   */
+  fingerprint({ restarts, lives }: { readonly restarts: boolean; readonly lives: boolean }): string {
+    return [
+      `${this.origin} ${this.#life} clock ${this.#clock.latest} ${this.#pin.fingerprint()}`,
+      this.#log.fingerprint(),
+      this.#members.fingerprint(),
+      this.#transfers.fingerprint(this.#log.seen, restarts),
+      this.#integration.fingerprint(),
+      lives ? `${this.#copies.fingerprint()} ${this.#stamps.fingerprint()}` : `${this.#copies.copied}`,
+    ].join(' | ');
+  }
+
+  /** About how many bytes a write takes in a batch. */
+  bytesOf(write: Write<Op>): number {
+    return this.#log.bytesOf(write);
+  }
+
+  #saveState(): void {
+    const { pages, awaited, corrections } = this.#integration;
+    const { baseTime, baseVector, replaced, archive } = this.#log;
+    const { latest } = this.#transfers;
+    this.#uptimeKept = this.#retention.uptime;
+    this.#storage.saveState({
+      baseTime,
+      baseVector: baseVector.clone(),
+      replaced: replaced.clone(),
+      retired: this.#members.retired,
+      clock: this.#members.attested,
+      delivered: this.#stamps.delivered,
+      current: this.#members.current,
+      resume: latest && { received: latest.received, target: latest.target },
+      store: this.#integration.store,
+      compaction: {
+        retention: this.#retention.state,
+        tombstones: archive.tombstones,
+        forgotten: archive.forgotten.clone(),
+        pages,
+        awaited,
+        snapshot: latest?.snapshot ?? null,
+        corrections,
+        starts: { of: this.origin, gaps: this.#stamps.gaps },
+        isMixed: this.#members.isMixed,
+      },
+    });
+  }
+}
+
+/**
+ * The writes that the request makes under a stamp, ascending by key. `accepted` returns an operation as the log keeps
+ * it.
+ */
+export function writesOf<Op>(
+  request: Submission<Op>,
+  { origin, acceptTime }: AcceptStamp,
+  accepted: (operation: Op) => Op,
+): readonly Write<Op>[] {
+  const { client, clientTime } = request;
+  if (!isBatch(request)) {
+    return [{ origin, acceptTime, client, clientTime, key: request.key, operation: accepted(request.operation) }];
+  }
+  return request.parts
+    .map((part) => {
+      const operation = accepted(part.operation);
+      return { origin, acceptTime, client, clientTime, key: part.key, operation, part: true as const };
+    })
+    .sort((a, b) => compareKeys(a.key, b.key));
+}

@@ -1,0 +1,33 @@
+import type { ReplicaId } from '../../base/ids.js';
+import type { VersionVector } from '../core/write.js';
+
+/** The part of a `Link` that deals with announced writes. */
+interface Announcer {
+  readonly announced: VersionVector | null;
+  readonly pulling: boolean;
+  expects(vector: VersionVector): boolean;
+  forgetAnnounced(): void;
+  pull(done: () => void): void;
+}
+
+/**
+ * Pulls announced writes from the neighbours. It skips a neighbour if a pull under way from another should bring the
+ * same writes, because in a mesh all neighbours may announce them. `missing` returns the part of a vector that the
+ * replica lacks.
+ */
+export function pullAnnounced(
+  links: ReadonlyMap<ReplicaId, Announcer>,
+  missing: (vector: VersionVector) => VersionVector | null,
+): void {
+  for (const link of links.values()) {
+    if (link.announced === null || link.pulling) continue;
+    const lacking = missing(link.announced);
+    if (lacking === null) link.forgetAnnounced();
+    else if (!isExpected(links, lacking)) link.pull(() => undefined);
+  }
+}
+
+function isExpected(links: ReadonlyMap<ReplicaId, Announcer>, vector: VersionVector): boolean {
+  for (const link of links.values()) if (link.expects(vector)) return true;
+  return false;
+}

@@ -1,0 +1,121 @@
+import { BaristaError } from '../../base/errors.js';
+import type { ReplicaId } from '../../base/ids.js';
+import { type Done, fail, succeed } from '../../base/outcome.js';
+import type { Clock, Timers } from '../../base/time.js';
+import {
+  type BundleOffer,
+  type ExportReply,
+  type ExportRequest,
+  type ImportBatch,
+  type ImportReply,
+  NOBODY,
+} from '../core/messages/bundle.js';
+import type { PullBatch, PullRequest } from '../core/messages/messages.js';
+import type { BundleService, PeerConnection } from '../core/ports.js';
+import type { Replica } from '../core/replica.js';
+import { BundleImportQueue } from './bundle-import-queue.js';
+import { ImportHandler } from './import-handler.js';
+import { Link, type LinkSteps, NO_CONNECTION } from './link.js';
+import type { DriverSettings } from './settings.js';
+
+export interface BundleHandlerParts<Op> {
+  readonly settings: DriverSettings;
+  readonly timers: Timers;
+  readonly clock: Clock;
+  readonly steps: LinkSteps<Op>;
+  /** Returns the current core, which may be replaced. */
+  readonly replica: () => Replica<Op, unknown>;
+  readonly link: (peer: ReplicaId) => Link<Op> | undefined;
+  readonly serve: (request: PullRequest, done: Done<PullBatch<Op>>) => void;
+  /** Answers once all earlier changes are durable. */
+  readonly settle: (done: Done<void>) => void;
+  /** Reports that nothing is under way any more with a peer that has no link. */
+  readonly onIdle: (peer: ReplicaId) => void;
+}
+
+/**
+ * Exports and imports bundles. A bundle is a pull in a file: an export answers pull requests that come from no replica,
+ * and an import is a pull that the bundle answers.
+ */
+export class BundleHandler<Op> implements BundleService<Op> {
+  readonly #parts: BundleHandlerParts<Op>;
+  readonly #queue: BundleImportQueue<Op>;
+  readonly #imports: ImportHandler<Op>;
+
+  constructor(parts: BundleHandlerParts<Op>) {
+    const { settings, timers, clock, steps, replica, link, settle, onIdle } = parts;
+    const own = { ...settings, antiEntropyMs: null };
+    const nowhere = { host: '', port: 0 };
+    this.#parts = parts;
+    this.#queue = new BundleImportQueue<Op>({
+      max: settings.importsMax,
+      link,
+      makeLink: (peer) => new Link<Op>(peer, nowhere, NO_CONNECTION, steps, own, timers, clock),
+      origin: () => (replica().hasLeft ? null : replica().origin),
+      holds: ({ seen }) => replica().seen().dominates(seen),
+      settle,
+      onIdle,
+    });
+    this.#imports = new ImportHandler((offer, way, done) => this.pullThrough(offer, way, done), timers, settings);
+  }
+
+  exportBatch({ since: seen, ...progress }: ExportRequest, done: Done<ExportReply<Op>>): void {
+    const { id: to, terms } = this.#parts.replica();
+    const asker = { terms, from: NOBODY, to, report: true, clock: 0, life: 0, outside: false };
+    const request: PullRequest = { ...asker, seen, ...progress };
+    this.#parts.serve(request, (outcome) => done(outcome.ok ? succeed({ terms, batch: outcome.value }) : outcome));
+  }
+
+  beginImport(offer: BundleOffer, done: Done<ImportReply>): void {
+    this.#imports.begin(offer, done);
+  }
+
+  importBatch(batch: ImportBatch<Op>, done: Done<ImportReply>): void {
+    this.#imports.goOn(batch, done);
+  }
+
+  arriving(): void {
+    this.#imports.arriving();
+  }
+
+  pullThrough(offer: BundleOffer, way: PeerConnection<Op>, done: Done<void>): void {
+    const wrong = checkOffer(offer, this.#parts.replica());
+    if (wrong === 'nothing') return done(succeed(undefined));
+    if (wrong !== null) return done(fail(wrong));
+    this.#queue.pull(offer, way, done);
+  }
+
+  /** Ends imports that run without a link, because a link to the peer was made. The caller can begin them again. */
+  cut(peer: ReplicaId): void {
+    this.#queue.cut(peer);
+  }
+
+  close(): void {
+    this.#imports.close();
+    this.#queue.close();
+  }
+}
+
+/**
+ * Checks whether the replica can take the bundle: it must be of the same cluster, and nothing may
+ * contradict its claims. Returns 'nothing' if the bundle is the replica's own and adds nothing.
+ */
+function checkOffer<Op>(
+  { terms, from, since, seen }: BundleOffer,
+  replica: Replica<Op, unknown>,
+): BaristaError | 'nothing' | null {
+  const isOwn = from === replica.origin;
+  const refusal = replica.refusalOf({ terms, from: isOwn ? NOBODY : from, to: replica.id, fresh: seen });
+  // The writes of an incarnation that has ended are as good as any.
+  if (refusal !== null && !(replica.hasEnded(from) && ['ERR_RETIRED', 'ERR_IDENTITY'].includes(refusal.code)))
+    return BaristaError.of(refusal.code, `the bundle of ${from} is refused: ${refusal.message}`);
+  const lacking = replica.seen().missing(since);
+  if (lacking !== null) {
+    return new BaristaError('ERR_BUNDLE_GAP', `the bundle of ${from} goes on from what this replica lacks: ${lacking}`);
+  }
+  if (!isOwn) return null;
+  if (replica.seen().dominates(seen)) return 'nothing';
+  const message = `the bundle is this replica's own, ${from}, and holds what the replica has lost`;
+  const advice = 'Start the replica with --new-incarnation, and import the bundle then.';
+  return new BaristaError('ERR_IDENTITY', message, { advice });
+}

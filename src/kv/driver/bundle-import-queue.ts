@@ -1,0 +1,99 @@
+import { BaristaError } from '../../base/errors.js';
+import { type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { type Done, fail, type Outcome } from '../../base/outcome.js';
+import type { BundleOffer } from '../core/messages/bundle.js';
+import type { PeerConnection } from '../core/ports.js';
+import type { Link } from './link.js';
+
+/**
+ * The number of attempts to take a bundle. An attempt is repeated if the replica had to take a new incarnation; more
+ * repetitions do not help.
+ */
+const ATTEMPTS_MAX = 4;
+
+interface BundleImportQueueParts<Op> {
+  readonly max: number;
+  readonly link: (peer: ReplicaId) => Link<Op> | undefined;
+  /** Makes a link for a peer that has none. It never pulls by itself. */
+  readonly makeLink: (peer: ReplicaId) => Link<Op>;
+  /** The replica's origin; null between two incarnations. */
+  readonly origin: () => Origin | null;
+  /** True if the replica's vector covers all that the bundle offers. */
+  readonly holds: (offer: BundleOffer) => boolean;
+  /** Answers once all earlier changes are durable. */
+  readonly settle: (done: Done<void>) => void;
+  /** Reports that nothing is under way any more with the peer. */
+  readonly onIdle: (peer: ReplicaId) => void;
+}
+
+/**
+ * Applies bundles as pulls. The core tracks one transfer per peer, so a bundle waits for the network pull from the same
+ * peer. Without a link to that peer it uses a temporary one.
+ */
+export class BundleImportQueue<Op> {
+  readonly #parts: BundleImportQueueParts<Op>;
+  readonly #ownLinks = new Map<ReplicaId, Link<Op>>();
+  #underWay = 0;
+
+  constructor(parts: BundleImportQueueParts<Op>) {
+    this.#parts = parts;
+  }
+
+  /** Takes everything that `way` offers, and answers once that is durable. */
+  pull(offer: BundleOffer, way: PeerConnection<Op>, done: Done<void>): void {
+    if (this.#underWay >= this.#parts.max) {
+      return done(fail(new BaristaError('ERR_OVERLOADED', `${this.#parts.max} bundles are being taken already`)));
+    }
+    this.#underWay += 1;
+    this.#attempt(offer, way, 1, (outcome) => {
+      this.#underWay -= 1;
+      done(outcome);
+    });
+  }
+
+  /**
+   * Closes the temporary link to the peer, because a real link was made or cut. Its import ends, and can be begun
+   * again.
+   */
+  cut(peer: ReplicaId): void {
+    const link = this.#ownLinks.get(peer);
+    this.#ownLinks.delete(peer);
+    link?.close();
+  }
+
+  close(): void {
+    for (const peer of [...this.#ownLinks.keys()]) this.cut(peer);
+  }
+
+  #attempt(offer: BundleOffer, way: PeerConnection<Op>, attempt: number, done: Done<void>): void {
+    const { link, origin, settle, holds, onIdle } = this.#parts;
+    const peer = replicaIdOf(offer.from);
+    const before = origin();
+    (link(peer) ?? this.#ownLink(peer)).pullThrough(way, offer.live === true, (outcome) => {
+      // The checks below need a pull that has ended and writes that are durable.
+      settle((settled) => {
+        if (link(peer) === undefined && this.#ownLinks.get(peer)?.pulling !== true) {
+          this.cut(peer);
+          onIdle(peer);
+        }
+        const hasBegunAgain = !outcome.ok && settled.ok && origin() !== before && origin() !== null;
+        if (hasBegunAgain && attempt < ATTEMPTS_MAX) return this.#attempt(offer, way, attempt + 1, done);
+        const ended: Outcome<void> = outcome.ok ? settled : outcome;
+        if (!ended.ok && ended.error.code === 'ERR_NOT_LINKED') {
+          const message = `the link to replica ${peer} was made, or cut, meanwhile: import the bundle once more`;
+          return done(fail(new BaristaError('ERR_BEHIND', message)));
+        }
+        if (!ended.ok || holds(offer)) return done(ended);
+        done(fail(new BaristaError('ERR_BEHIND', `the replica takes over something else first: import it once more`)));
+      });
+    });
+  }
+
+  #ownLink(peer: ReplicaId): Link<Op> {
+    const there = this.#ownLinks.get(peer);
+    if (there !== undefined) return there;
+    const made = this.#parts.makeLink(peer);
+    this.#ownLinks.set(peer, made);
+    return made;
+  }
+}

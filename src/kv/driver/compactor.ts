@@ -1,0 +1,94 @@
+import type { ReplicaId } from '../../base/ids.js';
+import type { Cancel, Timers } from '../../base/time.js';
+
+export interface CompactorSteps {
+  /** Compacts some of the stable writes, and calls `done` once that is durable, with true if more are left. */
+  compact(done: (more: boolean) => void): void;
+  neighbours(): readonly ReplicaId[];
+  hasToCompact(): boolean;
+}
+
+/**
+ * Asks the neighbours for stability reports periodically, and compacts in steps the writes that they show to be stable.
+ * In each period one neighbour is also due for a comparison, which waits for the next pull from it.
+ */
+export class Compactor {
+  readonly #steps: CompactorSteps;
+  readonly #timers: Timers;
+  readonly #periodMs: number | null;
+  /** The neighbours whose next pull asks for a report, with the number of hops over which each forwards the request. */
+  readonly #due = new Map<ReplicaId, number>();
+  readonly #toCompare = new Set<ReplicaId>();
+  #periods = 0;
+  #waiting: (() => void)[] = [];
+  #running = false;
+  #cancelTimer: Cancel | null = null;
+  #closed = false;
+
+  constructor(steps: CompactorSteps, timers: Timers, periodMs: number | null) {
+    this.#steps = steps;
+    this.#timers = timers;
+    this.#periodMs = periodMs;
+    this.#wait();
+  }
+
+  /**
+   * Has the next pull from each of these peers ask for a stability report. The peers forward the request to their
+   * neighbours, over so many `hops`.
+   */
+  ask(peers: Iterable<ReplicaId>, hops = 0): void {
+    for (const peer of peers) this.#due.set(peer, Math.max(hops, this.#due.get(peer) ?? 0));
+  }
+
+  /**
+   * Takes the request for a report that the next pull from `peer` should carry: the number of hops, or null if there is
+   * no request.
+   */
+  take(peer: ReplicaId): number | null {
+    const hops = this.#due.get(peer) ?? null;
+    this.#due.delete(peer);
+    return hops;
+  }
+
+  isDue(peer: ReplicaId): boolean {
+    return this.#due.has(peer);
+  }
+
+  takeComparison(peer: ReplicaId): boolean {
+    return this.#toCompare.delete(peer);
+  }
+
+  /** Compacts all writes that are stable by now, then calls `done`. */
+  run(done: () => void): void {
+    this.#waiting.push(done);
+    if (this.#running) return;
+    this.#running = true;
+    this.#step();
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#cancelTimer?.();
+  }
+
+  #step(): void {
+    this.#steps.compact((more) => {
+      if (more && !this.#closed) {
+        this.#timers.soon(() => this.#step());
+        return;
+      }
+      this.#running = false;
+      for (const done of this.#waiting.splice(0)) done();
+    });
+  }
+
+  #wait(): void {
+    if (this.#periodMs === null || this.#closed) return;
+    this.#cancelTimer = this.#timers.after(this.#periodMs, () => {
+      const neighbours = this.#steps.neighbours();
+      if (this.#steps.hasToCompact()) this.ask(neighbours);
+      if (neighbours.length > 0) this.#toCompare.add(neighbours[this.#periods++ % neighbours.length] as ReplicaId);
+      this.run(() => this.#wait());
+    });
+  }
+}

@@ -1,0 +1,776 @@
+import { BaristaError, type ErrorCode } from '../../base/errors.js';
+import { givenNameOf, namesakeOf, type Origin, originOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import type { Log } from '../../base/log.js';
+import type { Metrics } from '../../base/metrics.js';
+import { type Done, fail, isRefused, outcomeOf, type Refused, succeed } from '../../base/outcome.js';
+import { ANYBODY, type Principal } from '../../base/principal.js';
+import type { Cancel, Clock, Timers } from '../../base/time.js';
+import { turnedPull } from '../core/anti-entropy/turned-pull.js';
+import {
+  type Answering,
+  type AuthenticateReply,
+  type AuthenticateRequest,
+  type Submission,
+  withAnswers,
+} from '../core/calls.js';
+import type { LinkRequest, RetireRequest, Status, UnlinkRequest } from '../core/messages/admin.js';
+import type {
+  DeferredPull,
+  Drift,
+  Integrated,
+  News,
+  PullBatch,
+  PullRequest,
+  Renewal,
+  WriteReply,
+} from '../core/messages/messages.js';
+import type { FlushedStorage, ImportConnection, PeerDialer, ReplicaService } from '../core/ports.js';
+import type { Replica } from '../core/replica.js';
+import { VersionVector } from '../core/write.js';
+import type { KvOperation } from '../machine/kv.js';
+import { pullAnnounced } from './announced.js';
+import { Answers } from './answers.js';
+import { BatchPipeline } from './batch-pipeline.js';
+import { BundleHandler } from './bundle-handler.js';
+import { Compactor } from './compactor.js';
+import { DuplicateSuppression } from './duplicate-suppression.js';
+import { Link, type LinkSteps, type PullManner } from './link.js';
+import type { LinkKeeper } from './link-keeper.js';
+import { FlushGate, Outage, type StallWatch } from './loop/flush-gate.js';
+import { type Arrival, Pace } from './loop/pace.js';
+import { Notices } from './notices.js';
+import { type Observation, observe } from './observation.js';
+import { type DriverSettings, OVERTAKEN_MAX, RENEWALS_MAX, RENEWALS_WITHIN_MS } from './settings.js';
+import { Stabilizer } from './stabilizer.js';
+import { SurveyHandler } from './survey-handler.js';
+
+/**
+ * The number of hops over which a request for stability reports is forwarded, while a caller waits for something that
+ * surveys do not answer.
+ */
+const REPORT_HOPS = 4;
+/**
+ * With more links than this, only the neighbours are asked: in a mesh they would forward the request to each other
+ * again and again.
+ */
+const REPORT_LINKS_MAX = 8;
+/** How long a replica gathers forwarded requests before it forwards them as one, in milliseconds. */
+const ASK_ON_MS = 10;
+
+type Calls = ReplicaService<KvOperation, Uint8Array>;
+
+/** The part of a link that the link keeper uses. */
+export type LinkView = Pick<Link<KvOperation>, 'address' | 'lastError' | 'oneWay' | 'works' | 'wasAsked' | 'pull'>;
+
+export interface DriverConfig {
+  /**
+   * Opens the core on the data in the storage: at the start, and after the storage dropped changes that it could not
+   * flush.
+   */
+  readonly openReplica: (peers: Iterable<string>) => Replica<KvOperation, Uint8Array>;
+  readonly storage: FlushedStorage<KvOperation>;
+  readonly dialer: PeerDialer<KvOperation>;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly log: Log;
+  /** Absent: nobody counts. */
+  readonly metrics?: Metrics | undefined;
+  readonly settings: DriverSettings;
+  /** Called once, after a client asked the replica to end and got its answer. */
+  readonly onShutdown: () => void;
+  /**
+   * Gives the storage a new incarnation, because the current one has ended. It is higher than that one and than
+   * `latest`. Afterwards `openReplica` opens the core under it, as replica `id`.
+   */
+  readonly reincarnate: (done: Done<void>, latest: number, id: ReplicaId) => void;
+}
+
+/**
+ * The event loop of a replica, the same on a real network and in a simulation: take an input, step the core, persist,
+ * then send and answer. The driver owns the links and the timers. The core decides what to send and what to store.
+ */
+export class Driver implements Calls, LinkSteps<KvOperation> {
+  readonly bundles: BundleHandler<KvOperation>;
+  /** The ids of the linked replicas, and the addresses of those that are yet to be linked. */
+  readonly peers = new Set<string>();
+  /** Why some of `peers` that are yet to be met cannot be linked. */
+  readonly unmetBecause = new Map<string, BaristaError>();
+  #replica: Replica<KvOperation, Uint8Array>;
+  readonly #config: DriverConfig;
+  readonly #gate: FlushGate;
+  readonly #compactor: Compactor;
+  readonly #stabilizer: Stabilizer;
+  readonly #answers: Answers;
+  readonly #surveys: SurveyHandler;
+  readonly #links = new Map<ReplicaId, Link<KvOperation>>();
+  readonly #duplicates = new DuplicateSuppression(this.#links);
+  /** The part of a vector that the replica lacks; null if it lacks nothing. */
+  readonly #missing = (vector: VersionVector) => this.#replica.missing(vector, this.#config.clock.now());
+  readonly #pipelines = new Map<ReplicaId, BatchPipeline>();
+  /** The pull requests of the current core. Batches that answer requests of an earlier core are dropped. */
+  #requests = new WeakSet<PullRequest>();
+  #cancelAskOn: Cancel | null = null;
+  /** The number of neighbours asked so far. The next round begins with the one after them. */
+  #asked = 0;
+  readonly #outage: Outage;
+  readonly #notices: Notices;
+  /**
+   * The codes that were logged for refused requests, by the requester and the replica that it means. A peer may have a
+   * link that works and another, to an id that this replica or an earlier one had.
+   */
+  readonly #refused = new Map<string, ErrorCode>();
+  #overtaken = 0;
+  #members: readonly Origin[] = [];
+  /** The times at which the replica gave up an incarnation recently. */
+  #leftAt: readonly number[] = [];
+
+  constructor(config: DriverConfig) {
+    this.#config = config;
+    this.#replica = config.openReplica(this.peers);
+    this.#outage = new Outage(config, {
+      // The core returns to the durable data, so that it never shows or sends anything that could be taken back.
+      recovered: () => {
+        this.#requests = new WeakSet();
+        this.#open();
+      },
+      // The flush that failed may still have stored that this incarnation ended.
+      ended: () => {
+        if (this.#replica.hasLeft) this.#reincarnate();
+      },
+    });
+    this.#gate = new FlushGate(
+      config.storage,
+      config.settings.heldAnswersMax,
+      (run) => config.timers.soon(run),
+      (flushed) => (flushed.ok ? this.#outage.flushed() : this.#outage.begin(flushed.error)),
+      config.settings.heldBytesMax,
+      config.metrics,
+    );
+    this.#notices = new Notices(() => this.#replica, this.#links, this.unmetBecause, config);
+    this.#compactor = new Compactor(
+      {
+        compact: (done) => {
+          const claimed = this.#replica.seen();
+          const more = this.#outage.ofWrites === null && this.#replica.compact(config.clock.now());
+          this.#gate.changed('claims');
+          // Compaction may have claimed writes of replicas that are gone.
+          if (!claimed.dominates(this.#replica.seen())) this.#tellNeighbours();
+          this.#answers.changed();
+          // Without anti-entropy a replica keeps its writes until it is asked for them, so unsent writes are no reason
+          // for a notice.
+          if (config.settings.antiEntropyMs !== null) this.#notices.look();
+          this.#gate.answer((outcome) => done(more && outcome.ok), succeed(undefined));
+        },
+        neighbours: () => [...this.#links.keys()],
+        hasToCompact: () => this.#replica.hasToFold(config.clock.now()),
+      },
+      config.timers,
+      config.settings.compactMs,
+    );
+    this.bundles = new BundleHandler<KvOperation>({
+      ...config,
+      steps: this,
+      replica: () => this.#replica,
+      link: (peer) => this.#links.get(peer),
+      serve: (request, done) => this.#serve(request, done),
+      settle: (done) => this.#gate.answer(done, succeed(undefined)),
+      onIdle: (peer) => this.#pipelines.delete(peer),
+    });
+    this.#stabilizer = new Stabilizer(config, this.#compactor, {
+      neighbours: () => this.#links.keys(),
+      pullFrom: (peer, done) => this.#pullFrom(peer, done),
+      answer: (done, outcomes) => this.#gate.answer(done, succeed({ outcomes, seen: this.#replica.seen() })),
+    });
+    this.#surveys = new SurveyHandler({
+      clock: config.clock,
+      gate: this.#gate,
+      links: this.#links,
+      core: () => this.#replica,
+      awaited: (seen) => this.#answers.awaited.beyond(this.#links.size, seen),
+      learned: () => this.#answers.changed(),
+    });
+    this.#answers = new Answers(this.#replica, {
+      ...config,
+      outage: () => this.#outage.ofReads,
+      gate: this.#gate,
+      links: this.#links,
+      heard: () => this.#surveys.heard,
+      askNeighbours: () => {
+        const attest = this.#answers.awaited.nextRound();
+        if (this.#exchangesByItself) this.#surveys.ask();
+        const hops = this.#links.size > REPORT_LINKS_MAX ? 0 : REPORT_HOPS;
+        this.#askNeighbours(attest ? hops : null);
+      },
+      notices: () => this.#notices.list(),
+    });
+    if (this.#replica.hasLeft) this.#reincarnate();
+  }
+
+  /** The link to `peer`; undefined if there is none. */
+  linkTo(peer: ReplicaId): LinkView | undefined {
+    return this.#links.get(peer);
+  }
+
+  /** Pushes writes to `peer`, which cannot pull, until it can. */
+  startPushing(peer: ReplicaId): void {
+    if (this.#revoked(peer) === null) this.#links.get(peer)?.startPushing();
+  }
+
+  #revoked(peer: ReplicaId): BaristaError | null {
+    const revoked = this.#replica.revoked(peer);
+    return revoked === null ? null : BaristaError.of(revoked.code, revoked.message);
+  }
+
+  /** Refuses all writes from here on, those of other replicas included. Reads go on. */
+  refuseWrites(error: BaristaError): void {
+    this.#outage.refuseWrites(error);
+  }
+
+  /** Cuts all links and cancels every timer. */
+  close(): void {
+    this.#outage.close();
+    this.#cancelAskOn?.();
+    this.#compactor.close();
+    this.bundles.close();
+    this.#answers.close();
+    const links = [...this.#links.values()];
+    this.#links.clear();
+    for (const link of links) link.close();
+  }
+
+  readonly read: Calls['read'] = (request, done) => this.#answers.read(request, done);
+  readonly readMany: Calls['readMany'] = (request, done) => this.#answers.readMany(request, done);
+  readonly scan: Calls['scan'] = (request, done) => this.#answers.scan(request, done);
+  readonly holds: Calls['holds'] = (request, done) => this.#answers.holds(request, done);
+  readonly writeState: Calls['writeState'] = (request, done) => this.#answers.writeState(request, done);
+  readonly watch: Calls['watch'] = (request, done) => this.#answers.watch(request, done);
+  readonly history: Calls['history'] = (request, done) => this.#answers.histories.history(request, done);
+  readonly conflicts: Calls['conflicts'] = (request, done) => this.#answers.histories.conflicts(request, done);
+  readonly store: Calls['store'] = (request, done) => this.#answers.store(request, done);
+  readonly log: Calls['log'] = (request, done) => this.#answers.log(request, done);
+  readonly digest: Calls['digest'] = (request, done) => this.#answers.digests.digest(request, done);
+  readonly stabilize: Calls['stabilize'] = (request, done) => this.#stabilizer.stabilize(request, done);
+  readonly exportBatch: Calls['exportBatch'] = (request, done) => this.bundles.exportBatch(request, done);
+  readonly beginImport: Calls['beginImport'] = (offer, done) => this.bundles.beginImport(offer, done);
+  readonly importBatch: Calls['importBatch'] = (batch, done) => this.bundles.importBatch(batch, done);
+
+  write(request: Submission<KvOperation>, done: Done<WriteReply>): void {
+    const refusal = this.#outage.ofWrites ?? this.#gate.overload();
+    if (refusal !== null) return done(fail(refusal));
+    const reply = this.#replica.accept(request, this.#config.clock.now());
+    this.#gate.changed('own writes');
+    // Neighbours are notified before the flush, which may block this thread: their requests can arrive meanwhile.
+    if (reply.kind === 'accepted') this.#tellNeighbours();
+    this.#gate.answer(done, outcomeOf(reply));
+    if (reply.kind === 'accepted') this.#answers.changed();
+  }
+
+  authenticate(_request: AuthenticateRequest, done: Done<AuthenticateReply>): void {
+    const advice = 'Leave out the token: replicas without certificates serve everybody.';
+    done(fail(new BaristaError('ERR_DENIED', 'this replica knows no users', { advice })));
+  }
+
+  pull(request: PullRequest, done: Done<PullBatch<KvOperation>>): void {
+    if (this.#outage.ofReads !== null) return done(fail(this.#outage.ofReads));
+    const link = this.#linkOf(request, 'a pull');
+    if (link instanceof BaristaError) return done(fail(link));
+    link.asked();
+    if (request.ahead === true) {
+      const next = link.following(request);
+      if (next !== null)
+        return this.#serve(next.request, done, (batch) => link.gives(batch, next.request, next.number));
+      return done(fail(new BaristaError('ERR_BEHIND', 'nothing follows from what the requester was answered last')));
+    }
+    this.#serve(request, done, (batch) => link.gives(batch, request, null));
+    link.holds(request.from, request.seen);
+    this.#answers.changed();
+    // A pull request says what the peer holds, as an update notice does.
+    this.#hear(link, request.from, request.seen);
+    if (request.reportHops !== undefined) this.#askOn(request.reportHops - 1);
+  }
+
+  #serve(
+    request: PullRequest,
+    done: Done<PullBatch<KvOperation>>,
+    name = (batch: PullBatch<KvOperation>): PullBatch<KvOperation> => batch,
+  ): void {
+    if (this.#outage.ofReads !== null) return done(fail(this.#outage.ofReads));
+    const reply = this.#replica.serve(request, this.#config.clock.now());
+    if (isRefused(reply)) this.#leaveCopy(replicaIdOf(request.from));
+    this.#gate.changed('claims');
+    if (isRefused(reply)) return this.#gate.answer(done, fail(BaristaError.of(reply.code, reply.message)), 'anything');
+    this.#gate.answer(done, succeed(name(reply)), 'anything', this.bytesOf(reply));
+  }
+
+  bytesOf({ writes, store }: PullBatch<KvOperation>): number {
+    return (store?.entries ?? writes).reduce((sum, write) => sum + this.#replica.bytesOf(write), 0);
+  }
+
+  news(told: News, done: Done<void>): void {
+    const link = this.#linkOf(told, 'news');
+    if (link instanceof BaristaError) return done(fail(link));
+    // A replica that sends no notices holds no heartbeats, so that the peer keeps pulling.
+    const heldMs = this.#exchangesByItself ? Math.min(told.budgetMs ?? 0, this.#config.settings.heartbeatMs ?? 0) : 0;
+    if (heldMs > 0) return link.holdHeartbeat(heldMs, done);
+    done(succeed(undefined));
+    const news = this.#replica.trustedNews(told);
+    this.#duplicates.heard(news, this.#missing(news.fresh));
+    this.#hear(link, news.from, news.fresh);
+    if (news.surveys !== undefined && this.#exchangesByItself) this.#surveys.take(link.peer, news.surveys, news.told);
+  }
+
+  link(request: LinkRequest, done: Done<void>): void {
+    const { peer, address, incarnation } = request;
+    const { settings, timers, clock, dialer } = this.#config;
+    if (peer === this.#replica.id) {
+      const advice = 'Name another replica.';
+      return done(fail(new BaristaError('ERR_IDENTITY', `replica ${peer} cannot be its own peer`, { advice })));
+    }
+    const old = this.#links.get(peer);
+    if (old === undefined && this.#links.size >= settings.linksMax) {
+      return done(fail(new BaristaError('ERR_OVERLOADED', `a replica has at most ${settings.linksMax} links`)));
+    }
+    if (incarnation !== null) this.#replica.meet(originOf(peer, incarnation));
+    this.#gate.changed('claims');
+    if (old === undefined || old.address.host !== address.host || old.address.port !== address.port) {
+      this.#links.delete(peer);
+      old?.close();
+      this.bundles.cut(peer);
+      this.#surveys.forget(peer);
+      this.peers.add(peer);
+      this.#links.set(peer, new Link(peer, address, dialer.dial(peer, address), this, settings, timers, clock));
+    }
+    this.#gate.answer(done, succeed(undefined));
+  }
+
+  unlink(request: UnlinkRequest, done: Done<void>): void {
+    const link = this.#links.get(request.peer);
+    this.#links.delete(request.peer);
+    this.peers.delete(request.peer);
+    this.#pipelines.delete(request.peer);
+    link?.close();
+    done(succeed(undefined));
+  }
+
+  status(done: Done<Status>): void {
+    this.#answers.status(done);
+  }
+
+  /** Returns the state of the replica for operators. It costs a search for each link and origin. */
+  observe(): Observation {
+    return observe({
+      core: this.#replica,
+      storage: this.#config.storage,
+      links: this.#links,
+      refusal: (this.#outage.ofReads ?? this.#outage.ofWrites)?.message ?? null,
+      waiting: { flush: this.#gate.waiting, ...this.#answers.waiting },
+      now: this.#config.clock.now(),
+    });
+  }
+
+  arriving(): void {
+    this.bundles.arriving();
+  }
+
+  retire({ id }: RetireRequest, done: Done<void>): void {
+    if (this.#outage.ofWrites !== null) return done(fail(this.#outage.ofWrites));
+    const refusal = this.#replica.retire(id);
+    if (refusal !== null) return done(fail(BaristaError.of(refusal.code, refusal.message)));
+    this.#compactor.ask(this.#links.keys());
+    this.#noteMembers();
+    this.#gate.changed('claims');
+    this.#gate.answer(done, succeed(undefined));
+  }
+
+  shutdown(done: Done<void>): void {
+    this.#gate.answer((outcome) => {
+      done(outcome);
+      this.#config.onShutdown();
+    }, succeed(undefined));
+  }
+
+  nextPull(peer: ReplicaId, { bytesMax, mayReport }: PullManner, done: Done<PullRequest>): void {
+    const refusal = this.#outage.ofWrites ?? this.#revoked(peer);
+    if (refusal !== null) return done(fail(refusal));
+    const { batchWritesMax: writesMax } = this.#config.settings;
+    const reportHops = mayReport ? this.#compactor.take(peer) : null;
+    const limits = {
+      writesMax,
+      bytesMax,
+      report: reportHops !== null,
+      reportHops: reportHops || undefined,
+      compare: mayReport && this.#compactor.takeComparison(peer),
+    };
+    const request = this.#replica.nextPull(peer, limits);
+    this.#requests.add(request);
+    this.#gate.answer(done, succeed(request), 'claims');
+  }
+
+  askedAhead(ahead: PullRequest, request: PullRequest): void {
+    if (this.#requests.has(request)) this.#requests.add(ahead);
+  }
+
+  integrate(
+    peer: ReplicaId,
+    request: PullRequest,
+    batch: PullBatch<KvOperation>,
+    done: Done<Integrated | DeferredPull | Refused | Renewal>,
+  ): void {
+    if (this.#outage.ofWrites !== null) return done(fail(this.#outage.ofWrites));
+    if (!this.#requests.has(request)) {
+      return done(fail(new BaristaError('ERR_STORAGE', 'the replica went back to what was durable during the pull')));
+    }
+    const wasBehind = this.#replica.isBehind;
+    const { repaired } = this.#replica.comparisons;
+    const outcome = this.#replica.integrate(peer, request, batch, this.#config.clock.now());
+    if (outcome.kind === 'renew') this.#replica.noteSuccessor(batch.seen);
+    if (this.#replica.comparisons.repaired > repaired) {
+      this.#config.log.warn(
+        { peer, key: batch.comparison?.page?.entries[0]?.key ?? null },
+        `a value differed from that of replica ${peer}, and was repaired`,
+      );
+    }
+    this.#leaveCopy(peer);
+    const goesOn = outcome.kind === 'integrated' && outcome.more && batch.seen.has(this.#replica.origin);
+    if (!goesOn || batch.store !== null) this.#gate.changed('claims');
+    const pipeline = this.#pipelines.get(peer) ?? new BatchPipeline();
+    this.#pipelines.set(peer, pipeline);
+    pipeline.taken(
+      (flushed) => this.#gate.answer(() => flushed(), succeed(undefined)),
+      () => done(succeed(outcome)),
+    );
+    const link = this.#links.get(peer);
+    // A bundle shows what its maker held when it was made, not what it holds now.
+    if (outcome.kind !== 'refused' && link?.isDetour !== true) link?.holds(batch.from, batch.seen);
+    this.#answers.changed();
+    if (outcome.kind !== 'integrated') return;
+    const { log } = this.#config;
+    if (batch.writes.length > 0) log.debug?.({ peer, writes: batch.writes.length }, `writes of replica ${peer} came`);
+    if (outcome.more) return;
+    this.#prune();
+    if (!this.#exchangesByItself) return;
+    this.#surveys.changed();
+    this.#noteMembers();
+    // The peer has seen the request, and with it what this replica holds, unless a bundle answered it.
+    const known = batch.seen.clone();
+    if (link?.isDetour !== true) known.merge(request.seen);
+    link?.heardFrom(batch.from, known);
+    if (outcome.fresh || wasBehind) this.#tellNeighbours();
+    const isNew = this.#replica.mayEnter(request, batch);
+    const isLocating = batch.comparison !== undefined && this.#replica.isComparing(peer);
+    if (link?.isDetour === false && (isNew || isLocating)) link.pull(() => undefined);
+  }
+
+  /** Wakes idle links if the membership has changed. */
+  #noteMembers(): void {
+    if (this.#members !== this.#replica.members) for (const link of this.#links.values()) link.wake();
+    this.#members = this.#replica.members;
+  }
+
+  /** Prunes in steps, so that no call waits long. */
+  #prune(): void {
+    if (this.#outage.ofWrites !== null || !this.#replica.prune()) return;
+    this.#gate.answer(() => this.#config.timers.soon(() => this.#prune()), succeed(undefined));
+  }
+
+  interrupted(peer: ReplicaId): void {
+    this.#replica.interrupted(peer);
+    this.#duplicates.lost(peer, this.#missing);
+  }
+
+  failing(peer: ReplicaId, error: BaristaError): void {
+    this.#config.log.warn(
+      { peer, code: error.code },
+      `no writes come from replica ${peer}, which is tried again: ${error.message}`,
+    );
+  }
+
+  recovered(peer: ReplicaId, lastedMs: number): void {
+    this.#config.log.info({ peer, lastedMs }, `writes of replica ${peer} come again`);
+  }
+
+  /**
+   * Pushes writes to a peer that cannot pull. This is a pull of the peer with the calls turned round, so it also says
+   * what the peer holds.
+   */
+  bring(connection: ImportConnection<KvOperation>, done: Done<void>): void {
+    if (this.#outage.ofReads !== null) return done(fail(this.#outage.ofReads));
+    const { terms, origin } = this.#replica;
+    const offer = { terms, from: origin, since: new VersionVector(), seen: this.#replica.seen(), live: true };
+    let from: Origin | null = null;
+    // A peer of an earlier version requests more than may arrive in time, so the pace limits its requests.
+    const pace = new Pace(this.#config.settings.batchBytesMax);
+    let given: Omit<Arrival, 'at'> | null = null;
+    pace.begin();
+    const answer = (request: PullRequest, _timeoutMs: number, reply: Done<PullBatch<KvOperation>>): void => {
+      from = request.from;
+      this.#links.get(replicaIdOf(from))?.holds(from, request.seen);
+      const now = this.#config.clock.now();
+      if (given !== null) pace.arrived({ ...given, at: now });
+      this.#serve({ ...request, bytesMax: Math.min(request.bytesMax, pace.bytes) }, reply, (batch) => {
+        given = { askedAt: now, bytes: this.bytesOf(batch), origins: batch.seen.size, isFollowed: false };
+        return batch;
+      });
+    };
+    turnedPull(connection, offer, { pull: answer }, this.#config.settings.importPartTimeoutMs, (outcome) => {
+      if (outcome.ok && from !== null) this.#links.get(replicaIdOf(from))?.holds(from, offer.seen);
+      this.#answers.changed();
+      done(outcome);
+    });
+  }
+
+  /** True if the holder of `vector` has some of the writes that this replica accepted, or if there are none. */
+  isKnownIn(vector: VersionVector): boolean {
+    const { origin, lastOwn } = this.#replica;
+    return lastOwn === 0 || vector.get(origin) > 0;
+  }
+
+  /**
+   * Records that `peer`, if it is linked, knows of all writes in `vector`. If `vector` has a later incarnation of
+   * this replica's id, the peer accepts nothing from this one, and the replica takes a later one.
+   */
+  heardOf(peer: ReplicaId, vector: VersionVector): void {
+    if (!this.#links.has(peer) || this.#outage.ofWrites !== null || this.#replica.hasLeft) return;
+    if (this.#replica.limitsOf(peer) !== null) return;
+    this.#replica.noteSuccessor(vector);
+    if (this.#replica.successor !== null) this.#leave(peer);
+  }
+
+  /** Begins a new incarnation that keeps all data. */
+  renew(peer: ReplicaId, request: PullRequest): void {
+    if (this.#requests.has(request)) this.#leave(peer);
+  }
+
+  #leave(peer: ReplicaId): void {
+    // A limited peer ends no incarnation of another replica.
+    if (!this.#mayLeave || this.#replica.limitsOf(peer) !== null) return;
+    this.#leftAt = [...this.#leftAt, this.#config.clock.now()];
+    if (this.#replica.successor !== null) this.#overtaken += 1;
+    this.#replica.leave(this.#config.clock.now());
+    this.#gate.changed('claims');
+    this.#gate.answer((outcome) => {
+      if (outcome.ok) this.#reincarnate();
+      if (this.#exchangesByItself) this.#links.get(peer)?.pull(() => undefined);
+    }, succeed(undefined));
+  }
+
+  get #mayLeave(): boolean {
+    const now = this.#config.clock.now();
+    // The wall clock may have been set back, so the difference may be negative.
+    this.#leftAt = this.#leftAt.filter((at) => Math.abs(now - at) < RENEWALS_WITHIN_MS);
+    return this.#leftAt.length < RENEWALS_MAX;
+  }
+
+  copied(request: PullRequest, error: BaristaError): void {
+    if (!this.#requests.has(request) || this.#replica.limitsOf(request.to) !== null) return;
+    this.#replica.fence(error.message);
+    this.#leaveCopy(request.to);
+  }
+
+  /** Takes a new incarnation, with all accepted writes, if another process gives stamps under this replica's origin. */
+  #leaveCopy(peer: ReplicaId): void {
+    const { copied, hasLeft, origin } = this.#replica;
+    if (copied === null || hasLeft || !this.#config.settings.leavesCopies) return;
+    if (!this.#links.has(peer) || this.#outage.ofWrites !== null || !this.#mayLeave) return;
+    this.#config.log.warn(
+      { code: 'ERR_COPIED', origin },
+      `a copy of this replica's data may be in use, so it takes another incarnation: ${copied}`,
+    );
+    // If that process takes a later incarnation, it still runs, and is not the trace of an earlier mistake. Then the
+    // replica changes its id at once.
+    this.#overtaken = OVERTAKEN_MAX;
+    this.#leave(peer);
+  }
+
+  /** Opens a new core on the data in the storage. */
+  #open(): void {
+    this.#replica = this.#config.openReplica(this.peers);
+    this.#answers.open(this.#replica);
+  }
+
+  #reincarnate(): void {
+    const { origin: formerly, successor, id } = this.#replica;
+    const isShared = this.#overtaken > OVERTAKEN_MAX;
+    const next = isShared ? namesakeOf(id) : id;
+    this.#requests = new WeakSet();
+    this.#config.reincarnate(
+      (outcome) => {
+        if (!outcome.ok) {
+          const { code, message } = outcome.error;
+          this.#config.log.warn({ code }, `no new incarnation could be taken: ${message}`);
+          this.#outage.tryAgainLater();
+          return;
+        }
+        if (isShared) this.#overtaken = 0;
+        this.#open();
+        for (const link of this.#links.values()) link.begunAgain();
+        const { origin } = this.#replica;
+        const why = successor === null ? '' : `, later than ${successor}, and hands on what it has accepted`;
+        this.#config.log.warn(
+          { origin, formerly },
+          `${formerly} continues as ${origin}${isShared ? `: another machine runs as replica ${id}` : why}`,
+        );
+      },
+      this.#replica.latestOf(next),
+      next,
+    );
+  }
+
+  deferred(peer: ReplicaId, { origin, aheadMs }: Drift): void {
+    const what = `a write of ${origin} is ${aheadMs} ms ahead of the wall clock: the rest of what replica ${peer} has waits`;
+    this.#config.log.warn({ peer, code: 'ERR_CLOCK_DRIFT', origin, aheadMs }, what);
+  }
+
+  released(peer: ReplicaId): void {
+    this.#config.log.info({ peer }, `what replica ${peer} has waits no longer`);
+  }
+
+  /** Pulls announced writes that the pull which has ended may have failed to bring. */
+  pullEnded(): void {
+    pullAnnounced(this.#links, this.#missing);
+  }
+
+  nextNews(peer: ReplicaId, known: VersionVector, named: readonly ReplicaId[], done: Done<News | null>): void {
+    // A notice claims nothing as durable: the peer can send its request while the writes are on their way to disk.
+    done(succeed(this.#duplicates.nextNews(this.#replica, peer, known, named, this.#surveys.next(peer))));
+  }
+
+  emptyNews(to: ReplicaId): News {
+    return { terms: this.#replica.terms, from: this.#replica.origin, to, fresh: new VersionVector() };
+  }
+
+  needsReport(peer: ReplicaId): boolean {
+    return this.#compactor.isDue(peer);
+  }
+
+  /** Sends new notices, because other neighbours may rely on this replica having notified the peer. */
+  newsFailed(peer: ReplicaId): void {
+    this.#surveys.forget(peer);
+    this.#tellNeighbours();
+  }
+
+  /**
+   * Forwards a request for stability reports after a short delay, so that requests that arrive meanwhile share one
+   * round.
+   */
+  #askOn(hops: number): void {
+    this.#cancelAskOn ??= this.#config.timers.after(ASK_ON_MS, () => {
+      this.#cancelAskOn = null;
+      this.#askNeighbours(hops);
+    });
+  }
+
+  /**
+   * Pulls from some of the neighbours, because a caller waits for what they hold. If `hops` is not null, the pulls also
+   * ask for stability reports, over so many hops.
+   */
+  #askNeighbours(hops: number | null): void {
+    if (!this.#exchangesByItself) return;
+    const links = [...this.#links.values()];
+    const { askedMax } = this.#config.settings;
+    for (let i = 0; i < Math.min(links.length, askedMax); i++) {
+      const link = links[(this.#asked + i) % links.length] as Link<KvOperation>;
+      if (link.pulling) continue;
+      if (hops !== null) this.#compactor.ask([link.peer], hops);
+      link.pull(() => undefined);
+    }
+    this.#asked += askedMax;
+  }
+
+  get #exchangesByItself(): boolean {
+    return this.#config.settings.antiEntropyMs !== null;
+  }
+
+  #tellNeighbours(): void {
+    if (this.#exchangesByItself) for (const link of this.#links.values()) link.tell();
+  }
+
+  /**
+   * Records that a neighbour holds `vector`, which may be a part of its writes, and pulls those that the replica
+   * lacks.
+   */
+  #hear(link: Link<KvOperation>, from: Origin, vector: VersionVector): void {
+    if (!this.#exchangesByItself) return;
+    link.heardFrom(from, vector);
+    const lacking = this.#missing(this.#replica.trusted(link.peer, vector));
+    if (lacking === null) return;
+    link.announce(lacking);
+    pullAnnounced(this.#links, this.#missing);
+  }
+
+  /** The link to the sender of the request, or the error that refuses it. */
+  #linkOf(request: PullRequest | News, what: string): Link<KvOperation> | BaristaError {
+    const peer = replicaIdOf(request.from);
+    this.#leaveCopy(peer);
+    if (this.#replica.isMeant(request)) this.heardOf(peer, 'fresh' in request ? request.fresh : request.seen);
+    const refusal = this.#replica.refusalOf(request);
+    const asked = `${peer} ${request.to}`;
+    if (refusal !== null) {
+      // The peer asks again every second, for as long as it takes to correct this.
+      if (this.#refused.get(asked) !== refusal.code) {
+        if (this.#refused.size >= this.#config.settings.linksMax) this.#refused.clear();
+        this.#refused.set(asked, refusal.code);
+        this.#config.log.warn(
+          { from: request.from, code: refusal.code },
+          `refused ${what} of ${request.from}: ${refusal.message}`,
+        );
+      }
+      return BaristaError.of(refusal.code, refusal.message);
+    }
+    this.#refused.delete(asked);
+    return this.#links.get(peer) ?? this.#notLinked(peer);
+  }
+
+  #pullFrom(peer: ReplicaId, done: Done<void>): void {
+    const link = this.#links.get(peer);
+    if (link === undefined) return done(fail(this.#notLinked(peer)));
+    link.pull(done);
+  }
+
+  #notLinked(peer: ReplicaId): BaristaError {
+    return new BaristaError('ERR_NOT_LINKED', `replica ${this.#replica.id} has no link to replica ${peer}`);
+  }
+}
+
+/**
+ * The calls that a replica answers over a network. Writes that may have waited for longer than clients retry them are
+ * refused. The link keeper, if there is one, makes and cuts links.
+ */
+export function served(
+  driver: Driver,
+  stalls: StallWatch,
+  keeper: () => LinkKeeper | null,
+): Answering<KvOperation, Uint8Array> {
+  return withAnswers<KvOperation, Uint8Array>(driver, {
+    pull: (request, done, principal = ANYBODY) => {
+      const impostor = checkPeer(principal, request.from);
+      if (impostor === null) driver.pull(request, done);
+      else done(fail(impostor));
+    },
+    news: (news, done, principal = ANYBODY) => {
+      const impostor = checkPeer(principal, news.from);
+      if (impostor === null) driver.news(news, done);
+      else done(fail(impostor));
+    },
+    write: (request, done) => {
+      const refusal = stalls.refusal();
+      if (refusal === null) driver.write(request, done);
+      else done(fail(refusal));
+    },
+    link: (request, done) => (keeper() ?? driver).link(request, done),
+    unlink: (request, done) => (keeper() ?? driver).unlink(request, done),
+  });
+}
+
+/** Says why the caller may not exchange writes as the replica `from`; null if it is that replica, or if nobody asks. */
+function checkPeer(principal: Principal, from: Origin): BaristaError | null {
+  if (principal.kind === 'anybody') return null;
+  const id = givenNameOf(replicaIdOf(from));
+  if (principal.kind === 'replica' && givenNameOf(principal.id as ReplicaId) === id) return null;
+  const shown =
+    principal.kind === 'nobody'
+      ? 'no certificate'
+      : `the certificate of ${principal.kind === 'user' ? `user ${principal.name}` : `replica ${principal.id}`}`;
+  const message = `replica ${id} shows ${shown}. Start it with the certificate of replica ${id}`;
+  return new BaristaError('ERR_TLS', message);
+}

@@ -1,0 +1,119 @@
+import { type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { ORIGINS_MAX } from '../../base/limits.js';
+import type { News } from '../core/messages/messages.js';
+import type { SurveyNews } from '../core/messages/survey.js';
+import type { Replica } from '../core/replica.js';
+import { VersionVector } from '../core/write.js';
+
+/**
+ * The largest number of neighbours that a notice names as notified. With more, the names would be most of the notice.
+ */
+const NAMED_MAX = 16;
+/**
+ * The limit for notices with a survey, since each neighbour that is not named forwards the survey to all the others.
+ */
+const ASKED_NAMED_MAX = 256;
+
+interface Neighbour {
+  /** True if this replica notifies it of new writes. */
+  readonly isTold: boolean;
+  tell(): void;
+  /** Records that the neighbour may hold `lacking`, which this replica lacks. */
+  announce(lacking: VersionVector): void;
+}
+
+type NoticeSource = Pick<Replica<never, never>, 'terms' | 'origin' | 'nextNews'>;
+
+/** A neighbour that notifies others. */
+interface NotifyingNeighbour {
+  /** The neighbours of this replica that it notifies. */
+  readonly told: readonly ReplicaId[];
+  /** The writes that it announced while this replica lacked them. */
+  readonly first: VersionVector;
+}
+
+/**
+ * Suppresses duplicate notices, which would be most of the notices in a mesh. If neighbour A already notifies neighbour
+ * B, this replica does not notify B of writes that it learned from A. The replica that accepted a write suppresses
+ * nothing, so every neighbour hears of it.
+ */
+export class DuplicateSuppression {
+  readonly #neighbours: ReadonlyMap<ReplicaId, Neighbour>;
+  readonly #notifying = new Map<ReplicaId, NotifyingNeighbour>();
+
+  constructor(neighbours: ReadonlyMap<ReplicaId, Neighbour>) {
+    this.#neighbours = neighbours;
+  }
+
+  /** Records an update notice. `lacking` is the part of it that this replica does not hold. */
+  heard({ from, told = [] }: News, lacking: VersionVector | null): void {
+    const id = replicaIdOf(from);
+    const before = this.#notifying.get(id);
+    const named = told.length > NAMED_MAX ? [] : told.filter((other) => other !== id && this.#neighbours.has(other));
+    if (named.length === 0) this.#notifying.delete(id);
+    else {
+      let first = before?.first ?? new VersionVector();
+      // Forgetting the earlier writes only causes duplicate notices.
+      if (lacking !== null && first.sizeWith(lacking) > ORIGINS_MAX) first = new VersionVector();
+      if (lacking !== null) first.merge(lacking);
+      this.#notifying.set(id, { told: named, first });
+    }
+    // A neighbour that is no longer named could not be reached by the sender.
+    for (const other of before?.told ?? []) if (!named.includes(other)) this.#neighbours.get(other)?.tell();
+  }
+
+  /**
+   * Takes over from a neighbour that cannot be pulled from. It may be gone with the notices that it had yet to send,
+   * and the neighbours that it did notify may have the writes that this replica lacks. `missing` returns the part of a
+   * vector that this replica lacks.
+   */
+  lost(id: ReplicaId, missing: (vector: VersionVector) => VersionVector | null): void {
+    const notifying = this.#notifying.get(id);
+    if (notifying === undefined) return;
+    this.#notifying.delete(id);
+    const lacking = missing(notifying.first);
+    for (const other of notifying.told) {
+      const neighbour = this.#neighbours.get(other);
+      if (lacking !== null) neighbour?.announce(lacking);
+      neighbour?.tell();
+    }
+  }
+
+  /**
+   * The next notice from `replica` to the neighbour `to`, or null if there is nothing to say. `known` are the writes
+   * that the neighbour knows of, and `named` the replicas that it believes this replica notifies. `surveys` are sent
+   * along.
+   */
+  nextNews(
+    replica: NoticeSource,
+    to: ReplicaId,
+    known: VersionVector,
+    named: readonly ReplicaId[],
+    surveys: SurveyNews | null,
+  ): News | null {
+    const fresh = replica.nextNews(to, known)?.fresh ?? null;
+    const left = fresh === null ? null : this.#leftFor(to, fresh);
+    const isMistaken = named.some((other) => this.#neighbours.get(other)?.isTold !== true);
+    if (left === null && !isMistaken && surveys === null) return null;
+    const { terms, origin: from } = replica;
+    const told = this.#toldBeside(to, surveys === null || surveys.asked.length === 0 ? NAMED_MAX : ASKED_NAMED_MAX);
+    const news = { terms, from, to, fresh: left ?? new VersionVector(), ...(surveys === null ? {} : { surveys }) };
+    return told.length === 0 ? news : { ...news, told };
+  }
+
+  /** The part of `fresh` that no other neighbour announces to `id`; null if there is none. */
+  #leftFor(id: ReplicaId, fresh: VersionVector): VersionVector | null {
+    let left: VersionVector | null = fresh;
+    for (const { told, first } of this.#notifying.values()) {
+      if (left !== null && told.includes(id)) left = first.missing(left);
+    }
+    return left;
+  }
+
+  #toldBeside(id: ReplicaId, namedMax: number): readonly ReplicaId[] {
+    if (this.#neighbours.size > namedMax + 1) return [];
+    const told: ReplicaId[] = [];
+    for (const [other, { isTold }] of this.#neighbours) if (isTold && other !== id) told.push(other);
+    return told;
+  }
+}

@@ -1,0 +1,145 @@
+import { BaristaError } from '../../base/errors.js';
+import { type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
+import type { Cancel, Timers } from '../../base/time.js';
+import type { BundleOffer, ImportBatch, ImportReply } from '../core/messages/bundle.js';
+import type { News, PullBatch, PullRequest } from '../core/messages/messages.js';
+import type { PeerConnection } from '../core/ports.js';
+import type { DriverSettings } from './settings.js';
+
+/** Pulls through `way` what a bundle offers, and answers once everything is taken. */
+type Pull<Op> = (offer: BundleOffer, way: PeerConnection<Op>, done: Done<void>) => void;
+
+/**
+ * Imports bundles from clients that call this replica. An import is a pull with the calls turned round: each call
+ * brings a batch, and the answer to it is the next request. An import ends if its next call does not arrive in time,
+ * unless some large call is still arriving.
+ */
+export class ImportHandler<Op> {
+  readonly #pull: Pull<Op>;
+  readonly #timers: Timers;
+  readonly #partTimeoutMs: number;
+  readonly #livePartTimeoutMs: number;
+  readonly #imports = new Map<number, TurnedPull<Op>>();
+  /** The imports of replicas that push their writes by themselves, at most one each. */
+  readonly #live = new Map<ReplicaId, TurnedPull<Op>>();
+  #last = 0;
+
+  constructor(
+    pull: Pull<Op>,
+    timers: Timers,
+    settings: Pick<DriverSettings, 'importPartTimeoutMs' | 'livePartTimeoutMs'>,
+  ) {
+    this.#pull = pull;
+    this.#timers = timers;
+    this.#partTimeoutMs = settings.importPartTimeoutMs;
+    this.#livePartTimeoutMs = settings.livePartTimeoutMs;
+  }
+
+  begin(offer: BundleOffer, done: Done<ImportReply>): void {
+    this.#last += 1;
+    const number = this.#last;
+    const isLive = offer.live === true;
+    const partTimeoutMs = isLive ? this.#livePartTimeoutMs : this.#partTimeoutMs;
+    const turned = new TurnedPull<Op>(number, this.#timers, partTimeoutMs, done);
+    const peer = replicaIdOf(offer.from);
+    this.#imports.set(number, turned);
+    if (isLive) {
+      this.#live.get(peer)?.close();
+      this.#live.set(peer, turned);
+    }
+    this.#pull(offer, turned, (outcome) => {
+      this.#imports.delete(number);
+      if (this.#live.get(peer) === turned) this.#live.delete(peer);
+      turned.end(outcome);
+    });
+  }
+
+  goOn({ number, batch }: ImportBatch<Op>, done: Done<ImportReply>): void {
+    const turned = this.#imports.get(number);
+    if (turned !== undefined) return turned.answer(batch, done);
+    const message = `there is no import ${number}: it has ended, or its next part did not come in time`;
+    done(fail(new BaristaError('ERR_CLOSED', message)));
+  }
+
+  /** Extends the deadlines, because a part of a large call has arrived. */
+  arriving(): void {
+    for (const turned of this.#imports.values()) turned.waitOn();
+  }
+
+  close(): void {
+    for (const turned of this.#imports.values()) turned.close();
+  }
+}
+
+/**
+ * The other end of a pull whose batches arrive in calls. Either a call waits for the next request, or a request waits
+ * for the next call.
+ */
+class TurnedPull<Op> implements PeerConnection<Op> {
+  readonly #number: number;
+  readonly #timers: Timers;
+  readonly #partTimeoutMs: number;
+  #caller: Done<ImportReply> | null;
+  #asked: Done<PullBatch<Op>> | null = null;
+  #cancelTimeout: Cancel | null = null;
+
+  constructor(number: number, timers: Timers, partTimeoutMs: number, caller: Done<ImportReply>) {
+    this.#number = number;
+    this.#timers = timers;
+    this.#partTimeoutMs = partTimeoutMs;
+    this.#caller = caller;
+  }
+
+  pull(request: PullRequest, _timeoutMs: number, done: Done<PullBatch<Op>>): void {
+    this.#asked = done;
+    this.waitOn();
+    this.#tell(succeed({ number: this.#number, request }));
+  }
+
+  /** Restarts the timeout for the next part. */
+  waitOn(): void {
+    if (this.#asked === null) return;
+    this.#cancelTimeout?.();
+    this.#cancelTimeout = this.#timers.after(this.#partTimeoutMs, () => {
+      const message = `the next part of the bundle did not come within ${this.#partTimeoutMs} ms`;
+      this.#settle(fail(new BaristaError('ERR_TIMEOUT', message)));
+    });
+  }
+
+  news(_news: News, _timeoutMs: number, done: Done<void>): void {
+    done(succeed(undefined));
+  }
+
+  answer(batch: Outcome<PullBatch<Op>>, caller: Done<ImportReply>): void {
+    if (this.#asked === null) {
+      const message = `import ${this.#number} has not asked for this: a call of it is under way`;
+      return caller(fail(new BaristaError('ERR_PROTOCOL', message)));
+    }
+    this.#caller = caller;
+    this.#settle(batch);
+  }
+
+  end(outcome: Outcome<void>): void {
+    this.#cancelTimeout?.();
+    this.#asked = null;
+    this.#tell(outcome.ok ? succeed({ number: this.#number, request: null }) : outcome);
+  }
+
+  close(): void {
+    this.#settle(fail(new BaristaError('ERR_CLOSED', 'the replica ends')));
+  }
+
+  #settle(outcome: Outcome<PullBatch<Op>>): void {
+    const asked = this.#asked;
+    this.#asked = null;
+    this.#cancelTimeout?.();
+    asked?.(outcome);
+  }
+
+  #tell(outcome: Outcome<ImportReply>): void {
+    const caller = this.#caller;
+    this.#caller = null;
+    caller?.(outcome);
+  }
+}

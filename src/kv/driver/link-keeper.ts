@@ -1,0 +1,390 @@
+import { type Address, nameAddress } from '../../base/address.js';
+import { BaristaError, type ErrorCode, toBaristaError } from '../../base/errors.js';
+import { incarnationOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import type { Log } from '../../base/log.js';
+import { type Done, fail, succeed } from '../../base/outcome.js';
+import type { Cancel, Clock, Timers } from '../../base/time.js';
+import type { LinkAsker, LinkRequest, LinkStatus, Status, UnlinkRequest } from '../core/messages/admin.js';
+import type { AdminConnection, LinkStore } from '../core/ports.js';
+import type { KvOperation } from '../machine/kv.js';
+import type { Driver } from './driver.js';
+
+/** How long a peer may take to answer, in milliseconds. */
+const TIMEOUT_MS = 15_000;
+/**
+ * How long an operator waits, in milliseconds: first for the id of the replica at an address, then for the state of the
+ * new link.
+ */
+const WHO_MS = 1_000;
+const HOW_MS = 1_000;
+const POLL_MS = 20;
+/** A peer that pulled within this time, in milliseconds, can reach this replica. */
+const ASKED_MS = 10_000;
+/** The interval between checks of a working link, in milliseconds. */
+const CHECK_MS = 5_000;
+/** The delay before the keeper examines a peer that does not pull. It doubles each time, up to the maximum. */
+const LOOK_MS = 500;
+const LOOK_MS_MAX = 60_000;
+/**
+ * The number of checks in a row that must find a working link before the keeper concludes that the link leads to
+ * another machine with this replica's id.
+ */
+const OTHERS_AFTER = 2;
+/** The delay before an unreachable peer is tried again. It doubles each time, up to the maximum. */
+const RETRY_MS = 100;
+const RETRY_MS_MAX = 10_000;
+
+/** The errors with which a peer's pull ends if it did not reach this replica at the address that the peer uses. */
+const UNREACHED: ReadonlySet<ErrorCode | null> = new Set<ErrorCode>([
+  'ERR_CONN',
+  'ERR_TIMEOUT',
+  'ERR_IDENTITY',
+  'ERR_CLUSTER_MISMATCH',
+  'ERR_PROTOCOL',
+]);
+
+/** The calls that the keeper makes to a replica at an address. */
+export type ReachedPeer = Pick<AdminConnection<KvOperation, Uint8Array>, 'status' | 'link' | 'close'>;
+
+export interface LinkKeeperParts {
+  readonly driver: Driver;
+  readonly cluster: string;
+  /** The current origin of this replica. */
+  readonly origin: () => Origin;
+  readonly reach: (address: Address) => ReachedPeer;
+  /** Finds the address under which a peer at `peer` can reach this replica. */
+  readonly reachedFrom: (peer: Address, done: Done<Address>) => void;
+  readonly store: LinkStore;
+  /** False if links are only remembered, and peers are not examined. */
+  readonly looks: boolean;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly log: Log;
+}
+
+/** A replica to exchange writes with, as the operator names it. */
+export interface Peer {
+  readonly address: Address;
+  /** The id that the replica must have; null accepts any replica at the address. */
+  readonly id: ReplicaId | null;
+}
+
+interface Kept {
+  /** The id that the replica must have; null accepts any replica at the address. */
+  readonly meant: ReplicaId | null;
+  /** The id of the replica that was last found there; null before the first contact. */
+  id: ReplicaId | null;
+  /** The possible addresses of the peer. They are tried in turn while the link does not work. */
+  addresses: readonly Address[];
+  /** True if the peer is named at each start of the replica. */
+  readonly isNamed: boolean;
+  /** The one who asked for the link while the replica ran; null if nobody did, so that the link need not be stored. */
+  by: LinkAsker | null;
+  /**
+   * The number of checks in a row that failed, that found nothing to do, and that found no link from the peer to this
+   * replica.
+   */
+  failures: number;
+  calm: number;
+  unknown: number;
+  cancel: Cancel | null;
+  /** The connection of the check under way; null if there is none. */
+  reached: ReachedPeer | null;
+  closed: boolean;
+}
+
+/**
+ * Keeps the links of a replica working, and stores them. It finds out which replica is at an address, has the peer link
+ * back, and corrects a peer that looks for this replica at an old address. If a peer cannot connect at all, it has the
+ * driver push writes to it. Everything depends on one question: does the peer pull from this replica? While it does,
+ * there is nothing to do.
+ */
+export class LinkKeeper {
+  readonly #parts: LinkKeeperParts;
+  readonly #kept = new Set<Kept>();
+  /** Peers that an operator cut off. They cannot have themselves linked again. */
+  readonly #cut: Set<ReplicaId>;
+
+  constructor(peers: readonly Peer[], parts: LinkKeeperParts) {
+    this.#parts = parts;
+    const { driver, store } = parts;
+    const { links, cut } = store.load();
+    const named = new Set(peers.map(({ id }) => id));
+    this.#cut = new Set(cut.filter((id) => !named.has(id)));
+    for (const { address, id } of peers) {
+      const stored = links.find(({ peer }) => peer === id)?.address;
+      const addresses = stored === undefined || isSame(stored, address) ? [address] : [address, stored];
+      // The replica waits for named peers as for linked ones.
+      driver.peers.add(id ?? nameAddress(address));
+      this.#add({ meant: id, id, addresses, isNamed: true, by: stored === undefined ? null : 'peer' });
+    }
+    for (const { peer, address, by } of links) {
+      if (named.has(peer) || peer === this.#id) continue;
+      driver.link({ peer, address, incarnation: null }, () => undefined);
+      this.#add({ meant: peer, id: peer, addresses: [address], isNamed: false, by });
+    }
+  }
+
+  /** Handles a request for a link from an operator or a peer. */
+  link(request: LinkRequest, done: Done<void>): void {
+    const { peer, by } = request;
+    if (by === 'peer') return this.#linkBack(request, done);
+    if (by !== 'operator') return this.#take(request, 'operator', done);
+    this.#whoIsAt(request.address, (found) => {
+      const wrong = found.ok ? this.#wrongAt(request.address, found.value, peer) : null;
+      if (wrong !== null) return done(fail(wrong));
+      this.#take(request, 'operator', (taken) => {
+        if (!taken.ok) return done(taken);
+        this.#awaitLink(peer, found.ok, this.#parts.clock.now() + HOW_MS, () => done(taken));
+      });
+    });
+  }
+
+  /** Cuts a link for an operator. */
+  unlink(request: UnlinkRequest, done: Done<void>): void {
+    const { driver } = this.#parts;
+    const { peer } = request;
+    const kept = [...this.#kept].filter(({ id }) => id === peer);
+    if (kept.length > 0 || driver.linkTo(peer) !== undefined) this.#cut.add(peer);
+    for (const one of kept) this.#forget(one);
+    driver.unlink(request, (outcome) => done(outcome.ok ? this.#save() : outcome));
+  }
+
+  /** Closes every connection and cancels every timer. The links stay stored. */
+  close(): void {
+    for (const kept of this.#kept) this.#end(kept);
+  }
+
+  get #id(): ReplicaId {
+    return replicaIdOf(this.#parts.origin());
+  }
+
+  /** Handles a peer that has a link to this replica and wants one back. */
+  #linkBack(request: LinkRequest, done: Done<void>): void {
+    const { peer, incarnation } = request;
+    if (this.#cut.has(peer)) {
+      const message = `the link of replica ${this.#id} to replica ${peer} was cut by an operator, who can link them again`;
+      return done(fail(new BaristaError('ERR_NOT_LINKED', message)));
+    }
+    const link = this.#parts.driver.linkTo(peer);
+    // A working link keeps its address, which may go through a forwarded port.
+    if (link?.lastError === null) this.#parts.driver.link({ peer, address: link.address, incarnation }, done);
+    else this.#take(request, 'peer', done);
+  }
+
+  #take(request: LinkRequest, by: LinkAsker, done: Done<void>): void {
+    const { peer, address, incarnation } = request;
+    this.#parts.driver.link({ peer, address, incarnation }, (linked) => {
+      if (!linked.ok) return done(linked);
+      this.#cut.delete(peer);
+      let kept = [...this.#kept].find(({ id }) => id === peer);
+      if (kept === undefined) {
+        kept = this.#add({ meant: peer, id: peer, addresses: [address], isNamed: false, by });
+      } else {
+        kept.addresses = [address, ...kept.addresses.filter((other) => !isSame(other, address))].slice(0, 2);
+        if (kept.by !== 'operator') kept.by = by;
+        kept.failures = kept.calm = kept.unknown = 0;
+      }
+      this.#interrupt(kept);
+      // A peer that asks for a link knows this replica, so the first check can wait.
+      if (by === 'peer') this.#lookAfter(kept, LOOK_MS);
+      else if (this.#parts.looks || request.by === 'operator') this.#look(kept);
+      done(this.#save());
+    });
+  }
+
+  #add(peer: Pick<Kept, 'meant' | 'id' | 'addresses' | 'isNamed' | 'by'>): Kept {
+    const begun = { failures: 0, calm: 0, unknown: 0, cancel: null, reached: null, closed: false };
+    const kept: Kept = { ...peer, ...begun };
+    this.#kept.add(kept);
+    this.#lookAfter(kept, 0);
+    return kept;
+  }
+
+  #forget(kept: Kept): void {
+    this.#end(kept);
+    this.#parts.driver.unmetBecause.delete(nameOf(kept));
+    this.#kept.delete(kept);
+  }
+
+  #end(kept: Kept): void {
+    kept.closed = true;
+    kept.cancel?.();
+    this.#interrupt(kept);
+  }
+
+  /** Ends the check under way and ignores its result. */
+  #interrupt(kept: Kept): void {
+    const { reached } = kept;
+    kept.reached = null;
+    reached?.close();
+  }
+
+  #save(): ReturnType<typeof succeed<void>> {
+    const links = [...this.#kept].flatMap(({ id: peer, addresses: [address], by }) => {
+      return peer === null || address === undefined || by === null ? [] : [{ peer, address, by }];
+    });
+    try {
+      this.#parts.store.save({ links, cut: [...this.#cut] });
+    } catch (thrown) {
+      return fail(toBaristaError(thrown, 'ERR_STORAGE'));
+    }
+    return succeed(undefined);
+  }
+
+  #lookAfter(kept: Kept, delayMs: number): void {
+    if (kept.closed || !this.#parts.looks) return;
+    kept.cancel?.();
+    kept.cancel = this.#parts.timers.after(delayMs, () => this.#look(kept));
+  }
+
+  #look(kept: Kept): void {
+    const { driver, reach } = this.#parts;
+    if (kept.reached !== null) return;
+    const link = kept.id === null ? undefined : driver.linkTo(kept.id);
+    if (link?.oneWay === 'in' || (link?.works === true && (link.oneWay === 'out' || link.wasAsked(ASKED_MS)))) {
+      kept.failures = kept.calm = kept.unknown = 0;
+      return this.#lookAfter(kept, CHECK_MS);
+    }
+    const { addresses, failures } = kept;
+    const address = link?.works === true ? link.address : (addresses[failures % addresses.length] as Address);
+    const reached = reach(address);
+    kept.reached = reached;
+    reached.status(TIMEOUT_MS, (outcome) => {
+      if (kept.reached !== reached) return;
+      if (!outcome.ok) return this.#looked(kept, outcome.error);
+      const wrong = this.#wrongAt(address, outcome.value, kept.meant);
+      if (wrong !== null) return this.#looked(kept, wrong);
+      this.#met(kept, address, outcome.value, reached);
+    });
+  }
+
+  /** Handles the status of a peer that was found at the address: links it, and repairs its link to this replica. */
+  #met(kept: Kept, address: Address, { origin, seen, links }: Status, reached: ReachedPeer): void {
+    const { driver, reachedFrom } = this.#parts;
+    const peer = replicaIdOf(origin);
+    if (kept.id !== null && kept.id !== peer) driver.unlink({ peer: kept.id }, () => undefined);
+    kept.id = peer;
+    const theirs = links.find((link) => link.peer === this.#id);
+    kept.unknown = theirs === undefined ? kept.unknown + 1 : 0;
+    if (!kept.isNamed && kept.by === 'peer' && kept.unknown > 2) {
+      // The peer had asked for the link, and has removed its own.
+      this.#forget(kept);
+      return driver.unlink({ peer }, () => void this.#save());
+    }
+    const link = driver.linkTo(peer);
+    const works = link?.works === true;
+    driver.link({ peer, address: works ? link.address : address, incarnation: incarnationOf(origin) }, (linked) => {
+      if (!linked.ok) return this.#looked(kept, linked.error);
+      for (const known of kept.addresses) driver.peers.delete(nameAddress(known));
+      // A peer that cannot reach this replica shows its vector only here.
+      driver.heardOf(peer, seen);
+      // The peer's link works, and yet the peer has no writes from here: its link leads to another machine with this
+      // id.
+      const isOthers = theirs !== undefined && kept.calm >= OTHERS_AFTER && !driver.isKnownIn(seen);
+      if (theirs !== undefined && !isLost(theirs) && !isOthers) return this.#looked(kept, null);
+      reachedFrom(address, (found) => {
+        if (kept.reached !== reached) return;
+        if (!found.ok) return this.#looked(kept, found.error);
+        if (theirs !== undefined && isSame(theirs.address, found.value)) {
+          if (driver.linkTo(peer)?.oneWay !== 'out') driver.startPushing(peer);
+          return this.#looked(kept, null);
+        }
+        const own = this.#parts.origin();
+        const back = {
+          peer: replicaIdOf(own),
+          address: found.value,
+          incarnation: incarnationOf(own),
+          // Without `by`, the peer gives up its working link. It must know of this machine, so that the two can be told
+          // apart.
+          ...(isOthers ? {} : { by: 'peer' as const }),
+        };
+        reached.link(back, TIMEOUT_MS, (answer) => {
+          if (kept.reached !== reached) return;
+          kept.calm = 0;
+          this.#looked(kept, answer.ok ? null : answer.error);
+          // The peer refused earlier pulls, so the replica pulls again at once.
+          if (answer.ok && !works && this.#parts.looks) driver.linkTo(peer)?.pull(() => undefined);
+        });
+      });
+    });
+  }
+
+  #looked(kept: Kept, error: BaristaError | null): void {
+    this.#interrupt(kept);
+    const { unmetBecause } = this.#parts.driver;
+    if (error === null) {
+      unmetBecause.delete(nameOf(kept));
+      kept.failures = 0;
+      this.#lookAfter(kept, Math.min(LOOK_MS * 2 ** kept.calm, LOOK_MS_MAX));
+      kept.calm += 1;
+      return;
+    }
+    unmetBecause.set(nameOf(kept), error);
+    // An existing link reports an unreachable peer itself.
+    const isTold = UNREACHED.has(error.code) && kept.id !== null && this.#parts.driver.linkTo(kept.id) !== undefined;
+    if (kept.failures === 0 && !isTold) {
+      const peer = nameAddress(kept.addresses[0] as Address);
+      this.#parts.log.warn(
+        { code: error.code, peer },
+        `the replica at ${peer} cannot be linked yet, which is tried again: ${error.message}`,
+      );
+    }
+    const delayMs = Math.min(RETRY_MS * 2 ** kept.failures, RETRY_MS_MAX);
+    kept.failures += 1;
+    // The delays vary, so that replicas that lost the same peer do not all return at once.
+    this.#lookAfter(kept, delayMs * (0.5 + (this.#parts.clock.now() % 512) / 1_024));
+  }
+
+  #whoIsAt(address: Address, done: Done<Status>): void {
+    const reached = this.#parts.reach(address);
+    reached.status(WHO_MS, (outcome) => {
+      reached.close();
+      done(outcome);
+    });
+  }
+
+  /**
+   * Waits until the new link has worked or failed. If the keeper does not examine peers regularly, waits until the
+   * check that has the peer link back is over.
+   */
+  #awaitLink(peer: ReplicaId, isThere: boolean, until: number, done: () => void): void {
+    const { driver, clock, timers, looks } = this.#parts;
+    const link = driver.linkTo(peer);
+    const isLooking = [...this.#kept].some(({ id, reached }) => id === peer && reached !== null);
+    const isKnown = looks ? link === undefined || link.works || (!isThere && link.lastError !== null) : !isLooking;
+    if (isKnown || clock.now() >= until) return done();
+    timers.after(POLL_MS, () => this.#awaitLink(peer, isThere, until, done));
+  }
+
+  #wrongAt(address: Address, { origin, terms }: Status, meant: ReplicaId | null): BaristaError | null {
+    const where = nameAddress(address);
+    const id = replicaIdOf(origin);
+    const { cluster } = this.#parts;
+    if (terms.cluster !== cluster) {
+      const message = `the replica at ${where} is of cluster ${terms.cluster}, not ${cluster}`;
+      return new BaristaError('ERR_CLUSTER_MISMATCH', message);
+    }
+    if (meant !== null && id !== meant) {
+      const advice = `Link it as ${id}=${where}, or give the address of ${meant}.`;
+      return new BaristaError('ERR_IDENTITY', `the replica at ${where} is ${id}, not ${meant}`, { advice });
+    }
+    if (id !== this.#id) return null;
+    const advice = 'Give the address of the other replica. If there are two with this id, start one under another.';
+    return new BaristaError('ERR_IDENTITY', `the replica at ${where} is ${id} itself, or has its id`, { advice });
+  }
+}
+
+/** The name under which the driver waits for a peer that was not met yet. */
+function nameOf({ meant, addresses }: Kept): string {
+  return meant ?? nameAddress(addresses[0] as Address);
+}
+
+/** True if the peer's link does not lead to this replica, as far as the peer can tell. */
+function isLost({ lastError, oneWay }: LinkStatus): boolean {
+  return oneWay === 'in' || UNREACHED.has(lastError);
+}
+
+function isSame(a: Address, b: Address): boolean {
+  return a.host === b.host && a.port === b.port;
+}

@@ -1,0 +1,719 @@
+import type { Address } from '../../base/address.js';
+import { BaristaError, type ErrorCode } from '../../base/errors.js';
+import { incarnationOf, type Origin, type ReplicaId } from '../../base/ids.js';
+import { ORIGINS_MAX } from '../../base/limits.js';
+import { HeldPoll, LongPoll } from '../../base/long-poll.js';
+import { type Done, fail, type Outcome, type Refused, succeed } from '../../base/outcome.js';
+import { isUnreachable } from '../../base/retry/failures.js';
+import type { Cancel, Clock, Timers } from '../../base/time.js';
+import { pullAhead, standsFor } from '../core/anti-entropy/pull-ahead.js';
+import type { OneWay, Progress } from '../core/messages/admin.js';
+import type {
+  DeferredPull,
+  Drift,
+  Integrated,
+  News,
+  PullBatch,
+  PullRequest,
+  Renewal,
+} from '../core/messages/messages.js';
+import type { ImportConnection, LinkConnection, PeerConnection } from '../core/ports.js';
+import { VersionVector } from '../core/write.js';
+import { Deferred } from './loop/deferred.js';
+import { FailureLog } from './loop/failure-log.js';
+import { Pace } from './loop/pace.js';
+import { Notifier } from './notifier.js';
+import type { PullCounts } from './observation.js';
+import type { DriverSettings } from './settings.js';
+
+/** Failures to pull that end within this time, in milliseconds, are not logged. */
+const TOLD_AFTER_MS = 2_000;
+/** A peer that pulled within this time, in milliseconds, counts as present. */
+const HEARD_MS = 60_000;
+/** The shortest interval between periodic pushes to a peer that cannot pull, in milliseconds. */
+const BRING_MS = 5_000;
+/** The longest interval between the pulls of an idle link, in milliseconds. */
+const IDLE_PULL_MS_MAX = 30 * 60_000;
+/** While stability reports are needed, the interval between pulls is at most this fraction of the idle time. */
+const REPORT_FRACTION = 1 / 5;
+/** How long after its budget the answer to a heartbeat may arrive, in milliseconds. */
+const HEARTBEAT_GRACE_MS = 10_000;
+const HELD_MS_MIN = 100;
+/** The pause after a pull that found nothing, as a multiple of its duration, and the longest pause in milliseconds. */
+const IDLE_FACTOR = 20;
+const IDLE_MS_MAX = 8_000;
+/** The interval between attempts to reach a peer that pushes its writes by itself, in milliseconds. */
+const UNREACHED_MS = 20_000;
+
+const unlinked = (_request: unknown, _timeoutMs: number, done: Done<never>): void =>
+  done(fail(new BaristaError('ERR_NOT_LINKED', 'there is no link')));
+
+/** The connection of a link that never pulls by itself. */
+export const NO_CONNECTION = {
+  pull: unlinked,
+  news: unlinked,
+  beginImport: unlinked,
+  importBatch: unlinked,
+  close: () => undefined,
+};
+
+/** The calls of a link to the replica that it belongs to. */
+export interface LinkSteps<Op> {
+  /** Answers once the claims of the request are durable. */
+  nextPull(peer: ReplicaId, how: PullManner, done: Done<PullRequest>): void;
+  /** The approximate size of the batch, counted as for `PullRequest.bytesMax`. */
+  bytesOf(batch: PullBatch<Op>): number;
+  /** Reports that `ahead` was requested before the answer to `request` was taken. */
+  askedAhead(ahead: PullRequest, request: PullRequest): void;
+  /** Answers once the next step may begin. */
+  integrate(
+    peer: ReplicaId,
+    request: PullRequest,
+    batch: PullBatch<Op>,
+    done: Done<Integrated | DeferredPull | Refused | Renewal>,
+  ): void;
+  interrupted(peer: ReplicaId): void;
+  /** Reports that pulls from `peer` have failed for some time: when that begins, and at intervals. */
+  failing(peer: ReplicaId, error: BaristaError): void;
+  /** Reports the end of failures that were reported, and how long they lasted. */
+  recovered(peer: ReplicaId, lastedMs: number): void;
+  /** Pushes everything that the replica holds to the peer, through calls of this side. */
+  bring(connection: ImportConnection<Op>, done: Done<void>): void;
+  /**
+   * Reports that a peer refused `request`, because this replica was retired, or that its batch ends this
+   * incarnation.
+   */
+  renew(peer: ReplicaId, request: PullRequest): void;
+  /** Reports that a peer refused `request`, because this replica runs on a copy, or on an older state, of its data. */
+  copied(request: PullRequest, error: BaristaError): void;
+  /** Reports once that the pull from `peer` waits for the wall clock to catch up. */
+  deferred(peer: ReplicaId, drift: Drift): void;
+  /** Reports that the pull from `peer` no longer waits. */
+  released(peer: ReplicaId): void;
+  /** Reports that a pull has ended, well or not, and that its callers were answered. */
+  pullEnded(): void;
+  /**
+   * The next notice for a peer, or null if there is nothing to say. `known` are the writes that the peer knows of, and
+   * `named` the replicas that it believes this replica notifies.
+   */
+  nextNews(peer: ReplicaId, known: VersionVector, named: readonly ReplicaId[], done: Done<News | null>): void;
+  /** A notice without content. */
+  emptyNews(peer: ReplicaId): News;
+  /** True if the next pull from `peer` asks for a stability report. */
+  needsReport(peer: ReplicaId): boolean;
+  /** Reports that a peer could not be notified. */
+  newsFailed(peer: ReplicaId): void;
+}
+
+export interface PullManner {
+  readonly bytesMax: number;
+  /** False in the middle of a transfer, and if the pull is expected to fail: a later pull asks for the report. */
+  readonly mayReport: boolean;
+}
+
+interface Detour<Op> {
+  readonly way: PeerConnection<Op>;
+  /** True if the peer itself answers, and not a bundle. */
+  readonly isLive: boolean;
+}
+
+interface Answer<Op> {
+  readonly outcome: Outcome<PullBatch<Op>>;
+  readonly askedAt: number;
+  readonly at: number;
+}
+
+interface AskedAhead<Op> {
+  readonly request: PullRequest;
+  readonly answer: Deferred<Answer<Op>>;
+  /** The number of the batch that the answer must follow, if it was requested before that batch arrived; else null. */
+  readonly follows: number | null;
+}
+
+/** A neighbour, and the pulls from it. At most one pull runs at a time, batch after batch until nothing is left. */
+export class Link<Op> {
+  readonly peer: ReplicaId;
+  readonly address: Address;
+  readonly #connection: LinkConnection<Op>;
+  readonly #steps: LinkSteps<Op>;
+  readonly #settings: DriverSettings;
+  readonly #timers: Timers;
+  readonly #clock: Clock;
+  readonly #notifier: Notifier;
+  readonly #heartbeat: LongPoll;
+  /** The peer's heartbeat. Answering it early makes the peer pull. */
+  readonly #peerHeartbeat: HeldPoll;
+  /** The time since the last change or failure, and since the last periodic pull. Both are sums of timer delays. */
+  #idleMs = 0;
+  #sinceSyncMs = 0;
+  #pauseMs = 0;
+  #lastError: ErrorCode | null = null;
+  readonly #failures = new FailureLog(TOLD_AFTER_MS);
+  /** True if the last pull over the connection brought something or found nothing left. */
+  #works = false;
+  /** When the peer last pulled over a connection of its own; null if it never did. */
+  #askedAt: number | null = null;
+  /** When the peer last pushed its writes; null if it never did. */
+  #broughtAt: number | null = null;
+  /** True if writes are pushed to the peer, because it cannot pull. */
+  #pushes = false;
+  /** When writes were last pushed. */
+  #carriedAt = 0;
+  /** Callers that arrived during a push, and may want writes that came after it began; null if no push is under way. */
+  #carriedNext: Done<void>[] | null = null;
+  /** The write, too far ahead of the wall clock, that the pull waits for; null if it does not wait. */
+  #drift: Drift | null = null;
+  /** True if the last batch could not be used, or only in part, or if a failing disk kept it from arriving. */
+  #unusable = false;
+  /** The latest incarnation under which the peer has spoken. */
+  #incarnation = 0;
+  /** When the pull under way began, in milliseconds. */
+  #begunAt = 0;
+  /** The number of writes and snapshot entries that the pull under way has taken. */
+  #taken = 0;
+  /** The approximate number that it will take in all; null if it has only one batch. */
+  #total: number | null = null;
+  /** Callers whose pull is under way. */
+  #callers: Done<void>[] = [];
+  /** Callers that arrived later. The pull under way may be past what they want, so they get the next one. */
+  #waiting: Done<void>[] = [];
+  /** Callers whose pull uses another connection. Each gets a pull of its own. */
+  #detours: (Detour<Op> & { readonly done: Done<void> })[] = [];
+  /** The other connection that the pull under way uses; null if it uses the link's own. */
+  #detour: Detour<Op> | null = null;
+  /** Writes that the peer has announced, and the replica lacked, since the pull under way began. */
+  #announced: VersionVector | null = null;
+  /**
+   * Writes that the peer had announced when the pull under way began. That pull brings them, if the peer told the
+   * truth.
+   */
+  #expected: VersionVector | null = null;
+  #held: readonly [Origin, VersionVector] | null = null;
+  readonly #pace: Pace;
+  /** The answers to requests that were sent before their content was known: those after the next answer. */
+  #following: Deferred<Answer<Op>>[] = [];
+  /** Identifies the pull under way, so that answers to an earlier one are ignored; null if there is none. */
+  #turn: object | null = null;
+  /**
+   * The peer's next request, if it follows from the last batch that the peer was sent, and the number of that batch.
+   */
+  #served: { readonly request: PullRequest; readonly number: number } | null = null;
+  #lastNumber: number;
+  #cancelTimer: Cancel | null = null;
+  #closed = false;
+  readonly #counts = { ended: 0, failed: 0, writes: 0 };
+  /** When the replica last held everything that the peer had; null if it never did. */
+  #currentAt: number | null = null;
+
+  constructor(
+    peer: ReplicaId,
+    address: Address,
+    connection: LinkConnection<Op>,
+    steps: LinkSteps<Op>,
+    settings: DriverSettings,
+    timers: Timers,
+    clock: Clock,
+  ) {
+    this.peer = peer;
+    this.address = address;
+    this.#connection = connection;
+    this.#steps = steps;
+    this.#settings = settings;
+    this.#timers = timers;
+    this.#clock = clock;
+    this.#pace = new Pace(settings.batchBytesMax);
+    // Numbers begin above those of an earlier process.
+    this.#lastNumber = clock.now();
+    this.#notifier = new Notifier({
+      nextNews: (known, named, done) => steps.nextNews(peer, known, named, done),
+      send: (news, done) => {
+        if (this.#pushes) return this.#bring(done);
+        this.#peerHeartbeat.raise();
+        if (this.oneWay !== 'in') return connection.news(news, settings.pullTimeoutMs, done);
+        this.#peerHeartbeat.signal();
+        done(succeed(undefined));
+      },
+      failed: () => {
+        this.#peerHeartbeat.signal();
+        steps.newsFailed(peer);
+      },
+    });
+    this.#peerHeartbeat = new HeldPoll(timers, () => {
+      this.#askedAt &&= clock.now();
+    });
+    this.#heartbeat = new LongPoll(
+      clock,
+      (budgetMs, done) => connection.news({ ...steps.emptyNews(peer), budgetMs }, budgetMs + HEARTBEAT_GRACE_MS, done),
+      (tookMs) =>
+        this.#sync(() => {
+          // A peer that holds no heartbeats answers within a round trip. Its next one waits for the next period.
+          const wasHeld = tookMs > HELD_MS_MIN + 2 * (clock.now() - this.#begunAt);
+          if (wasHeld || this.#taken > 0) this.#startHeartbeat();
+        }),
+    );
+    if (settings.antiEntropyMs !== null) this.#tick(settings.antiEntropyMs);
+  }
+
+  /** The error code of the last pull; null if it succeeded, none was tried, or the peer pushes its writes by itself. */
+  get lastError(): ErrorCode | null {
+    return this.oneWay === 'in' ? null : this.#lastError;
+  }
+
+  /** True if the last pull over the connection brought something or found nothing left. */
+  get works(): boolean {
+    return this.#works;
+  }
+
+  /** The side that carries the writes of both; null if each side pulls, or if that is not known yet. */
+  get oneWay(): OneWay | null {
+    if (this.#pushes) return 'out';
+    const isUnreached = this.#lastError !== null && isUnreachable(this.#lastError);
+    const isPushed = this.#broughtAt !== null && this.#clock.now() - this.#broughtAt < 2 * IDLE_PULL_MS_MAX;
+    return isUnreached && isPushed && this.wasAsked(HEARD_MS) ? 'in' : null;
+  }
+
+  /**
+   * The full request that `{ ahead: true }` of the peer stands for, and the number of the batch that it follows; null
+   * if nothing follows.
+   */
+  following(request: PullRequest): { readonly request: PullRequest; readonly number: number } | null {
+    const { from, life, clock, writesMax, bytesMax } = request;
+    const next = this.#served;
+    if (next?.request.from !== from || next.request.life !== life) return null;
+    return { request: { ...next.request, clock, writesMax, bytesMax }, number: next.number };
+  }
+
+  /**
+   * Prepares a batch for the peer. Both sides can compute the next request from it, so the batch gets a number if there
+   * is one.
+   */
+  gives(batch: PullBatch<Op>, request: PullRequest, follows: number | null): PullBatch<Op> {
+    const next = pullAhead(request, batch);
+    this.#served = null;
+    const named = follows === null ? batch : { ...batch, follows };
+    if (next === null) return named;
+    this.#lastNumber += 1;
+    this.#served = { request: next, number: this.#lastNumber };
+    return { ...named, number: this.#lastNumber };
+  }
+
+  /** Records that the peer pulls by itself, so that nothing need be pushed to it. */
+  asked(): void {
+    this.#askedAt = this.#clock.now();
+    this.#pushes = false;
+    this.#peerHeartbeat.acknowledge();
+  }
+
+  /** Holds the peer's heartbeat until the peer should pull, or until the budget expires. */
+  holdHeartbeat(budgetMs: number, done: Done<void>): void {
+    this.#peerHeartbeat.hold(budgetMs, done);
+  }
+
+  /** Makes both sides pull, because something changed that notices do not announce. */
+  wake(): void {
+    this.#idleMs = 0;
+    this.#peerHeartbeat.signal();
+  }
+
+  /** Records that this replica has a new incarnation, whose writes the peer has yet to pull. */
+  begunAgain(): void {
+    this.#askedAt = null;
+    this.wake();
+  }
+
+  /** True if the peer pulled within so many milliseconds, or has nothing to pull and a heartbeat outstanding. */
+  wasAsked(withinMs: number): boolean {
+    return this.#askedAt !== null && (this.#peerHeartbeat.isQuiet || this.#clock.now() - this.#askedAt < withinMs);
+  }
+
+  /** Pushes writes to the peer, which cannot pull, until it can. */
+  startPushing(): void {
+    this.#pushes = true;
+    this.#bring(() => this.#notifier.tell());
+  }
+
+  /** The pulls from the peer, without those of bundles. */
+  get counts(): PullCounts {
+    return this.#counts;
+  }
+
+  /** When the replica last held everything that the peer had; null if it never did. */
+  get currentAt(): number | null {
+    return this.#currentAt;
+  }
+
+  get drift(): Drift | null {
+    return this.#drift;
+  }
+
+  /** The progress of the pull under way; null if there is none, or it has only one batch. */
+  get progress(): Progress | null {
+    if (this.#turn === null || this.#total === null) return null;
+    const seconds = Math.max(this.#clock.now() - this.#begunAt, 1) / 1_000;
+    const total = Math.max(this.#total, this.#taken);
+    return { done: this.#taken, total, perSecond: Math.round(this.#taken / seconds) };
+  }
+
+  get pulling(): boolean {
+    return this.#turn !== null;
+  }
+
+  /** True if the pull under way uses another connection, and so tells the peer nothing. */
+  get isDetour(): boolean {
+    return this.#detour !== null;
+  }
+
+  /** Writes that the peer has announced and no pull has been begun for; null if there are none. */
+  get announced(): VersionVector | null {
+    return this.#announced;
+  }
+
+  /** True if the peer is notified of new writes: the last notice did not fail. */
+  get isTold(): boolean {
+    return this.#notifier.isTold;
+  }
+
+  /** True if the pull under way should bring all of `vector`. */
+  expects(vector: VersionVector): boolean {
+    return this.#expected?.dominates(vector) === true;
+  }
+
+  /** Notifies the peer of new writes, unless it knows them. */
+  tell(): void {
+    this.#idleMs = 0;
+    this.#notifier.tell();
+  }
+
+  /** The origin and vector that the peer last said it holds on disk; null if it never did. */
+  get held(): readonly [Origin, VersionVector] | null {
+    return this.#held;
+  }
+
+  /** Records that the peer holds `vector`. */
+  holds(origin: Origin, vector: VersionVector): void {
+    this.#held = [origin, vector];
+  }
+
+  /** Records that the peer is present, and that it holds `vector` or was notified of it. */
+  heardFrom(origin: Origin, vector: VersionVector): void {
+    const incarnation = incarnationOf(origin);
+    if (incarnation > this.#incarnation) {
+      this.#incarnation = incarnation;
+      // The new incarnation may have put right what kept its writes from being taken.
+      this.#unusable = false;
+    }
+    this.#notifier.heardFrom(origin, vector);
+  }
+
+  /**
+   * Records that the peer holds `lacking`, which the replica lacks. If the last batch could not be used, the
+   * periodic pull must bring the writes: two replicas that cannot use each other's batches would otherwise pull without
+   * end.
+   */
+  announce(lacking: VersionVector): void {
+    if (this.#unusable || this.oneWay === 'in') return;
+    // Earlier announcements that exceed the limit are left to the periodic pull.
+    if (this.#announced === null || this.#announced.sizeWith(lacking) > ORIGINS_MAX)
+      this.#announced = new VersionVector();
+    this.#announced.merge(lacking);
+  }
+
+  /** Forgets the announced writes, because the replica holds them by now. */
+  forgetAnnounced(): void {
+    this.#announced = null;
+  }
+
+  /** Takes everything that the peer may claim at some moment after this call. */
+  pull(done: Done<void>): void {
+    // A peer that cannot be reached pushes after it has pulled.
+    if (this.oneWay === 'in') this.#peerHeartbeat.signal();
+    this.#waiting.push(done);
+    if (this.#turn === null) this.#begin();
+  }
+
+  /**
+   * Pulls once through `way`: from a bundle that the peer made, or, if `isLive`, from the peer itself. The caller
+   * closes `way`.
+   */
+  pullThrough(way: PeerConnection<Op>, isLive: boolean, done: Done<void>): void {
+    this.#detours.push({ way, isLive, done });
+    if (this.#turn === null) this.#begin();
+    else if (isLive && this.#detour === null && !this.#works) {
+      // The peer was not found at its address, and has come by itself.
+      this.#end(fail(new BaristaError('ERR_CONN', `replica ${this.peer} came by itself before it was reached`)));
+    }
+  }
+
+  /** Cuts the link: nothing more is sent to the peer, and its answers are ignored. */
+  close(): void {
+    this.#closed = true;
+    this.#cancelTimer?.();
+    this.#connection.close();
+    this.#peerHeartbeat.signal();
+    this.#end(fail(new BaristaError('ERR_NOT_LINKED', `the link to replica ${this.peer} was cut`)));
+  }
+
+  /** Runs once a period. With heartbeats, the interval between pulls grows with the time since the last change. */
+  #tick(periodMs: number): void {
+    const next = (): void => {
+      if (this.#closed) return;
+      this.#startHeartbeat();
+      // On a slow link, pulls that find nothing take a small part of the time.
+      const delayMs = Math.max(this.oneWay === 'in' ? UNREACHED_MS : this.#pauseMs, periodMs);
+      this.#cancelTimer = this.#timers.after(delayMs, () => {
+        this.#idleMs += delayMs;
+        this.#sinceSyncMs += delayMs;
+        this.#tick(periodMs);
+      });
+    };
+    if (this.#settings.heartbeatMs === null || this.lastError !== null) this.#idleMs = 0;
+    const intervalMs = this.#idleMs * (this.#steps.needsReport(this.peer) ? REPORT_FRACTION : 1 / 2);
+    if (this.#sinceSyncMs >= Math.min(intervalMs, IDLE_PULL_MS_MAX)) this.#sync(next);
+    else next();
+  }
+
+  /** Pulls, and then pushes if the peer cannot pull. */
+  #sync(done: () => void): void {
+    if (this.#closed) return;
+    this.#sinceSyncMs = 0;
+    this.pull((outcome) => {
+      const now = this.#clock.now();
+      const isEmpty = outcome.ok && this.#taken === 0;
+      this.#pauseMs = isEmpty ? Math.min(IDLE_FACTOR * (now - this.#begunAt), IDLE_MS_MAX) : 0;
+      if (outcome.ok && this.#carriedNext === null && Math.abs(now - this.#carriedAt) >= BRING_MS)
+        this.#bring(() => undefined);
+      done();
+    });
+  }
+
+  /** A one-way link has one heartbeat instead of two, and so can afford twice the rate to keep a NAT mapping open. */
+  #startHeartbeat(): void {
+    const { heartbeatMs } = this.#settings;
+    if (heartbeatMs === null || this.#closed || !this.#works) return;
+    this.#heartbeat.start(() => (this.#pushes ? heartbeatMs / 2 : heartbeatMs));
+  }
+
+  /** Pushes one at a time, because the peer takes a second push for a sign that the first has ended. */
+  #bring(done: Done<void>): void {
+    if (!this.#pushes) return done(succeed(undefined));
+    if (this.#carriedNext !== null) {
+      this.#carriedNext.push(done);
+      return;
+    }
+    this.#carriedNext = [];
+    this.#steps.bring(this.#connection, (outcome) => {
+      const next = this.#carriedNext ?? [];
+      this.#carriedNext = null;
+      this.#carriedAt = this.#clock.now();
+      done(outcome);
+      if (next.length === 0) return;
+      this.#bring((again) => {
+        for (const waiting of next) waiting(again);
+      });
+    });
+  }
+
+  #begin(): void {
+    this.#turn = {};
+    this.#begunAt = this.#clock.now();
+    this.#pace.begin();
+    this.#taken = 0;
+    this.#total = null;
+    const detour = this.#detours.shift();
+    if (detour !== undefined) {
+      this.#detour = detour;
+      this.#callers = [detour.done];
+      return this.#step();
+    }
+    this.#callers = this.#waiting;
+    this.#waiting = [];
+    this.#expected = this.#announced;
+    this.#announced = null;
+    this.#step();
+  }
+
+  /**
+   * Begins the next step of a pull. The answer to the request `ahead` is ignored if the replica needs something else by
+   * now.
+   */
+  #step(ahead: AskedAhead<Op> | null = null): void {
+    const turn = this.#turn;
+    // A bundle is read as fast as the disk allows.
+    const bytesMax = this.#detour?.isLive === false ? this.#settings.batchBytesMax : this.#pace.bytes;
+    const mayReport = ahead === null && (this.#detour !== null || this.oneWay !== 'in');
+    this.#steps.nextPull(this.peer, { bytesMax, mayReport }, (next) => {
+      if (this.#turn !== turn) return;
+      if (!next.ok) return this.#fail(next.error);
+      if (ahead === null || !standsFor(ahead.request, next.value)) return this.#ask(next.value);
+      ahead.answer.take((answer) => {
+        if (this.#turn !== turn) return;
+        if (isUseful(ahead, answer.outcome)) this.#take(ahead.request, answer);
+        else this.#ask(next.value);
+      });
+    });
+  }
+
+  #ask(request: PullRequest): void {
+    const turn = this.#turn;
+    this.#following = [];
+    this.#call(request).take((answer) => {
+      if (this.#turn === turn) this.#take(request, answer);
+    });
+  }
+
+  #call(request: PullRequest): Deferred<Answer<Op>> {
+    const answer = new Deferred<Answer<Op>>();
+    const askedAt = this.#clock.now();
+    const isDirect = this.#detour === null;
+    (this.#detour?.way ?? this.#connection).pull(request, this.#settings.pullTimeoutMs, (outcome) => {
+      if (isDirect && this.#detour?.isLive === true && isAnswered(outcome)) {
+        // A peer that is pulled from stops pushing, so nothing more arrives on this way.
+        this.#end(fail(new BaristaError('ERR_CONN', `replica ${this.peer} was reached after all, and brings nothing`)));
+      }
+      answer.give({ outcome, askedAt, at: this.#clock.now() });
+    });
+    return answer;
+  }
+
+  #take(request: PullRequest, answer: Answer<Op>): void {
+    const { outcome } = answer;
+    if (!outcome.ok) {
+      if (outcome.error.code === 'ERR_RETIRED') this.#steps.renew(this.peer, request);
+      if (outcome.error.code === 'ERR_COPIED') this.#steps.copied(request, outcome.error);
+      return this.#fail(outcome.error);
+    }
+    const batch = outcome.value;
+    if (batch.more && this.#detour?.isLive !== false) {
+      const [bytes, origins] = [this.#steps.bytesOf(batch), batch.seen.size];
+      this.#pace.arrived({ ...answer, bytes, origins, isFollowed: batch.number !== undefined });
+    }
+    const ahead = this.#askAhead(request, batch);
+    if (ahead === null) return this.#integrate(request, batch, null);
+    // The new request is sent before this thread is busy with the batch.
+    const turn = this.#turn;
+    this.#timers.soon(() => {
+      if (this.#turn === turn) this.#integrate(request, batch, ahead);
+    });
+  }
+
+  #integrate(request: PullRequest, batch: PullBatch<Op>, ahead: AskedAhead<Op> | null): void {
+    const turn = this.#turn;
+    this.#steps.integrate(this.peer, request, batch, (outcome) => {
+      if (this.#turn !== turn) return;
+      if (!outcome.ok) return this.#fail(outcome.error);
+      this.#unusable = outcome.value.kind !== 'integrated';
+      if (outcome.value.kind === 'refused')
+        return this.#fail(BaristaError.of(outcome.value.code, outcome.value.message));
+      if (outcome.value.kind === 'renew') {
+        this.#steps.renew(this.peer, request);
+        return this.#fail(new BaristaError('ERR_BEHIND', outcome.value.message));
+      }
+      if (outcome.value.kind === 'deferred') return this.#defer(outcome.value);
+      this.#count(batch);
+      if (this.#detour === null) {
+        this.#works = true;
+        this.#lastError = null;
+        this.#broughtAt = null;
+      } else if (this.#detour.isLive) this.#broughtAt = this.#clock.now();
+      const lastedMs = this.#failures.succeeded(this.#clock.now());
+      if (lastedMs !== null) this.#steps.recovered(this.peer, lastedMs);
+      if (outcome.value.more) return this.#step(ahead);
+      if (this.#drift !== null) this.#steps.released(this.peer);
+      this.#drift = null;
+      if (this.#detour?.isLive !== false) this.#currentAt = this.#clock.now();
+      this.#end(succeed(undefined));
+    });
+  }
+
+  /**
+   * Has the peer work on the next batch while this one is taken. If the peer can tell by itself what follows, it also
+   * requests as many further batches as should be in flight.
+   */
+  #askAhead(request: PullRequest, batch: PullBatch<Op>): AskedAhead<Op> | null {
+    // A bundle is read part by part, so nothing is requested ahead.
+    const following = this.#detour === null ? pullAhead(request, batch) : null;
+    if (following === null) return null;
+    const next = { ...following, bytesMax: this.#pace.bytes };
+    this.#steps.askedAhead(next, request);
+    const asked = this.#following.shift();
+    const { number = null } = batch;
+    const ahead = { request: next, answer: asked ?? this.#call(next), follows: asked === undefined ? null : number };
+    if (number !== null) this.#askFurther(next, batch);
+    return ahead;
+  }
+
+  #askFurther(request: PullRequest, batch: PullBatch<Op>): void {
+    const left = batch.left ?? (this.#total ?? 0) - this.#taken - sizeOf(batch);
+    // One batch was requested already.
+    const wanted = Math.min(this.#pace.ahead, left / Math.max(sizeOf(batch), 1)) - 1;
+    while (this.#following.length < wanted) {
+      const nothing = { seen: new VersionVector(), resume: null, store: null };
+      this.#following.push(this.#call({ ...request, ...nothing, ahead: true }));
+    }
+  }
+
+  #count(batch: PullBatch<Op>): void {
+    this.#taken += sizeOf(batch);
+    if (batch.left !== null) this.#total = this.#taken + batch.left;
+  }
+
+  #defer({ origin, aheadMs }: Drift): void {
+    const known = this.#drift?.origin === origin;
+    this.#works = true;
+    this.#drift = { origin, aheadMs };
+    this.#lastError = 'ERR_CLOCK_DRIFT';
+    if (!known) this.#steps.deferred(this.peer, this.#drift);
+    const what = `replica ${this.peer} has a write of ${origin} that is ${aheadMs} ms ahead of the wall clock`;
+    this.#end(fail(new BaristaError('ERR_CLOCK_DRIFT', what)));
+  }
+
+  #fail(error: BaristaError): void {
+    // Nothing can be taken or given before the disk works again.
+    if (error.code === 'ERR_STORAGE') this.#unusable = true;
+    if (this.#detour === null) {
+      if (isUnreachable(error.code)) this.#pace.broke();
+      this.#works = false;
+      this.#lastError = error.code;
+      if (this.oneWay !== 'in' && this.#failures.failed(this.#clock.now())) this.#steps.failing(this.peer, error);
+    }
+    this.#end(fail(error));
+  }
+
+  #end(outcome: Outcome<void>): void {
+    if (this.#turn !== null && this.#detour?.isLive !== false) {
+      this.#counts.ended += 1;
+      if (!outcome.ok) this.#counts.failed += 1;
+      this.#counts.writes += this.#taken;
+    }
+    if (!outcome.ok) this.#steps.interrupted(this.peer);
+    const left = this.#closed ? [...this.#waiting.splice(0), ...this.#detours.splice(0).map(({ done }) => done)] : [];
+    const ended = [...this.#callers, ...left];
+    this.#callers = [];
+    this.#turn = null;
+    this.#following = [];
+    this.#detour = null;
+    this.#expected = null;
+    for (const done of ended) done(outcome);
+    if (!this.#closed && this.#turn === null && this.#waiting.length + this.#detours.length > 0) this.#begin();
+    this.#steps.pullEnded();
+  }
+}
+
+/** True if the peer itself answered. */
+function isAnswered(outcome: Outcome<unknown>): boolean {
+  return outcome.ok || !(isUnreachable(outcome.error.code) || outcome.error.code === 'ERR_CLOSED');
+}
+
+/**
+ * False if the answer to a request made ahead turned out not to follow the last batch, or the request failed although
+ * the peer was reached.
+ */
+function isUseful<Op>({ follows }: AskedAhead<Op>, outcome: Outcome<PullBatch<Op>>): boolean {
+  if (follows === null) return true;
+  return outcome.ok ? outcome.value.follows === follows : isUnreachable(outcome.error.code);
+}
+
+/** The number of writes or snapshot entries. */
+function sizeOf<Op>({ store, writes }: PullBatch<Op>): number {
+  return store?.entries.length ?? writes.length;
+}

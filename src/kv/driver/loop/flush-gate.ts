@@ -1,0 +1,317 @@
+import { BaristaError } from '../../../base/errors.js';
+import type { Log } from '../../../base/log.js';
+import type { Metrics } from '../../../base/metrics.js';
+import { type Done, fail, type Outcome } from '../../../base/outcome.js';
+import type { Cancel, Clock, Timers } from '../../../base/time.js';
+import { FailureLog } from './failure-log.js';
+
+/*
+ * Reasons to hold an answer back, or to refuse a call: changes that are not durable yet (`FlushGate`), a disk that fails
+ * (`Outage`), and a process that stood still (`StallWatch`).
+ */
+
+interface Flushable {
+  readonly dirty: boolean;
+  flush(done: Done<void>, isAwaited: boolean): void;
+}
+
+/**
+ * The unflushed changes that an answer waits for. `anything`: all changes. `claims`: changes to this replica's vector
+ * or state, and its own writes, but not the writes of a transfer in progress. `own writes`: only writes accepted here,
+ * which no other replica has yet.
+ */
+type Rest = 'anything' | 'claims' | 'own writes';
+
+const RANK: Readonly<Record<Rest, number>> = { anything: 0, claims: 1, 'own writes': 2 };
+
+/**
+ * Holds every answer until the changes that it depends on are durable: persist, then answer. One flush serves all
+ * waiting answers (group commit). Reads wait too, if a crash could take back what they saw.
+ */
+export class FlushGate {
+  readonly #storage: Flushable;
+  readonly #heldMax: number;
+  readonly #soon: (run: () => void) => void;
+  readonly #onFlushed: (flushed: Outcome<void>) => void;
+  readonly #heldBytesMax: number;
+  #heldBytes = 0;
+  #held: ((flushed: Outcome<void>) => void)[] = [];
+  #flushing = false;
+  /** The highest rank of the changes that no flush has begun to write; -1 if there are none. */
+  #changed = -1;
+  /** The highest rank of the changes that are being flushed; -1 if there are none. */
+  #underWay = -1;
+  readonly #metrics: Metrics | undefined;
+  /** When the first answer began to wait for the next flush, by `Metrics.now`. */
+  #heldSince = 0;
+
+  /**
+   * `soon` delays a flush until the inputs that are already there have been handled. `onFlushed` is called after each
+   * flush, before the answers are. `heldBytesMax` limits the total size of the waiting answers.
+   */
+  constructor(
+    storage: Flushable,
+    heldMax: number,
+    soon: (run: () => void) => void,
+    onFlushed: (flushed: Outcome<void>) => void,
+    heldBytesMax = Number.POSITIVE_INFINITY,
+    metrics?: Metrics,
+  ) {
+    this.#metrics = metrics;
+    this.#heldBytesMax = heldBytesMax;
+    this.#storage = storage;
+    this.#heldMax = heldMax;
+    this.#soon = soon;
+    this.#onFlushed = onFlushed;
+  }
+
+  /** Records a change for which answers that depend on `what` must wait. */
+  changed(what: Exclude<Rest, 'anything'>): void {
+    this.#changed = Math.max(this.#changed, RANK[what]);
+  }
+
+  /**
+   * Answers at once if no change that `rest` covers is waiting to become durable. Otherwise it answers after the flush,
+   * with ERR_STORAGE if that fails. `bytes` is the approximate size of the answer. If there is no room for it, the
+   * answer is ERR_OVERLOADED.
+   */
+  answer<T>(done: Done<T>, outcome: Outcome<T>, rest: Rest = 'anything', bytes = 0): void {
+    const waits = rest === 'anything' || Math.max(this.#changed, this.#underWay) >= RANK[rest];
+    if (!waits || (!this.#flushing && !this.#storage.dirty)) {
+      done(outcome);
+      if (!this.#flushing && this.#storage.dirty) this.#flushSoon();
+      return;
+    }
+    if (bytes > 0 && this.#heldBytes + bytes > this.#heldBytesMax) {
+      return done(fail(new BaristaError('ERR_OVERLOADED', `${this.#heldBytes} bytes already wait for the storage`)));
+    }
+    this.#heldBytes += bytes;
+    if (this.#metrics !== undefined && this.#held.length === 0) this.#heldSince = this.#metrics.now();
+    this.#held.push((flushed) => {
+      this.#heldBytes -= bytes;
+      done(flushed.ok ? outcome : fail(flushed.error));
+    });
+    if (!this.#flushing) this.#flushSoon();
+  }
+
+  /** The number of answers that wait for the next flush. */
+  get waiting(): number {
+    return this.#held.length;
+  }
+
+  /** The error for a new call while too many answers wait; null if there is room. */
+  overload(): BaristaError | null {
+    if (this.#held.length < this.#heldMax) return null;
+    return new BaristaError('ERR_OVERLOADED', `${this.#held.length} answers already wait for the storage`);
+  }
+
+  /**
+   * Delays the flush a little. Callers that were answered together send their next calls together, and one flush then
+   * serves them all.
+   */
+  #flushSoon(): void {
+    this.#flushing = true;
+    this.#soon(() => this.#flush());
+  }
+
+  #flush(): void {
+    let held = this.#held;
+    const since = this.#heldSince;
+    this.#held = [];
+    this.#underWay = this.#changed;
+    this.#changed = -1;
+    // A client waits for the disk if it wrote something. Writes that a neighbour holds too can be read meanwhile.
+    const isAwaited = this.#underWay >= RANK['own writes'];
+    this.#storage.flush((flushed) => {
+      this.#flushing = false;
+      this.#underWay = -1;
+      if (held.length > 0) this.#metrics?.flushed(flushed, since);
+      if (!flushed.ok) {
+        // Answers that arrived since the flush began depend on the same changes.
+        held = [...held, ...this.#held];
+        this.#held = [];
+      }
+      this.#onFlushed(flushed);
+      for (const answer of held) answer(flushed);
+      if (!this.#flushing && this.#held.length > 0) this.#flushSoon();
+    }, isAwaited);
+  }
+}
+
+/** A disk without a failed flush for so long, in milliseconds, works again. One that is full may take a small write. */
+const CALM_MS = 10_000;
+
+interface OutageSteps {
+  /** Called when the storage shows durable data, and nothing else. */
+  recovered(): void;
+  /** Called when writes may be tried again. */
+  ended(): void;
+}
+
+interface OutageParts {
+  readonly storage: { recover(done: Done<void>): void };
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly log: Log;
+  readonly settings: { readonly storageRetryMs: number };
+}
+
+/**
+ * The time after a failed flush, when every answer that depended on it has failed. The storage drops what is not
+ * durable. Reads continue from there, and writes are tried again after a while.
+ */
+export class Outage {
+  readonly #parts: OutageParts;
+  readonly #steps: OutageSteps;
+  #forGood: BaristaError | null = null;
+  #ofWrites: BaristaError | null = null;
+  #ofReads: BaristaError | null = null;
+  readonly #failures = new FailureLog(0);
+  readonly #unreadable = new FailureLog(0);
+  /** When a flush failed last; null once the disk works again. */
+  #failedAt: number | null = null;
+  #cancel: Cancel | null = null;
+  #closed = false;
+
+  constructor(parts: OutageParts, steps: OutageSteps) {
+    this.#parts = parts;
+    this.#steps = steps;
+  }
+
+  /** The error for writes; null if writes are possible. */
+  get ofWrites(): BaristaError | null {
+    return this.#forGood ?? this.#ofWrites;
+  }
+
+  /** The error for reads while the durable data cannot be read; null if reads are possible. */
+  get ofReads(): BaristaError | null {
+    return this.#ofReads;
+  }
+
+  /** Refuses writes from here on, whatever becomes of the storage. */
+  refuseWrites(error: BaristaError): void {
+    this.#forGood = error;
+  }
+
+  begin(error: BaristaError): void {
+    this.#ofWrites = error;
+    this.#ofReads = error;
+    // A closed replica has released its storage, which another process may use by now.
+    if (this.#closed) return;
+    const { clock, log } = this.#parts;
+    this.#failedAt = clock.now();
+    if (this.#failures.failed(this.#failedAt)) {
+      log.warn({ code: error.code }, `writes are refused until the disk can be written again: ${error.message}`);
+    }
+    this.#recover(error);
+  }
+
+  /** Records that a flush succeeded. */
+  flushed(): void {
+    if (this.#failedAt === null) return;
+    const now = this.#parts.clock.now();
+    // The wall clock may have been set back, so the difference may be negative.
+    if (Math.abs(now - this.#failedAt) < CALM_MS) return;
+    this.#failedAt = null;
+    this.#parts.log.info({ lastedMs: this.#failures.succeeded(now) }, 'the disk can be written again');
+  }
+
+  /** Tries again after a while what the storage failed to do. */
+  tryAgainLater(): void {
+    this.#cancel?.();
+    if (this.#closed) return;
+    this.#cancel = this.#parts.timers.after(this.#parts.settings.storageRetryMs, () => {
+      if (this.#ofReads !== null) return this.#recover(this.#ofReads);
+      this.#ofWrites = null;
+      this.#steps.ended();
+    });
+  }
+
+  /** Stops all further attempts. */
+  close(): void {
+    this.#closed = true;
+    this.#cancel?.();
+  }
+
+  #recover(error: BaristaError): void {
+    this.#cancel?.();
+    this.#ofReads = error;
+    this.#parts.storage.recover((recovered) => {
+      if (this.#closed) return;
+      if (recovered.ok) {
+        this.#ofReads = null;
+        this.#unreadable.succeeded(this.#parts.clock.now());
+        this.#steps.recovered();
+      } else {
+        const { code, message } = recovered.error;
+        this.#ofReads = recovered.error;
+        if (this.#unreadable.failed(this.#parts.clock.now())) {
+          this.#parts.log.warn({ code }, `the data cannot be read again yet, which is tried again: ${message}`);
+        }
+      }
+      this.tryAgainLater();
+    });
+  }
+}
+
+/** The shortest stall, in milliseconds. Shorter ones cannot be told from a busy machine. */
+const STALL_MS_MIN = 5_000;
+/** How long a process that resumes takes to read the requests that waited for it, in milliseconds. */
+const READING_MS = 1_000;
+
+/**
+ * Notices that the process stood still, because its machine slept or it was stopped. Requests that waited meanwhile
+ * come from clients that gave up, and that may have had another replica accept the same operation. Two copies of an
+ * operation count once only if their stamps are less than the retry window apart. So a write that may have waited for
+ * most of that window is refused.
+ */
+export class StallWatch {
+  readonly #clock: Clock;
+  readonly #timers: Timers;
+  readonly #periodMs: number;
+  readonly #stallMs: number;
+  /** The wall-clock time of the next look at the clock. */
+  #lookAt = 0;
+  /** The wall-clock time at which the process resumed. */
+  #resumedAt = Number.NEGATIVE_INFINITY;
+  #cancel: Cancel;
+
+  constructor({ clock, timers }: { readonly clock: Clock; readonly timers: Timers }, retryWindowMs: number) {
+    this.#clock = clock;
+    this.#timers = timers;
+    this.#stallMs = Math.max(retryWindowMs / 2, STALL_MS_MIN);
+    this.#periodMs = this.#stallMs / 2;
+    this.#cancel = this.#wait(clock.now());
+  }
+
+  /** The error for a write that was received just now; null if the write can be accepted. */
+  refusal(): BaristaError | null {
+    const now = this.#clock.now();
+    this.#look(now);
+    // After the clock was set back, the time may lie before the resumption.
+    if (now < this.#resumedAt || now >= this.#resumedAt + READING_MS) return null;
+    return new BaristaError(
+      'ERR_OVERLOADED',
+      'the replica stood still for long, and what it is asked may have waited since',
+    );
+  }
+
+  close(): void {
+    this.#cancel();
+  }
+
+  #look(now: number): void {
+    if (now - this.#lookAt <= this.#stallMs) return;
+    this.#resumedAt = now;
+    this.#lookAt = now + this.#periodMs;
+  }
+
+  #wait(now: number): Cancel {
+    this.#lookAt = now + this.#periodMs;
+    return this.#timers.after(this.#periodMs, () => {
+      const then = this.#clock.now();
+      this.#look(then);
+      this.#cancel = this.#wait(then);
+    });
+  }
+}

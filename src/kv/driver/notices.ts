@@ -1,0 +1,167 @@
+import { adviceOf, type BaristaError, type ErrorCode } from '../../base/errors.js';
+import { givenNameOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import type { Log } from '../../base/log.js';
+import { isUnreachable } from '../../base/retry/failures.js';
+import type { Clock } from '../../base/time.js';
+import type { Replica } from '../core/replica.js';
+import type { Link } from './link.js';
+import { awaitedLinks } from './observation.js';
+
+/** The largest number of writes that a notice counts. If there are more it says so. */
+const COUNTED_MAX = 1_000;
+/** A peer that pulled within this time, in milliseconds, still asks for writes. */
+const ASKED_MS = 60_000;
+
+type Links = ReadonlyMap<ReplicaId, Pick<Link<unknown>, 'peer' | 'lastError' | 'held' | 'wasAsked'>>;
+type Core = Pick<
+  Replica<unknown, unknown>,
+  | 'origin'
+  | 'id'
+  | 'copied'
+  | 'members'
+  | 'retired'
+  | 'outdated'
+  | 'unmet'
+  | 'ownWritesAfter'
+  | 'lastOwn'
+  | 'lastOwnAheadMs'
+  | 'delivered'
+>;
+
+/** A link whose last pull failed. */
+interface Failing {
+  readonly peer: ReplicaId;
+  readonly lastError: ErrorCode;
+}
+
+/**
+ * Finds what an operator must know of a replica, in words: why its writes do not reach other replicas, and what to do
+ * about that.
+ */
+export class Notices {
+  readonly #core: () => Core;
+  readonly #links: Links;
+  /** Why some of the peers that are `unmet` cannot be linked. */
+  readonly #unmetBecause: ReadonlyMap<string, BaristaError>;
+  readonly #clock: Clock;
+  readonly #log: Log;
+  /** The replica's last write at the last call of `look`. */
+  #lastSeen: { readonly origin: Origin; readonly time: number } | null = null;
+  #told = new Set<string>();
+
+  constructor(
+    core: () => Core,
+    links: Links,
+    unmetBecause: ReadonlyMap<string, BaristaError>,
+    { clock, log }: { readonly clock: Clock; readonly log: Log },
+  ) {
+    this.#core = core;
+    this.#links = links;
+    this.#unmetBecause = unmetBecause;
+    this.#clock = clock;
+    this.#log = log;
+  }
+
+  /** All current notices. */
+  list(): readonly string[] {
+    return [...this.#all().values()];
+  }
+
+  /**
+   * Logs new notices. It must be called periodically: a write that existed at the last call should have reached another
+   * replica by now.
+   */
+  look(): void {
+    const all = this.#all();
+    for (const [topic, text] of all) if (!this.#told.has(topic)) this.#log.warn({ topic }, text);
+    this.#told = new Set(all.keys());
+    const { origin, lastOwn: time } = this.#core();
+    this.#lastSeen = { origin, time };
+  }
+
+  /** The current notices by topic. A topic is logged once while it lasts. */
+  #all(): ReadonlyMap<string, string> {
+    const core = this.#core();
+    const notices = new Map<string, string>();
+    const add = (topic: string, text: string | null): void => {
+      if (text !== null) notices.set(topic, text);
+    };
+    add('copied', copiedNotice(core));
+    const outdated = core.outdated.map(replicaIdOf).join(', ');
+    if (outdated !== '')
+      add('outdated', `upgrade ${outdated}: an earlier version cannot take writes that arrive after compaction`);
+    add('namesakes', namesakesNotice(core));
+    const [failing] = [...this.#links.values()].filter(({ lastError }) => lastError !== null);
+    // The error is a part of the topic, so that another reason is logged too.
+    add(`unsent ${failing?.lastError ?? ''}`.trim(), this.#unsent(core));
+    return notices;
+  }
+
+  #unsent(core: Core): string | null {
+    const links = awaitedLinks(core, this.#links.values());
+    const held = Math.max(core.delivered, ...links.map((link) => link.held?.[1].get(core.origin) ?? 0));
+    if (links.length + core.unmet.length === 0 || core.lastOwn <= held) return null;
+    const isOld = this.#lastSeen?.origin === core.origin && this.#lastSeen.time > held;
+    const failing = links.flatMap(({ peer, lastError }) => (lastError === null ? [] : [{ peer, lastError }]));
+    if (!isOld && (links.length === 0 || failing.length < links.length)) return null;
+    const count = core.ownWritesAfter(held, COUNTED_MAX);
+    if (count === 0) return null;
+    const many =
+      count === 1 ? '1 write that was' : `${count === COUNTED_MAX ? `${count} or more` : count} writes that were`;
+    return `${many} accepted here reached no other replica yet: ${this.#reason(core, failing[0])}`;
+  }
+
+  #reason(core: Core, failing: Failing | undefined): string {
+    if (this.#links.size === 0) return this.#unmetReason(core.unmet);
+    const ahead = core.lastOwnAheadMs(this.#clock.now());
+    if (ahead > 0) {
+      return `the clock of this machine was ${spanOf(ahead)} ahead when they were accepted. They are stamped again when a peer confirms that, unless it is a matter of minutes`;
+    }
+    if (failing !== undefined) {
+      return core.unmet.includes(failing.peer) ? this.#unmetReason([failing.peer], failing) : failureReason(failing);
+    }
+    const asking = [...this.#links.values()].find((link) => link.wasAsked(ASKED_MS));
+    if (asking !== undefined) {
+      return `replica ${asking.peer} asks for them, and has taken none. If that lasts, \`barista status\` there says why: the clock of this machine may be ahead, or the disk there full`;
+    }
+    return 'no peer asks for them. Check that peers reach this replica where it listens, or where --advertise says';
+  }
+
+  /** `failing` is the link to the only one of them, if there is one. */
+  #unmetReason(unmet: readonly string[], failing?: Failing): string {
+    const refusal = unmet
+      .flatMap((peer) => this.#unmetBecause.get(peer) ?? [])
+      .find(({ code }) => !isUnreachable(code));
+    if (refusal !== undefined) return `${refusal.message}. ${refusal.advice}`;
+    if (failing !== undefined && !isUnreachable(failing.lastError)) return failureReason(failing);
+    return `${unmet.join(', ')} could never be reached. Check that the address is right`;
+  }
+}
+
+function failureReason({ peer, lastError }: Failing): string {
+  if (isUnreachable(lastError)) {
+    return `replica ${peer} cannot be reached. They are kept, and leave by themselves when it can be`;
+  }
+  return `the exchange with replica ${peer} fails with ${lastError}. ${adviceOf(lastError)}`;
+}
+
+/** Says how long something takes, rounded up. */
+function spanOf(ms: number): string {
+  const minutes = Math.ceil(ms / 60_000);
+  if (minutes < 120) return `${minutes} min`;
+  return minutes < 2 * 24 * 60 ? `${Math.ceil(minutes / 60)} hours` : `${Math.ceil(minutes / 60 / 24)} days`;
+}
+
+function copiedNotice({ id, copied }: Core): string | null {
+  if (copied === null) return null;
+  return `replica ${id} refuses writes, and what it accepted last may be on no other replica: ${copied}. ${adviceOf('ERR_COPIED')}`;
+}
+
+/** The notice for machines that were started under the same id. All but one of them continue under another id. */
+function namesakesNotice({ origin, id, members }: Core): string | null {
+  const name = givenNameOf(id);
+  const others = members.filter((member) => member !== origin && givenNameOf(replicaIdOf(member)) === name);
+  if (others.length === 0) return null;
+  const they = others.map(replicaIdOf).join(', ');
+  return `several machines were started as replica ${name}: this one goes on as ${id}, beside ${they}. No write is lost; but start each under an id of its own (--id, and with a data directory --new-incarnation), and retire the names that are left`;
+}

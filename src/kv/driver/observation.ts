@@ -1,0 +1,160 @@
+import type { ErrorCode } from '../../base/errors.js';
+import { type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import type { ReplicaStorage } from '../core/ports.js';
+import type { Replica } from '../core/replica.js';
+import { HYBRID_TICKS_PER_MS, VersionVector } from '../core/write.js';
+import type { Link } from './link.js';
+
+/** The number of links, and of members that compaction waits for, that an observation names. */
+const NAMED_MAX = 256;
+
+/** The state of a replica at one moment, for operators. */
+export interface Observation {
+  readonly origin: Origin;
+  /** Says why the replica takes no writes; null if it takes them. */
+  readonly refusal: string | null;
+  /** True while the replica takes over what it missed, and so meets no session's needs. */
+  readonly isBehind: boolean;
+  readonly logWrites: number;
+  readonly keys: number;
+  readonly tombstones: number;
+  /** The conflicts that are kept beside the log, and those that were dropped for lack of room since the start. */
+  readonly conflicts: number;
+  readonly evicted: number;
+  /** The ranges of keys that were found equal to a peer's, and the keys that were repaired, since the start. */
+  readonly equal: number;
+  readonly repaired: number;
+  /**
+   * The age of the oldest write in the log that some member may lack, in milliseconds; 0 if there is none. Null if the
+   * cluster's clock tells no time.
+   */
+  readonly unstableMs: number | null;
+  /** The members whose reports keep writes from being compacted, if there are such writes. */
+  readonly waitsFor: readonly ReplicaId[];
+  /** How far the replica's clock is ahead of the wall clock, in milliseconds, driven by the clocks of others. */
+  readonly clockAheadMs: number;
+  readonly waiting: Waiting;
+  /** The linked replicas, but for those that were retired: nobody waits for them. */
+  readonly peers: readonly PeerObservation[];
+}
+
+/** The number of calls that wait, by what they wait for. */
+export interface Waiting {
+  /** The disk. */
+  readonly flush: number;
+  /** Writes that the caller has seen elsewhere, and that are yet to arrive here. */
+  readonly arrival: number;
+  /** Other replicas, which are yet to hold a write. */
+  readonly replication: number;
+  /** Changes to watched keys. */
+  readonly change: number;
+}
+
+/** The exchange with a linked replica. */
+export interface PeerObservation {
+  readonly peer: ReplicaId;
+  /** The code with which the last pull failed; null if it succeeded. */
+  readonly error: ErrorCode | null;
+  /** False until a pull from the peer has ended, well or not. */
+  readonly isTried: boolean;
+  readonly pulls: PullCounts;
+  /** Milliseconds since this replica held everything that the peer had; null if it never did. */
+  readonly currentAgoMs: number | null;
+  /** About how many writes the pull under way has yet to bring. */
+  readonly left: number;
+  /** The writes here that the peer lacks, as far as it has said; null if it has said nothing yet. */
+  readonly lag: Lag | null;
+  /** How far a write of the peer is ahead of the wall clock, in milliseconds, so that it waits; 0 if none does. */
+  readonly aheadMs: number;
+}
+
+/** The pulls from a peer since it was linked. */
+export interface PullCounts {
+  readonly ended: number;
+  readonly failed: number;
+  /** Writes and snapshot entries that were taken. */
+  readonly writes: number;
+}
+
+export interface Lag {
+  readonly writes: number;
+  /** The age of the oldest of them, in milliseconds; null if the cluster's clock tells no time. */
+  readonly ms: number | null;
+}
+
+export interface ObservedParts<Op> {
+  readonly core: Replica<Op, unknown>;
+  readonly storage: ReplicaStorage<Op>;
+  readonly links: ReadonlyMap<ReplicaId, Link<Op>>;
+  readonly refusal: string | null;
+  readonly waiting: Waiting;
+  readonly now: number;
+}
+
+export function observe<Op>({ core, storage, links, refusal, waiting, now }: ObservedParts<Op>): Observation {
+  const seen = core.seen();
+  const isHybrid = core.terms.clock === 'hybrid';
+  const ageOf = (acceptTime: number): number | null =>
+    isHybrid ? Math.max(now - acceptTime / HYBRID_TICKS_PER_MS, 0) : null;
+  const { stable } = core;
+  const everywhere = new VersionVector([...seen.entries()].map(([origin]) => [origin, stable]));
+  const unstable = lagOf(storage, everywhere, seen, ageOf);
+  const peers = awaitedLinks(core, links.values())
+    .slice(0, NAMED_MAX)
+    .map((link): PeerObservation => {
+      const { peer, lastError: error, counts: pulls, currentAt, progress, drift, held } = link;
+      return {
+        peer,
+        error,
+        isTried: pulls.ended > 0,
+        pulls,
+        currentAgoMs: currentAt === null ? null : Math.max(now - currentAt, 0),
+        left: progress === null ? 0 : progress.total - progress.done,
+        lag: held === null ? null : lagOf(storage, held[1], seen, ageOf),
+        aheadMs: drift?.aheadMs ?? 0,
+      };
+    });
+  return {
+    origin: core.origin,
+    refusal: refusal ?? core.copied,
+    isBehind: core.isBehind,
+    logWrites: storage.size,
+    ...core.counts,
+    ...core.comparisons,
+    unstableMs: unstable.ms,
+    waitsFor: unstable.writes === 0 ? [] : core.waitsFor.slice(0, NAMED_MAX).map(replicaIdOf),
+    clockAheadMs: isHybrid ? Math.max(core.reading(now) / HYBRID_TICKS_PER_MS - now - 1, 0) : 0,
+    waiting,
+    peers,
+  };
+}
+
+/** Returns the links but for those to replicas that were retired, and are not back. */
+export function awaitedLinks<L extends { readonly peer: ReplicaId }>(
+  { members, retired }: Pick<Replica<unknown, unknown>, 'members' | 'retired'>,
+  links: Iterable<L>,
+): readonly L[] {
+  const present = new Set(members.map(replicaIdOf));
+  const gone = new Set(retired.map(replicaIdOf).filter((id) => !present.has(id)));
+  return [...links].filter(({ peer }) => !gone.has(peer));
+}
+
+/** The writes in `seen` that the holder of `held` lacks. Writes that have left the log are held by all. */
+function lagOf<Op>(
+  storage: ReplicaStorage<Op>,
+  held: VersionVector,
+  seen: VersionVector,
+  ageOf: (acceptTime: number) => number | null,
+): Lag {
+  let writes = 0;
+  let oldest = Number.POSITIVE_INFINITY;
+  for (const [origin, upTo] of held.missing(seen)?.entries() ?? []) {
+    const run = storage.run(origin, held.get(origin), upTo);
+    const first = run.next();
+    run.return?.();
+    if (first.done === true) continue;
+    oldest = Math.min(oldest, first.value.acceptTime);
+    writes += Math.max(storage.count(origin, held.get(origin), upTo), 1);
+  }
+  return { writes, ms: writes === 0 ? ageOf(Number.POSITIVE_INFINITY) : ageOf(oldest) };
+}

@@ -1,0 +1,64 @@
+import { bytesOf, textOf } from '../../base/byte-codec.js';
+import type { KvOperation } from './kv.js';
+
+/* The operations that bear on conflicts: patches, which lose field by field, and dismissals. */
+
+const PATCH_PROCEDURES: ReadonlySet<string> = new Set(['json-merge-patch@1', 'json-merge-patch-existing@1']);
+
+/** Patches that are nested deeper than this count as colliding where both reach that far. */
+const DEPTH_MAX = 100;
+
+export function isPatch(operation: KvOperation): boolean {
+  return operation.kind === 'merge' && PATCH_PROCEDURES.has(operation.procedure);
+}
+
+/** True if two patches set one field to different values. */
+export function collide(a: KvOperation, b: KvOperation): boolean {
+  return differ(patchOf(a), patchOf(b), 0);
+}
+
+const PATCHES = new WeakMap<KvOperation, unknown>();
+
+function patchOf(operation: KvOperation): unknown {
+  if (operation.kind !== 'merge') return undefined;
+  if (!PATCHES.has(operation)) {
+    try {
+      PATCHES.set(operation, JSON.parse(textOf(operation.value) ?? ''));
+    } catch {
+      // A patch that is not JSON changes nothing.
+      PATCHES.set(operation, {});
+    }
+  }
+  return PATCHES.get(operation);
+}
+
+function differ(a: unknown, b: unknown, depth: number): boolean {
+  if (depth > DEPTH_MAX) return true;
+  if (!isObject(a) || !isObject(b)) return JSON.stringify(a) !== JSON.stringify(b);
+  return Object.keys(a).some((name) => Object.hasOwn(b, name) && differ(a[name], b[name], depth + 1));
+}
+
+function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+/*
+ * A dismissal is a write on the key of the conflict, so it is replicated and permitted as any other. It has the form of
+ * a merge that changes nothing, which every edition can apply.
+ */
+
+const DISMISSAL_PROCEDURE = 'first-wins@1';
+const DISMISSAL = '\u0000dismiss ';
+
+/** Makes the operation that dismisses the conflict of the losing write with this stamp, as text. */
+export function dismissal(stamp: string): KvOperation {
+  return { kind: 'merge', procedure: DISMISSAL_PROCEDURE, expects: null, value: bytesOf(DISMISSAL + stamp) };
+}
+
+/** The stamp, as text, of the write whose conflict the operation dismisses; null if it is no dismissal. */
+export function dismissed(operation: KvOperation): string | null {
+  if (operation.kind !== 'merge' || operation.procedure !== DISMISSAL_PROCEDURE || operation.expects !== null)
+    return null;
+  const text = operation.value[0] === 0 ? textOf(operation.value) : null;
+  return text?.startsWith(DISMISSAL) === true ? text.slice(DISMISSAL.length) : null;
+}

@@ -1,0 +1,247 @@
+import { sameBytes, utf8Length } from '../../base/byte-codec.js';
+import { checkReads, checkValue, grouped, TOO_LONG } from '../../base/checks.js';
+import { BaristaError } from '../../base/errors.js';
+import { Digest } from '../../base/hash.js';
+import { DEFAULT_LIMITS, TTL_MS_MAX } from '../../base/limits.js';
+import type { StateMachine } from '../../base/state-machine.js';
+import { EXACT_PROCEDURES } from './exact-procedures.js';
+import { kvOperationCodec } from './kv-codec.js';
+import { collide, dismissed, isPatch } from './kv-conflicts.js';
+import { KvFolding, membersOf } from './kv-folding.js';
+import { isProcedureName, Procedures } from './procedures.js';
+
+/** The size of a merge on disk without its value, its expectation and the name of its procedure, in bytes. */
+const MERGE_BYTES = 6;
+/** The size of a key that a merge reads, without its text, in bytes. */
+const READ_BYTES = 2;
+const NO_KEYS: readonly string[] = [];
+const NO_BYTES = new Uint8Array();
+/** The size of a time to live and its end, in bytes. */
+const TTL_BYTES = 16;
+
+/** A time to live, which begins when the operation is accepted. */
+interface Lasting {
+  /** A whole number of milliseconds from 1 to TTL_MS_MAX; absent if the value never expires. */
+  readonly ttlMs?: number;
+  /**
+   * The accept time at which the value expires. The replica that accepts the operation sets it, and it never changes.
+   */
+  readonly expires?: number;
+}
+
+export type KvOperation =
+  /** Sets the value, whatever was there. */
+  | ({ readonly kind: 'put'; readonly value: Uint8Array } & Lasting)
+  /** Removes the key. */
+  | { readonly kind: 'delete' }
+  /** Adds to a decimal number; an absent key counts as 0. `by` is a safe integer. */
+  | { readonly kind: 'increment'; readonly by: number }
+  /** Appends bytes to the value; an absent key counts as empty. */
+  | { readonly kind: 'append'; readonly bytes: Uint8Array }
+  /** Adds a member to a set; an absent key counts as the empty set. */
+  | { readonly kind: 'setAdd'; readonly member: string }
+  | { readonly kind: 'setRemove'; readonly member: string }
+  /** Sets the value if the key is absent. */
+  | ({ readonly kind: 'putIfAbsent'; readonly value: Uint8Array } & Lasting)
+  /**
+   * Sets the value if the key holds what is expected: these bytes, or nothing. Otherwise the procedure, `name@version`,
+   * decides from the values. If `expects` is null, the procedure always decides. It also receives the values of the
+   * keys in `reads`.
+   */
+  | {
+      readonly kind: 'merge';
+      readonly value: Uint8Array;
+      readonly expects: Uint8Array | 'absent' | null;
+      readonly procedure: string;
+      /** The other keys that the procedure reads, 1 to READS_MAX; absent if it reads none. */
+      readonly reads?: readonly string[];
+      /**
+       * Says that the procedure does not round numbers, as it does in release 0.1.0. The accepting replica sets it if
+       * no member is known to run that release. On disk and among replicas the procedure then has a name that the
+       * release does not know, so that it never guesses the result.
+       */
+      readonly exact?: true;
+    }
+  /** Sets a snapshot value, which stands for compacted operations. No client sends it. */
+  | { readonly kind: 'total'; readonly value: Uint8Array; readonly expires?: number };
+
+const { kindOf, bodyOf } = kvOperationCodec;
+
+export { kvOperationCodec };
+
+/**
+ * Makes the key-value store with these merge procedures. A put and a delete are blind. All other operations read the
+ * value at their place in the order, and change nothing if it is of the wrong kind or the result would exceed a limit
+ * (docs/reference/guarantees.md, "Operations").
+ */
+export function kvMachineWith(procedures: Procedures): StateMachine<KvOperation, Uint8Array> {
+  return {
+    isBlind: ({ kind }) => kind === 'put' || kind === 'delete' || kind === 'total',
+    begin: (before, expires) => new KvFolding(before, expires ?? null, procedures),
+    accepted,
+    reads: (operation) => (operation.kind === 'merge' ? operation.reads : undefined) ?? NO_KEYS,
+    lacks: (operation) => {
+      if (operation.kind !== 'merge' || procedures.find(operation.procedure) !== undefined) return null;
+      return operation.procedure;
+    },
+    total: (value, expires) => {
+      if (value === undefined) return { kind: 'delete' };
+      return expires === null ? { kind: 'total', value } : { kind: 'total', value, expires };
+    },
+    isTotal: ({ kind }) => kind === 'total',
+    emptied,
+    refilled: (left, copy) => (left.kind === 'put' && copy.kind === 'put' ? { ...left, value: copy.value } : copy),
+    isDelete: ({ kind }) => kind === 'delete',
+    effectOf: (operation) => {
+      if (operation.kind === 'increment') return operation.by;
+      return operation.kind === 'setAdd' ? 'union' : operation.kind === 'putIfAbsent' ? 'seed' : 'other';
+    },
+    add: (value, by) => {
+      const folding = new KvFolding(value, null, procedures);
+      return Number.isSafeInteger(by) && folding.apply({ kind: 'increment', by }, 0) ? folding.value() : undefined;
+    },
+    union: (a, b) => {
+      const folding = new KvFolding(a, null, procedures);
+      for (const member of (b === undefined ? [] : membersOf(b)) ?? [null]) {
+        const adding = member === null ? null : ({ kind: 'setAdd', member } as const);
+        if (adding === null || !(folding.apply(adding, 0) || folding.isMet(adding))) return undefined;
+      }
+      return folding.value();
+    },
+    isPatch,
+    collide,
+    dismissed,
+    digest: (value) => {
+      const digest = new Digest();
+      digest.bytes(value);
+      return digest.value();
+    },
+    sizeOf,
+    sizeOfValue: (value) => value.length,
+    equal: (a, b) => areSame(asSent(a), asSent(b)),
+  };
+}
+
+/**
+ * Fixes what must stay the same when the operation gets other stamps: the end of a time to live, counted from the first
+ * stamp, and whether a merge is exact.
+ */
+function accepted(operation: KvOperation, after: (ms: number) => number, amongReleased: boolean): KvOperation {
+  if (operation.kind === 'merge') {
+    const isExact = !amongReleased && EXACT_PROCEDURES.has(operation.procedure);
+    return isExact ? { ...operation, exact: true } : operation;
+  }
+  if (!mayLast(operation) || operation.ttlMs === undefined) return operation;
+  return { ttlMs: operation.ttlMs, ...operation, expires: after(operation.ttlMs) };
+}
+
+function emptied(operation: KvOperation): KvOperation {
+  if (operation.kind !== 'put' || operation.expires === undefined) return { kind: 'delete' };
+  return { ...operation, value: NO_BYTES };
+}
+
+function areSame(a: KvOperation, b: KvOperation): boolean {
+  return kindOf(a) === kindOf(b) && sameBytes(bodyOf(a), bodyOf(b));
+}
+
+/** The operation as the client sent it. A retry does not carry what the accepting replica added. */
+function asSent(operation: KvOperation): KvOperation {
+  if (operation.kind === 'merge' && operation.exact === true) {
+    const { exact: _, ...sent } = operation;
+    return sent;
+  }
+  return mayLast(operation) && operation.ttlMs !== undefined ? { ...operation, expires: 0 } : operation;
+}
+
+function mayLast(operation: KvOperation): operation is Extract<KvOperation, { kind: 'put' | 'putIfAbsent' }> {
+  return operation.kind === 'put' || operation.kind === 'putIfAbsent';
+}
+
+/** The key-value store with the ready procedures alone. */
+export const kvMachine = kvMachineWith(new Procedures());
+
+function sizeOf(operation: KvOperation): number {
+  switch (operation.kind) {
+    case 'delete':
+      return 0;
+    case 'increment':
+      return 8;
+    case 'append':
+      return operation.bytes.length;
+    case 'setAdd':
+    case 'setRemove':
+      return operation.member.length;
+    case 'merge':
+      return mergeBytes(operation);
+    case 'total':
+      return operation.value.length;
+    default:
+      return operation.value.length + (operation.ttlMs === undefined ? 0 : TTL_BYTES);
+  }
+}
+
+/** The size of the merge on disk, in bytes. */
+function mergeBytes({ procedure, expects, value, reads = [] }: Extract<KvOperation, { kind: 'merge' }>): number {
+  const keys = reads.reduce((bytes, key) => bytes + READ_BYTES + utf8Length(key), 0);
+  return MERGE_BYTES + procedure.length + value.length + (expects instanceof Uint8Array ? expects.length : 0) + keys;
+}
+
+/** Says why a program may not submit the operation; null if it may. */
+export function checkOperation(operation: KvOperation): BaristaError | null {
+  switch (operation.kind) {
+    case 'delete':
+      return null;
+    case 'increment':
+      return Number.isSafeInteger(operation.by)
+        ? null
+        : wrong(`${operation.by} is no whole number within 2^53 - 1`, 'Count in whole numbers, as in cents.');
+    case 'append':
+      return checkValue(operation.bytes);
+    case 'setAdd':
+    case 'setRemove': {
+      const bytes = utf8Length(operation.member);
+      if (bytes < 0) return wrong('the member holds half of a surrogate pair, which has no UTF-8 form', MEMBERS);
+      const { memberBytesMax } = DEFAULT_LIMITS;
+      return bytes <= memberBytesMax ? null : wrong(`the member takes ${grouped(bytes)} bytes`, MEMBERS);
+    }
+    case 'merge': {
+      if (!isProcedureName(operation.procedure)) {
+        const name = JSON.stringify(operation.procedure);
+        return wrong(`${name} is no name of a merge procedure`, 'Name it with its version, as in keep-both@1.');
+      }
+      const unreadable = operation.reads === undefined ? null : checkReads(operation.reads);
+      if (unreadable !== null) return unreadable;
+      const bytes = mergeBytes(operation);
+      const { valueBytesMax } = DEFAULT_LIMITS;
+      return bytes <= valueBytesMax
+        ? null
+        : wrong(
+            `the value, what is expected, the procedure's name and the keys it reads take ${grouped(bytes)} bytes together, and may take ${grouped(valueBytesMax)}`,
+            TOO_LONG,
+          );
+    }
+    case 'total':
+      return wrong(
+        'a total stands for operations that were folded: only replicas write it',
+        'Send the operation itself.',
+      );
+    default:
+      return checkTtl(operation) ?? checkValue(operation.value);
+  }
+}
+
+function checkTtl({ ttlMs, expires }: Lasting): BaristaError | null {
+  if (expires !== undefined)
+    return wrong('a client does not say when a value expires', 'Say for how long it is to stay: ttlMs.');
+  if (ttlMs === undefined || (Number.isSafeInteger(ttlMs) && ttlMs >= 1 && ttlMs <= TTL_MS_MAX)) return null;
+  return wrong(
+    `a time to live of ${ttlMs} ms`,
+    `It is a whole number of milliseconds from 1 to ${grouped(TTL_MS_MAX)}, ten years.`,
+  );
+}
+
+const MEMBERS = 'Members are texts of at most 4,096 bytes.';
+
+function wrong(message: string, advice: string): BaristaError {
+  return new BaristaError('ERR_INVALID_VALUE', message, { advice });
+}

@@ -1,0 +1,151 @@
+import { bytesOf, textOf } from '../../base/byte-codec.js';
+import { jsonMergePatchExisting } from './exact-procedures.js';
+import type { Merge, MergeCall } from './procedures.js';
+
+/*
+ * The merge procedures that every replica has. The behaviour behind a name and version never changes: another behaviour
+ * gets another version. Each procedure reads UTF-8 texts, and leaves the key unchanged if it finds anything else.
+ *
+ * The procedures that read JSON do so as release 0.1.0 does: as floating-point numbers, which rounds integers beyond
+ * 2^53 and turns numbers beyond 1e308 into null. They serve merges that were accepted by that release or beside it,
+ * whose result must be the same on every replica. All other merges use exact-procedures.ts.
+ */
+
+/** The deepest JSON that procedures read. Stacks differ between machines, and no merge may depend on where one ends. */
+const DEPTH_MAX = 100;
+
+type Json = null | boolean | number | string | readonly Json[] | { readonly [name: string]: Json };
+
+const UNCHANGED = undefined;
+
+/** Keeps the value that was there first. */
+const firstWins: Merge = () => UNCHANGED;
+
+/**
+ * Keeps texts that were written concurrently, in the order of their writes, each once: `{"kept":["12","14"]}`. To
+ * resolve the conflict, a client puts one text and expects the kept ones.
+ */
+const keepBoth: Merge = ({ value, current }) => {
+  const added = textOf(value);
+  const there = current === undefined ? '' : textOf(current);
+  if (added === null || there === null) return UNCHANGED;
+  if (current === undefined) return value;
+  const kept = keptOf(there) ?? [there];
+  if (kept.includes(added)) return UNCHANGED;
+  return bytesOf(JSON.stringify({ kept: [...kept, added] }));
+};
+
+function keptOf(text: string): readonly string[] | null {
+  const value = parsed(text);
+  if (!isObject(value) || Object.keys(value).length !== 1) return null;
+  const kept = value['kept'];
+  return Array.isArray(kept) && kept.every((item): item is string => typeof item === 'string') ? kept : null;
+}
+
+/** Keeps the greatest or the least number, as JSON writes them. */
+function outermost(isBeyond: (a: number, b: number) => boolean): Merge {
+  return ({ value, current }) => {
+    const written = numberOf(value);
+    if (written === null) return UNCHANGED;
+    if (current === undefined) return value;
+    const there = numberOf(current);
+    return there !== null && isBeyond(written, there) ? value : UNCHANGED;
+  };
+}
+
+/** Applies a merge patch (RFC 7396): `value` is the patch, and an absent key counts as an empty object. */
+const jsonMergePatch: Merge = ({ value, current }) => {
+  const patch = jsonOf(value);
+  const target = current === undefined ? {} : jsonOf(current);
+  if (patch === undefined || target === undefined) return UNCHANGED;
+  return bytesOf(JSON.stringify(patchedBy(target, patch)));
+};
+
+function patchedBy(target: Json, patch: Json): Json {
+  if (!isObject(patch)) return patch;
+  const names = new Map<string, Json>(isObject(target) ? Object.entries(target) : []);
+  for (const [name, part] of Object.entries(patch)) {
+    if (part === null) names.delete(name);
+    else names.set(name, patchedBy(names.get(name) ?? null, part));
+  }
+  return Object.fromEntries(names);
+}
+
+/** Appends an element, which is JSON, to a JSON array. */
+const addToList: Merge = ({ value, current }) => {
+  const element = jsonOf(value);
+  const list = current === undefined ? [] : jsonOf(current);
+  if (element === undefined || !Array.isArray(list)) return UNCHANGED;
+  return bytesOf(JSON.stringify([...list, element]));
+};
+
+/**
+ * Books the first free slot. `value` is `{"who": ..., "slots": ["mon-9", "tue-9"]}`, with the slots in order of
+ * preference. The key holds an object that maps each booked slot to its owner. If no slot is free, nothing is booked.
+ * (The meeting room of Terry et al., SOSP 1995, section 4.)
+ */
+const firstFreeSlot: Merge = ({ value, current }: MergeCall) => {
+  const booking = jsonOf(value);
+  const booked = current === undefined ? {} : jsonOf(current);
+  if (!isObject(booking) || !isObject(booked) || !Object.hasOwn(booking, 'who')) return UNCHANGED;
+  const { who = null, slots } = booking;
+  if (!Array.isArray(slots)) return UNCHANGED;
+  const free = slots.find((slot) => typeof slot === 'string' && !Object.hasOwn(booked, slot));
+  if (typeof free !== 'string') return UNCHANGED;
+  return bytesOf(JSON.stringify(Object.fromEntries([...Object.entries(booked), [free, who]])));
+};
+
+/** Puts the value if the keys that the write reads pass the test. */
+function putWhere(holds: (reads: readonly (Uint8Array | undefined)[]) => boolean): Merge {
+  return ({ value, reads = [] }) => (holds(reads) ? value : UNCHANGED);
+}
+
+export const READY_PROCEDURES: readonly (readonly [name: string, merge: Merge])[] = [
+  ['first-wins@1', firstWins],
+  ['keep-both@1', keepBoth],
+  ['highest@1', outermost((a, b) => a > b)],
+  ['lowest@1', outermost((a, b) => a < b)],
+  ['json-merge-patch@1', jsonMergePatch],
+  ['json-merge-patch-existing@1', jsonMergePatchExisting],
+  ['add-to-list@1', addToList],
+  ['first-free-slot@1', firstFreeSlot],
+  ['if-there@1', putWhere((reads) => reads.every((read) => read !== undefined))],
+  ['unless-there@1', putWhere((reads) => reads.every((read) => read === undefined))],
+];
+
+function isObject(value: Json | undefined): value is { readonly [name: string]: Json } {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+function numberOf(bytes: Uint8Array): number | null {
+  const value = jsonOf(bytes);
+  return typeof value === 'number' && Number.isFinite(value) ? value : null;
+}
+
+/** Parses JSON; undefined if the bytes are not JSON, or too deep. */
+function jsonOf(bytes: Uint8Array): Json | undefined {
+  const text = textOf(bytes);
+  return text === null ? undefined : parsed(text);
+}
+
+function parsed(text: string): Json | undefined {
+  // A text of at most DEPTH_MAX characters cannot be too deep.
+  if (text.length > DEPTH_MAX && depthOf(text) > DEPTH_MAX) return undefined;
+  try {
+    return JSON.parse(text) as Json;
+  } catch (thrown) {
+    if (thrown instanceof SyntaxError) return undefined;
+    throw thrown;
+  }
+}
+
+/** The deepest nesting of arrays and objects in a JSON text. */
+function depthOf(text: string): number {
+  let depth = 0;
+  let deepest = 0;
+  for (const [token] of text.matchAll(/"(?:[^"\\]|\\.)*"|[[\]{}]/gs)) {
+    if (token === '[' || token === '{') deepest = Math.max(deepest, ++depth);
+    else if (token === ']' || token === '}') depth -= 1;
+  }
+  return deepest;
+}

@@ -1,0 +1,147 @@
+import type { BaristaError } from '../../base/errors.js';
+import { countBefore } from '../../base/maps.js';
+import type { StorageLimits } from '../../disk/limits.js';
+import { isEmpty } from '../core/log/key-history.js';
+import { type CheckpointMeta, encodeMeta, type StoredPart } from './checkpoint-meta.js';
+import { EntryArena } from './entry-arena.js';
+import type { Layer } from './layers.js';
+import { noEntry, type OriginDictionary, type RecordFormat } from './record-format.js';
+import type { PutEntry, RunChanges, Table, TableChanges } from './table.js';
+
+/**
+ * The least number of parts. Each part makes LMDB write new copies of the pages that it changes, and lets it reuse the
+ * pages that the part before the last replaced. So more parts leave fewer unused pages in the file.
+ */
+const PARTS_MIN = 8;
+
+type OriginChanges = readonly [ordinal: number, changes: RunChanges];
+
+/**
+ * Commits a layer to the table in parts, each a range of keys. So no part blocks this thread for long, and the table,
+ * which writes a new copy of every page that changes, can reuse the pages that earlier parts replaced.
+ *
+ * Between two parts the table holds some keys with the changes of the layer and others without. Its description
+ * includes all changes from the first part on, and names the stored parts (`StoredPart`). Opening then replays for each
+ * key the changes that its part did not have. Runs are stored first, because storing them twice changes nothing.
+ */
+export class Checkpoint<Op> {
+  readonly #table: Table;
+  readonly #format: RecordFormat<Op>;
+  readonly #meta: CheckpointMeta;
+  readonly #runs: OriginChanges[][];
+  readonly #layer: Layer<Op>;
+  readonly #keys: KeyRange[];
+  /** The parts that are stored. */
+  #parts: readonly StoredPart[];
+
+  /**
+   * `meta` describes the checkpoint with this layer, except that its `from` and `parts` are still those from before.
+   */
+  constructor(
+    table: Table,
+    format: RecordFormat<Op>,
+    dictionary: OriginDictionary,
+    layer: Layer<Op>,
+    meta: CheckpointMeta,
+    { commitWrites, commitKeys }: StorageLimits,
+  ) {
+    this.#table = table;
+    this.#format = format;
+    this.#meta = meta;
+    this.#parts = meta.parts;
+    this.#runs = divideRuns(layer, dictionary, commitWrites);
+    this.#layer = layer;
+    this.#keys = divideKeys(layer.entries.keys(), Math.min(commitKeys, Math.ceil(layer.entries.size / PARTS_MIN)));
+  }
+
+  /** Stores the remaining parts. Answers null, or the error and the parts that are stored. */
+  run(done: (failure: { readonly parts: readonly StoredPart[]; readonly error: BaristaError } | null) => void): void {
+    const runs = this.#runs.shift() ?? [];
+    const range = (this.#runs.length > 0 ? undefined : this.#keys.shift()) ?? NO_KEYS;
+    const isLast = this.#runs.length === 0 && this.#keys.length === 0;
+    const { segment } = this.#meta;
+    // Parts are named by their last key in the order of code units.
+    const keys = range.from === null ? range.keys.sort() : range.keys;
+    const upTo = keys.at(-1);
+    const parts =
+      upTo === undefined ? this.#parts : [...this.#parts.filter((part) => part.upTo > upTo), { segment, upTo }];
+    const meta = isLast ? { ...this.#meta, from: segment, parts: [] } : { ...this.#meta, parts };
+    const changes: TableChanges = { entries: (put) => this.#putAll(range, put), runs, meta: encodeMeta(meta) };
+    this.#table.commit(changes, (committed) => {
+      if (!committed.ok) return done({ parts: this.#parts, error: committed.error });
+      this.#parts = parts;
+      if (isLast) done(null);
+      else this.run(done);
+    });
+  }
+
+  #putAll({ keys, from }: KeyRange, put: PutEntry): void {
+    const { entries } = this.#layer;
+    const encodedNow = new EntryArena();
+    for (let at = 0; at < keys.length; at++) {
+      const key = keys[at] as string;
+      const entry = (from === null ? entries.get(key) : entries.valueAt(from + at)) ?? noEntry();
+      if (typeof entry === 'number') put(key, this.#layer.encodedEntry(entry));
+      else if (isEmpty(entry)) put(key, null);
+      else put(key, encodedNow.at(this.#format.encodeEntry(entry, encodedNow)));
+    }
+  }
+}
+
+function divideRuns<Op>(layer: Layer<Op>, dictionary: OriginDictionary, writesMax: number): OriginChanges[][] {
+  const parts: OriginChanges[][] = [];
+  let left = 0;
+  for (const [origin, run] of layer.runs) {
+    const ordinal = dictionary.ordinalOf(origin);
+    const { times, keys, present } = run.changes();
+    for (let from = 0; from < times.length; ) {
+      if (left === 0) {
+        parts.push([]);
+        left = writesMax;
+      }
+      const to = Math.min(from + left, times.length);
+      const part = {
+        times: times.slice(from, to),
+        keys: keys.slice(from, to),
+        present: present?.slice(from, to) ?? null,
+      };
+      parts.at(-1)?.push([ordinal, part]);
+      left -= to - from;
+      from = to;
+    }
+  }
+  return parts;
+}
+
+interface KeyRange {
+  readonly keys: string[];
+  /**
+   * The position of the first key in the layer, if the layer has its keys in order. Otherwise null, and `keys` is not
+   * in order either.
+   */
+  readonly from: number | null;
+}
+
+const NO_KEYS: KeyRange = { keys: [], from: null };
+
+/** Divides keys into consecutive ranges of about `length` keys. */
+function divideKeys(keys: readonly string[], length: number): KeyRange[] {
+  const count = Math.ceil(keys.length / length);
+  if (keys.every((key, at) => at === 0 || (keys[at - 1] as string) < key)) {
+    return Array.from({ length: count }, (_, i) => ({
+      keys: keys.slice(i * length, (i + 1) * length),
+      from: i * length,
+    }));
+  }
+  // Keys are in the order in which they changed, so every n-th one is as good as a random choice.
+  const step = Math.max(1, Math.floor(keys.length / (16 * count)));
+  const sample: string[] = [];
+  for (let at = 0; at < keys.length; at += step) sample.push(keys[at] as string);
+  sample.sort();
+  const ends = Array.from({ length: Math.max(0, count - 1) }, (_, i) => {
+    return sample[Math.floor(((i + 1) * sample.length) / count)] as string;
+  });
+  const parts: string[][] = Array.from({ length: count }, () => []);
+  for (const key of keys) parts[countBefore(ends.length, (at) => (ends[at] as string) < key)]?.push(key);
+  return parts.filter((part) => part.length > 0).map((part) => ({ keys: part, from: null }));
+}

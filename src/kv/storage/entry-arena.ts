@@ -1,0 +1,62 @@
+import { type BytesPart, ByteWriter } from '../../base/byte-codec.js';
+import { STORAGE_LIMITS } from '../../disk/limits.js';
+import { RECORD_HEADER_BYTES } from '../../disk/write-ahead-log.js';
+
+/** The limit of the offsets in a piece at which entries begin. */
+const PLACES_A_PIECE = 2 ** 22;
+/** The length of an entry stands before it, as before a record of the log. */
+const LENGTH_BYTES = RECORD_HEADER_BYTES;
+
+/**
+ * Stores encoded entries one after the other in large pieces of memory, and finds each by a number. So the changes that
+ * are kept until the next checkpoint are not objects, which the garbage collector would copy twice and scan ever after.
+ */
+export class EntryArena {
+  #writer: ByteWriter | null = null;
+  readonly #pieces: Uint8Array[] = [];
+  readonly #pieceBytes: number;
+
+  constructor(pieceBytes = STORAGE_LIMITS.arenaBytes) {
+    this.#pieceBytes = pieceBytes;
+  }
+
+  /** Returns the writer for the next entry. The entry must be written completely before `keep` is called. */
+  begin(): ByteWriter {
+    this.#writer ??= new ByteWriter(this.#pieceBytes);
+    this.#writer.word(0);
+    return this.#writer;
+  }
+
+  /** Ends the entry and returns its number. */
+  keep(): number {
+    const writer = this.#writer as ByteWriter;
+    const { length } = writer;
+    const start = writer.pass();
+    const bytes = writer.buffer;
+    if (this.#pieces.at(-1) !== bytes) this.#pieces.push(bytes);
+    if (start + length >= PLACES_A_PIECE) this.#writer = null;
+    let rest = length - LENGTH_BYTES;
+    for (let at = start; at < start + LENGTH_BYTES; at++, rest >>>= 8) bytes[at] = rest & 0xff;
+    return (this.#pieces.length - 1) * PLACES_A_PIECE + start;
+  }
+
+  /** Returns the entry with this number. The result stays valid. */
+  at(entry: number): BytesPart {
+    const place = entry % PLACES_A_PIECE;
+    const bytes = this.#pieces[(entry - place) / PLACES_A_PIECE] as Uint8Array;
+    let length = 0;
+    for (let at = LENGTH_BYTES - 1; at >= 0; at--) length = length * 0x100 + (bytes[place + at] as number);
+    const start = place + LENGTH_BYTES;
+    return { bytes, start, end: start + length };
+  }
+
+  /**
+   * Takes over the entries of `other`, which must not be written to any more. Returns the offset to add to their
+   * numbers.
+   */
+  absorb(other: EntryArena): number {
+    const added = this.#pieces.length * PLACES_A_PIECE;
+    this.#pieces.push(...other.#pieces);
+    return added;
+  }
+}

@@ -1,0 +1,572 @@
+import type { BytesPart } from '../../base/byte-codec.js';
+import type { Origin } from '../../base/ids.js';
+import { BloomFilter, countBefore, hashOf, KeyTable, type SortedCursor, SortedMap } from '../../base/maps.js';
+import { STORAGE_LIMITS, type StorageLimits } from '../../disk/limits.js';
+import { isEmpty } from '../core/log/key-history.js';
+import { behindTime, compareRunPlaces, type RunPlace, type Write } from '../core/write.js';
+import { EntryArena } from './entry-arena.js';
+import { type Entry, entryOfFirst, noEntry, type RecordFormat } from './record-format.js';
+import { SortedKeys } from './sorted-keys.js';
+import type { RunChanges, Table } from './table.js';
+
+/** The size on disk of all long entries that are cached, in bytes. */
+const LONG_BYTES_MAX = 16 * 1024 * 1024;
+
+/**
+ * Finds the data of each key. The live layer holds the changes since the last checkpoint. Below it is the frozen layer,
+ * while one is being committed, and below both is the table.
+ */
+export class Layers<Op> {
+  readonly #format: RecordFormat<Op>;
+  readonly #table: Table;
+  readonly #limits: StorageLimits;
+  #live: Layer<Op>;
+  /** The layer that is being committed; null if there is none. */
+  #frozen: Layer<Op> | null = null;
+  /** The number of times that the data below the live layer has changed. */
+  #generation = 0;
+  /**
+   * The last key that was looked up, with its entry. One step reads the snapshot value and the history of a key, and
+   * then changes it.
+   */
+  #last: Found<Op> | null = null;
+  /** The last key that was looked up, if there is no data for it. */
+  #lastAbsent: string | null = null;
+  /** The write that was added last, if it is the first of its key and the key was not looked up since. */
+  #lastAdded: Write<Op> | null = null;
+  /**
+   * Caches entries of the table. Layers are searched first, so the cache may be outdated for their keys until they are
+   * committed.
+   */
+  readonly #cache: EntryCache<Op>;
+  /** Caches long entries of the table, because decoding them takes long. */
+  readonly #long = new Map<string, Found<Op>>();
+  #longBytes = 0;
+  readonly #known: BloomFilter;
+
+  /**
+   * `isTableEmpty` is true if the table has no data. Otherwise `isTablePartial` is true if the table has a part of what
+   * the live layer will hold again.
+   */
+  constructor(
+    format: RecordFormat<Op>,
+    table: Table,
+    isTableEmpty: boolean,
+    isTablePartial: boolean,
+    limits: StorageLimits,
+  ) {
+    this.#format = format;
+    this.#limits = limits;
+    this.#cache = new EntryCache(limits);
+    this.#table = table;
+    this.#live = new Layer(limits, isTablePartial);
+    this.#known = new BloomFilter(isTableEmpty);
+  }
+
+  /** The layer that takes changes. */
+  get live(): Layer<Op> {
+    return this.#live;
+  }
+
+  get frozen(): Layer<Op> | null {
+    return this.#frozen;
+  }
+
+  get generation(): number {
+    return this.#generation;
+  }
+
+  find(key: string): Found<Op> {
+    if (key === this.#lastAbsent) return NOTHING;
+    if (this.#last !== null && this.#last.key === key) return this.#last;
+    const added = this.#lastAdded;
+    const found: Found<Op> | null =
+      added !== null && added.key === key
+        ? { key, entry: { base: null, history: [added] }, in: 'bytes', bytes: 0 }
+        : this.#lookUp(key);
+    this.#noteLast(found, found === null ? key : null, null);
+    return found ?? NOTHING;
+  }
+
+  /** True if there is no data for the key, and no entry for it in the live layer. */
+  isFirst(key: string): boolean {
+    const found = this.find(key);
+    return found.in !== 'live layer' && isEmpty(found.entry);
+  }
+
+  /**
+   * Finds the write on the key that has this stamp. It serves callers that go through many keys, each once, and
+   * therefore does not fill the cache.
+   */
+  writeAt(key: string, origin: Origin, acceptTime: number): Write<Op> | null {
+    const entry = (this.#inLayers(key) ?? this.#long.get(key))?.entry;
+    const stored = entry === undefined ? this.#table.entry(key) : undefined;
+    // Most keys have one write and nothing else.
+    const only = stored === undefined ? null : this.#format.decodeOnly(key, stored);
+    if (only !== null) return only.acceptTime === acceptTime && only.origin === origin ? only : null;
+    const found = entry === undefined ? this.#inTable(key) : null;
+    const isLong = found !== null && found.entry.history.length >= this.#limits.longWritesMin;
+    const { base, history } = entry ?? (isLong ? this.#keepLong(found) : (found ?? NOTHING)).entry;
+    if (origin === EXPIRING) return base;
+    const isIt = (write: Write<Op> | undefined): boolean => write?.acceptTime === acceptTime && write.origin === origin;
+    // Long histories are searched fast if they are in the order of accept times.
+    const at = countBefore(history.length, (place) => (history[place] as Write<Op>).acceptTime < acceptTime);
+    return (isIt(history[at]) ? history[at] : history.find(isIt)) ?? null;
+  }
+
+  /**
+   * Caches a long entry. It will be needed again, by a reader of the key or by a run that comes to the next of its
+   * writes.
+   */
+  #keepLong(found: Found<Op>): Found<Op> {
+    const kept = this.#toKeep(found);
+    if (this.#long.size >= this.#limits.longKeysMax || this.#longBytes + found.bytes > LONG_BYTES_MAX) {
+      this.#long.clear();
+      this.#longBytes = 0;
+    }
+    this.#long.set(found.key, kept);
+    this.#longBytes += found.bytes;
+    return kept;
+  }
+
+  #toKeep(found: Found<Op>): Found<Op> {
+    return { ...found, in: 'kept', entry: this.#format.detached(found.entry) };
+  }
+
+  #noteLast(found: Found<Op> | null, absent: string | null, added: Write<Op> | null): void {
+    this.#last = found;
+    this.#lastAbsent = absent;
+    this.#lastAdded = added;
+  }
+
+  /** Adds the first write of a key that has no data. Returns the encoded change for the log. */
+  addFirst(write: Write<Op>): BytesPart {
+    const { key } = write;
+    const { encoded } = this.#live;
+    const number = this.#format.encodeFirst(write, encoded);
+    this.#live.addEntry(key, number);
+    this.#known.add(key);
+    this.#noteLast(null, null, write);
+    return encoded.at(number);
+  }
+
+  /** Returns the key's entry in the live layer, and copies it there if necessary. */
+  toChange(key: string): Entry<Op> {
+    const found = this.find(key);
+    if (found.in === 'live layer') return found.entry;
+    const entry = this.#copyOf(found);
+    this.#live.setEntry(key, entry);
+    this.#known.add(key);
+    this.#noteLast({ key, entry, in: 'live layer', bytes: 0 }, null, null);
+    return entry;
+  }
+
+  /** Freezes the live layer and begins a new one. Returns the frozen layer, which is to be committed. */
+  setAside(): Layer<Op> {
+    const layer = this.#live;
+    this.#frozen = layer;
+    this.#known.setAside(layer.entries.keys());
+    this.#live = new Layer(this.#limits, false, layer.entries.size);
+    this.#changedBelow();
+    return layer;
+  }
+
+  /** Drops the frozen layer, because the table has its changes. */
+  letGo(): void {
+    // Entries of other keys are unchanged in the table.
+    if (this.#frozen !== null) this.#forget(this.#frozen.entries);
+    this.#frozen = null;
+    this.#changedBelow();
+  }
+
+  #forget(changed: Layer<Op>['entries']): void {
+    this.#cache.forget(changed);
+    for (const [key, { bytes }] of this.#long) {
+      if (!changed.has(key)) continue;
+      this.#long.delete(key);
+      this.#longBytes -= bytes;
+    }
+  }
+
+  /** Merges the live layer into the frozen one, which becomes the live layer again. */
+  takeBack(): void {
+    const layer = this.#frozen;
+    this.#frozen = null;
+    if (layer === null) return;
+    layer.absorb(this.#live);
+    this.#live = layer;
+    this.#changedBelow();
+  }
+
+  /** Copies an entry, so that it can be changed and kept. */
+  #copyOf({ entry, in: place, bytes }: Found<Op>): Entry<Op> {
+    if (isEmpty(entry)) return noEntry();
+    this.#live.copiedBytes += bytes;
+    this.#live.copiedBytesMost = Math.max(this.#live.copiedBytesMost, bytes);
+    return place === 'bytes' ? this.#format.detached(entry) : { base: entry.base, history: [...entry.history] };
+  }
+
+  /** Finds the entry of a key; null if there is none. */
+  #lookUp(key: string): Found<Op> | null {
+    if (this.#known.isNew(key)) return null;
+    const changed = this.#inLayers(key);
+    if (changed !== null || this.#known.isTableEmpty) return changed;
+    const cached = this.#cache.get(key) ?? this.#long.get(key);
+    if (cached !== undefined) return cached;
+    const found = this.#inTable(key);
+    if (found === null || found.entry.history.length >= this.#limits.longWritesMin)
+      return found && this.#keepLong(found);
+    if (!this.#cache.wants(found)) return found;
+    const kept = this.#toKeep(found);
+    this.#cache.keep(kept);
+    return kept;
+  }
+
+  #inLayers(key: string): Found<Op> | null {
+    const live = this.#live.entries.get(key);
+    if (live !== undefined) return this.#inLayer(this.#live, key, live, 'live layer');
+    const frozen = this.#frozen?.entries.get(key);
+    if (this.#frozen === null || frozen === undefined) return null;
+    return this.#inLayer(this.#frozen, key, frozen, 'frozen layer');
+  }
+
+  #inTable(key: string): Found<Op> | null {
+    const stored = this.#table.entry(key);
+    if (stored === undefined) return null;
+    return { key, entry: this.#format.decodeEntry(key, stored), in: 'bytes', bytes: stored.end - stored.start };
+  }
+
+  #inLayer(layer: Layer<Op>, key: string, entry: Entry<Op> | number, place: Found<Op>['in']): Found<Op> {
+    if (typeof entry !== 'number') return { key, entry, in: place, bytes: 0 };
+    const encoded = layer.encodedEntry(entry);
+    const bytes = layer === this.#frozen ? encoded.end - encoded.start : 0;
+    return { key, entry: this.#format.decodeEntry(key, encoded), in: 'bytes', bytes };
+  }
+
+  /** Records that the data below the live layer has changed, so that earlier results may be outdated. */
+  #changedBelow(): void {
+    this.#generation += 1;
+    this.#noteLast(null, null, null);
+  }
+}
+
+/** The result for a key without data. It is never changed. */
+const NOTHING: Found<never> = { key: '', entry: noEntry(), in: 'bytes', bytes: 0 };
+
+/**
+ * The entry of a key and where it was found: as an object in a layer, decoded from the bytes of a layer or the table,
+ * or in a cache. A cached entry shares no memory with data that is not kept. A key without data has an empty entry of
+ * no bytes.
+ */
+export interface Found<Op> {
+  readonly key: string;
+  readonly entry: Entry<Op>;
+  readonly in: 'live layer' | 'frozen layer' | 'bytes' | 'kept';
+  /** The number of bytes that were read from the table, or that the frozen layer is committing to it. */
+  readonly bytes: number;
+}
+
+/**
+ * Takes the place of an origin for snapshot values that expire. Their run is in the order of the times at which they
+ * do. No origin has this name, because the name of an origin includes its incarnation.
+ */
+export const EXPIRING = 'expiring' as Origin;
+
+/** Stands for a write that the entry of its key holds. */
+export const IN_ENTRY = 'in entry';
+
+/** A write in a layer; null if the layer removes the write that the data below it has there. */
+type LayerWrite<Op> = Write<Op> | typeof IN_ENTRY | null;
+
+/** The changes to the writes of one origin in a layer. */
+class LayerRun<Op> {
+  readonly #sorted: SortedMap<RunPlace, LayerWrite<Op>>;
+  /**
+   * Writes that came after all of those, in order, and were not read yet. Most writes do. The entries of their keys
+   * hold them.
+   */
+  #times: number[] = [];
+  #keys: string[] = [];
+  /** The names of the places at which a write of this layer replaces one below it. */
+  readonly #replacing = new Set<string>();
+  /** True if the data below this layer may already have some of these writes. */
+  isOverPart: boolean;
+
+  constructor(isOverPart: boolean, chunkLengthMax: number) {
+    this.isOverPart = isOverPart;
+    this.#sorted = new SortedMap(compareRunPlaces, chunkLengthMax);
+  }
+
+  /**
+   * The writes by accept time and key. A caller that keeps the map sees later writes only after it has read `writes`
+   * again.
+   */
+  get writes(): SortedMap<RunPlace, LayerWrite<Op>> {
+    if (this.#times.length > 0) {
+      const [times, keys] = [this.#times, this.#keys];
+      this.#times = [];
+      this.#keys = [];
+      for (let at = 0; at < times.length; at++) {
+        this.#sorted.set({ acceptTime: times[at] as number, key: keys[at] as string }, IN_ENTRY);
+      }
+    }
+    return this.#sorted;
+  }
+
+  /** Goes up from the first write after `after`. Stays valid while writes are added and removed. */
+  cursor(after: RunPlace): SortedCursor<RunPlace, LayerWrite<Op>> {
+    const cursor = this.writes.cursor(after);
+    return {
+      key: () => {
+        void this.writes;
+        return cursor.key();
+      },
+      take: () => {
+        void this.writes;
+        return cursor.take();
+      },
+    };
+  }
+
+  /** All changes, for the table. */
+  changes(): RunChanges {
+    if (this.#sorted.size === 0) return { times: this.#times, keys: this.#keys, present: null };
+    const changes = { times: [] as number[], keys: [] as string[], present: [] as boolean[] };
+    for (const [{ acceptTime, key }, write] of this.writes.entries()) {
+      changes.times.push(acceptTime);
+      changes.keys.push(key ?? '');
+      changes.present.push(write !== null);
+    }
+    return changes;
+  }
+
+  /** Adds a write that the entry of its key holds. */
+  insertInEntry(write: Write<Op>): void {
+    const { acceptTime, key } = write;
+    const last = this.#times.at(-1);
+    const isNext = last === undefined ? this.#sorted.isBehind(write) : acceptTime > last;
+    if (!isNext) return this.insert(write, IN_ENTRY);
+    this.#times.push(acceptTime);
+    this.#keys.push(key);
+  }
+
+  insert({ acceptTime, key }: RunPlace, write: Write<Op> | typeof IN_ENTRY): void {
+    // A copy of the place, because the write itself would keep its value in memory after its removal.
+    const place = { acceptTime, key };
+    const { writes } = this;
+    if (writes.get(place) === null) this.#replacing.add(nameOf(place));
+    writes.set(place, write);
+  }
+
+  remove({ acceptTime, key }: RunPlace): void {
+    // A copy of the place, because places are compared much faster if all of them are made alike.
+    const place = { acceptTime, key };
+    const write = this.writes.get(place);
+    const isBelow = write === undefined || (this.#replacing.size > 0 && this.#replacing.delete(nameOf(place)));
+    if (isBelow || this.isOverPart) this.writes.set(place, null);
+    else if (write !== null) this.writes.delete(place);
+  }
+
+  /** Applies the changes of the layer above to this one. */
+  absorb(above: LayerRun<Op>): void {
+    for (const [place, write] of above.writes.entries()) {
+      if (write === null) {
+        this.remove(place);
+      } else {
+        const isReplacing = above.#replacing.size > 0 && above.#replacing.has(nameOf(place));
+        if (isReplacing && this.writes.get(place) === undefined) this.#replacing.add(nameOf(place));
+        this.insert(place, write);
+      }
+    }
+  }
+
+  /**
+   * The number of writes after `after`, up to `upTo`, that this layer adds to the data below it. It is negative if the
+   * layer removes more than it adds.
+   */
+  added(after: number, upTo: number): number {
+    let added = 0;
+    const cursor = this.cursor(behindTime(after));
+    for (let place = cursor.key(); place !== undefined && place.acceptTime <= upTo; place = cursor.key()) {
+      if (cursor.take() === null) added -= 1;
+      else if (this.#replacing.size === 0 || !this.#replacing.has(nameOf(place))) added += 1;
+    }
+    return added;
+  }
+}
+
+function nameOf({ acceptTime, key }: RunPlace): string {
+  return `${acceptTime} ${key}`;
+}
+
+/** The changes since a checkpoint: whole entries by key, and the writes that were added and removed, by origin. */
+export class Layer<Op> {
+  /**
+   * The changed entries. An empty entry means that the key has no data any more. A number means that `encoded` holds
+   * the change that inserted the only write of the key.
+   */
+  readonly entries: KeyTable<Entry<Op> | number>;
+  readonly encoded: EntryArena;
+  readonly runs = new Map<Origin, LayerRun<Op>>();
+  /** The size of the entries that were copied from the table, in bytes. */
+  copiedBytes = 0;
+  /** The size of the longest of them, in bytes. */
+  copiedBytesMost = 0;
+  #isOverPart: boolean;
+  readonly #chunkLengthMax: number;
+  readonly #sortedKeys: SortedKeys;
+  /** The number of keys, counted from the first that was added, that are already in order. */
+  #sorted = 0;
+
+  /**
+   * `isOverPart` is true if the data below already has a part of this layer. `expected` is the approximate number of
+   * keys.
+   */
+  constructor(limits: StorageLimits, isOverPart = false, expected = 0) {
+    this.#chunkLengthMax = limits.chunkLengthMax;
+    this.encoded = new EntryArena(limits.arenaBytes);
+    this.#isOverPart = isOverPart;
+    this.entries = new KeyTable(expected, limits.slotsMin);
+    this.#sortedKeys = new SortedKeys(this.entries, limits);
+  }
+
+  /** The encoded entry of a key whose entry is a number. */
+  encodedEntry(number: number): BytesPart {
+    return entryOfFirst(this.encoded.at(number));
+  }
+
+  setEntry(key: string, entry: Entry<Op> | number): void {
+    if (this.entries.has(key)) this.entries.set(key, entry);
+    else this.addEntry(key, entry);
+  }
+
+  /** Adds the entry of a key that has none in this layer. */
+  addEntry(key: string, entry: Entry<Op> | number): void {
+    this.entries.add(key, entry);
+  }
+
+  /** The changes to the writes of this origin. */
+  run(origin: Origin): LayerRun<Op> {
+    let run = this.runs.get(origin);
+    if (run === undefined) {
+      run = new LayerRun(this.#isOverPart, this.#chunkLengthMax);
+      this.runs.set(origin, run);
+    }
+    return run;
+  }
+
+  /** Records that a part of the layer was stored in the data below it. */
+  storedInPart(): void {
+    this.#isOverPart = true;
+    for (const run of this.runs.values()) run.isOverPart = true;
+  }
+
+  /** Applies the changes of the layer above to this one. */
+  absorb(above: Layer<Op>): void {
+    this.copiedBytes += above.copiedBytes;
+    this.copiedBytesMost = Math.max(this.copiedBytesMost, above.copiedBytesMost);
+    const moved = this.encoded.absorb(above.encoded);
+    for (const key of above.entries.keys()) {
+      const entry = above.entries.get(key) as Entry<Op> | number;
+      this.setEntry(key, typeof entry === 'number' ? entry + moved : entry);
+    }
+    for (const [origin, run] of above.runs) this.run(origin).absorb(run);
+  }
+
+  /** The changed keys after `after`, in ascending order. */
+  keys(after?: string): Generator<string> {
+    this.#sort();
+    return this.#sortedKeys.after(after);
+  }
+
+  /** The changed keys beyond `after`, or all if it is null. They descend if `reverse` is true. */
+  keysBeyond(after: string | null, reverse: boolean): Generator<string> {
+    this.#sort();
+    return this.#sortedKeys.beyond(after, reverse);
+  }
+
+  #sort(): void {
+    const keys = this.entries.keys();
+    while (this.#sorted < keys.length) this.#sortedKeys.add(keys[this.#sorted++] as string);
+  }
+}
+
+/** The size on disk of the entries in each half, in bytes. */
+const BYTES_MAX = 4 * 1024 * 1024;
+/**
+ * Longer entries are read from the table each time: one would displace many others, and the lookup is the least part of
+ * its cost.
+ */
+const ENTRY_BYTES_MAX = 16 * 1024;
+
+interface Keys {
+  readonly size: number;
+  keys(): Iterable<string>;
+  has(key: string): boolean;
+}
+
+/**
+ * Caches decoded entries of the table for keys that are looked up more than once. Keys that are looked up only once are
+ * not cached. So reading through a store that is larger than the cache costs nothing here, and displaces nothing that
+ * is in use.
+ *
+ * The cache consists of two halves, so that it can drop old entries without keeping them in order. When the younger
+ * half is full, it replaces the older one. An entry that is found in the older half is copied to the younger one.
+ *
+ * The owner must call `forget` for the keys whose entries in the table change.
+ */
+export class EntryCache<Op> {
+  #younger = new Map<string, Found<Op>>();
+  #youngerBytes = 0;
+  #older = new Map<string, Found<Op>>();
+  /** The hashes of the keys that were looked up; null before the first lookup. */
+  #asked: Int32Array | null = null;
+  readonly #limits: StorageLimits;
+
+  constructor(limits = STORAGE_LIMITS) {
+    this.#limits = limits;
+  }
+
+  get(key: string): Found<Op> | undefined {
+    const young = this.#younger.get(key);
+    if (young !== undefined || this.#older.size === 0) return young;
+    const old = this.#older.get(key);
+    if (old !== undefined) this.keep(old);
+    return old;
+  }
+
+  /** True if the key was looked up before, so that its entry should be cached. Remembers this lookup. */
+  wants({ key, bytes }: Found<Op>): boolean {
+    if (bytes > ENTRY_BYTES_MAX) return false;
+    const hash = hashOf(key);
+    this.#asked ??= new Int32Array(this.#limits.askedKeys);
+    const slot = (hash ^ (hash >>> 15)) & (this.#asked.length - 1);
+    if (this.#asked[slot] === hash) return true;
+    this.#asked[slot] = hash;
+    return false;
+  }
+
+  /** Caches an entry, which must not share memory with data that is not kept. */
+  keep(found: Found<Op>): void {
+    if (this.#younger.size >= this.#limits.cachedKeysMax || this.#youngerBytes + found.bytes > BYTES_MAX) {
+      this.#older = this.#younger;
+      this.#younger = new Map();
+      this.#youngerBytes = 0;
+    }
+    this.#younger.set(found.key, found);
+    this.#youngerBytes += found.bytes;
+  }
+
+  /** Forgets the keys that are in `changed`. It goes through the smaller of both sets. */
+  forget(changed: Keys): void {
+    const size = this.#younger.size + this.#older.size;
+    if (size === 0) return;
+    const keys = changed.size < size ? changed.keys() : [...this.#younger.keys(), ...this.#older.keys()];
+    for (const key of keys) {
+      if (!changed.has(key)) continue;
+      this.#youngerBytes -= this.#younger.get(key)?.bytes ?? 0;
+      this.#younger.delete(key);
+      this.#older.delete(key);
+    }
+  }
+}

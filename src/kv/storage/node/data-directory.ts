@@ -1,0 +1,236 @@
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
+import { BaristaError, type ErrorCode, toBaristaError } from '../../../base/errors.js';
+import type { ReplicaId } from '../../../base/ids.js';
+import type { Metrics } from '../../../base/metrics.js';
+import { assert, type Done, fail, succeed } from '../../../base/outcome.js';
+import { makeDirectory, restrictToOwner, syncDirectory } from '../../../disk/node/directory.js';
+import { type DirectoryLock, lockDirectory } from '../../../disk/node/directory-lock.js';
+import { fileFailure } from '../../../disk/node/file-failure.js';
+import { FileLogDirectory } from '../../../disk/node/file-log-directory.js';
+import { DurableStorage } from '../durable.js';
+import type { OperationCodec } from '../record-format.js';
+import {
+  found,
+  type Identity,
+  isCopied,
+  ownMark,
+  readIdentity,
+  type StoredIdentity,
+  withLink,
+  writeIdentity,
+  writeLife,
+} from './identity-file.js';
+import { LmdbTable } from './lmdb-table.js';
+import { tableFileFault } from './table-file.js';
+
+export type { Identity } from './identity-file.js';
+
+export const LOG_FOLDER = 'log';
+export const TABLE_FOLDER = 'table';
+
+/** The folders with users' data, including those that were set aside. PostgreSQL restricts its own. */
+const DATA_FOLDER = /^(?:log|table|group)(?:-before(?:-\d+)?)?$/;
+
+const MISMATCHES: Readonly<Record<keyof Identity, ErrorCode>> = {
+  id: 'ERR_IDENTITY',
+  cluster: 'ERR_CLUSTER_MISMATCH',
+  tieBreak: 'ERR_TIE_BREAK_MISMATCH',
+  clock: 'ERR_CLOCK_MISMATCH',
+  retryWindowMs: 'ERR_RETRY_WINDOW_MISMATCH',
+  history: 'ERR_HISTORY_MISMATCH',
+};
+
+/**
+ * A replica's data on disk, which one process uses at a time. `replica.json` names the replica, `mark` tells the
+ * directory from a copy, `log/` holds the write-ahead log, `table/` the checkpoints, and `lock` is locked while the
+ * directory is in use.
+ */
+export class DataDirectory<Op> {
+  readonly storage: DurableStorage<Op>;
+  readonly #path: string;
+  readonly #lock: DirectoryLock;
+  #identity: StoredIdentity;
+
+  private constructor(path: string, identity: StoredIdentity, storage: DurableStorage<Op>, lock: DirectoryLock) {
+    this.#path = path;
+    this.#identity = identity;
+    this.storage = storage;
+    this.#lock = lock;
+  }
+
+  /**
+   * Opens the directory, or makes one with the incarnation `newIncarnation`. With `takeNew`, an existing directory gets
+   * a new incarnation too: `newIncarnation` if that is higher than its own. It may then also be a copy, even of another
+   * replica's directory.
+   *
+   * Throws ERR_LOCKED if another process, thread or container uses the directory, ERR_COPIED if it is a copy,
+   * ERR_IDENTITY or a mismatch if it belongs to another replica or cluster, ERR_CORRUPT if it is damaged, and
+   * ERR_STORAGE if it cannot be used.
+   */
+  static open<Op>(
+    path: string,
+    identity: Identity,
+    newIncarnation: number,
+    codec: OperationCodec<Op>,
+    onCheckpointFailure: (error: BaristaError) => void = () => undefined,
+    takeNew = false,
+    metrics?: Metrics,
+  ): DataDirectory<Op> {
+    // It would be the folder in which the process happens to run.
+    if (path === '') throw new BaristaError('ERR_OPTION', 'the path of the data directory is empty');
+    attempt('use', path, () => {
+      for (const folder of ['', LOG_FOLDER, TABLE_FOLDER]) makeDirectory(join(path, folder), 0o700);
+    });
+    const lock = lockDirectory(path);
+    try {
+      const stored = ownIdentity(path, identity, newIncarnation, takeNew);
+      // An earlier release, an operator or a copy may have left them open to others.
+      for (const name of attempt('list', path, () => readdirSync(path))) {
+        if (DATA_FOLDER.test(name)) restrictToOwner(join(path, name));
+      }
+      const storage = openStorage(path, codec, onCheckpointFailure, metrics);
+      return new DataDirectory(path, stored, storage, lock);
+    } catch (thrown) {
+      lock.release();
+      throw thrown;
+    }
+  }
+
+  /**
+   * The replica's id in its cluster: the one that it was started under, or the one that it took because another machine
+   * has that id too.
+   */
+  get id(): ReplicaId {
+    return (this.#identity.namesake ?? this.#identity.id) as ReplicaId;
+  }
+
+  get incarnation(): number {
+    return this.#identity.incarnation;
+  }
+
+  /** The incarnation that the directory took when it was last opened with `takeNew`. */
+  get reopenedAs(): number | undefined {
+    return this.#identity.reopenedAs;
+  }
+
+  /** The incarnation that the directory was made with. */
+  get founded(): number {
+    return this.#identity.founded;
+  }
+
+  /**
+   * Returns a number for the process that uses the directory. It is higher than that of every process before, even if
+   * the clock was set back, so that peers never take this process for an older one. It is durable when this returns.
+   */
+  beginLife(now: number): number {
+    const life = Math.max(now, (this.#identity.life ?? 0) + 1);
+    this.#identity = writeLife(this.#path, withLink(this.#path, { ...this.#identity, life }));
+    return life;
+  }
+
+  /**
+   * Takes a new incarnation, and the id `id` in the cluster. Both are durable when this returns. A crash leaves either
+   * the old state or the new one.
+   */
+  renew(incarnation: number, id: ReplicaId = this.id): void {
+    const before = this.#identity.incarnation;
+    assert(Number.isSafeInteger(incarnation) && incarnation > before, `${incarnation} does not follow ${before}`);
+    const namesake = id === this.#identity.id ? {} : { namesake: id };
+    this.#identity = writeIdentity(this.#path, { ...withoutNamesake(this.#identity), incarnation, ...namesake });
+  }
+
+  /** Makes everything durable and releases the lock. Fails with ERR_STORAGE if the lock cannot be released. */
+  close(done: Done<void>): void {
+    this.storage.close(() => {
+      try {
+        this.#lock.release();
+      } catch (thrown) {
+        return done(fail(toBaristaError(thrown, 'ERR_STORAGE')));
+      }
+      done(succeed(undefined));
+    });
+  }
+}
+
+function ownIdentity(path: string, wanted: Identity, newIncarnation: number, takeNew: boolean): StoredIdentity {
+  const stored = readIdentity(path);
+  if (stored === null) return found(path, wanted, newIncarnation);
+  const copied = isCopied(path, stored.mark);
+  if (copied && !takeNew) {
+    const owner = `replica ${stored.id}#${stored.incarnation}`;
+    throw new BaristaError('ERR_COPIED', `${path} is a copy of the data directory of ${owner}, or was restored`);
+  }
+  const isShared = stored.namesake !== undefined && takeNew;
+  checkIdentity(path, copied || isShared ? { ...stored, id: wanted.id } : stored, wanted);
+  if (!takeNew) return stored;
+  const incarnation = Math.max(newIncarnation, stored.incarnation + 1);
+  return writeIdentity(path, {
+    ...withoutNamesake(stored),
+    id: wanted.id,
+    incarnation,
+    reopenedAs: incarnation,
+    mark: ownMark(path),
+  });
+}
+
+function withoutNamesake({ namesake: _, ...identity }: StoredIdentity): StoredIdentity {
+  return identity;
+}
+
+function checkIdentity(path: string, there: Identity, asked: Identity): void {
+  const [stored, wanted] = [there, asked].map((identity) => ({ history: 'pruned', ...identity })) as [
+    Identity,
+    Identity,
+  ];
+  for (const what of ['id', 'cluster', 'tieBreak', 'clock', 'retryWindowMs', 'history'] as const) {
+    if (stored[what] === wanted[what]) continue;
+    const message = `${path} holds a replica with ${what} ${stored[what]}, not ${wanted[what]}`;
+    const advice = `Start it with ${what} ${stored[what]}, or name another directory.`;
+    throw BaristaError.of(MISMATCHES[what], message, { advice });
+  }
+}
+
+function openStorage<Op>(
+  path: string,
+  codec: OperationCodec<Op>,
+  onCheckpointFailure: (error: BaristaError) => void,
+  metrics: Metrics | undefined,
+): DurableStorage<Op> {
+  const directory = new FileLogDirectory(join(path, LOG_FOLDER));
+  const table = openTable(join(path, TABLE_FOLDER));
+  try {
+    const storage = new DurableStorage<Op>({ directory, table, codec, checksum: crc32, onCheckpointFailure, metrics });
+    table.reclaimSpace();
+    return storage;
+  } catch (thrown) {
+    table.close(() => undefined);
+    throw thrown instanceof BaristaError && thrown.code === 'ERR_CORRUPT' ? located(path, thrown) : thrown;
+  }
+}
+
+/** Opens the table. Its file is durable when this returns, before any of the log is dropped in its favour. */
+function openTable(path: string): LmdbTable {
+  return attempt('open', path, () => {
+    const fault = tableFileFault(path);
+    if (fault !== null) throw new BaristaError('ERR_CORRUPT', `${path}/${fault}`);
+    const table = new LmdbTable(path);
+    syncDirectory(path);
+    return table;
+  });
+}
+
+/** Adds the whole path to an error. The log names only the segment, and other errors name no place. */
+function located(path: string, damage: BaristaError): BaristaError {
+  const where = /^log-\d/.test(damage.message) ? `${join(path, LOG_FOLDER)}/` : `${path}: `;
+  return new BaristaError('ERR_CORRUPT', `${where}${damage.message}`, { cause: damage });
+}
+
+function attempt<T>(doing: string, path: string, work: () => T): T {
+  try {
+    return work();
+  } catch (thrown) {
+    throw fileFailure(thrown, doing, path);
+  }
+}

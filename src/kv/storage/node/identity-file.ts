@@ -1,0 +1,222 @@
+import {
+  closeSync,
+  fstatSync,
+  fsyncSync,
+  lstatSync,
+  lutimesSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { BaristaError } from '../../../base/errors.js';
+import { syncDirectory } from '../../../disk/node/directory.js';
+import { codeOf, fileFailure, isFull } from '../../../disk/node/file-failure.js';
+import { replaceFile } from '../../../disk/node/replace-file.js';
+import type { HistoryKind } from '../../core/messages/messages.js';
+import type { ClockKind, TieBreak } from '../../core/write.js';
+
+/*
+ * `replica.json` names the replica that owns a directory and its incarnation. It also identifies the file `mark` and
+ * the symbolic link `mark-link` that were made with it. A copy of the directory has a mark and a link of its own, with
+ * other inode numbers or creation times. So a replica that is started on a copy, beside the original or in its place,
+ * is detected before it gives a stamp a second time.
+ *
+ * These copies are detected: those made by cp, rsync, tar and the like; a directory restored from such a backup, even
+ * over existing files; and a move to another file system. cp overwrites files in place, but makes links anew. rsync
+ * leaves links that are the same, but replaces files that differ, and every start touches the mark. Copies that keep
+ * inodes and their times are not detected: a snapshot of the file system, and an image of the disk or of the whole
+ * machine.
+ *
+ * A restart, a rename on the same file system, and another owner or mode change neither the mark nor the link. Where
+ * the file system does not tell when a file was created, the inode number alone decides. The mark of a restored backup
+ * may get the same inode number if the original was removed before.
+ */
+
+/**
+ * The identity of the replica that owns a directory. It must match at each start, because the order of the writes, or
+ * their meaning, depends on it.
+ */
+export interface Identity {
+  readonly id: string;
+  readonly cluster: string;
+  readonly tieBreak: TieBreak;
+  readonly clock: ClockKind;
+  readonly retryWindowMs: number;
+  /** Absent in files of earlier versions, which means `pruned`. */
+  readonly history?: HistoryKind;
+}
+
+/** The numbers that tell a file from a copy of it. They are texts, because both may exceed exact numbers. */
+interface Birth {
+  readonly inode: string;
+  /** The creation time in nanoseconds; "0" where the file system does not tell it. */
+  readonly bornNs: string;
+}
+
+/** Identifies the file `mark`. */
+interface Mark extends Birth {
+  /** Identifies the link beside it; absent in files of earlier versions, and where links cannot be made. */
+  readonly link?: Birth;
+}
+
+export interface StoredIdentity extends Identity {
+  readonly format: number;
+  readonly incarnation: number;
+  /** The incarnation that the directory was made with. */
+  readonly founded: number;
+  readonly mark: Mark;
+  /** The incarnation that the directory took when it was last opened as a possible copy; absent if it never was. */
+  readonly reopenedAs?: number;
+  /**
+   * The id that the replica took because another machine was started under `id` too; absent while the replica uses
+   * `id`.
+   */
+  readonly namesake?: string;
+  /** The number of the last process that used the directory; absent before the first. */
+  readonly life?: number;
+}
+
+/** The format that is written. Earlier versions refuse it, since they would misread summaries and the archive. */
+const FORMAT = 3;
+const READABLE_FORMATS = [2, FORMAT];
+const IDENTITY_FILE = 'replica.json';
+const MARK_FILE = 'mark';
+const MARK_LINK = 'mark-link';
+const MARK_TEXT = 'This file tells the directory from a copy of it: see `barista help server`, --new-incarnation.\n';
+
+/**
+ * Reads the identity; null if there is none. Throws ERR_CORRUPT if the file is damaged, and ERR_STORAGE if it cannot be
+ * read.
+ */
+export function readIdentity(path: string): StoredIdentity | null {
+  const file = join(path, IDENTITY_FILE);
+  let text: string;
+  try {
+    text = readFileSync(file, 'utf8');
+  } catch (thrown) {
+    if (['ENOENT', 'ENOTDIR'].includes(codeOf(thrown))) return null;
+    throw fileFailure(thrown, 'read', file);
+  }
+  const stored = parsed(text);
+  if (stored === null) throw new BaristaError('ERR_CORRUPT', `${file} is not what was written there`);
+  if (READABLE_FORMATS.includes(stored.format)) return stored;
+  throw new BaristaError('ERR_CORRUPT', `${file} is of format ${stored.format}, this version reads ${FORMAT}`);
+}
+
+function parsed(text: string): StoredIdentity | null {
+  try {
+    const stored = JSON.parse(text) as StoredIdentity;
+    if (!READABLE_FORMATS.includes(stored.format)) return Number.isSafeInteger(stored.format) ? stored : null;
+    const { incarnation, mark, id, life = 0 } = stored;
+    const isWhole = Number.isSafeInteger(incarnation) && typeof id === 'string' && typeof mark.inode === 'string';
+    return isWhole && Number.isSafeInteger(life) ? stored : null;
+  } catch {
+    return null;
+  }
+}
+
+/** Creates the identity of a new directory. */
+export function found(path: string, identity: Identity, incarnation: number): StoredIdentity {
+  const mark = ownMark(path);
+  return writeIdentity(path, { format: FORMAT, ...identity, incarnation, founded: incarnation, mark });
+}
+
+/** Writes the identity. It is durable when this returns; a crash leaves either the old file or the new one. */
+export function writeIdentity(path: string, identity: StoredIdentity): StoredIdentity {
+  replaceFile(join(path, IDENTITY_FILE), textOf(identity));
+  return identity;
+}
+
+/**
+ * Writes an identity in which only `life` has changed. If the disk has no room for another file, this overwrites the
+ * existing one in place, so that a replica can be started, and read, on a full disk.
+ */
+export function writeLife(path: string, identity: StoredIdentity): StoredIdentity {
+  try {
+    return writeIdentity(path, identity);
+  } catch (thrown) {
+    if (!(thrown instanceof BaristaError) || !isFull(thrown.cause)) throw thrown;
+  }
+  const file = join(path, IDENTITY_FILE);
+  try {
+    const descriptor = openSync(file, 'r+');
+    try {
+      // One call writes the text, followed by spaces over the rest of a longer one.
+      writeSync(descriptor, textOf(identity).padEnd(fstatSync(descriptor).size), 0);
+      fsyncSync(descriptor);
+    } finally {
+      closeSync(descriptor);
+    }
+  } catch (thrown) {
+    throw fileFailure(thrown, 'write', file);
+  }
+  return identity;
+}
+
+function textOf(identity: StoredIdentity): string {
+  return `${JSON.stringify({ ...identity, format: FORMAT }, null, 2)}\n`;
+}
+
+/** True if the directory is a copy of the one that `mark` was made in. */
+export function isCopied(path: string, mark: Mark): boolean {
+  return isOther(join(path, MARK_FILE), mark) || (mark.link !== undefined && isOther(join(path, MARK_LINK), mark.link));
+}
+
+function isOther(file: string, birth: Birth): boolean {
+  try {
+    // rsync compares whole seconds, so each start moves the time by at least one.
+    const touched = new Date(Math.max(Date.now(), lstatSync(file).mtimeMs + 1_001));
+    lutimesSync(file, touched, touched);
+    const { ino, birthtimeNs, ctimeNs } = lstatSync(file, { bigint: true });
+    if (birth.inode !== `${ino}`) return true;
+    // Some file systems that do not tell the creation time return the time of the last change, which is that of the
+    // touch above.
+    const isBirthTold = birthtimeNs !== 0n && birthtimeNs !== ctimeNs;
+    return isBirthTold && birth.bornNs !== '0' && birth.bornNs !== `${birthtimeNs}`;
+  } catch (thrown) {
+    if (codeOf(thrown) === 'ENOENT') return true;
+    throw fileFailure(thrown, 'mark', file);
+  }
+}
+
+/** Adds the link to an identity of an earlier version, which has none. */
+export function withLink(path: string, identity: StoredIdentity): StoredIdentity {
+  if (identity.mark.link !== undefined) return identity;
+  const link = ownLink(path);
+  return link === undefined ? identity : { ...identity, mark: { ...identity.mark, link } };
+}
+
+/** Identifies the mark of the directory, and makes one if there is none. */
+export function ownMark(path: string): Mark {
+  const file = join(path, MARK_FILE);
+  try {
+    closeSync(openSync(file, 'a', 0o600));
+    writeFileSync(file, MARK_TEXT, { flush: true });
+    const link = ownLink(path);
+    syncDirectory(path);
+    return { ...birthOf(file), ...(link === undefined ? {} : { link }) };
+  } catch (thrown) {
+    throw fileFailure(thrown, 'mark', file);
+  }
+}
+
+/** Makes a new link. Undefined if links cannot be made or there is no room for one: the mark alone is enough. */
+function ownLink(path: string): Birth | undefined {
+  const file = join(path, MARK_LINK);
+  try {
+    rmSync(file, { force: true });
+    symlinkSync(MARK_FILE, file);
+    return birthOf(file);
+  } catch {
+    return undefined;
+  }
+}
+
+function birthOf(file: string): Birth {
+  const { ino, birthtimeNs } = lstatSync(file, { bigint: true });
+  return { inode: `${ino}`, bornNs: `${birthtimeNs}` };
+}

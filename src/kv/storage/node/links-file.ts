@@ -1,0 +1,52 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { checkId } from '../../../base/checks.js';
+import { BaristaError } from '../../../base/errors.js';
+import { codeOf, fileFailure } from '../../../disk/node/file-failure.js';
+import { replaceFile } from '../../../disk/node/replace-file.js';
+import type { LinkStore, StoredLinks } from '../../core/ports.js';
+
+const LINKS_FILE = 'links.json';
+const NO_LINKS: StoredLinks = { links: [], cut: [] };
+
+/**
+ * Keeps the links of a replica in `links.json` of its data directory. An operator can read the file, and mend or delete
+ * it while the replica does not run. Earlier versions leave the file as it is.
+ */
+export function linksFile(path: string): LinkStore {
+  const file = join(path, LINKS_FILE);
+  return {
+    load: () => {
+      let text: string;
+      try {
+        text = readFileSync(file, 'utf8');
+      } catch (thrown) {
+        if (codeOf(thrown) === 'ENOENT') return NO_LINKS;
+        throw fileFailure(thrown, 'read', file);
+      }
+      const stored = parsed(text);
+      if (stored !== null) return stored;
+      throw new BaristaError(
+        'ERR_CORRUPT',
+        `${file} is not what was written there: mend it, or delete it and link the replica anew`,
+      );
+    },
+    save: (links) => {
+      replaceFile(file, `${JSON.stringify(links, null, 2)}\n`);
+    },
+  };
+}
+
+/** Parses the stored links; null if the text holds none. */
+function parsed(text: string): StoredLinks | null {
+  try {
+    const { links, cut } = JSON.parse(text) as StoredLinks;
+    const isWhole = links.every(({ peer, address: { host, port }, by }) => {
+      const isAddress = typeof host === 'string' && host !== '' && Number.isInteger(port) && port > 0 && port <= 65_535;
+      return checkId(peer) === null && isAddress && (by === 'operator' || by === 'peer');
+    });
+    return isWhole && cut.every((id) => checkId(id) === null) ? { links, cut } : null;
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,163 @@
+import { renameSync } from 'node:fs';
+import { open } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Database } from 'lmdb';
+import { removeLeftover } from '../../../disk/node/remove-leftover.js';
+import {
+  DATA_FILE,
+  LEAST_KEY,
+  type LmdbEnvironment,
+  openEnvironment,
+  openTails,
+  putLast,
+  spaceIn,
+  transact,
+} from './lmdb-environment.js';
+
+/** The size in bytes below which a file is not repacked. */
+export const REPACKED_BYTES_MIN = 1024 * 1024;
+/**
+ * The ratio of the size of a file to that of its contents from which on the table is repacked: at a clean shutdown, and
+ * while it is in use. Both files exist until the repacking is done.
+ */
+export const BLOAT_MAX_AT_END = 1.5;
+export const BLOAT_MAX_IN_USE = 2.5;
+/** The bytes that an entry takes in a page beside its key and value: a header, and its position. */
+const NODE_BYTES = 10;
+/** The least number of changes that tell enough about all entries. */
+const SAMPLE_MIN = 1_000;
+/**
+ * The largest table, in entries, for which a commit or a shutdown waits until it is repacked: a second or two. With a
+ * larger one, they abandon the repacking.
+ */
+export const AWAITED_ENTRIES_MAX = 500_000;
+/** The same limit for the size of its contents. */
+export const AWAITED_BYTES_MAX = 512 * 1024 * 1024;
+/** The size of the free pages, in bytes, from which on a file is repacked however few entries changed. */
+export const FREE_BYTES_MIN = 4 * 1024 * 1024;
+/** The limits of one step, which blocks this thread. */
+const STEP_ENTRIES = 1_000;
+const STEP_BYTES_MAX = 1024 * 1024;
+
+/** Counts the changes to a table since it was opened or repacked. They show how long its entries are. */
+export class ChangedEntries {
+  #written = 0;
+  #bytes = 0;
+  #removed = 0;
+
+  /** `bytes` is the space that the entry takes in the file. */
+  wrote(bytes: number): void {
+    this.#written += 1;
+    this.#bytes += bytes + NODE_BYTES;
+  }
+
+  removed(): void {
+    this.#removed += 1;
+  }
+
+  /**
+   * True if the file is more than `bloatMax` times as large as its contents, and about half of the entries were changed
+   * since the count began. LMDB never shrinks a file: pages that were divided, or whose entries became shorter, stay
+   * half empty, and unused pages stay in the file.
+   */
+  showBloat(environment: LmdbEnvironment, fileBytesMin: number, bloatMax: number): boolean {
+    const changed = this.#written + this.#removed;
+    if (changed < SAMPLE_MIN) return false;
+    const { file, free } = spaceIn(environment);
+    if (file < fileBytesMin) return false;
+    const { entryCount } = environment.entries.getStats() as { entryCount: number };
+    const { treeLeafPageCount } = environment.runs.getStats() as { treeLeafPageCount: number };
+    const isSampled = this.#written >= SAMPLE_MIN;
+    const filled = (entryCount * this.#bytes) / this.#written + treeLeafPageCount * environment.pageBytes;
+    const needed = isSampled ? Math.min(filled, file - free) : file - free;
+    return file > bloatMax * needed && changed * 2 > entryCount;
+  }
+}
+
+/**
+ * True if at least `freeBytesMin` bytes, and a third of the file, are free pages. Repacking then copies at most twice as
+ * much as was freed.
+ */
+export function hasManyFreePages(environment: LmdbEnvironment, freeBytesMin: number): boolean {
+  const { file, free } = spaceIn(environment);
+  return free >= freeBytesMin && 3 * free > file;
+}
+
+/**
+ * Repacks a table: writes its contents to a new file in order, so that every page is full, while the table stays in
+ * use. The new file then replaces the old one. A commit meanwhile abandons the repacking.
+ */
+export class Repacking {
+  readonly #path: string;
+  readonly #folder: string;
+  isAbandoned = false;
+
+  /** `path` is the table's directory, and `name` that of a directory in it for the new file, which must not exist. */
+  constructor(path: string, name: string) {
+    this.#path = path;
+    this.#folder = join(path, name);
+  }
+
+  /** Returns the new file, on disk and open, but not yet in its place; null if the repacking was abandoned. */
+  async copy(from: LmdbEnvironment): Promise<LmdbEnvironment | null> {
+    const to = openEnvironment(this.#folder, true);
+    try {
+      if (from.tails !== null) await this.#copyAll(to, from.tails, openTails(to.root));
+      await this.#copyAll(to, from.entries, to.entries);
+      await this.#copyAll(to, from.runs, to.runs);
+      await this.#copyAll(to, from.meta, to.meta);
+    } catch (thrown) {
+      await this.discard(to);
+      throw thrown;
+    }
+    if (this.isAbandoned) {
+      await this.discard(to);
+      return null;
+    }
+    await to.root.close();
+    const file = await open(join(this.#folder, DATA_FILE), 'r+');
+    await file.sync().finally(() => file.close());
+    return openEnvironment(this.#folder);
+  }
+
+  /**
+   * Replaces the old file with the new one. Both must hold the same, and the caller must sync the directory. Throws if
+   * a commit came since the copy.
+   */
+  takePlace(): void {
+    if (this.isAbandoned) throw new Error('the table has changed');
+    renameSync(join(this.#folder, DATA_FILE), join(this.#path, DATA_FILE));
+  }
+
+  async discard(to: LmdbEnvironment): Promise<void> {
+    await to.root.close();
+    removeLeftover(this.#folder);
+  }
+
+  async #copyAll<K extends string | Buffer>(
+    { root }: LmdbEnvironment,
+    from: Database<Buffer, K>,
+    to: Database<Buffer, K>,
+  ): Promise<void> {
+    let last: K | undefined;
+    do {
+      const range = { limit: STEP_ENTRIES, start: last ?? (LEAST_KEY as K), exclusiveStart: last !== undefined };
+      last = undefined;
+      let bytes = 0;
+      const step: { readonly key: K; readonly value: Buffer }[] = [];
+      for (const entry of from.getRange(range)) {
+        step.push(entry);
+        last = entry.key;
+        bytes += entry.value.length;
+        if (bytes > STEP_BYTES_MAX) break;
+      }
+      if (step.length > 0) {
+        await transact(root, () => {
+          for (const { key, value } of step) putLast(to, key, value);
+        });
+      }
+    } while (last !== undefined && !this.isAbandoned);
+    const [copied, there] = [to, from].map((database) => (database.getStats() as { entryCount: number }).entryCount);
+    if (copied !== there && !this.isAbandoned) throw new Error(`of ${there} records ${copied} were copied`);
+  }
+}

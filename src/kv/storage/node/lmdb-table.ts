@@ -1,0 +1,527 @@
+import { createHash } from 'node:crypto';
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import type { BytesPart } from '../../../base/byte-codec.js';
+import { BaristaError } from '../../../base/errors.js';
+import { compareKeys, compareKeysDown } from '../../../base/ids.js';
+import { type Done, fail, succeed } from '../../../base/outcome.js';
+import { syncDirectory } from '../../../disk/node/directory.js';
+import { fileFailure } from '../../../disk/node/file-failure.js';
+import { freeBytes } from '../../../disk/node/free-bytes.js';
+import { removeLeftover } from '../../../disk/node/remove-leftover.js';
+import { EMPTY_TABLE, type RunChanges, type RunWrites, type Table, type TableChanges } from '../table.js';
+import { EntryJoiner, headLength, mayHaveTail, spaceOf } from './lmdb-entries.js';
+import {
+  closeAtOnce,
+  DATA_FILE,
+  DIRECT_KEY_BYTES_MAX,
+  LEAST_KEY,
+  type LmdbEnvironment,
+  openEnvironment,
+  openTails,
+  openToRead,
+  putLast,
+  spaceIn,
+  transact,
+} from './lmdb-environment.js';
+import {
+  AWAITED_BYTES_MAX,
+  AWAITED_ENTRIES_MAX,
+  BLOAT_MAX_AT_END,
+  BLOAT_MAX_IN_USE,
+  ChangedEntries,
+  FREE_BYTES_MIN,
+  hasManyFreePages,
+  REPACKED_BYTES_MIN,
+  Repacking,
+} from './lmdb-repacking.js';
+import { LmdbRuns } from './lmdb-runs.js';
+
+const DIGEST_BYTES = 32;
+/**
+ * The number of keys that are read at once. Every iterator over the database is used up at once, because an open one
+ * would keep replaced pages from being reused.
+ */
+const KEYS_READ = 256;
+
+/** The space that a commit takes for the branches of the trees and the list of free pages, in bytes. */
+const SPACE_BESIDE_BYTES = 64 * 1024;
+
+/** The free disk space that a repacking leaves, in bytes. */
+const ROOM_LEFT_BYTES = 32 * 1024 * 1024;
+
+const META = 'meta';
+/** The beginning of the names of the directories in which a table is repacked. */
+const REPACKED = 'repacked-';
+
+/**
+ * Keeps checkpoints in LMDB: several databases in one file. Each commit is one synced transaction, on a thread of its
+ * own.
+ *
+ * `entries`: key -> encoded entry (for a long key, after the key's length and text).
+ * `runs`: see LmdbRuns.
+ * `meta`: the description of the checkpoint.
+ * `tails`: see lmdb-entries.ts.
+ */
+export class LmdbTable implements Table {
+  readonly #path: string;
+  readonly #repackedBytesMin: number;
+  /** The open file; null if it was closed after a failed commit and could not be opened again yet. */
+  #opened: LmdbEnvironment | null;
+  #runs: LmdbRuns;
+  readonly #joiner = new EntryJoiner();
+  readonly #found: { bytes: Uint8Array; start: number; end: number } = { bytes: new Uint8Array(), start: 0, end: 0 };
+  #changed = new ChangedEntries();
+  /** The greatest key of the table, or one above it; null if that is not known. */
+  #greatest: string | null;
+  #repacking: { readonly work: Repacking; readonly ended: Promise<void> } | null = null;
+  /** The number of repackings that were begun. */
+  #repackings = 0;
+  /**
+   * The size of the free pages that start a repacking. An attempt that does not finish raises it. It is infinite until
+   * the table is known to be sound, so that a damaged file is left as it is.
+   */
+  #freeBytesMin = Number.POSITIVE_INFINITY;
+  /** True while the replacement of the table's file by another may not be on disk yet. */
+  #isUnsynced = false;
+  #isCommitting = false;
+  #isClosed = false;
+
+  /**
+   * `path` is a directory, which is created if it does not exist. A file of at least `repackedBytesMin` bytes is
+   * repacked when it is bloated. With `toRead`, an environment opened from `path` for reading, nothing there is
+   * changed. Throws ERR_CORRUPT, and then has changed nothing.
+   */
+  constructor(path: string, repackedBytesMin = REPACKED_BYTES_MIN, toRead?: LmdbEnvironment) {
+    this.#path = path;
+    this.#repackedBytesMin = repackedBytesMin;
+    this.#opened = toRead ?? openFile(path);
+    this.#runs = new LmdbRuns(this.#opened.runs);
+    const [last = ''] = this.#opened.entries.getKeys({ reverse: true, end: LEAST_KEY, inclusiveEnd: true, limit: 1 });
+    this.#greatest = typeof last === 'string' ? last : null;
+    if (toRead !== undefined) return;
+    for (const name of readdirSync(path)) {
+      if (name.startsWith(REPACKED)) removeLeftover(join(path, name));
+    }
+  }
+
+  /**
+   * Opens the table in the directory for reading. Nothing there is changed, so nothing may be committed. Throws
+   * ERR_CORRUPT.
+   */
+  static toRead(path: string): Table {
+    const environment = openToRead(path);
+    return environment === null ? EMPTY_TABLE : new LmdbTable(path, REPACKED_BYTES_MIN, environment);
+  }
+
+  /** Returns the space of free pages to the file system, from now on and in the background. */
+  reclaimSpace(): void {
+    this.#freeBytesMin = FREE_BYTES_MIN;
+    this.#repackIfBloated(BLOAT_MAX_IN_USE);
+  }
+
+  get #environment(): LmdbEnvironment {
+    return this.#opened ?? this.#open();
+  }
+
+  /** Throws ERR_STORAGE if the table cannot be opened. */
+  #open(): LmdbEnvironment {
+    if (this.#isClosed) throw new BaristaError('ERR_CLOSED', 'the table is closed');
+    return this.#take(openFile(this.#path));
+  }
+
+  #take(environment: LmdbEnvironment): LmdbEnvironment {
+    this.#opened = environment;
+    this.#runs = new LmdbRuns(environment.runs);
+    return environment;
+  }
+
+  /**
+   * Returns the environment for a read. A failed commit may leave LMDB unable to read, even before the failure is
+   * reported.
+   */
+  #toRead(): LmdbEnvironment {
+    if (this.#isCommitting && this.#opened !== null) {
+      try {
+        this.#opened.meta.getBinaryFast(META);
+      } catch {
+        this.#openAnew();
+      }
+    }
+    return this.#environment;
+  }
+
+  /** Opens the table again after a failed commit. */
+  #openAnew(): void {
+    if (this.#opened !== null) closeAtOnce(this.#opened.root);
+    this.#opened = null;
+    try {
+      this.#open();
+    } catch {
+      // The next read tries again, and reports the failure.
+    }
+  }
+
+  entry(key: string): BytesPart | undefined {
+    const long = longKey(key);
+    const at = long === null ? key : digestKey(long);
+    const environment = this.#toRead();
+    // The record is in LMDB's own buffer, which the next read overwrites.
+    const record = environment.entries.getBinaryFast(at);
+    if (record === undefined) return undefined;
+    const { bytes, end } = this.#joiner.join(environment, at, record);
+    const found = this.#found;
+    found.bytes = bytes;
+    found.start = long === null ? 0 : 4 + long.length;
+    found.end = end;
+    return found;
+  }
+
+  *keys(after?: string): Generator<string, undefined> {
+    for (const key of this.#inOrder(this.#read(after === undefined ? LEAST_KEY : firstAlike(after)))) {
+      if (after === undefined || compareKeys(key, after) > 0) yield key;
+    }
+    return undefined;
+  }
+
+  walk(after: string | null, reverse: boolean, visit: (key: string, found: BytesPart) => boolean): void {
+    const compare = reverse ? compareKeysDown : compareKeys;
+    let isBeyond = after === null;
+    const give = (key: string, found: BytesPart | undefined): boolean => {
+      isBeyond ||= compare(key, after as string) > 0;
+      return !isBeyond || found === undefined || visit(key, found);
+    };
+    let alike: Buffer[] = [];
+    const giveAlike = (): boolean => {
+      const keys = alike.map((key) => this.#textOf(key)).sort(compare);
+      alike = [];
+      return keys.every((key) => give(key, this.entry(key)));
+    };
+    const range = reverse
+      ? { reverse, end: LEAST_KEY, inclusiveEnd: true, ...(after === null ? {} : { start: lastAlike(after) }) }
+      : { start: after === null ? LEAST_KEY : firstAlike(after) };
+    const { walked, tails, pageBytes } = this.#toRead();
+    for (const { key, value } of walked.getRange(range)) {
+      const isInParts = tails !== null && mayHaveTail(value.end, pageBytes) && typeof key === 'string';
+      let found = isInParts ? this.entry(key) : value;
+      if (alike.length > 0 && (typeof key === 'string' || !isAlike(key, alike[0] as Buffer))) {
+        if (!giveAlike()) return;
+        // The reads of those entries have overwritten the one that was found here.
+        if (typeof key === 'string') found = this.entry(key);
+      }
+      if (typeof key !== 'string') alike.push(key);
+      else if (!give(key, found)) return;
+    }
+    giveAlike();
+  }
+
+  run(ordinal: number, after: number, upTo: number): Iterator<RunWrites> {
+    this.#toRead();
+    return this.#runs.run(ordinal, after, upTo);
+  }
+
+  count(ordinal: number, after: number, upTo: number): number {
+    this.#toRead();
+    return this.#runs.count(ordinal, after, upTo);
+  }
+
+  meta(): Uint8Array | undefined {
+    return this.#toRead().meta.getBinary(META);
+  }
+
+  commit({ entries, runs, meta }: TableChanges, done: Done<void>): void {
+    const commit = async (): Promise<void> => {
+      const { work, ended } = this.#repacking ?? {};
+      if (work !== undefined && this.#isLarge()) {
+        work.isAbandoned = true;
+      } else {
+        await ended;
+      }
+      if (this.#isUnsynced) this.#sync();
+      // The records are made before the transaction: if an error were thrown within it, LMDB would commit what was put
+      // so far.
+      const records = recordsOf(entries, this.#environment.pageBytes);
+      const changedRuns = [...runs];
+      if (records.some(({ tail }) => tail !== null)) this.#needTails();
+      this.#checkRoom(records, changedRuns);
+      committed = this.#environment;
+      await transact(committed.root, () => {
+        for (const [ordinal, changes] of changedRuns) this.#runs.change(ordinal, changes);
+        for (const record of records) this.#put(record);
+        void this.#environment.meta.put(META, Buffer.from(meta));
+      });
+    };
+    let committed: LmdbEnvironment | null = null;
+    this.#isCommitting = true;
+    commit().then(
+      () => {
+        this.#isCommitting = false;
+        done(succeed(undefined));
+        this.#repackIfBloated(BLOAT_MAX_IN_USE);
+      },
+      (cause: unknown) => {
+        this.#isCommitting = false;
+        if (committed === null || committed === this.#opened) this.#openAnew();
+        done(fail(fileFailure(cause, 'write a checkpoint to', join(this.#path, DATA_FILE))));
+      },
+    );
+  }
+
+  /** Closes the table. Repacks a bloated file first, unless that would take long. */
+  close(done: Done<void>): void {
+    if (this.#opened !== null) {
+      if (!this.#isLarge()) this.#repackIfBloated(BLOAT_MAX_AT_END);
+      else if (this.#repacking !== null) this.#repacking.work.isAbandoned = true;
+    }
+    this.#isClosed = true;
+    const close = async (): Promise<void> => {
+      const opened = this.#opened;
+      this.#opened = null;
+      await opened?.root.close();
+    };
+    // The file is closed at once if possible: LMDB opens a file only once in a process, and the next user may want to
+    // open it in another way.
+    const closed = this.#repacking === null ? close() : this.#repacking.ended.then(close);
+    closed.then(
+      () => done(succeed(undefined)),
+      (cause: unknown) => done(fail(new BaristaError('ERR_STORAGE', 'the table could not be closed', { cause }))),
+    );
+  }
+
+  /**
+   * Repacks a bloated file. It does so only while no commit is under way: a caller that was just answered may have
+   * begun the next.
+   */
+  #repackIfBloated(bloatMax: number): void {
+    if (this.#isCommitting || this.#isClosed || this.#repacking !== null) return;
+    const environment = this.#environment;
+    const isSparse = hasManyFreePages(environment, this.#freeBytesMin);
+    if (!isSparse && !this.#changed.showBloat(environment, this.#repackedBytesMin, bloatMax)) return;
+    const { free } = spaceIn(environment);
+    if (isSparse) this.#freeBytesMin = free + Math.max(free / 4, FREE_BYTES_MIN);
+    this.#repackings += 1;
+    const work = new Repacking(this.#path, `${REPACKED}${this.#repackings}`);
+    // Whether this succeeds or not, the next repacking begins only after as many changes again.
+    this.#changed = new ChangedEntries();
+    const end = (): void => {
+      // After a failure the table is unchanged. The rest of the new file is removed when the table is opened next.
+      this.#repacking = null;
+      this.#repackIfBloated(BLOAT_MAX_IN_USE);
+    };
+    this.#repacking = { work, ended: this.#repack(work).then(end, end) };
+  }
+
+  async #repack(work: Repacking): Promise<void> {
+    const old = this.#environment;
+    const { file, free } = spaceIn(old);
+    // The copy must not take the room that the log needs.
+    if (freeBytes(this.#path) < file - free + Math.min(file - free, ROOM_LEFT_BYTES)) return;
+    const repacked = await work.copy(old);
+    if (repacked === null) return;
+    // From here to the end of the replacement no commit can come in between, because nothing is awaited.
+    try {
+      work.takePlace();
+    } catch (thrown) {
+      await work.discard(repacked);
+      throw thrown;
+    }
+    this.#isUnsynced = true;
+    this.#take(repacked);
+    if (Number.isFinite(this.#freeBytesMin)) this.#freeBytesMin = FREE_BYTES_MIN;
+    try {
+      this.#sync();
+    } finally {
+      await old.root.close();
+    }
+  }
+
+  /** True if repacking takes too long to wait for. */
+  #isLarge(): boolean {
+    const { entryCount } = this.#environment.entries.getStats() as { entryCount: number };
+    const { file, free } = spaceIn(this.#environment);
+    return entryCount > AWAITED_ENTRIES_MAX || file - free > AWAITED_BYTES_MAX;
+  }
+
+  /** Syncs the replacement of the file, before anything is committed to the new one. */
+  #sync(): void {
+    syncDirectory(this.#path);
+    this.#isUnsynced = false;
+  }
+
+  /**
+   * Returns the keys as texts, in order. Long keys with the same beginning are stored in the order of their digests, so
+   * they are sorted here.
+   */
+  *#inOrder(stored: Iterable<string | Buffer>): Generator<string> {
+    let alike: string[] = [];
+    let last: Buffer | null = null;
+    for (const key of stored) {
+      if (last !== null && (typeof key === 'string' || !isAlike(key, last))) {
+        yield* alike.sort(compareKeys);
+        alike = [];
+      }
+      last = typeof key === 'string' ? null : key;
+      if (typeof key === 'string') yield key;
+      else alike.push(this.#textOf(key));
+    }
+    yield* alike.sort(compareKeys);
+  }
+
+  /** Reads the keys from `start` on, a few hundred at a time. */
+  *#read(start: string | Buffer): Generator<string | Buffer> {
+    let keys = [...this.#toRead().entries.getKeys({ start, limit: KEYS_READ })];
+    while (keys.length > 0) {
+      yield* keys;
+      if (keys.length < KEYS_READ) return;
+      const range = { start: keys.at(-1) as string | Buffer, exclusiveStart: true, limit: KEYS_READ };
+      keys = [...this.#environment.entries.getKeys(range)];
+    }
+  }
+
+  #textOf(longKey: Buffer): string {
+    const bytes = this.#environment.entries.getBinary(longKey) as Buffer;
+    return bytes.toString('utf8', 4, 4 + bytes.readUInt32BE(0));
+  }
+
+  #needTails(): void {
+    const environment = this.#environment;
+    if (environment.tails === null) this.#opened = { ...environment, tails: openTails(environment.root) };
+  }
+
+  /**
+   * Throws if the disk lacks room for the commit. LMDB finds out only when it has written half of it, and may then end
+   * the process.
+   */
+  #checkRoom(records: readonly EntryRecord[], runs: readonly (readonly [number, RunChanges])[]): void {
+    const left = freeBytes(this.#path) + spaceIn(this.#environment).free;
+    if (left < spaceFor(this.#environment, records, runs)) {
+      throw Object.assign(new Error('no space left on device'), { code: 'ENOSPC' });
+    }
+  }
+
+  #put({ key, head, tail }: EntryRecord): void {
+    const { entries, tails } = this.#environment;
+    if (tail !== null) void tails?.put(key, marked(tail));
+    else void tails?.remove(key);
+    if (head === null) {
+      void entries.remove(key);
+      this.#changed.removed();
+      return;
+    }
+    if (typeof key !== 'string') this.#greatest = null;
+    if (typeof key === 'string' && this.#greatest !== null && compareKeys(key, this.#greatest) > 0) {
+      this.#greatest = key;
+      putLast(entries, key, marked(head));
+    } else {
+      void entries.put(key, marked(head));
+    }
+    const tailBytes = tail === null ? 0 : key.length + tail.end - tail.start;
+    this.#changed.wrote(key.length + spaceOf(head.end - head.start, this.#environment.pageBytes) + tailBytes);
+  }
+}
+
+/** A record to be put under a key of LMDB. */
+interface EntryRecord {
+  readonly key: string | Buffer;
+  /** Null if the key has no data any more. */
+  readonly head: BytesPart | null;
+  readonly tail: BytesPart | null;
+}
+
+function recordsOf(entries: TableChanges['entries'], pageBytes: number): EntryRecord[] {
+  const records: EntryRecord[] = [];
+  entries((text, entry) => {
+    const long = longKey(text);
+    const key = long === null ? text : digestKey(long);
+    if (entry === null) {
+      records.push({ key, head: null, tail: null });
+      return;
+    }
+    const { bytes, start, end } = entry;
+    if (long === null) {
+      const middle = start + headLength(end - start, pageBytes);
+      const tail = middle === end ? null : { bytes, start: middle, end };
+      records.push({ key, head: { bytes, start, end: middle }, tail });
+      return;
+    }
+    const before = Buffer.alloc(4);
+    before.writeUInt32BE(long.length);
+    const whole = Buffer.concat([before, long, bytes.subarray(start, end)]);
+    records.push({ key, head: { bytes: whole, start: 0, end: whole.length }, tail: null });
+  });
+  return records;
+}
+
+/** The approximate largest size of a commit: LMDB writes a new copy of each page that it changes. */
+function spaceFor(
+  { entries, runs, pageBytes }: LmdbEnvironment,
+  records: readonly EntryRecord[],
+  changes: readonly (readonly [number, RunChanges])[],
+): number {
+  const leavesOf = (database: { getStats(): unknown }): number =>
+    (database.getStats() as { treeLeafPageCount: number }).treeLeafPageCount;
+  let bytes = SPACE_BESIDE_BYTES;
+  for (const { key, head, tail } of records) {
+    if (head !== null) bytes += 2 * key.length + spaceOf(head.end - head.start, pageBytes);
+    if (tail !== null) bytes += 2 * (tail.end - tail.start);
+  }
+  let writes = 0;
+  for (const [, { keys }] of changes) {
+    writes += keys.length;
+    for (const key of keys) bytes += 2 * key.length;
+  }
+  const pages = Math.min(records.length, leavesOf(entries)) + Math.min(writes, leavesOf(runs));
+  return bytes + pages * pageBytes;
+}
+
+/** Throws ERR_CORRUPT, or ERR_STORAGE if the file cannot be opened. */
+function openFile(path: string): LmdbEnvironment {
+  try {
+    return openEnvironment(path);
+  } catch (thrown) {
+    throw fileFailure(thrown, 'open', join(path, DATA_FILE));
+  }
+}
+
+/** A range of bytes in the form in which lmdb's own encoders pass it, without a view for each value. */
+type MarkedBytes = Buffer & { start: number; end: number };
+
+/**
+ * Marks the range that LMDB should store. LMDB keeps the bytes until they are written, and counts the range from the
+ * start of their buffer.
+ */
+function marked({ bytes, start, end }: BytesPart): Buffer {
+  const part = bytes as MarkedBytes;
+  part.start = bytes.byteOffset + start;
+  part.end = bytes.byteOffset + end;
+  return part;
+}
+
+/** The bytes of a key that is too long for LMDB; null if LMDB takes the key as it is. */
+function longKey(key: string): Buffer | null {
+  // A character takes at most 3 bytes for each of its UTF-16 units.
+  if (3 * key.length <= DIRECT_KEY_BYTES_MAX) return null;
+  const bytes = Buffer.from(key);
+  return bytes.length <= DIRECT_KEY_BYTES_MAX ? null : bytes;
+}
+
+function digestKey(key: Buffer): Buffer {
+  const digest = createHash('sha256').update(key).digest().subarray(0, DIGEST_BYTES);
+  return Buffer.concat([key.subarray(0, DIRECT_KEY_BYTES_MAX), digest]);
+}
+
+/** True if two long keys have the same stored beginning. */
+function isAlike(a: Buffer, b: Buffer): boolean {
+  return a.compare(b, 0, DIRECT_KEY_BYTES_MAX, 0, DIRECT_KEY_BYTES_MAX) === 0;
+}
+
+/** The position of a key, or that of the first long key with the same beginning. */
+function firstAlike(key: string): string | Buffer {
+  return longKey(key)?.subarray(0, DIRECT_KEY_BYTES_MAX) ?? key;
+}
+
+/** The position of a key, or the end of the long keys with the same beginning. */
+function lastAlike(key: string): string | Buffer {
+  const first = firstAlike(key);
+  return typeof first === 'string' ? first : Buffer.concat([first, Buffer.alloc(DIGEST_BYTES + 1, 0xff)]);
+}

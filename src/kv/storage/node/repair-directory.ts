@@ -1,0 +1,184 @@
+import { existsSync, linkSync, mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
+import { basename, join, resolve } from 'node:path';
+import { crc32 } from 'node:zlib';
+import { BaristaError } from '../../../base/errors.js';
+import { type Origin, originOf, type ReplicaId } from '../../../base/ids.js';
+import type { LogDirectory } from '../../../disk/log-directory.js';
+import { makeDirectory, syncDirectory } from '../../../disk/node/directory.js';
+import { lockDirectory } from '../../../disk/node/directory-lock.js';
+import { fileFailure } from '../../../disk/node/file-failure.js';
+import { FileLogDirectory } from '../../../disk/node/file-log-directory.js';
+import { FIRST_SEGMENT, segmentName } from '../../../disk/write-ahead-log.js';
+import type { OperationCodec } from '../record-format.js';
+import { inspectLog, type LogFindings, type TableFindings, tableBeside } from '../repair.js';
+import { EMPTY_TABLE } from '../table.js';
+import { LOG_FOLDER, TABLE_FOLDER } from './data-directory.js';
+import { readIdentity, type StoredIdentity, writeIdentity } from './identity-file.js';
+import { LmdbTable } from './lmdb-table.js';
+import { tableFileFault } from './table-file.js';
+
+/** The findings of a check of a data directory, and the result of a repair. */
+export interface RepairReport {
+  readonly path: string;
+  readonly origin: Origin;
+  readonly table: TableFindings;
+  readonly log: LogFindings;
+  /** The result of the repair; null if nothing was changed. */
+  readonly repaired: Repaired | null;
+}
+
+interface Repaired {
+  readonly origin: Origin;
+  /** The paths of the files that were set aside. */
+  readonly aside: readonly string[];
+}
+
+export interface RepairOptions<Op> {
+  readonly path: string;
+  /** True to make a damaged directory usable again. Otherwise nothing is changed. */
+  readonly apply: boolean;
+  /** The wall clock in milliseconds. */
+  readonly now: number;
+  readonly codec: OperationCodec<Op>;
+  /**
+   * Reads the whole table in a folder, if there is one, and changes nothing in it. It must run in another process,
+   * because reading a damaged table may end the process.
+   */
+  readonly inspectTable: (path: string) => TableFindings;
+}
+
+const NO_LOG: LogDirectory = {
+  list: () => [],
+  read: () => new Uint8Array(),
+  open: () => {
+    throw new BaristaError('ERR_STORAGE', 'there is no log');
+  },
+  truncate: () => undefined,
+  remove: () => undefined,
+};
+
+/**
+ * Checks the data directory of a replica that does not run. With `apply`, a damaged directory is made usable again: the
+ * data before the first damage is kept, the rest is set aside in a folder of its own, and the replica gets a new
+ * incarnation, because the lost data may hold stamps that it gave.
+ *
+ * Throws ERR_LOCKED if a process uses the directory, ERR_STORAGE if it is no data directory or cannot be read or
+ * changed, and ERR_CORRUPT if not even its owner can be read.
+ */
+export function repairDirectory<Op>(options: RepairOptions<Op>): RepairReport {
+  const path = resolve(options.path);
+  if (readIdentity(path) === null) {
+    const message = `${path} is no data directory of a replica: it has no replica.json`;
+    throw new BaristaError('ERR_STORAGE', message, {
+      advice: 'Name the folder that the replica was started with as --data-dir.',
+    });
+  }
+  const lock = lockDirectory(path);
+  try {
+    // The identity is read again, because a replica may have used the directory until the lock was taken.
+    const identity = readIdentity(path) as StoredIdentity;
+    const { table, log } = inspect(path, options);
+    const isSound = table.kind === 'sound' && log.damage === null;
+    const repaired = isSound || !options.apply ? null : repair(path, identity, table, log, options.now);
+    return { path, origin: originOf(identity.id as ReplicaId, identity.incarnation), table, log, repaired };
+  } finally {
+    lock.release();
+  }
+}
+
+function inspect<Op>(
+  path: string,
+  { codec, inspectTable }: RepairOptions<Op>,
+): { readonly table: TableFindings; readonly log: LogFindings } {
+  const tablePath = join(path, TABLE_FOLDER);
+  const logPath = join(path, LOG_FOLDER);
+  // Opening a log directory creates it, and a check must create nothing.
+  const directory = existsSync(logPath) ? new FileLogDirectory(logPath) : NO_LOG;
+  const fault = tableFileFault(tablePath);
+  let found: TableFindings = fault === null ? inspectTable(tablePath) : { kind: 'damaged', what: fault };
+  if (found.kind === 'sound') {
+    const table = LmdbTable.toRead(tablePath);
+    try {
+      const log = inspectLog({ directory, table, codec, checksum: crc32 }, found.segment);
+      found = tableBeside(found, log);
+      if (found.kind === 'sound') return { table: found, log };
+    } finally {
+      table.close(() => undefined);
+    }
+  }
+  // Without the table, only a log from its very beginning is of use.
+  return { table: found, log: inspectLog({ directory, table: EMPTY_TABLE, codec, checksum: crc32 }, FIRST_SEGMENT) };
+}
+
+/**
+ * Repairs the directory in an order that a crash may interrupt anywhere. The new incarnation comes first, because from
+ * the next step on writes may be lost. Then the log is repaired from its end backward, so that it still counts as
+ * damaged until everything is done.
+ */
+function repair(path: string, identity: StoredIdentity, table: TableFindings, log: LogFindings, now: number): Repaired {
+  const incarnation = Math.max(now, identity.incarnation + 1);
+  writeIdentity(path, { ...identity, incarnation });
+  const aside = newAside(path);
+  const moved: string[] = [];
+  const logPath = join(path, LOG_FOLDER);
+  try {
+    const { damage } = log;
+    if (damage !== null) {
+      makeDirectory(logPath, 0o700);
+      for (const { segment, name } of log.segments.toReversed()) {
+        if (segment > damage.segment) moved.unshift(moveAside(join(logPath, name), aside));
+      }
+      syncDirectory(logPath);
+      const cut = cutAside(logPath, log, damage.segment, aside);
+      if (cut !== null) moved.unshift(cut);
+    }
+    if (table.kind === 'damaged') {
+      moved.push(moveAside(join(path, TABLE_FOLDER), aside));
+      makeDirectory(join(path, TABLE_FOLDER), 0o700);
+    }
+    syncDirectory(aside);
+    syncDirectory(path);
+  } catch (thrown) {
+    throw fileFailure(thrown, 'repair', path);
+  }
+  return { origin: originOf(identity.id as ReplicaId, incarnation), aside: moved };
+}
+
+/**
+ * Replaces the damaged segment by its valid part, and sets the whole segment aside. Returns its new path, or null if
+ * the segment is missing.
+ */
+function cutAside(logPath: string, log: LogFindings, segment: number, aside: string): string | null {
+  const name = segmentName(segment);
+  const found = log.segments.find((other) => other.segment === segment);
+  const isFirst = log.segments.every((other) => other.segment >= segment);
+  // A log without its first segment needs an empty one in its place, unless it is new. If a later segment is missing,
+  // the one before it becomes the last.
+  if (found === undefined && (!isFirst || segment === 1)) return null;
+  const bytes = found === undefined ? new Uint8Array() : new FileLogDirectory(logPath).read(name);
+  const file = join(logPath, name);
+  writeFileSync(`${file}.new`, bytes.subarray(0, found?.soundBytes ?? 0), { mode: 0o600, flush: true });
+  const to = join(aside, name);
+  if (found !== undefined) linkSync(file, to);
+  renameSync(`${file}.new`, file);
+  syncDirectory(logPath);
+  return found === undefined ? null : to;
+}
+
+function moveAside(file: string, aside: string): string {
+  const to = join(aside, basename(file));
+  renameSync(file, to);
+  return to;
+}
+
+/** Creates the folder `set-aside.1`, or the next number that is free. */
+function newAside(path: string): string {
+  try {
+    const numbers = readdirSync(path).map((name) => Number(/^set-aside\.(\d{1,9})$/.exec(name)?.[1] ?? 0));
+    const aside = join(path, `set-aside.${Math.max(0, ...numbers) + 1}`);
+    mkdirSync(aside, { mode: 0o700 });
+    return aside;
+  } catch (thrown) {
+    throw fileFailure(thrown, 'make a folder in', path);
+  }
+}

@@ -1,0 +1,102 @@
+import { compareKeys, compareKeysDown } from '../../base/ids.js';
+import { isEmpty } from '../core/log/key-history.js';
+import type { Visit } from '../core/ports.js';
+import type { Layer } from './layers.js';
+import type { Entry, RecordFormat } from './record-format.js';
+import type { Table } from './table.js';
+
+/** The layers from the uppermost down; null for a layer that does not exist. */
+type Layers<Op> = readonly (Layer<Op> | null)[];
+
+/** The keys after `after` that have data in the layers or in the table below them. */
+export function* presentKeys<Op>(table: Table, all: Layers<Op>, after?: string): Generator<string> {
+  const layers = all.filter((layer) => layer !== null);
+  for (const key of mergeByRank(
+    [...layers, table].map((source) => source.keys(after)),
+    compareKeys,
+  )) {
+    const entry = layers.find(({ entries }) => entries.has(key))?.entries.get(key);
+    if (entry === undefined || typeof entry === 'number' || !isEmpty(entry)) yield key;
+  }
+}
+
+interface Walk<Op> {
+  readonly after: string | null;
+  readonly reverse: boolean;
+  readonly visit: Visit<Op>;
+}
+
+/**
+ * Visits keys with their entries, as `walk` of a storage does. It goes through the table once, and adds the changes of
+ * the layers in between.
+ */
+export function walkPresent<Op>(
+  table: Table,
+  all: Layers<Op>,
+  format: RecordFormat<Op>,
+  { after, reverse, visit }: Walk<Op>,
+): void {
+  const layers = all.filter((layer) => layer !== null && layer.entries.size > 0) as readonly Layer<Op>[];
+  const decode = format.decodeEntry.bind(format);
+  if (layers.length === 0) return table.walk(after, reverse, (key, found) => visit(key, decode(key, found)));
+  const compare = reverse ? compareKeysDown : compareKeys;
+  const changed = mergeByRank(
+    layers.map((layer) => layer.keysBeyond(after, reverse)),
+    compare,
+  );
+  let next = changed.next();
+  let isOver = false;
+  /** Visits the keys of the layers up to `upTo`. False if no more keys are wanted. */
+  const give = (upTo: string | null): boolean => {
+    while (!isOver && next.done !== true && (upTo === null || compare(next.value, upTo) <= 0)) {
+      const key = next.value;
+      const entry = entryIn(layers, format, key);
+      next = changed.next();
+      isOver = entry !== undefined && !isEmpty(entry) && !visit(key, entry);
+    }
+    return !isOver;
+  };
+  table.walk(after, reverse, (key, found) => {
+    // The entry is decoded first, because it is valid only until the next read.
+    const entry = layers.some(({ entries }) => entries.has(key)) ? null : decode(key, found);
+    isOver = !give(key) || (entry !== null && !visit(key, entry));
+    return !isOver;
+  });
+  give(null);
+}
+
+function entryIn<Op>(layers: readonly Layer<Op>[], format: RecordFormat<Op>, key: string): Entry<Op> | undefined {
+  for (const layer of layers) {
+    const entry = layer.entries.get(key);
+    if (entry !== undefined)
+      return typeof entry === 'number' ? format.decodeEntry(key, layer.encodedEntry(entry)) : entry;
+  }
+  return undefined;
+}
+
+/**
+ * Merges ascending sequences into one. If several sequences have an item of the same rank, only that of the first
+ * sequence is returned.
+ */
+export function* mergeByRank<T>(
+  sequences: readonly Iterator<T>[],
+  compare: (a: T, b: T) => number,
+): Generator<T, undefined> {
+  const heads = sequences.map((sequence) => sequence.next());
+  for (;;) {
+    let least = -1;
+    for (const [i, head] of heads.entries()) {
+      if (head.done === true) continue;
+      const best = heads[least];
+      if (best === undefined || best.done === true || compare(head.value, best.value) < 0) least = i;
+    }
+    const winner = heads[least];
+    if (winner === undefined || winner.done === true) return undefined;
+    for (const [i, head] of heads.entries()) {
+      if (i === least || head.done === true || compare(head.value, winner.value) !== 0) continue;
+      heads[i] = (sequences[i] as Iterator<T>).next();
+    }
+    yield winner.value;
+    heads[least] = (sequences[least] as Iterator<T>).next();
+  }
+}

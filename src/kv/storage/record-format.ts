@@ -1,0 +1,473 @@
+import { ByteReader, type BytesPart, ByteWriter } from '../../base/byte-codec.js';
+import { BaristaError } from '../../base/errors.js';
+import type { ClientId, Origin } from '../../base/ids.js';
+import { assert } from '../../base/outcome.js';
+import { readSummary, writeSummary } from '../../base/summary-codec.js';
+import type { CompactionState, ReplicaState } from '../core/ports.js';
+import {
+  type AcceptStamp,
+  type Knowledge,
+  marked,
+  VersionVector,
+  type Write,
+  withKnowledge,
+  withOperation,
+} from '../core/write.js';
+import type { EntryArena } from './entry-arena.js';
+
+/** The data that storage keeps for one key. */
+export interface Entry<Op> {
+  /** The snapshot value that replaces compacted writes; null if they left the key absent. */
+  base: Write<Op> | null;
+  /** The writes that are not compacted, in ascending order. */
+  history: Write<Op>[];
+}
+
+/** Makes the entry of a key without data. */
+export function noEntry<Op>(): Entry<Op> {
+  return { base: null, history: [] };
+}
+
+/** A change to a replica's storage, as the write-ahead log keeps it. */
+export type Change<Op> =
+  | { readonly kind: 'insert'; readonly write: Write<Op>; readonly position: number }
+  | { readonly kind: 'remove'; readonly key: string; readonly position: number; readonly count: number }
+  | { readonly kind: 'settle'; readonly key: string; readonly present: boolean }
+  | { readonly kind: 'base'; readonly key: string; readonly base: Write<Op> | null }
+  | { readonly kind: 'seen' | 'unseen'; readonly origin: Origin; readonly acceptTime: number }
+  /** Gives the origin the next ordinal. It comes before any change that refers to it. */
+  | { readonly kind: 'origin'; readonly origin: Origin }
+  /** Saves the state of the replica. It stays encoded, because it is read only once after each start. */
+  | { readonly kind: 'state'; readonly state: Uint8Array };
+
+/** The key that a change affects; null if it affects none. */
+export function keyOf<Op>(change: Change<Op>): string | null {
+  if (change.kind === 'insert') return change.write.key;
+  return 'key' in change ? change.key : null;
+}
+
+const INSERT = 1;
+const REMOVE = 2;
+const SEEN = 3;
+const ORIGIN = 4;
+const SETTLE_ABSENT = 5;
+const SETTLE_PRESENT = 6;
+const BASE = 7;
+const NO_BASE = 8;
+const STATE = 9;
+const UNSEEN = 10;
+/**
+ * An insert of the first write of a key: the key, followed by its entry in the format that layers and the table use.
+ */
+const FIRST = 11;
+const REMOVE_MORE = 12;
+
+/** Marks that are added to twice the kind of a write. `PART` came later, and is larger than every doubled kind. */
+const RESUBMITTED = 1;
+const PART = 64;
+/** Says that the write's knowledge of other writes on its key follows the operation. */
+const KNOWS = 128;
+const KIND_WORD_MAX = 255;
+
+/* The parts of that knowledge that follow. */
+const HAS_AFTER = 1;
+const HAS_OVER = 2;
+const REPLACED = 4;
+const HAS_OVER_TOO = 8;
+const HAS_SUMMARY = 16;
+
+/** The entry of the key within the change that `encodeFirst` made. */
+export function entryOfFirst({ bytes, start, end }: BytesPart): BytesPart {
+  FIRST_READER.open(bytes, start + 1, end);
+  return { bytes, start: FIRST_READER.skipText(), end };
+}
+
+const FIRST_READER = new ByteReader();
+
+/**
+ * Encodes changes, entries and the replica's state for the disk. Each result is valid until the next one, except for
+ * entries.
+ */
+export class RecordFormat<Op> {
+  readonly #codec: OperationCodec<Op>;
+  readonly #dictionary: OriginDictionary;
+  readonly #writer = new ByteWriter();
+  readonly #reader = new ByteReader();
+
+  /** Origins are encoded as their ordinals. The dictionary must have an origin before it is encoded or decoded. */
+  constructor(codec: OperationCodec<Op>, dictionary: OriginDictionary) {
+    this.#codec = codec;
+    this.#dictionary = dictionary;
+  }
+
+  encodeChange(change: Change<Op>): Uint8Array {
+    const writer = this.#writer;
+    switch (change.kind) {
+      case 'insert':
+        writer.number(INSERT);
+        writer.number(change.position);
+        writer.text(change.write.key);
+        this.#write(writer, change.write);
+        break;
+      case 'remove':
+        writer.number(change.count === 1 ? REMOVE : REMOVE_MORE);
+        writer.number(change.position);
+        writer.text(change.key);
+        if (change.count !== 1) writer.number(change.count);
+        break;
+      case 'settle':
+        writer.number(change.present ? SETTLE_PRESENT : SETTLE_ABSENT);
+        writer.text(change.key);
+        break;
+      case 'base':
+        writer.number(change.base === null ? NO_BASE : BASE);
+        writer.text(change.key);
+        if (change.base !== null) this.#write(writer, change.base);
+        break;
+      case 'seen':
+      case 'unseen':
+        writer.number(change.kind === 'seen' ? SEEN : UNSEEN);
+        writer.number(this.#dictionary.ordinalOf(change.origin));
+        writer.time(change.acceptTime);
+        break;
+      case 'origin':
+        writer.number(ORIGIN);
+        writer.text(change.origin);
+        break;
+      case 'state':
+        writer.number(STATE);
+        writer.bytes(change.state);
+        break;
+    }
+    return writer.take();
+  }
+
+  decodeChange(bytes: Uint8Array): Change<Op> {
+    const reader = this.#reader;
+    reader.open(bytes);
+    const kind = reader.number();
+    switch (kind) {
+      case INSERT: {
+        const position = reader.number();
+        return { kind: 'insert', position, write: this.#read(reader, reader.newText()) };
+      }
+      case FIRST: {
+        const key = reader.newText();
+        reader.number();
+        return { kind: 'insert', position: 0, write: this.#read(reader, key) };
+      }
+      case REMOVE:
+        return { kind: 'remove', position: reader.number(), key: reader.text(), count: 1 };
+      case REMOVE_MORE:
+        return { kind: 'remove', position: reader.number(), key: reader.text(), count: reader.number() };
+      case SETTLE_ABSENT:
+      case SETTLE_PRESENT:
+        return { kind: 'settle', key: reader.text(), present: kind === SETTLE_PRESENT };
+      case BASE: {
+        const key = reader.text();
+        return { kind: 'base', key, base: this.#read(reader, key) };
+      }
+      case NO_BASE:
+        return { kind: 'base', key: reader.text(), base: null };
+      case SEEN:
+      case UNSEEN: {
+        const origin = this.#dictionary.originAt(reader.number());
+        return { kind: kind === SEEN ? 'seen' : 'unseen', origin, acceptTime: reader.time() };
+      }
+      case ORIGIN:
+        return { kind: 'origin', origin: reader.text() as Origin };
+      case STATE:
+        return { kind: 'state', state: reader.bytes() };
+      default:
+        throw new RangeError(`no change is of kind ${kind}`);
+    }
+  }
+
+  /** Adds the snapshot value and the history of a key. The key itself is not included. */
+  encodeEntry({ base, history }: Entry<Op>, entries: EntryArena): number {
+    const writer = entries.begin();
+    writer.number(base === null ? 0 : 1);
+    if (base !== null) this.#write(writer, base);
+    for (const write of history) this.#write(writer, write);
+    return entries.keep();
+  }
+
+  /** Adds the change that inserts the first write of a key. `entryOfFirst` finds the entry in it. */
+  encodeFirst(write: Write<Op>, changes: EntryArena): number {
+    const writer = changes.begin();
+    writer.number(FIRST);
+    writer.text(write.key);
+    writer.number(0);
+    this.#write(writer, write);
+    return changes.keep();
+  }
+
+  /** Throws ERR_CORRUPT if the bytes are not an entry: a table has no checksums. */
+  decodeEntry(key: string, { bytes, start, end }: BytesPart): Entry<Op> {
+    const reader = this.#reader;
+    try {
+      reader.open(bytes, start, end);
+      const base = reader.number() === 0 ? null : this.#read(reader, key);
+      // Most keys have one write, and an array that begins empty gets room for many.
+      const history = reader.remaining > 0 ? [this.#read(reader, key)] : [];
+      while (reader.remaining > 0) history.push(this.#read(reader, key));
+      return { base, history };
+    } catch (thrown) {
+      throw unreadable(`what is stored under ${JSON.stringify(key)}`, thrown);
+    }
+  }
+
+  /**
+   * Decodes the only write of a key; null if the entry holds more, or less. Throws ERR_CORRUPT if the bytes are not an
+   * entry.
+   */
+  decodeOnly(key: string, { bytes, start, end }: BytesPart): Write<Op> | null {
+    const reader = this.#reader;
+    try {
+      reader.open(bytes, start, end);
+      if (reader.number() !== 0 || reader.remaining === 0) return null;
+      const write = this.#read(reader, key);
+      return reader.remaining === 0 ? write : null;
+    } catch (thrown) {
+      throw unreadable(`what is stored under ${JSON.stringify(key)}`, thrown);
+    }
+  }
+
+  /** Returns the entry with memory of its own, so that it can be kept for long. */
+  detached({ base, history }: Entry<Op>): Entry<Op> {
+    return {
+      base: base === null ? null : this.#detached(base),
+      history: history.map((write) => this.#detached(write)),
+    };
+  }
+
+  #detached(write: Write<Op>): Write<Op> {
+    const operation = this.#codec.detached(write.operation);
+    return operation === write.operation ? write : withOperation(write, operation);
+  }
+
+  encodeState(state: ReplicaState): Uint8Array {
+    const writer = this.#writer;
+    writer.number(state.baseTime);
+    this.#writeVector(state.baseVector);
+    this.#writeOrigins(state.retired);
+    writer.number(state.clock);
+    writer.number(state.resume === null ? 0 : 1);
+    if (state.resume !== null) {
+      this.#writeVector(state.resume.received);
+      this.#writeVector(state.resume.target);
+    }
+    writer.number(state.store === null ? 0 : state.store.after === null ? 1 : 2);
+    if (state.store !== null) {
+      writer.number(state.store.time);
+      if (state.store.after !== null) writer.text(state.store.after);
+    }
+    // Earlier versions stored the state of a rejoin here, and in the list after `replaced`.
+    writer.text('');
+    this.#writeVector(state.replaced);
+    this.#writeOrigins([]);
+    // One is added, because 0 means that there is none.
+    writer.number(state.delivered === undefined ? 0 : state.delivered + 1);
+    if (state.current !== undefined || state.compaction !== undefined) this.#writeOrigins(state.current ?? []);
+    if (state.compaction !== undefined) writer.text(JSON.stringify(state.compaction, vectorsAsLists));
+    return writer.take();
+  }
+
+  decodeState(bytes: Uint8Array): ReplicaState {
+    const reader = this.#reader;
+    reader.open(bytes);
+    const baseTime = reader.number();
+    const baseVector = this.#readVector(reader);
+    const retired = this.#readOrigins(reader);
+    const clock = reader.number();
+    const hasResume = reader.number() !== 0;
+    const resume = hasResume ? { received: this.#readVector(reader), target: this.#readVector(reader) } : null;
+    const cursor = reader.number();
+    const store = cursor === 0 ? null : { time: reader.number(), after: cursor === 1 ? null : reader.text() };
+    reader.text();
+    // Earlier versions end the state here, or after one of the next fields.
+    const replaced = reader.remaining > 0 ? this.#readVector(reader) : new VersionVector();
+    if (reader.remaining > 0) this.#readOrigins(reader);
+    const delivered = reader.remaining > 0 ? reader.number() - 1 : -1;
+    const current = reader.remaining > 0 ? this.#readOrigins(reader) : null;
+    const compaction = reader.remaining > 0 ? { compaction: compactionFrom(reader.newText()) } : {};
+    const state = { baseTime, baseVector, replaced, retired, clock, resume, store, ...compaction };
+    return { ...state, ...(delivered < 0 ? {} : { delivered }), ...(current === null ? {} : { current }) };
+  }
+
+  #write(writer: ByteWriter, write: Write<Op>): void {
+    writer.number(this.#dictionary.ordinalOf(write.origin));
+    writer.time(write.acceptTime);
+    writer.text(write.client);
+    writer.time(write.clientTime);
+    const { after, over, overToo, replaced, summary } = write;
+    const hasOver = (over === undefined ? 0 : HAS_OVER) + (overToo === undefined ? 0 : HAS_OVER_TOO);
+    const knows =
+      (after === undefined ? 0 : HAS_AFTER) + hasOver + (replaced ? REPLACED : 0) + (summary ? HAS_SUMMARY : 0);
+    const marks = (write.resubmitted === true ? RESUBMITTED : 0) + (write.part === true ? PART : 0);
+    writer.number(2 * this.#codec.kindOf(write.operation) + marks + (knows === 0 ? 0 : KNOWS));
+    writer.bytes(this.#codec.bodyOf(write.operation));
+    if (knows === 0) return;
+    writer.number(knows);
+    if (after !== undefined) writer.number(write.acceptTime - after);
+    if (over !== undefined) this.#writeOver(writer, write.acceptTime, over);
+    if (overToo !== undefined) writer.number(overToo.length);
+    for (const stamp of overToo ?? []) this.#writeOver(writer, write.acceptTime, stamp);
+    if (summary !== undefined)
+      writeSummary(writer, summary, (origin) => writer.number(this.#dictionary.ordinalOf(origin)));
+  }
+
+  #writeOver(writer: ByteWriter, acceptTime: number, over: AcceptStamp): void {
+    writer.number(this.#dictionary.ordinalOf(over.origin));
+    writer.number(acceptTime - over.acceptTime);
+  }
+
+  #readKnowledge(reader: ByteReader, acceptTime: number): Knowledge {
+    const knows = reader.number();
+    return {
+      ...((knows & HAS_AFTER) === 0 ? {} : { after: acceptTime - reader.number() }),
+      ...((knows & HAS_OVER) === 0 ? {} : { over: this.#readOver(reader, acceptTime) }),
+      ...((knows & HAS_OVER_TOO) === 0 ? {} : { overToo: this.#readOverToo(reader, acceptTime) }),
+      ...((knows & REPLACED) === 0 ? {} : { replaced: true }),
+      ...((knows & HAS_SUMMARY) === 0
+        ? {}
+        : { summary: readSummary(reader, () => this.#dictionary.originAt(reader.number())) }),
+    };
+  }
+
+  #readOverToo(reader: ByteReader, acceptTime: number): readonly AcceptStamp[] {
+    const stamps: AcceptStamp[] = [];
+    for (let left = reader.number(); left > 0; left--) stamps.push(this.#readOver(reader, acceptTime));
+    return stamps;
+  }
+
+  #readOver(reader: ByteReader, acceptTime: number): AcceptStamp {
+    const origin = this.#dictionary.originAt(reader.number());
+    return { origin, acceptTime: acceptTime - reader.number() };
+  }
+
+  #read(reader: ByteReader, key: string): Write<Op> {
+    const origin = this.#dictionary.originAt(reader.number());
+    const acceptTime = reader.time();
+    const client = reader.text() as ClientId;
+    const clientTime = reader.time();
+    const word = reader.number();
+    if (word > KIND_WORD_MAX) throw new RangeError(`no write is marked ${word}`);
+    const operation = this.#codec.decode((word % PART) >>> 1, reader.bytes());
+    const write: Write<Op> = { origin, acceptTime, client, clientTime, key, operation };
+    if (word < PART && word % 2 === 0) return write;
+    const known = marked(write, word % 2 === 1, (word & PART) !== 0);
+    return word < KNOWS ? known : withKnowledge(known, this.#readKnowledge(reader, acceptTime));
+  }
+
+  #writeOrigins(origins: readonly Origin[]): void {
+    this.#writer.number(origins.length);
+    for (const origin of origins) this.#writer.number(this.#dictionary.ordinalOf(origin));
+  }
+
+  #readOrigins(reader: ByteReader): Origin[] {
+    const origins: Origin[] = [];
+    for (let left = reader.number(); left > 0; left--) origins.push(this.#dictionary.originAt(reader.number()));
+    return origins;
+  }
+
+  #writeVector(vector: VersionVector): void {
+    this.#writer.number(vector.size);
+    for (const [origin, time] of vector.entries()) {
+      this.#writer.number(this.#dictionary.ordinalOf(origin));
+      this.#writer.time(time);
+    }
+  }
+
+  #readVector(reader: ByteReader): VersionVector {
+    const vector = new VersionVector();
+    for (let left = reader.number(); left > 0; left--) {
+      vector.raise(this.#dictionary.originAt(reader.number()), reader.time());
+    }
+    return vector;
+  }
+}
+
+/* The state of compaction is JSON, in which a vector is `{ "entries": [[origin, accept time], ...] }`. */
+
+function vectorsAsLists(_name: string, value: unknown): unknown {
+  return value instanceof VersionVector ? { entries: [...value.entries()] } : value;
+}
+
+function compactionFrom(text: string): CompactionState {
+  const revive = (_name: string, value: { readonly entries?: [Origin, number][] } | null): unknown =>
+    Array.isArray(value?.entries) ? new VersionVector(value.entries) : value;
+  try {
+    return JSON.parse(text, revive) as CompactionState;
+  } catch (thrown) {
+    throw new RangeError('the state of compaction is not JSON', { cause: thrown });
+  }
+}
+
+/**
+ * Numbers origins for the disk. The ordinal of an origin is its position in the order in which they were added, from 0.
+ */
+export class OriginDictionary {
+  readonly #origins: Origin[] = [];
+  readonly #ordinals = new Map<Origin, number>();
+
+  constructor(origins: Iterable<Origin> = []) {
+    for (const origin of origins) this.add(origin);
+  }
+
+  get origins(): readonly Origin[] {
+    return this.#origins;
+  }
+
+  /** The ordinal of an origin; undefined if it has none yet. */
+  find(origin: Origin): number | undefined {
+    return this.#ordinals.get(origin);
+  }
+
+  add(origin: Origin): void {
+    assert(!this.#ordinals.has(origin), `${origin} has an ordinal`);
+    this.#ordinals.set(origin, this.#origins.push(origin) - 1);
+  }
+
+  ordinalOf(origin: Origin): number {
+    const ordinal = this.#ordinals.get(origin);
+    if (ordinal === undefined) assert(false, `${origin} has no ordinal`);
+    return ordinal;
+  }
+
+  /** The origin with this ordinal. Throws a RangeError if there is none. */
+  originAt(ordinal: number): Origin {
+    const origin = this.#origins[ordinal];
+    if (origin === undefined) throw new RangeError(`no origin has number ${ordinal}`);
+    return origin;
+  }
+}
+
+/** Encodes the operations of a state machine for the disk, as a kind and a body. */
+export interface OperationCodec<Op> {
+  /** The number of the operation's kind, from 0. A kind never changes its number. */
+  kindOf(operation: Op): number;
+  /** The data of the operation, which is not copied; empty if it has none. */
+  bodyOf(operation: Op): Uint8Array;
+  /** Decodes an operation, which may keep `body`. Throws a RangeError if there is no such operation. */
+  decode(kind: number, body: Uint8Array): Op;
+  /** Returns the operation with memory of its own: a copy if it shares memory, else the operation itself. */
+  detached(operation: Op): Op;
+  /** The accept time at which the result of the operation expires; null if it never does. */
+  expiresOf(operation: Op): number | null;
+}
+
+/** Reads data from the disk. A RangeError means that the data is damaged, and becomes ERR_CORRUPT. */
+export function readable<T>(what: string, read: () => T): T {
+  try {
+    return read();
+  } catch (thrown) {
+    throw unreadable(what, thrown);
+  }
+}
+
+/** The error to throw in place of the one that a read threw. */
+function unreadable(what: string, thrown: unknown): unknown {
+  if (!(thrown instanceof RangeError)) return thrown;
+  return new BaristaError('ERR_CORRUPT', `${what} cannot be read: ${thrown.message}`, { cause: thrown });
+}

@@ -1,0 +1,72 @@
+import { compareKeys } from '../../base/ids.js';
+import { SortedMap } from '../../base/maps.js';
+import { STORAGE_LIMITS, type StorageLimits } from '../../disk/limits.js';
+
+interface KeyedMap {
+  readonly size: number;
+  has(key: string): boolean;
+  keys(): Iterable<string>;
+}
+
+/**
+ * Keeps the keys of a map in order. New keys are sorted in when the order is next needed, each by a search. Removed
+ * keys are skipped. So neither a change nor a read goes through all keys.
+ */
+export class SortedKeys {
+  readonly #map: KeyedMap;
+  readonly #limits: StorageLimits;
+  #sorted: SortedMap<string, null>;
+  /** Keys that were added to the map and are not sorted in yet. Some may have been removed since. */
+  #unsorted: string[] = [];
+
+  constructor(map: KeyedMap, limits = STORAGE_LIMITS) {
+    this.#map = map;
+    this.#limits = limits;
+    this.#sorted = new SortedMap(compareKeys, limits.chunkLengthMax);
+  }
+
+  /** Records that `key` was added to the map. */
+  add(key: string): void {
+    this.#unsorted.push(key);
+    // Most of these keys were added and removed while nobody needed the order.
+    if (this.#unsorted.length > this.#limits.removedKeysMax + 2 * this.#map.size) this.#startAnew();
+  }
+
+  /**
+   * The keys after `after`, or all if it is undefined. Stays valid while keys are added and removed, but may leave out
+   * new ones.
+   */
+  *after(after: string | undefined): Generator<string, undefined> {
+    this.#sort();
+    const cursor = this.#sorted.cursor(after);
+    for (let key = cursor.key(); key !== undefined; key = cursor.key()) {
+      cursor.take();
+      if (this.#map.has(key)) yield key;
+    }
+    return undefined;
+  }
+
+  /**
+   * The keys beyond `after`, or all if it is null; in descending order if `reverse` is true. It must be used up before
+   * the map changes.
+   */
+  *beyond(after: string | null, reverse: boolean): Generator<string, undefined> {
+    if (!reverse) return yield* this.after(after ?? undefined);
+    this.#sort();
+    for (const key of this.#sorted.keysDown(after ?? undefined)) if (this.#map.has(key)) yield key;
+    return undefined;
+  }
+
+  #sort(): void {
+    if (this.#sorted.size > this.#limits.removedKeysMax + 2 * this.#map.size) this.#startAnew();
+    // Sorted keys are all added at the end of an empty map, which is fast.
+    if (this.#sorted.size === 0) this.#unsorted.sort(compareKeys);
+    for (const key of this.#unsorted) this.#sorted.set(key, null);
+    this.#unsorted = [];
+  }
+
+  #startAnew(): void {
+    this.#sorted = new SortedMap(compareKeys, this.#limits.chunkLengthMax);
+    this.#unsorted = [...this.#map.keys()];
+  }
+}

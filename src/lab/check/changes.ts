@@ -1,0 +1,223 @@
+import { countBefore } from '../../base/maps.js';
+import { checkTogether, groupsOf } from './across.js';
+import { effective, fold, isUnknown, mayShow, membersOf, readsOf } from './fold.js';
+import type { LateWrites } from './late-writes.js';
+import type { Merges } from './merge.js';
+import { describeRead, mayBeWritten, type Operation, quoted, type ReadStep } from './operation.js';
+import { type Claims, covers, type Place } from './place.js';
+import type { PossibleStamps } from './possible-stamps.js';
+import type { KeyRecord, Recording } from './recording.js';
+import type { Findings } from './report.js';
+import { describeState, type State } from './state.js';
+
+/**
+ * Checks that each operation that reads its key counts once, at its place (invariants 6 and 7): a state shows for each
+ * key the result of all writes that it holds. If the outcome and the stamp of every write are known there is one right
+ * value. Otherwise a counter or a set that only grows still has bounds. A late write excuses no other key than one
+ * whose operations depend on their order.
+ */
+export function checkChanges(recording: Recording, stamps: PossibleStamps, late: LateWrites, findings: Findings): void {
+  const checks = new Map<string, KeyCheck>();
+  for (const [key, record] of recording.keys) {
+    if (record.isChanged) checks.set(key, new KeyCheck(key, record, recording, stamps, late, findings));
+  }
+  if (checks.size === 0) return;
+  const groups = groupsOf(recording, (key) => {
+    const record = recording.keys.get(key);
+    // Also a late put changes what a compacted merge should have read.
+    return record?.operations.some((it) => late.mayBeLate(it)) === true ? null : surePlaces(record, recording, stamps);
+  });
+  for (const state of recording.states) {
+    const values = new Map(state.store.map(({ key }, i) => [key, state.values[i] ?? null]));
+    // A write of which only the name is left counts only if the vector covers it: its replacement is then covered too.
+    const log = new Set(state.log.filter((place) => !state.names.has(place)));
+    for (const [key, check] of checks) check.checkState(state, values.get(key) ?? null, log);
+    for (const group of groups) checkTogether(group, recording, state, values, findings);
+  }
+  for (const { steps } of recording.clients.values()) {
+    for (const step of steps) if (step.kind === 'read') checks.get(step.key)?.checkRead(step);
+  }
+}
+
+interface Bounds {
+  readonly least: number;
+  readonly most: number;
+}
+
+class KeyCheck {
+  readonly #key: string;
+  readonly #record: KeyRecord;
+  readonly #retryWindow: number;
+  readonly #merges: Merges;
+  readonly #stamps: PossibleStamps;
+  readonly #late: LateWrites;
+  readonly #findings: Findings;
+  /** The writes on the key, in total order; null if the place of some operation is not known. */
+  readonly #places: readonly Place[] | null;
+  /** True if all operations on the key are increments above 0. */
+  readonly #isCounter: boolean;
+  #least: LeastSums | null = null;
+
+  constructor(
+    key: string,
+    record: KeyRecord,
+    recording: Recording,
+    stamps: PossibleStamps,
+    late: LateWrites,
+    findings: Findings,
+  ) {
+    this.#key = key;
+    this.#record = record;
+    this.#retryWindow = recording.header.retryWindow;
+    this.#merges = recording.merges;
+    this.#stamps = stamps;
+    this.#late = late;
+    this.#findings = findings;
+    const { operations, places } = record;
+    // A key whose merges read other keys is checked together with these.
+    const isAlone = places.every((place) => readsOf(place).length === 0);
+    this.#places = isAlone && !late.mayBeInexact(key) ? surePlaces(record, recording, stamps) : null;
+    this.#isCounter =
+      places.every(({ change }) => change !== 'total') &&
+      operations.every(({ change, value }) => change === 'increment' && Number(value) > 0);
+  }
+
+  /** `shown` is the value of the key in the state. `log` holds the writes in its log. */
+  checkState(state: State, shown: string | null, log: ReadonlySet<Place>): void {
+    const holds = (place: Place): boolean =>
+      covers(state.seen, place) || log.has(place) || (state.final && this.#stamps.areMovedKept(place.origin));
+    const describe = (): string => describeState(state);
+    if (this.#places !== null) {
+      this.#findings.looked('changes');
+      const folded = fold(effective(this.#places.filter(holds), this.#retryWindow), this.#merges);
+      const { value } = folded;
+      if (!mayShow(folded, shown, state.asOf)) this.#tell(describe, shown, value === null ? 'nothing' : quoted(value));
+    } else if (this.#isCounter) {
+      this.#checkBounds(shown, this.#bounds(holds), describe);
+    } else if (this.#record.operations.every(({ change }) => change === 'setAdd')) {
+      this.#checkMembers(shown, holds, describe);
+    }
+  }
+
+  /** Checks only a lower bound, since the replica may hold writes beyond the vector that comes with a read. */
+  checkRead(read: ReadStep): void {
+    if (read.seen === null || !this.#isCounter) return;
+    this.#least ??= new LeastSums(this.#record.operations);
+    const least = this.#least.of(read.seen);
+    this.#findings.looked('changes');
+    if (Number(read.value ?? 0) < least) this.#tell(() => describeRead(read), read.value, `${least} at least`);
+  }
+
+  #checkBounds(shown: string | null, { least, most }: Bounds, describe: () => string): void {
+    this.#findings.looked('changes');
+    const number = Number(shown ?? 0);
+    if (number < least || number > most) this.#tell(describe, shown, `${least} to ${most}`);
+  }
+
+  #bounds(holds: (place: Place) => boolean): Bounds {
+    let [least, most] = [0, 0];
+    for (const operation of this.#record.operations) {
+      const { places, value, repeated } = operation;
+      const by = Number(value);
+      if (places.some(holds)) {
+        least += by;
+        most += by * (this.#isOnce(operation) ? 1 : places.length + Number(repeated));
+      } else if (mayBeWritten(operation.outcome) && !isSure(operation, this.#stamps)) {
+        // A replica may have accepted it under a stamp that the history does not show.
+        most += by * (repeated && this.#late.mayBeLate(operation) ? 2 : 1);
+      }
+    }
+    return { least, most };
+  }
+
+  #checkMembers(shown: string | null, holds: (place: Place) => boolean, describe: () => string): void {
+    const sent = this.#record.operations.filter(({ outcome }) => mayBeWritten(outcome));
+    const held = sent.filter(({ places }) => places.some(holds));
+    const possible = new Set([...held, ...sent.filter((it) => !isSure(it, this.#stamps))].map(({ value }) => value));
+    const members = new Set<string | null>(shown === null ? [] : membersOf(shown));
+    this.#findings.looked('changes');
+    const missing = held.find(({ value }) => !members.has(value));
+    const strange = [...members].find((member) => !possible.has(member));
+    if (missing !== undefined) this.#tell(describe, shown, `a set with ${quoted(missing.value)}`);
+    else if (strange !== undefined) this.#tell(describe, shown, `a set without ${quoted(strange)}`);
+  }
+
+  /**
+   * False if some of its stamps may be at least a retry window apart, so that replicas take them for several operations. One
+   * that was sent again may have a stamp that was folded early, at a replica whose clock was behind that of another.
+   */
+  #isOnce(operation: Operation): boolean {
+    const { places, repeated, after } = operation;
+    if (!repeated && places.some((place) => this.#stamps.mayBeMoved(place.origin))) return true;
+    // Two replicas may each have compacted a retry.
+    if (repeated && this.#late.mayBeLate(operation)) return false;
+    const times = places.map(({ time }) => time);
+    const earliest = repeated ? Math.min(...times, after?.time ?? 0) : Math.min(...times);
+    return Math.max(...times) - earliest < this.#retryWindow;
+  }
+
+  #tell(describe: () => string, shown: string | null, expected: string): void {
+    this.#findings.violated('changes', () => {
+      const has = shown === null ? `no ${this.#key}` : `${this.#key} = ${quoted(shown)}`;
+      return `${describe()} shows ${has}, and what it holds comes to ${expected}`;
+    });
+  }
+}
+
+/** Returns the writes on a key in total order; null if the stamp or the effect of some operation on it is not known. */
+function surePlaces(
+  record: KeyRecord | undefined,
+  { merges, order }: Recording,
+  stamps: PossibleStamps,
+): readonly Place[] | null {
+  if (record === undefined) return [];
+  const { operations, places } = record;
+  if (places.some(({ operation }) => operation === null) || isUnknown(operations, merges)) return null;
+  const sent = operations.filter(({ outcome }) => mayBeWritten(outcome));
+  return sent.every((operation) => isSure(operation, stamps)) ? [...places].sort(order) : null;
+}
+
+/** True if it was accepted under exactly one stamp, and will never have another. */
+function isSure({ outcome, repeated, places }: Operation, stamps: PossibleStamps): boolean {
+  const [place] = places;
+  if (outcome !== 'accepted' || repeated || place === undefined || places.length > 1) return false;
+  return !stamps.mayBeMoved(place.origin);
+}
+
+/**
+ * Sums the increments that a vector covers. For increments with a single stamp this takes one search for each origin,
+ * however many there are.
+ */
+class LeastSums {
+  /**
+   * For each origin, by its index: the accept times of increments with a single stamp, ascending, and their running
+   * sum.
+   */
+  readonly #sums: { readonly time: number; readonly sum: number }[][] = [];
+  readonly #others: readonly Operation[];
+
+  constructor(operations: readonly Operation[]) {
+    const single = operations.filter(({ places }) => places.length === 1);
+    this.#others = operations.filter(({ places }) => places.length > 1);
+    const timeOf = ({ places }: Operation): number => (places[0] as Place).time;
+    for (const operation of single.sort((a, b) => timeOf(a) - timeOf(b))) {
+      const { origin, time } = operation.places[0] as Place;
+      this.#sums[origin.index] ??= [];
+      const sums = this.#sums[origin.index] as { time: number; sum: number }[];
+      sums.push({ time, sum: (sums.at(-1)?.sum ?? 0) + Number(operation.value) });
+    }
+  }
+
+  of(claims: Claims): number {
+    let least = 0;
+    for (const [index, sums] of this.#sums.entries()) {
+      if (sums === undefined) continue;
+      const upTo = claims[index] ?? 0;
+      least += sums[countBefore(sums.length, (at) => (sums[at] as { time: number }).time <= upTo) - 1]?.sum ?? 0;
+    }
+    for (const { places, value } of this.#others) {
+      if (places.some((place) => covers(claims, place))) least += Number(value);
+    }
+    return least;
+  }
+}

@@ -1,0 +1,118 @@
+import { TIME_MAX } from '../../base/limits.js';
+import type { Reading } from './history.js';
+import { describePlace, describeRead, type Operation, type ReadStep } from './operation.js';
+import type { Place } from './place.js';
+import type { Recording } from './recording.js';
+import type { Findings } from './report.js';
+import { describeState, type State } from './state.js';
+
+/** A value that a read or a store showed, or a write in a log. */
+interface Shown {
+  readonly place: Place;
+  readonly expires: number | null;
+  describe(): string;
+}
+
+/**
+ * Accept times from here on come from hybrid clocks. A counter does not get this far, and the wall clock passed it in
+ * 1987.
+ */
+export const HYBRID_MIN = 2 ** 50;
+/**
+ * The least rate at which a hybrid clock advances while it is ahead of the wall clock. Measured in accept time, a time
+ * to live then ends sooner by the same factor.
+ */
+const SLOWEST_RATE = 1 / 16;
+
+/**
+ * Checks that nobody shows a value at or after the accept time at which it expires. A time to live ends so much accept
+ * time after the first stamp of its write, or sooner if the clock was ahead. Other checks find values that are gone too
+ * early.
+ */
+export function checkExpiry({ states, clients }: Recording, findings: Findings): void {
+  const check = (shown: Shown, asOf: Reading): void => {
+    const { place, expires } = shown;
+    if (place.operation?.ttl == null && expires === null) return;
+    findings.looked('expiry');
+    if (!isEndOf(place, expires)) {
+      findings.violated('expiry', () => `${shown.describe()} has ${describePlace(place)} expire ${nameEnd(expires)}`);
+    } else if (expires !== null && expires <= asOf[0]) {
+      findings.violated('expiry', () => {
+        return `${shown.describe()} shows ${describePlace(place)} at ${asOf[0]}, which expired ${nameEnd(expires)}`;
+      });
+    }
+  };
+  for (const state of states) checkState(state, check);
+  for (const { steps } of clients.values()) {
+    for (const step of steps) {
+      if (step.kind !== 'read' || step.found === null) continue;
+      check({ place: step.found, expires: step.expires, describe: () => describeRead(step) }, step.asOf);
+    }
+  }
+}
+
+function checkState(state: State, check: (shown: Shown, asOf: Reading) => void): void {
+  const describe = (): string => describeState(state);
+  // A log keeps an expired write until it is folded.
+  for (const place of state.log) {
+    if (!state.names.has(place)) check({ place, expires: place.expires, describe }, [0, 0]);
+  }
+  for (const [i, place] of state.store.entries())
+    check({ place, expires: state.ends[i] ?? null, describe }, state.asOf);
+}
+
+/** True if the value that the place sets may expire at `expires`. */
+function isEndOf({ operation, change, time }: Place, expires: number | null): boolean {
+  // Other operations that read their key keep the end of the value that they find.
+  if (operation === null || (change !== null && change !== 'putIfAbsent')) return true;
+  if (operation.ttl === null || expires === null) return operation.ttl === expires;
+  const latest = endAfter(time, operation.ttl);
+  return expires <= latest && expires >= soonestAfter(time, operation.ttl);
+}
+
+/** Returns the least accept time at which a value that is accepted at `time` may expire. */
+function soonestAfter(time: number, ttl: number): number {
+  return endAfter(time, time < HYBRID_MIN ? ttl : Math.floor(ttl * SLOWEST_RATE));
+}
+
+function endAfter(time: number, ttl: number): number {
+  return Math.min(time + ttl, TIME_MAX);
+}
+
+/** Returns the accept time at which the value that the place sets expires; null if it stays. */
+export function endOf({ time, expires, operation }: Place): number | null {
+  if (expires !== null || operation?.ttl == null) return expires;
+  return endAfter(time, operation.ttl);
+}
+
+/**
+ * Returns an accept time before which the value of an operation with a time to live does not expire, whichever stamps
+ * the operation has.
+ */
+export function earliestEnd({ ttl, places, repeated, after }: Operation): number {
+  // A first stamp that the history does not show is higher than everything that the client knew.
+  if (repeated || places.length === 0) return soonestAfter(after?.time ?? 0, ttl ?? 0);
+  return Math.min(
+    ...places.map((place) =>
+      place.expires === null && place.operation?.ttl != null
+        ? soonestAfter(place.time, place.operation.ttl)
+        : (endOf(place) ?? TIME_MAX),
+    ),
+  );
+}
+
+/** The time at which something was shown. It decides whether a missing value may have been deleted or have expired. */
+export interface Moment {
+  /** Milliseconds of the observer's clock. Operations that were sent later have no effect yet. */
+  readonly by: number;
+  /** An accept time. Values that expire later are still there. */
+  readonly asOf: number;
+}
+
+export function momentOf({ begin, end, asOf }: Pick<ReadStep, 'begin' | 'end' | 'asOf'>): Moment {
+  return { by: end ?? begin, asOf: asOf[1] };
+}
+
+function nameEnd(expires: number | null): string {
+  return expires === null ? 'never' : `at ${expires}`;
+}

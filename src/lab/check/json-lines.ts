@@ -1,0 +1,118 @@
+import { BaristaError, messageOf } from '../../base/errors.js';
+import type { Header, History, HistoryEvent } from './history.js';
+import { type Fields, LINES, type LineType, wrongField } from './line-fields.js';
+
+/*
+ * Reads and writes a history as text: one JSON object per line, the header first. Each line is validated completely, so
+ * that the checks can rely on the types. An error names the line.
+ */
+
+export function formatLine(line: Header | HistoryEvent): string {
+  return JSON.stringify(line);
+}
+
+/** Advice for a file that has no history. */
+const RECORD =
+  '`barista sim --record FILE` records one; docs/reference/formats/recorded-history.md says how to record your own.';
+
+const OF_GROUP: ReadonlySet<string> = new Set(['groupChange', 'groupRead', 'transaction']);
+
+/** Reads a history line by line. */
+export class HistoryReader {
+  #header: Header | null = null;
+  #lines = 0;
+  /** True if the header says nothing of the local-first store. */
+  #isOfGroup = false;
+
+  /** Reads the next line, without its line break. Returns null for the header and for blank lines. */
+  take(text: string): HistoryEvent | null {
+    this.#lines += 1;
+    if (text.trim() === '') return null;
+    const object = this.#parse(text);
+    const { type } = object;
+    if (this.#header === null) {
+      if (type !== 'history') throw this.#error('is not the header: the first line says {"type":"history", …}');
+      const { tieBreak, retryWindow, tombstonesMax } = this.#checked<Partial<Header>>(object, 'history');
+      this.#isOfGroup = tieBreak === undefined || retryWindow === undefined;
+      this.#header = { type: 'history', version: 1, tieBreak: tieBreak ?? 'higher', retryWindow: retryWindow ?? 0 };
+      if (tombstonesMax !== undefined) this.#header = { ...this.#header, tombstonesMax };
+      return null;
+    }
+    if (type === 'history') throw this.#error('is another header: one history a file');
+    if (typeof type !== 'string' || !isLineType(type)) {
+      const types = Object.keys(LINES).filter((known) => known !== 'history');
+      throw this.#error(`is of no known type: ${JSON.stringify(type)}; there are ${types.join(', ')}`);
+    }
+    if (this.#isOfGroup && !OF_GROUP.has(type)) {
+      throw this.#error(`(${type}) needs tieBreak and retryWindow in the header: only histories of a group do without`);
+    }
+    return this.#checked<HistoryEvent>(object, type);
+  }
+
+  /** The header; null until its line was read. */
+  get header(): Header | null {
+    return this.#header;
+  }
+
+  /** Returns the header after the last line. Throws if there was none. */
+  end(): Header {
+    if (this.#header !== null) return this.#header;
+    throw new BaristaError('ERR_HISTORY', 'the history is empty', { advice: RECORD });
+  }
+
+  #parse(text: string): Readonly<Record<string, unknown>> {
+    let value: unknown;
+    try {
+      value = JSON.parse(text);
+    } catch (thrown) {
+      throw this.#error(`is not JSON, or was cut off: ${messageOf(thrown)}`, thrown);
+    }
+    if (isObject(value)) return value;
+    throw this.#error('is not an object');
+  }
+
+  #checked<Line extends Partial<Header> | HistoryEvent>(
+    object: Readonly<Record<string, unknown>>,
+    type: LineType,
+  ): Line {
+    const fields: Fields = LINES[type];
+    const wrong = wrongField(object, fields);
+    if (wrong !== null) throw this.#error(`(${type}): ${wrong}`);
+    return object as unknown as Line;
+  }
+
+  #error(what: string, cause?: unknown): BaristaError {
+    const advice =
+      this.#header === null
+        ? RECORD
+        : 'Mend the line, or record the history again: docs/reference/formats/recorded-history.md says what each line holds.';
+    return new BaristaError('ERR_HISTORY', `line ${this.#lines} ${what}`, { cause, advice });
+  }
+}
+
+/** Parses a history from its lines. Its events are read on demand, and once. */
+export function parseHistory(lines: Iterable<string>): History {
+  const reader = new HistoryReader();
+  const rest = lines[Symbol.iterator]();
+  while (reader.header === null) {
+    const next = rest.next();
+    if (next.done === true) break;
+    reader.take(next.value);
+  }
+  return { header: reader.end(), events: eventsOf(reader, rest) };
+}
+
+function* eventsOf(reader: HistoryReader, lines: Iterator<string>): Generator<HistoryEvent> {
+  for (let next = lines.next(); next.done !== true; next = lines.next()) {
+    const event = reader.take(next.value);
+    if (event !== null) yield event;
+  }
+}
+
+function isLineType(type: string): type is LineType {
+  return Object.hasOwn(LINES, type);
+}
+
+function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}

@@ -1,0 +1,62 @@
+import { givenNameOf, type ReplicaId } from '../../base/ids.js';
+import type { Operation } from './operation.js';
+import type { Place } from './place.js';
+import type { Recording } from './recording.js';
+
+/** The number of tombstones that a replica keeps, unless the header says otherwise. */
+const TOMBSTONES_MAX = 100_000;
+
+/**
+ * Knows which writes may be late: they may have arrived after later ones were compacted. That takes a replica which the
+ * others did not wait for, because it was retired, absent, or ran under an incarnation that they did not know.
+ */
+export class LateWrites {
+  readonly #recording: Recording;
+  /** The ids of the replicas that others may not have waited for. */
+  readonly #absent = new Set<string>();
+  readonly #inexact = new Map<string, boolean>();
+  readonly #mayDropTombstones: boolean;
+
+  constructor(recording: Recording) {
+    this.#recording = recording;
+    const { origins, lives, keys, header } = recording;
+    const known = new Set<string>();
+    for (const { replica } of origins.all) (known.has(nameOf(replica)) ? this.#absent : known).add(nameOf(replica));
+    for (const { event, replica } of lives) if (event === 'retired' || event === 'absent') this.#absent.add(replica);
+    const ends = ({ value, ttl }: Operation): boolean => value === null || ttl !== null;
+    const ended = [...keys.values()].filter(({ operations }) => operations.some(ends));
+    this.#mayDropTombstones = ended.length > (header.tombstonesMax ?? TOMBSTONES_MAX);
+  }
+
+  /** True if the operation may be late under one of its stamps, which the history need not show if it was retried. */
+  mayBeLate({ places, repeated }: Operation): boolean {
+    if (repeated || places.length === 0) return this.#absent.size > 0;
+    return places.some(({ origin }) => this.#absent.has(nameOf(origin.replica)));
+  }
+
+  /**
+   * True if the value of the key may differ from the replay of its writes. That is never so for a key with only puts and
+   * deletes, only increments, or only set additions.
+   */
+  mayBeInexact(key: string): boolean {
+    let isInexact = this.#inexact.get(key);
+    if (isInexact === undefined) {
+      const operations = this.#recording.keys.get(key)?.operations ?? [];
+      const isOnly = (kind: Operation['change']): boolean => operations.every(({ change }) => change === kind);
+      const commutes = isOnly(null) || isOnly('increment') || isOnly('setAdd');
+      isInexact = !commutes && operations.some((operation) => this.mayBeLate(operation));
+      this.#inexact.set(key, isInexact);
+    }
+    return isInexact;
+  }
+
+  /** True if the write may show although a later one has ended it: that one's tombstone was dropped before they met. */
+  mayOutlive({ operation }: Place, later: Operation): boolean {
+    if (!this.#mayDropTombstones) return false;
+    return operation === null || this.mayBeLate(operation) || this.mayBeLate(later);
+  }
+}
+
+function nameOf(replica: string): string {
+  return givenNameOf(replica as ReplicaId);
+}

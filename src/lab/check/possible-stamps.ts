@@ -1,0 +1,211 @@
+import { givenNameOf, type ReplicaId, setApartFrom } from '../../base/ids.js';
+import { countBefore } from '../../base/maps.js';
+import { earliestEnd, HYBRID_MIN, type Moment } from './expiry.js';
+import { type Client, mayBeWritten, type Operation } from './operation.js';
+import { covers, isSetApart, type Origin, type Place, type PlaceOrder } from './place.js';
+import type { Recording } from './recording.js';
+import type { State } from './state.js';
+
+/** A clock is corrected only if it was ahead by more than this accept time: 15 minutes. */
+const CORRECTION_MIN = 15 * 60_000 * 2_048;
+
+/** Writes that leave their key absent from some time on, sorted by that time. */
+interface Removals {
+  readonly times: readonly number[];
+  /** At each index, the highest place of any write up to it; null if one of them may be anywhere in the total order. */
+  readonly last: readonly (Place | null)[];
+}
+
+/** The writes that may have removed the value of a key. */
+interface KeyRemovals {
+  /** Deletes, by the time at which they were sent. */
+  readonly deletes: Removals;
+  /** Writes with a time to live, by the earliest accept time at which that may end. */
+  readonly lasting: Removals;
+}
+
+/**
+ * Knows the stamps that operations may have. An operation that was sent again may have stamps that the history does not
+ * show, and takes effect at the lowest. A replica whose disk was copied moves its writes to another origin, and one
+ * whose clock was corrected also shifts them back. So the checks report a violation only if it is one for every stamp
+ * that the operation may have. No write ever stands later than the timestamp that its client was given.
+ */
+export class PossibleStamps {
+  readonly order: PlaceOrder;
+  readonly #recording: Recording;
+  /** The origins whose replica has moved writes. */
+  readonly #moving: ReadonlySet<Origin>;
+  readonly #finals: readonly State[];
+  /** The ids of the replicas that have a final state and never lost a disk. */
+  readonly #intact: Set<string>;
+  /** By origin, the accept time up to which its writes were moved without a shift. */
+  readonly #unshifted = new Map<Origin, number>();
+  readonly #removals = new Map<string, KeyRemovals>();
+  /** By key and client, the highest client time of an operation that may have been accepted. */
+  readonly #last = new Map<string, Map<Client, number>>();
+
+  constructor(recording: Recording) {
+    this.order = recording.order;
+    this.#recording = recording;
+    const { origins, states, lives } = recording;
+    const apart = new Set(origins.all.filter(isSetApart).map(({ replica }) => replica));
+    this.#moving = new Set(origins.all.filter(({ replica }) => apart.has(setApartFrom(replica as ReplicaId))));
+    this.#finals = states.filter(({ final }) => final);
+    this.#intact = new Set(this.#finals.map(({ origin }) => origin.replica));
+    for (const { event, replica } of lives) if (event === 'lost') this.#intact.delete(replica);
+    for (const target of origins.all.filter(isSetApart)) {
+      // The last write that was moved there has kept its accept time, so all have.
+      const last = this.#finals[0]?.seen[target.index] ?? 0;
+      for (const origin of this.#moving) {
+        if (!isSetApart(origin) && origins.placesOf(origin).has(last)) this.#unshifted.set(origin, last);
+      }
+    }
+  }
+
+  /** True if final states must hold every write of the origin, also those that were moved and that they do not claim. */
+  areMovedKept(origin: Origin): boolean {
+    return this.#moving.has(origin) && this.#intact.has(givenNameOf(origin.replica as ReplicaId));
+  }
+
+  /** True if writes of the origin may have been moved. A replica serves sessions that need them by their first stamps. */
+  mayBeMoved(origin: Origin): boolean {
+    return this.#moving.has(origin);
+  }
+
+  /** True if the write was moved away from this stamp, as far as the history tells: no final state claims it. */
+  isWithdrawn(place: Place): boolean {
+    return this.#moving.has(place.origin) && !this.#finals.some(({ seen }) => covers(seen, place));
+  }
+
+  /** True if the write may stand at a lower accept time than this stamp has. Only hybrid clocks are corrected. */
+  mayBeShifted(place: Place): boolean {
+    return place.time >= HYBRID_MIN && this.isWithdrawn(place) && place.time > (this.#unshifted.get(place.origin) ?? 0);
+  }
+
+  /**
+   * True if a session that knew `known` may write at `next` all the same, since the clock of `known` was corrected. If
+   * that write was lost with a disk, nothing was moved, and only the distance shows the correction.
+   */
+  mayBeCorrected(known: Place, next: Place): boolean {
+    if (this.mayBeShifted(known)) return true;
+    const isLost = !this.#intact.has(known.origin.replica) && !this.#finals.some(({ seen }) => covers(seen, known));
+    return isLost && this.#finals.length > 0 && known.time - next.time > CORRECTION_MIN;
+  }
+
+  /** True if `shown` is ordered before the write that has the stamp `place`, also after either was moved. */
+  #precedes(shown: Place, place: Place): boolean {
+    if (this.order(shown, place) >= 0 || this.mayBeShifted(place)) return false;
+    return shown.time < place.time || !(this.isWithdrawn(shown) || this.isWithdrawn(place));
+  }
+
+  /** True if `shown` is ordered before `operation`, whichever of the operation's possible stamps takes effect. */
+  isBefore(shown: Place, operation: Operation): boolean {
+    const { places, repeated, after } = operation;
+    if (shown.operation === operation || shown.mayBe.includes(operation) || places.length === 0) return false;
+    for (const place of places) if (!this.#precedes(shown, place)) return false;
+    return !repeated || this.#isUpTo(shown, after);
+  }
+
+  #isUpTo(shown: Place, after: Place | null): boolean {
+    return after !== null && this.order(shown, after) <= 0 && !this.mayBeShifted(after);
+  }
+
+  /** True if `shown` is ordered before all parts of a batch, whichever of the batch's possible stamps came first. */
+  isBeforeAll(shown: Place, batch: readonly Operation[]): boolean {
+    if (batch.some((part) => shown.operation === part || shown.mayBe.includes(part))) return false;
+    const places = batch.flatMap((part) => part.places);
+    if (places.length === 0 || places.some((place) => !this.#precedes(shown, place))) return false;
+    const [first] = batch;
+    const isSure = first !== undefined && batch.every(({ accepted, repeated }) => accepted !== null && !repeated);
+    if (isSure) return true;
+    return this.#isUpTo(shown, first?.after ?? null);
+  }
+
+  /** True if `shown` is ordered before the write that was shown as `place`. */
+  isBeforePlace(shown: Place, place: Place): boolean {
+    if (shown === place) return false;
+    if (place.operation !== null) return this.isBefore(shown, place.operation);
+    if (place.mayBe.length > 0) return place.mayBe.every((operation) => this.isBefore(shown, operation));
+    return this.#precedes(shown, place);
+  }
+
+  /** True if only a write that is ordered after the put or delete can keep it from showing. */
+  isSure({ accepted, client, clientTime, key }: Operation): boolean {
+    // If the client went on without an answer, its next write may be ordered before this one, which then yields to it.
+    return accepted !== null || clientTime >= (this.#lastOn(key).get(client) ?? 0);
+  }
+
+  /** Like `isSure`, for the write that was shown as `place`. */
+  isPlaceSure({ operation, mayBe }: Place): boolean {
+    return operation === null ? mayBe.every((it) => this.isSure(it)) : this.isSure(operation);
+  }
+
+  /**
+   * True if the key of the put `operation` may be absent at that moment: a delete may be ordered after the put, or its
+   * value, or a later one, may have expired.
+   */
+  mayBeGone(operation: Operation, { by, asOf }: Moment): boolean {
+    const { deletes, lasting } = this.#removalsOf(operation.key);
+    return this.#mayBeRemoved(operation, deletes, by) || this.#mayBeRemoved(operation, lasting, asOf);
+  }
+
+  /** Like `mayBeGone`, for the write that was shown as `place`. */
+  mayPlaceBeGone(place: Place, moment: Moment): boolean {
+    if (place.operation !== null) return this.mayBeGone(place.operation, moment);
+    return place.mayBe.length === 0 || place.mayBe.some((operation) => this.mayBeGone(operation, moment));
+  }
+
+  #mayBeRemoved(operation: Operation, { times, last }: Removals, upTo: number): boolean {
+    const count = countBefore(times.length, (at) => (times[at] as number) <= upTo);
+    if (count === 0) return false;
+    const place = last[count - 1] as Place | null;
+    return place === null || !this.isBefore(place, operation);
+  }
+
+  #lastOn(key: string): ReadonlyMap<Client, number> {
+    let last = this.#last.get(key);
+    if (last === undefined) {
+      last = new Map();
+      for (const { client, clientTime, outcome } of this.#recording.keys.get(key)?.operations ?? []) {
+        if (mayBeWritten(outcome)) last.set(client, Math.max(last.get(client) ?? 0, clientTime));
+      }
+      this.#last.set(key, last);
+    }
+    return last;
+  }
+
+  #removalsOf(key: string): KeyRemovals {
+    let removals = this.#removals.get(key);
+    if (removals === undefined) {
+      const operations = this.#recording.keys.get(key)?.operations ?? [];
+      const sent = operations.filter(({ outcome }) => mayBeWritten(outcome));
+      const deletes = sent.filter(({ value }) => value === null);
+      const lasting = sent.filter(({ ttl }) => ttl !== null);
+      removals = {
+        deletes: this.#collect(deletes, ({ begin }) => begin),
+        lasting: this.#collect(lasting, (it) => (this.#mayEndSooner(it) ? 0 : earliestEnd(it))),
+      };
+      this.#removals.set(key, removals);
+    }
+    return removals;
+  }
+
+  #mayEndSooner({ places, after }: Operation): boolean {
+    return places.some((place) => this.mayBeShifted(place)) || (after !== null && this.mayBeShifted(after));
+  }
+
+  #collect(operations: readonly Operation[], timeOf: (operation: Operation) => number): Removals {
+    const timed = operations.map((operation) => ({ operation, time: timeOf(operation) }));
+    timed.sort((a, b) => a.time - b.time);
+    const last: (Place | null)[] = [];
+    let latest: Place | null | undefined;
+    for (const { operation } of timed) {
+      if (operation.repeated || operation.places.length === 0) latest = null;
+      for (const place of latest === null ? [] : operation.places) {
+        if (latest === undefined || this.order(latest as Place, place) < 0) latest = place;
+      }
+      last.push(latest ?? null);
+    }
+    return { times: timed.map(({ time }) => time), last };
+  }
+}

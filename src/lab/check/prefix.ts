@@ -1,0 +1,119 @@
+import { countBefore } from '../../base/maps.js';
+import { describePlace } from './operation.js';
+import { covers, type Origin, type Place } from './place.js';
+import type { PossibleStamps } from './possible-stamps.js';
+import type { Recording } from './recording.js';
+import type { Findings } from './report.js';
+import { describeState, type State } from './state.js';
+
+/**
+ * Checks that a replica holds every write that its vector covers (invariant 1), in its log or folded. A write may be
+ * missing if a later write of the same client on the same key, which the replica holds too, has replaced it. Also
+ * checks that the vector covers the replica's own writes.
+ *
+ * For each state this looks only at writes that the state before it, of the same incarnation, did not cover, and at
+ * writes that have left the log since. So the work grows with what is new.
+ */
+export function checkPrefix(recording: Recording, stamps: PossibleStamps, findings: Findings): void {
+  const { origins, states } = recording;
+  const runs = origins.all.map((origin) => {
+    const places = [...origins.placesOf(origin).values()].flat().filter(({ operation }) => operation !== null);
+    return places.sort((a, b) => a.time - b.time);
+  });
+  const previous = new Map<Origin, State>();
+  for (const state of states) {
+    const check = new StateCheck(state, recording, stamps, findings);
+    const before = previous.get(state.origin) ?? null;
+    for (const [index, run] of runs.entries()) {
+      const known = before?.seen[index] ?? 0;
+      const covered = state.seen[index] ?? 0;
+      if (covered <= known) continue;
+      const from = countBefore(run.length, (at) => (run[at] as Place).time <= known);
+      for (let at = from; at < run.length && (run[at] as Place).time <= covered; at++) check.holds(run[at] as Place);
+    }
+    for (const place of before?.log ?? []) if (covers(state.seen, place)) check.holds(place);
+    check.coversOwn();
+    previous.set(state.origin, state);
+  }
+}
+
+class StateCheck {
+  readonly #state: State;
+  readonly #recording: Recording;
+  readonly #stamps: PossibleStamps;
+  readonly #findings: Findings;
+  readonly #log: ReadonlySet<Place>;
+  /** The log by key, built on first use. */
+  #byKey: Map<string, Place[]> | null = null;
+
+  constructor(state: State, recording: Recording, stamps: PossibleStamps, findings: Findings) {
+    this.#state = state;
+    this.#recording = recording;
+    this.#stamps = stamps;
+    this.#findings = findings;
+    this.#log = new Set(state.log);
+  }
+
+  holds(place: Place): void {
+    this.#findings.looked('prefix');
+    const { base } = this.#state;
+    if (place.time <= base || this.#log.has(place) || this.#isReplaced(place) || this.#mayHaveYielded(place)) return;
+    if (this.#isReplacedByMoved(place)) return;
+    this.#findings.violated('prefix', () => {
+      return `${describeState(this.#state)} covers ${describePlace(place)}, and holds neither it nor what replaces it`;
+    });
+  }
+
+  coversOwn(): void {
+    const { log, origin, seen } = this.#state;
+    for (const place of log) {
+      if (place.origin !== origin || covers(seen, place)) continue;
+      this.#findings.violated('prefix', () => {
+        return `${describeState(this.#state)} holds its own ${describePlace(place)}, and does not cover it`;
+      });
+    }
+  }
+
+  /** True if a later operation of the client has replaced the write. */
+  #isReplaced(place: Place): boolean {
+    const { operation } = place;
+    return this.#onKey(place.key).some((other) => {
+      // Earlier releases put totals back into the log.
+      if (other.change === 'total') return this.#stamps.order(place, other) < 0;
+      if (other.operation === null || other.operation.client !== operation?.client) return false;
+      const { clientTime } = other.operation;
+      // An operation that reads its key neither replaces another write nor is replaced by one.
+      const isOverwritten = place.change === null && other.change === null && clientTime > operation.clientTime;
+      return isOverwritten && this.#stamps.order(place, other) < 0;
+    });
+  }
+
+  /** True if a later write of the client was moved. It may have replaced this one first, and not be here again yet. */
+  #isReplacedByMoved({ operation, key }: Place): boolean {
+    if (operation?.change !== null) return false;
+    return (this.#recording.keys.get(key)?.operations ?? []).some(({ client, clientTime, change, places }) => {
+      const isLater = client === operation.client && clientTime > operation.clientTime && change === null;
+      return isLater && places.some((place) => this.#stamps.isWithdrawn(place));
+    });
+  }
+
+  /** True if the write may be a repeat that left the log because the write it yields to was folded. */
+  #mayHaveYielded(place: Place): boolean {
+    const { base } = this.#state;
+    const { operation } = place;
+    if (base === 0 || place.time - this.#recording.header.retryWindow >= base) return false;
+    return operation === null || operation.repeated || operation.accepted !== place;
+  }
+
+  #onKey(key: string): readonly Place[] {
+    if (this.#byKey === null) {
+      this.#byKey = new Map();
+      for (const place of this.#state.log) {
+        const places = this.#byKey.get(place.key);
+        if (places === undefined) this.#byKey.set(place.key, [place]);
+        else places.push(place);
+      }
+    }
+    return this.#byKey.get(key) ?? [];
+  }
+}

@@ -1,0 +1,139 @@
+import { countBefore } from '../../base/maps.js';
+import { areOneBatch, type Client, describePlace, type Operation } from './operation.js';
+import { covers, isSetApart, type Place, type PlaceOrder } from './place.js';
+import type { PossibleStamps } from './possible-stamps.js';
+import type { Recording } from './recording.js';
+import type { CheckName, Findings } from './report.js';
+import { describeState } from './state.js';
+
+type WriteGuarantee = 'writes-follow-reads' | 'monotonic-writes';
+
+/**
+ * A replica that claims the writes of `write`'s origin up to `time` must also hold `needed`, which the session knew
+ * before `write`.
+ */
+interface Need {
+  readonly time: number;
+  readonly write: Place;
+  readonly needed: Place;
+}
+
+/**
+ * Checks writes-follow-reads and monotonic-writes (Terry et al., PDIS 1994, under these names), for the sessions that
+ * asked for them. A write is ordered after everything that its session had read (written) before. In the set form a
+ * replica that claims the write also claims that.
+ */
+export function checkWriteGuarantees(recording: Recording, stamps: PossibleStamps, findings: Findings): void {
+  checkGuarantee('writes-follow-reads', recording, stamps, findings);
+  checkGuarantee('monotonic-writes', recording, stamps, findings);
+}
+
+function checkGuarantee(
+  guarantee: WriteGuarantee,
+  recording: Recording,
+  stamps: PossibleStamps,
+  findings: Findings,
+): void {
+  const needs = new Map<number, Map<number, Need[]>>();
+  const sessions = [...recording.clients.values()].filter(({ guarantees }) => guarantees.has(guarantee));
+  for (const client of sessions) collect(client, guarantee, stamps, findings, needs);
+  for (const byNeeded of needs.values()) for (const list of byNeeded.values()) keepHighest(list);
+  const check: CheckName = `${guarantee}-set`;
+  for (const state of recording.states) {
+    for (const [index, byNeeded] of needs) {
+      const claimed = state.seen[index] ?? 0;
+      for (const list of byNeeded.values()) {
+        const last = list[countBefore(list.length, (at) => (list[at] as Need).time <= claimed) - 1];
+        if (last === undefined) continue;
+        findings.looked(check);
+        if (covers(state.seen, last.needed) || stamps.mayBeMoved(last.needed.origin)) continue;
+        findings.violated(check, () => {
+          const knew = `its session had ${guarantee === 'monotonic-writes' ? 'written' : 'read'} ${describePlace(last.needed)}`;
+          return `${describeState(state)} claims ${describePlace(last.write)}, and not what ${knew}`;
+        });
+      }
+    }
+  }
+}
+
+/** Compares the stamps of the session's writes with what the session knew, and records what each write needs. */
+function collect(
+  client: Client,
+  guarantee: WriteGuarantee,
+  stamps: PossibleStamps,
+  findings: Findings,
+  needs: Map<number, Map<number, Need[]>>,
+): void {
+  const { order } = stamps;
+  let last: Place | null = null;
+  const known = new Map<number, Place>();
+  /** The last need that was recorded, by the origin of the write and the origin of what it needs. */
+  const noted = new Map<number, Map<number, Need>>();
+  const learn = (place: Place): void => {
+    if (stamps.mayBeShifted(place)) return;
+    if (last === null || order(last, place) < 0) last = place;
+    const there = known.get(place.origin.index);
+    if (there === undefined || there.time < place.time) known.set(place.origin.index, place);
+  };
+  /** An operation of the batch in progress. The parts of a batch do not follow each other. */
+  let parts: Operation | null = null;
+  const learnt: Place[] = [];
+  for (const step of client.steps) {
+    const isSame = step.kind === 'write' && parts !== null && areOneBatch(parts, step.operation);
+    if (!isSame) for (const place of learnt.splice(0)) learn(place);
+    parts = step.kind === 'write' ? step.operation : null;
+    if (step.kind === 'read') {
+      if (guarantee === 'writes-follow-reads' && step.found !== null) learnt.push(step.found);
+      continue;
+    }
+    if (step.isFirst) {
+      for (const write of firstPlaces(step.operation)) {
+        if (last !== null && !stamps.mayBeCorrected(last, write)) compare(write, last, guarantee, order, findings);
+        const before = noted.get(write.origin.index) ?? new Map<number, Need>();
+        noted.set(write.origin.index, before);
+        for (const [index, needed] of known) {
+          const there = before.get(index);
+          if (there?.needed === needed && there.time <= write.time) continue;
+          const need = { time: write.time, write, needed };
+          before.set(index, need);
+          note(needs, need);
+        }
+      }
+    }
+    if (guarantee === 'monotonic-writes' && step.accepted !== null) learnt.push(step.accepted);
+  }
+}
+
+/** Returns the stamps under which replicas accepted the operation from its client. */
+function firstPlaces({ places, accepted }: Operation): readonly Place[] {
+  return places.filter((place) => place === accepted || !isSetApart(place.origin));
+}
+
+function compare(write: Place, last: Place, guarantee: WriteGuarantee, order: PlaceOrder, findings: Findings): void {
+  findings.looked(guarantee);
+  if (order(last, write) < 0) return;
+  findings.violated(guarantee, () => {
+    const knew = guarantee === 'monotonic-writes' ? 'written' : 'read';
+    return `${describePlace(write)} does not stand after what its session had ${knew}: ${describePlace(last)}`;
+  });
+}
+
+function note(needs: Map<number, Map<number, Need[]>>, need: Need): void {
+  const { index } = need.write.origin;
+  const byNeeded = needs.get(index) ?? new Map<number, Need[]>();
+  needs.set(index, byNeeded);
+  const list = byNeeded.get(need.needed.origin.index);
+  if (list === undefined) byNeeded.set(need.needed.origin.index, [need]);
+  else list.push(need);
+}
+
+/** Sorts the needs by time, and keeps only those that need more than all before them. */
+function keepHighest(list: Need[]): void {
+  list.sort((a, b) => a.time - b.time);
+  let kept = 0;
+  for (const need of list) {
+    const highest = list[kept - 1];
+    if (kept === 0 || highest === undefined || need.needed.time > highest.needed.time) list[kept++] = need;
+  }
+  list.length = kept;
+}

@@ -1,0 +1,206 @@
+import { pickOf, type Random, seededRandom } from '../../base/random.js';
+import { GUARANTEES, type Guarantee } from '../../kv/core/session.js';
+import { drawFaults } from './draw-faults.js';
+import { DRAWN_APART, FAULT_NAMES, FAULTS, type FaultName, OF_THE_STORE, THINK_MS } from './faults.js';
+import { drawGroupWorkload } from './group/workload.js';
+import type { MergeSamples } from './merging.js';
+import type { Plan, PlannedAction, PlannedClient } from './plan.js';
+import { drawSqlWorkload } from './sqlite/sql-workload.js';
+import { drawWorkload } from './workload.js';
+
+export interface GenerateOptions {
+  readonly replicas: number;
+  readonly clients: number;
+  /** Virtual hours during which clients act and faults occur. */
+  readonly hours: number;
+  /** Milliseconds that a client waits between two operations, on average. Default: `THINK_MS`. */
+  readonly thinkMs?: number;
+  /** The percentage of operations that read; null, the default: each run draws it. */
+  readonly reads?: number | null;
+  /** The kinds of faults that runs may have. Each run has some of them. */
+  readonly faults: 'all' | 'none' | readonly FaultName[];
+  /** As in `Plan`. Default: `usual`. */
+  readonly limits?: Plan['limits'];
+  /** As in `Plan`. Default: `none`. */
+  readonly group?: Plan['group'];
+  /** As in `Plan`. Default: `off`. */
+  readonly sql?: Plan['sql'];
+}
+
+const HOUR_MS = 3_600_000;
+/**
+ * The periods of anti-entropy and of folding, in short and in long runs. In both, new writes are announced at once, and
+ * the periods matter only for writes that were missed. With the short periods a long run would spend most of its work
+ * on empty pulls.
+ */
+const PERIODS = {
+  short: { antiEntropyMs: [2_000, 5_000, 10_000, 30_000], compactMs: [2_000, 10_000] },
+  long: { antiEntropyMs: [10_000, 20_000, 30_000, 60_000], compactMs: [10_000, 30_000] },
+  /** Beside a group, whose runs are about that. */
+  beside: [60_000],
+} as const;
+const LONG_MS = HOUR_MS / 2;
+/** These values derive further seeds from a seed. */
+const CHANGING = 0x5eed;
+const MERGING = 0x3e26e;
+const BATCHING = 0x0ba7c4e5;
+const LASTING = 0x77c;
+const ACROSS = 0xac055;
+const APART = 0xa9a27;
+const OPERATING = 0x09e2a7;
+const GROUPING = 0x6409;
+const TRANSACTING = 0x50c1;
+/** Beside a group the clients use the store so many times less often, since runs without a group are about that. */
+const STORE_PAUSES = 10;
+/** One run in this many keeps its history whole, so that merges can read other keys. */
+const WHOLE_ONE_OF = 6;
+
+/** The guarantees that a session may ask for: all, the two for reads, one, or none. */
+const GUARANTEE_SETS: readonly (readonly Guarantee[])[] = [
+  GUARANTEES,
+  GUARANTEES,
+  ['read-your-writes', 'monotonic-reads'],
+  ['read-your-writes', 'monotonic-reads'],
+  ...GUARANTEES.map((one) => [one]),
+  [],
+];
+
+/**
+ * Draws a run from a seed: the world, the actions of clients, and the faults. `samples` are the merge procedures with
+ * which all clients write. Without any, some runs use the built-in ones.
+ */
+export function generatePlan(seed: number, options: GenerateOptions, samples: readonly MergeSamples[] = []): Plan {
+  const { thinkMs = THINK_MS } = options;
+  const isReading = samples.some(({ reads = 0 }) => reads > 0);
+  const random = seededRandom(seed);
+  const across = seededRandom(seed ^ ACROSS);
+  const pick = <T>(from: readonly T[]): T => pickOf(from, random);
+  const ids = Array.from({ length: options.replicas }, (_, i) => `r${i + 1}`);
+  const durationMs = Math.max(1_000, Math.round(options.hours * HOUR_MS));
+  const clock = random.below(10) < 7 ? 'hybrid' : 'logical';
+  const windows = clock === 'hybrid' ? [20_000, 60_000, 120_000, 600_000] : [200, 1_000, 10_000];
+  const periods = durationMs < LONG_MS ? PERIODS.short : PERIODS.long;
+  const isGroup = (options.group ?? 'none') !== 'none';
+  const antiEntropyMs = pick(isGroup ? PERIODS.beside : periods.antiEntropyMs);
+  const world = {
+    tieBreak: pick(['higher', 'lower'] as const),
+    clock,
+    retryWindowMs: pick(windows),
+    history: across.below(WHOLE_ONE_OF) === 0 || isReading ? 'whole' : 'pruned',
+    antiEntropyMs,
+    compactMs: pick(isGroup ? PERIODS.beside : periods.compactMs),
+    maxDriftMs: clock === 'hybrid' ? pick([5_000, 60_000, 60_000, null]) : null,
+    durationMs,
+    limits: options.limits ?? 'usual',
+    group: options.group ?? 'none',
+    sql: options.sql ?? 'off',
+  } as const;
+  const clients: PlannedClient[] = Array.from({ length: options.clients }, (_, i) => {
+    const tries = 1 + random.below(options.replicas);
+    return { id: `c${i + 1}`, guarantees: pick(GUARANTEE_SETS), ...(random.below(2) === 0 ? { tries } : {}) };
+  });
+  const names = clients.map(({ id }) => id);
+  const draw = (random: Random, those: readonly FaultName[], workload: readonly PlannedAction[]): PlannedAction[] => {
+    return drawFaults({
+      random,
+      ids,
+      clients: names,
+      workload,
+      kinds: chosen(options.faults, those, random),
+      ...world,
+    });
+  };
+  const faults = draw(
+    random,
+    FAULT_NAMES.filter((name) => !DRAWN_APART.has(name) && !OF_THE_STORE.has(name)),
+    [],
+  );
+  const changing = seededRandom(seed ^ CHANGING);
+  const merging = seededRandom(seed ^ MERGING);
+  const batching = seededRandom(seed ^ BATCHING);
+  const lasting = seededRandom(seed ^ LASTING);
+  const drawing = { random, changing, merging, batching, lasting, across, samples };
+  const workload = drawWorkload({
+    ...drawing,
+    ids,
+    clients: names,
+    durationMs,
+    history: world.history,
+    thinkMs: thinkMs * (world.group === 'none' ? 1 : STORE_PAUSES),
+    reads: options.reads ?? null,
+  });
+  const links = drawLinks(ids, random);
+  const late = new Set(faults.flatMap(({ action }) => (action.kind === 'join' ? [action.replica] : [])));
+  const founders = ids.filter((id) => !late.has(id));
+  const ofGroup =
+    world.group === 'none'
+      ? []
+      : drawGroupWorkload({
+          random: seededRandom(seed ^ GROUPING),
+          founders,
+          ids,
+          clients: names,
+          durationMs,
+          thinkMs,
+          isRestless: options.faults !== 'none',
+        });
+  const transactions =
+    world.sql === 'off'
+      ? []
+      : drawSqlWorkload({ random: seededRandom(seed ^ TRANSACTING), clients: names, durationMs, thinkMs });
+  const apart = draw(
+    seededRandom(seed ^ APART),
+    FAULT_NAMES.filter((name) => DRAWN_APART.has(name)),
+    workload,
+  );
+  const ofStore = isGroup ? [] : draw(seededRandom(seed ^ OPERATING), [...OF_THE_STORE], workload);
+  return {
+    seed,
+    replicas: founders,
+    clients,
+    ...(links === null ? {} : { links }),
+    ...world,
+    actions: inOrder([...ofGroup, ...transactions, ...workload, ...faults, ...apart, ...ofStore], durationMs),
+  };
+}
+
+/** Draws the links: each with each (null), a ring, a star, a chain, or a random tree. */
+function drawLinks(ids: readonly string[], random: Random): [string, string][] | null {
+  const [first = '', ...others] = ids;
+  const last = ids.at(-1) ?? first;
+  const towards = (placeOf: (i: number) => number): [string, string][] =>
+    others.map((id, i) => [id, ids[placeOf(i)] ?? first]);
+  switch (random.below(8)) {
+    case 0:
+      return towards(() => 0);
+    case 1:
+      return towards((i) => i);
+    case 2:
+      return [...towards((i) => i), [first, last]];
+    case 3:
+      return towards((i) => random.below(i + 1));
+    default:
+      return null;
+  }
+}
+
+/** Draws which of the `names` a run has, and the intensity of each. */
+function chosen(
+  faults: GenerateOptions['faults'],
+  names: readonly FaultName[],
+  random: Random,
+): ReadonlyMap<FaultName, number> {
+  const allowed = faults === 'all' ? FAULT_NAMES : faults === 'none' ? [] : faults;
+  const kinds = new Map<FaultName, number>();
+  for (const name of names) {
+    // Values are drawn for every kind, so that a run with fewer kinds is otherwise the same.
+    const isIn = random.below(1_000) < FAULTS[name].inRun * 1_000 || (faults !== 'all' && faults !== 'none');
+    const intensity = [0.3, 1, 3][random.below(3)] as number;
+    if (isIn && allowed.includes(name)) kinds.set(name, intensity);
+  }
+  return kinds;
+}
+
+function inOrder(actions: readonly PlannedAction[], durationMs: number): PlannedAction[] {
+  return actions.filter(({ at }) => at <= durationMs).sort((a, b) => a.at - b.at);
+}

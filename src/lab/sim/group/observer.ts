@@ -1,0 +1,99 @@
+import type { BaristaError } from '../../../base/errors.js';
+import type { Events } from '../../../group/host/events.js';
+import type { GroupChangeEvent, GroupReadEvent } from '../../check/group/events.js';
+import type { TransactionEvent } from '../../check/transactions/events.js';
+import type { Recorder } from '../recorder.js';
+import { WatchJudge } from './watch-judge.js';
+
+/** Error codes that a client of a group may get, whatever the faults. */
+const EXPECTED: ReadonlySet<string> = new Set([
+  'ERR_CONN',
+  'ERR_TIMEOUT',
+  'ERR_CLOSED',
+  'ERR_NO_MAJORITY',
+  'ERR_OVERLOADED',
+  // The replica is no member just then, or a witness.
+  'ERR_GROUP',
+  // Another transaction was open, or this one has ended, or nobody can tell.
+  'ERR_SQL_BUSY',
+  'ERR_TRANSACTION',
+  'ERR_OUTCOME',
+]);
+
+/** Records what clients of a group asked and were told. */
+export class GroupObserver {
+  readonly #recorder: Recorder;
+  readonly #watches = new WatchJudge();
+  #last = 0;
+
+  constructor(recorder: Recorder) {
+    this.#recorder = recorder;
+  }
+
+  /** The time, later with each look. So two operations of one millisecond are in the order in which they came. */
+  get now(): number {
+    this.#last = Math.max(this.#recorder.now, this.#last + 2 ** -16);
+    return this.#last;
+  }
+
+  change(event: GroupChangeEvent): void {
+    const { outcome } = event;
+    this.#watches.changed(event);
+    this.#recorder.operations[outcome === 'unknown' ? 'unknown' : outcome === 'changed' ? 'agreed' : 'refused'] += 1;
+    this.#record(event);
+  }
+
+  read(event: GroupReadEvent): void {
+    this.#recorder.operations[event.outcome === 'failed' ? 'failed' : 'looked'] += 1;
+    this.#record(event);
+  }
+
+  transaction(event: TransactionEvent): void {
+    const { outcome, steps } = event;
+    const isChange = steps.some((step) => 'append' in step);
+    const done = isChange ? 'agreed' : 'looked';
+    this.#recorder.operations[outcome === 'done' ? done : outcome === 'failed' ? 'refused' : 'unknown'] += 1;
+    this.#record(event);
+  }
+
+  /** Records that an answer contradicts itself. */
+  wrong(what: string): void {
+    this.#recorder.failed(what);
+  }
+
+  #record(event: GroupChangeEvent | GroupReadEvent | TransactionEvent): void {
+    this.#recorder.event(300, 0, event.index ?? 0);
+    this.#recorder.history(event);
+  }
+
+  /** Records that an operation was never begun, since too many waited. */
+  leftOut(): void {
+    this.#recorder.fault('operation-left-out');
+  }
+
+  /** Records an answer that is none. */
+  failed(client: string, { code, message }: BaristaError): void {
+    this.#recorder.code(code);
+    if (!EXPECTED.has(code)) this.#recorder.failed(`the group told client ${client} ${code}: ${message}`);
+  }
+
+  sessionEnded(client: string, silentMs: number, timeoutMs: number): void {
+    this.#recorder.fault('session-ended');
+    if (silentMs >= timeoutMs) return;
+    this.#recorder.failed(
+      `the session of client ${client} ended ${Math.round(silentMs)} ms after it was kept, with a time-out of ${timeoutMs}`,
+    );
+  }
+
+  watched(client: string, path: string, after: number, events: Events): void {
+    if (events.kind === 'events') this.#recorder.operations.told += events.events.length;
+    const wrong = this.#watches.told(client, path, after, events);
+    if (wrong !== null) this.#recorder.failed(wrong);
+  }
+
+  /** Checks what can be known only when everybody was answered. */
+  end(): void {
+    const missed = this.#watches.missed();
+    if (missed !== null) this.#recorder.failed(missed);
+  }
+}

@@ -1,0 +1,212 @@
+import { pickOf, type Random } from '../../../base/random.js';
+import type { GroupMember, GroupStatus } from '../../../group/host/calls.js';
+import { GROUP_LIMITS, type GroupLimits } from '../../../group/host/host.js';
+import type { Part } from '../../../group/raft/entry.js';
+import type { Recorder } from '../recorder.js';
+import type { Scheduler } from '../scheduler.js';
+import type { SimMachine } from '../sim-machine.js';
+
+/** Milliseconds between two looks at the group. */
+const LOOK_MS = 2_000;
+
+export const GROUP_NAME = 'simulated';
+
+/** Draws the limits of all members. Small ones let a member meet what else takes many changes. */
+export function drawLimits(random: Random): GroupLimits {
+  const pick = (values: readonly number[]): number => pickOf(values, random);
+  const electionMs = pick([2_000, 10_000, 20_000]);
+  return {
+    ...GROUP_LIMITS,
+    electionMs,
+    heartbeatMs: electionMs / 10,
+    messageBytes: pick([200, 5_000, 1024 * 1024]),
+    messagesMax: pick([1, 4, 32]),
+    entriesKept: pick([10, 100, 10_000]),
+    pieceBytes: pick([100, 2_000, 1024 * 1024]),
+  };
+}
+
+export interface GroupOperatorParts {
+  readonly scheduler: Scheduler;
+  readonly recorder: Recorder;
+  readonly machines: () => readonly SimMachine[];
+}
+
+/**
+ * Does what an operator does with `barista group`: founds the group once, adds and removes members, replaces those that
+ * have lost their data, and hands the leadership over. It looks every now and then, and makes one change at a time.
+ */
+export class GroupOperator {
+  readonly #parts: GroupOperatorParts;
+  /** The part that each replica is to take; a replica that is not here takes none. */
+  readonly #wanted = new Map<string, 'voter' | 'witness'>();
+  #numbers = 0;
+  /** The first members; null until the group was founded. */
+  #founders: readonly GroupMember[] | null = null;
+  /** True once the group had a leader. From then on a member without its part has lost it, and is replaced. */
+  #hasLed = false;
+  #leader: string | null = null;
+  /** Where the log has the last change of members. */
+  #changedAt = 0;
+
+  constructor(parts: GroupOperatorParts) {
+    this.#parts = parts;
+    this.#look();
+  }
+
+  want(replica: string, part: 'voter' | 'witness' | 'none'): void {
+    if (part === 'none') this.#wanted.delete(replica);
+    else this.#wanted.set(replica, part);
+    if (this.#founders !== null) this.#parts.recorder.fault('member-change');
+  }
+
+  /** True if some replica is to have data. */
+  get isWanted(): boolean {
+    return [...this.#wanted.values()].includes('voter');
+  }
+
+  /** Has a member lead, as soon as the group has a leader to ask. */
+  wantLeader(replica: string): void {
+    this.#leader = replica;
+  }
+
+  /**
+   * The member that leads, as the leader itself sees it; null if none does. A machine that sleeps answers no operator, and
+   * what a deposed leader says is no ground to change anything: some member has applied more.
+   */
+  get state(): { readonly leader: SimMachine; readonly status: GroupStatus } | null {
+    const answers = this.#parts.machines().flatMap((machine) => {
+      const status = machine.group?.host == null || machine.host.process.isAsleep ? null : machine.groupStatus;
+      return status === null ? [] : [{ leader: machine, status }];
+    });
+    const applied = Math.max(...answers.map(({ status }) => status.applied));
+    const isLatest = (answer: (typeof answers)[number]): boolean =>
+      answer.status.applied === applied && answer.leader.group?.host?.isLeader === true;
+    return answers.find(isLatest) ?? null;
+  }
+
+  /**
+   * True if a member may lose its data: the group then still has a majority of disks. An operator cannot choose, but a
+   * group that has lost a majority promises nothing.
+   */
+  mayLose(machine: SimMachine): boolean {
+    const { state } = this;
+    if (state === null) return false;
+    this.#hasLed = true;
+    const counted = state.status.members.filter(({ part }) => part !== 'learner');
+    const whole = counted.filter(({ replica, number }) => {
+      const other = this.#parts.machines().find(({ id }) => id === replica);
+      return other !== machine && other?.groupNumber === number && !other.isGroupDamaged;
+    });
+    return whole.length > counted.length / 2;
+  }
+
+  /** True if the members are those that were wanted, each with its part. */
+  get isDone(): boolean {
+    const members = this.state?.status.members;
+    return (
+      members?.length === this.#wanted.size &&
+      members.every(({ replica, part, number }) => {
+        const machine = this.#parts.machines().find(({ id }) => id === replica);
+        return this.#wanted.get(replica) === part && machine?.groupNumber === number;
+      })
+    );
+  }
+
+  #look(): void {
+    this.#tend();
+    this.#parts.scheduler.after(LOOK_MS, () => this.#look());
+  }
+
+  #tend(): void {
+    if (this.#founders === null) return this.#found();
+    const { state } = this;
+    if (state === null) return this.#hasLed ? undefined : this.#foundAgain(this.#founders);
+    this.#hasLed = true;
+    const { leader, status } = state;
+    const { members, applied, last = applied } = status;
+    // The change may be lost with its leader, and a member that was to leave may still be needed.
+    if (applied < Math.min(this.#changedAt, last)) return;
+    const next = this.#nextMembers(status);
+    if (next !== null) {
+      leader.ask(() =>
+        leader.group?.changeMembers(next, (outcome) => {
+          if (outcome.ok) this.#changedAt = outcome.value;
+        }),
+      );
+      return;
+    }
+    const heir = members.find(({ replica }) => replica === this.#leader);
+    this.#leader = null;
+    if (heir === undefined || heir.part !== 'voter' || heir.replica === leader.id) return;
+    this.#parts.recorder.fault('hand-over');
+    leader.ask(() => leader.group?.handOver(heir.number, () => undefined));
+  }
+
+  /** Founds the group once all its first members run. */
+  #found(): void {
+    const machines = this.#parts.machines().filter(({ id }) => this.#wanted.has(id));
+    if (machines.length === 0 || machines.some(({ group }) => group === null)) return;
+    const members = machines.map((machine) => this.#memberOn(machine, this.#wanted.get(machine.id) as Part));
+    this.#founders = members;
+    this.#foundAgain(members);
+  }
+
+  /** Founds the group where that has failed before, as when the disk was full. Replicas that have a part in it keep that. */
+  #foundAgain(members: readonly GroupMember[]): void {
+    for (const { replica, number } of members) {
+      const machine = this.#parts.machines().find(({ id }) => id === replica);
+      if (machine?.groupNumber === null && !machine.isAside) this.#foundOn(machine, number, members);
+    }
+  }
+
+  #memberOn({ id, host }: SimMachine, part: Part): GroupMember {
+    this.#numbers += 1;
+    return { number: this.#numbers, part, replica: id, address: host.address };
+  }
+
+  #foundOn(machine: SimMachine, number: number, members: readonly GroupMember[]): void {
+    const { group } = machine;
+    const request = { group: GROUP_NAME, id: GROUP_NAME, number, members };
+    if (group !== null) machine.ask(() => group.found(request, () => undefined));
+  }
+
+  /** The members after the next change; null if there is nothing to change. */
+  #nextMembers({ members, progress, applied }: GroupStatus): readonly GroupMember[] | null {
+    const machines = new Map(this.#parts.machines().map((machine) => [machine.id as string, machine]));
+    for (const { replica, number, part } of members) {
+      const machine = machines.get(replica);
+      const wanted = this.#wanted.get(replica);
+      // One that runs on other data for a while is not replaced.
+      const isLost =
+        machine?.isAside === false &&
+        machine.isRunning &&
+        (machine.groupNumber !== number || machine.groupStatus?.fault === 'ERR_CORRUPT');
+      const isOther = wanted !== undefined && part !== wanted && !(part === 'learner' && wanted === 'voter');
+      if (isLost || isOther || wanted === undefined) {
+        const others = members.filter((member) => member.number !== number);
+        if (others.some((other) => other.part === 'voter')) return others;
+        // The last one with data leaves once there is another.
+        continue;
+      }
+      const held = progress.find((member) => member.number === number)?.index ?? 0;
+      if (part !== 'learner' || held < applied) continue;
+      return members.map((member) => (member.number === number ? { ...member, part: 'voter' } : member));
+    }
+    for (const [replica, wanted] of this.#wanted) {
+      const machine = machines.get(replica);
+      if (members.some((member) => member.replica === replica) || machine?.group == null || machine.isAside) continue;
+      if (machine.groupNumber !== null) {
+        // It was a member before, and has promised things under its old number.
+        const { group } = machine;
+        if (machine.isGroupDamaged) machine.forgetGroup();
+        else machine.ask(() => group.leave(GROUP_NAME, () => undefined));
+        continue;
+      }
+      const added = this.#memberOn(machine, wanted === 'voter' ? 'learner' : wanted);
+      this.#foundOn(machine, added.number, members);
+      return [...members, added];
+    }
+    return null;
+  }
+}

@@ -1,0 +1,38 @@
+import { MULTI_PAXOS, type Order, RAFT, VIEWSTAMPED } from '../../../group/raft/order.js';
+import type { GroupOrder } from '../plan.js';
+import type { SmallWorldOptions, SmallWorldStart } from './small-world.js';
+
+/** The elections as a search takes them: without the trial, which changes nothing, and would double the events. */
+export const SEARCHED_ORDERS: Readonly<Record<GroupOrder, Order>> = {
+  raft: { ...RAFT, hasTrial: false },
+  vr: { ...VIEWSTAMPED, hasTrial: false },
+  paxos: MULTI_PAXOS,
+};
+
+export interface NamedWorld extends Omit<SmallWorldOptions, 'order' | 'statesMax'> {
+  readonly name: string;
+}
+
+const most = (timeOuts: number, propose: number, crash: number) => ({ 'time-out': timeOuts, propose, crash });
+const start = (log: readonly number[], epoch: number, supports: number | null): SmallWorldStart => {
+  return { log, epoch, supports };
+};
+
+/** Small groups, each with as many events as it takes to see the bugs that are planted for it. */
+export const SMALL_WORLDS: readonly NamedWorld[] = [
+  { name: 'two members stand', most: most(2, 0, 0), eventsMax: 9 },
+  { name: 'two members stand, and one loses its power', most: most(2, 0, 1), eventsMax: 8 },
+  { name: 'a leader gets a command', most: most(1, 1, 0), eventsMax: 10 },
+  {
+    name: 'one has an entry that a later leader replaces at another (Figure 8 of the Raft paper)',
+    most: most(2, 0, 0),
+    eventsMax: 10,
+    starts: [start([1, 2], 3, null), start([1], 3, 3), start([1, 3], 4, 3)],
+  },
+  {
+    name: 'two logs part at their last entry',
+    most: most(2, 0, 0),
+    eventsMax: 9,
+    starts: [start([1, 1], 1, 1), start([1, 2], 2, 2), start([1], 2, 2)],
+  },
+];

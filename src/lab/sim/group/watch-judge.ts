@@ -1,0 +1,55 @@
+import type { Events, ToldEvent } from '../../../group/host/events.js';
+import type { GroupChangeEvent } from '../../check/group/events.js';
+
+/** One answer to a watch, about the places in the log after `after`, up to `upTo`. */
+interface Look {
+  readonly client: string;
+  readonly path: string;
+  readonly after: number;
+  readonly upTo: number;
+  readonly told: readonly ToldEvent[];
+}
+
+/** Checks that watches of the tree are told of each change once, in order, wherever they go on. */
+export class WatchJudge {
+  readonly #looks: Look[] = [];
+  /** By place in the log, the paths that a client was told it had changed there, with their versions. */
+  readonly #changes = new Map<number, GroupChangeEvent['nodes']>();
+
+  changed({ space, index, outcome, nodes }: GroupChangeEvent): void {
+    if (space === 'tree' && outcome === 'changed' && index !== undefined) this.#changes.set(index, nodes);
+  }
+
+  /** Returns what is wrong by itself; null if nothing is. */
+  told(client: string, path: string, after: number, events: Events): string | null {
+    if (events.upTo < after) return `the watch of ${path} by ${client} goes back from ${after} to ${events.upTo}`;
+    if (events.kind === 'missed') return null;
+    let last = after;
+    for (const event of events.events) {
+      if (event.index < last || event.index === after || event.index > events.upTo) {
+        return `the watch of ${path} by ${client}, from ${after} to ${events.upTo}, is told of ${event.path} at ${event.index}`;
+      }
+      last = event.index;
+    }
+    this.#looks.push({ client, path, after, upTo: events.upTo, told: events.events });
+    return null;
+  }
+
+  /** Returns the first change that a watch was not told of; null if there is none. */
+  missed(): string | null {
+    const indices = [...this.#changes.keys()].sort((a, b) => a - b);
+    for (const { client, path, after, upTo, told } of this.#looks) {
+      for (const index of indices) {
+        if (index <= after) continue;
+        if (index > upTo) break;
+        for (const [changed, version] of this.#changes.get(index) ?? []) {
+          if (path !== '/' && changed !== path && !changed.startsWith(`${path}/`)) continue;
+          if (told.some((event) => event.index === index && event.path === changed && event.version === version))
+            continue;
+          return `the watch of ${path} by ${client}, from ${after} to ${upTo}, was not told of ${changed} at ${index}`;
+        }
+      }
+    }
+    return null;
+  }
+}

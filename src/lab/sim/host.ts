@@ -1,0 +1,88 @@
+import type { Address } from '../../base/address.js';
+import type { Network } from './network.js';
+import { SimProcess } from './process.js';
+
+/** A call that reached a process and is not answered. */
+export interface Served {
+  readonly name: string;
+  readonly since: number;
+  /** Tells the caller that the process has ended. */
+  lost(): void;
+}
+
+/** A service that a process offers, and the calls that it has not answered. */
+interface Endpoint<Service> {
+  readonly process: SimProcess;
+  readonly service: Service;
+  readonly calls: Set<Served>;
+}
+
+/** A machine in the network: it has an address and a clock, and runs one process at a time. */
+export class Host<Service, Connection> {
+  readonly name: string;
+  readonly number: number;
+  /** The address, which changes when the host moves. */
+  address: Address;
+  /** The service that answers; null if there is none. */
+  endpoint: Endpoint<Service> | null = null;
+  process: SimProcess;
+  /** False if the machine has no power. Callers then get no answer, not even a refusal. */
+  isOn = true;
+  /** True if nobody can connect to the host, as behind a router with address translation. It can connect to others. */
+  isHidden = false;
+  /** The time until which messages from the host are lost. */
+  mutedUntil = 0;
+  /** The number of its requests that arrive a second time. */
+  copies = 0;
+  readonly #network: Network<Service, Connection>;
+  #skewMs = 0;
+
+  constructor(network: Network<Service, Connection>, name: string, number: number, address: Address) {
+    this.#network = network;
+    this.name = name;
+    this.number = number;
+    this.address = address;
+    this.process = new SimProcess(network.scheduler);
+  }
+
+  /** Milliseconds by which the wall clock is ahead of the world's. */
+  get skewMs(): number {
+    return this.#skewMs;
+  }
+
+  set skewMs(skewMs: number) {
+    this.#skewMs = skewMs;
+    this.process.skewMs = skewMs;
+  }
+
+  /** Starts another process. `guard` runs each of its steps, and handles their exceptions. */
+  start(guard?: (step: () => void) => void): SimProcess {
+    this.isOn = true;
+    this.process = new SimProcess(this.#network.scheduler, guard);
+    this.process.skewMs = this.#skewMs;
+    return this.process;
+  }
+
+  /** Has the process answer calls. */
+  serve(service: Service): void {
+    this.endpoint = { process: this.process, service, calls: new Set() };
+  }
+
+  /** Opens a connection from the process to the address. */
+  connect(address: Address): Connection {
+    return this.#network.connect(this, address);
+  }
+
+  /** Ends the process at once. With `power` its callers are not told. */
+  end(how: 'kill' | 'power' = 'kill'): void {
+    this.isOn = how === 'kill';
+    const { process, endpoint } = this;
+    process.kill();
+    this.endpoint = null;
+    if (this.isOn) for (const { lost } of [...(endpoint?.calls ?? [])]) lost();
+    this.#network.forget((channel) => channel.caller === process);
+  }
+}
+
+/** A host in a network of any kind. */
+export type AnyHost = Host<unknown, unknown>;

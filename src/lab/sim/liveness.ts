@@ -1,0 +1,186 @@
+import { replicaIdOf } from '../../base/ids.js';
+import { shownOf } from './observe.js';
+import type { Plan } from './plan.js';
+import type { SimMachine } from './sim-machine.js';
+import type { World } from './world.js';
+
+/**
+ * The rounds of anti-entropy within which all replicas must agree, after the faults have ended and the operator has
+ * nothing left to do.
+ */
+export const ROUNDS_MAX = 60;
+/** The same over slow links, in addition to twice the time that the data needs. */
+const SLOW_ROUNDS_MAX = 20;
+/** The longest time, in milliseconds, for which an operator may repeatedly find something to do. */
+const OPERATOR_MS_MAX = 3_600_000;
+/**
+ * The rounds after which everything that can be folded is folded: stability reports have then gone from one end to the
+ * other, twice.
+ */
+const FOLD_ROUNDS = 20;
+/** Milliseconds after which a call that a running process has not answered counts as never answered. */
+const ANSWER_MS_MAX = 60_000;
+/** The most keys on which each session is checked. */
+const KEYS_MAX = 50;
+
+/** The approximate size of a write on the wire, without its key and value. */
+const WRITE_BYTES = 60;
+
+const TICKS_PER_MS = 2_048;
+
+/**
+ * Ends all faults, starts everything, and runs until all replicas claim and show the same. Returns the number of rounds
+ * that this took; null if it took too many.
+ */
+export function bringTogether(world: World, plan: Plan): number | null {
+  const { scheduler, recorder, network } = world;
+  network.calm();
+  world.endDoubles();
+  for (const machine of world.machines.values()) calm(world, machine);
+  for (const machine of world.machines.values()) world.startOnOwn(machine);
+  for (const { host } of world.clients.values()) host.process.wake();
+  setClocksRight(world, plan);
+  const roundMs = Math.max(plan.antiEntropyMs, plan.compactMs);
+  let begun = scheduler.now;
+  for (let round = 0; ; ) {
+    scheduler.runUntil(scheduler.now + plan.antiEntropyMs, 3_000_000);
+    // The count begins again whenever the operator had to act, since that delay is no fault of the replicas.
+    if (world.operatorActedAt > begun || [...world.machines.values()].some(({ isRunning }) => !isRunning)) {
+      begun = scheduler.now;
+      setClocksRight(world, plan);
+    }
+    round = Math.round((scheduler.now - begun) / plan.antiEntropyMs);
+    const wrong = disagreement(world);
+    if (wrong === null) {
+      for (const client of world.clients.values()) client.probe();
+      // This makes all writes old enough to be folded.
+      for (const machine of world.machines.values()) machine.host.skewMs += 2 * plan.retryWindowMs;
+      scheduler.runUntil(scheduler.now + Math.max(ANSWER_MS_MAX, FOLD_ROUNDS * roundMs), 3_000_000);
+      judge(world);
+      return round;
+    }
+    const max = roundsMax(world, plan);
+    if (round >= max || scheduler.now > plan.durationMs + OPERATOR_MS_MAX + max * plan.antiEntropyMs) {
+      recorder.failed(`no agreement after ${round} rounds: ${wrong}`);
+      return null;
+    }
+  }
+}
+
+/** Has a machine run the newest version on a disk without faults. */
+function calm(world: World, machine: SimMachine): void {
+  const newest = world.newestProtocol;
+  machine.mendDisk();
+  machine.liesUntil = 0;
+  machine.host.process.wake();
+  machine.host.process.resume();
+  machine.protocol = newest;
+  if (machine.replica !== null && machine.replica.terms.protocol !== newest) world.end(machine, 'kill');
+  world.start(machine);
+}
+
+/** Sets all clocks to the same time, as if so much time had passed that no write is ahead of them. */
+function setClocksRight(world: World, { clock }: Plan): void {
+  const machines = [...world.machines.values()];
+  let skewMs = 0;
+  if (clock === 'hybrid') {
+    for (const machine of machines) {
+      const latest = machine.replica?.seen().highestTime() ?? 0;
+      if (machine.isRunning) skewMs = Math.max(skewMs, latest / TICKS_PER_MS - machine.wallMs + machine.host.skewMs);
+    }
+  }
+  for (const machine of machines) machine.host.skewMs = Math.ceil(skewMs);
+}
+
+/**
+ * Returns the most rounds until agreement. Over slow links the data needs its time, and longer if some of it is sent
+ * repeatedly.
+ */
+function roundsMax(world: World, { antiEntropyMs }: Plan): number {
+  if (world.network.slowest === Number.POSITIVE_INFINITY) return ROUNDS_MAX;
+  return SLOW_ROUNDS_MAX + (2 * movingMs(world)) / antiEntropyMs;
+}
+
+/** Returns the time, in milliseconds, that all data of a replica needs over the slowest link, once for each machine. */
+function movingMs({ machines, network }: World): number {
+  let most = 0;
+  for (const { replica, wallMs } of machines.values()) {
+    let bytes = (replica?.logSize ?? 0) * WRITE_BYTES;
+    for (const { key, value } of replica?.entries(null, wallMs) ?? []) bytes += key.length + value.length + WRITE_BYTES;
+    most = Math.max(most, bytes);
+  }
+  return (1_000 * most * machines.size) / network.slowest;
+}
+
+/** Describes a difference between the replicas; null if there is none. */
+function disagreement(world: World): string | null {
+  const machines = [...world.machines.values()];
+  for (const machine of machines) {
+    if (machine.replica === null) return `${machine.id} does not run`;
+    if (machine.replica.isBehind) return `${machine.id} takes over what it missed`;
+    if (machine.replica.copied !== null) return `${machine.id} is refused: ${machine.replica.copied}`;
+  }
+  // If linked replicas agree, so do replicas that are connected through others.
+  const pairs = machines.flatMap((a) => world.peersOf(a.id).map((b) => [a, b] as const));
+  for (const [a, b] of pairs) {
+    const [ours, theirs] = [a.replica?.seen(), b.replica?.seen()];
+    if (ours === undefined || theirs?.equals(ours) !== true) return `${a.origin} claims ${ours}, ${b.origin} ${theirs}`;
+  }
+  const stores = new Map(machines.map((machine) => [machine, storeOf(machine)]));
+  for (const [a, b] of pairs) {
+    const difference = stores.get(a) === stores.get(b) ? null : differenceOf(a, b);
+    if (difference !== null) return difference;
+  }
+  return null;
+}
+
+function storeOf({ replica, wallMs }: SimMachine): string {
+  const lines: string[] = [];
+  for (const { key, value } of replica?.entries(null, wallMs) ?? []) lines.push(key, shownOf(value));
+  return lines.join('\n');
+}
+
+/** Describes a difference between two stores at the same accept time; null if there is none. */
+function differenceOf(a: SimMachine, b: SimMachine): string | null {
+  const asOf = Math.max(...[a, b].map(({ replica, wallMs }) => replica?.reading(wallMs) ?? 0));
+  const [theirs, ours] = [valuesOf(a, asOf), valuesOf(b, asOf)];
+  const key = [...ours.keys(), ...theirs.keys()].find((it) => ours.get(it) !== theirs.get(it));
+  if (key === undefined) return null;
+  return `${key} is ${theirs.get(key)} at ${a.origin}, ${ours.get(key)} at ${b.origin}, which claim the same`;
+}
+
+/** Returns the values that are there at that accept time, which the replica's own clock may not have reached. */
+function valuesOf({ replica, wallMs }: SimMachine, asOf: number): ReadonlyMap<string, string> {
+  const values = new Map<string, string>();
+  for (const { key, value } of replica?.entries(null, wallMs) ?? []) {
+    const reply = replica?.read({ key, needs: null }, wallMs);
+    if (reply?.kind === 'found' && (reply.expires ?? Number.POSITIVE_INFINITY) > asOf) values.set(key, shownOf(value));
+  }
+  return values;
+}
+
+/** Checks, after all replicas agree, that every call was answered and that every session is served. */
+function judge({ machines, clients, losers, scheduler, recorder }: World): void {
+  for (const { id, host } of machines.values()) {
+    for (const { name, since } of host.endpoint?.calls ?? []) {
+      if (since < scheduler.now - ANSWER_MS_MAX) recorder.failed(`${id} never answered a ${name} of ${since} ms`);
+    }
+  }
+  const isAnyHidden = [...machines.values()].some((machine) => machine.host.isHidden);
+  for (const { host, isIdle, refusal, session, keys } of clients.values()) {
+    if (!isIdle) recorder.failed(`client ${host.name} still waits`);
+    if (refusal !== null && !isAnyHidden)
+      recorder.failed(`client ${host.name} is not served, though all is well: ${refusal}`);
+    for (const key of [...keys].slice(0, KEYS_MAX)) {
+      for (const { id, replica } of machines.values()) {
+        const reply = replica?.read(session.read(key), scheduler.now);
+        if (reply?.kind !== 'missing') continue;
+        const lacking = [...reply.missing.entries()].filter(
+          ([origin]) => !losers.has(replicaIdOf(origin)) && !losers.has(origin),
+        );
+        if (lacking.length > 0)
+          recorder.failed(`${id} cannot serve ${host.name} ${key}: it lacks ${lacking.join(' ')}`);
+      }
+    }
+  }
+}

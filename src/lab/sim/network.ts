@@ -1,0 +1,239 @@
+import type { Address } from '../../base/address.js';
+import type { Done } from '../../base/outcome.js';
+import type { Random } from '../../base/random.js';
+import { SLOWEST_BYTES_PER_MS } from '../../net/limits.js';
+import { CALM, type NetworkConditions } from './actions.js';
+import { Channel } from './channel.js';
+import { type AnyHost, Host } from './host.js';
+import type { Recorder } from './recorder.js';
+import type { Scheduler } from './scheduler.js';
+import { type OnPiece, Wire } from './wire.js';
+
+/*
+ * A network with the faults of real ones. TCP promises that frames within a connection are neither lost, repeated nor
+ * reordered. But connections break, at any moment and for each side at a different one, and a frame may arrive after
+ * later frames of the next connection. So here:
+ *
+ * - A lost message ends its call: the caller gets ERR_TIMEOUT, or the whole connection breaks (ERR_CONN for all its
+ *   calls in progress).
+ * - A request may arrive twice, but for statements of SQL. The copy is served too, and its reply is ignored, as for a
+ *   caller that tried again over another connection.
+ * - A reordered message arrives up to `LATE_MS_MAX` later than messages that were sent after it.
+ * - A reply is matched to its call, and dropped if the caller has given the call up.
+ * - The link from one host to another may have a pace: a message takes as long as its bytes need, after earlier
+ *   messages.
+ * - A connection may go silent: neither side learns that it is dead, while a new one works.
+ *
+ * This is harsher than TCP only in that it also repeats and delays calls that no caller sends twice by itself. Without
+ * faults each message takes a few milliseconds, and those from one host to another keep their order.
+ */
+
+/** The slowest link, in bytes per second, over which replicas must still come to agree. */
+const SLOWEST = 1_000 * SLOWEST_BYTES_PER_MS;
+
+/** The longest delay, in milliseconds, of a reordered message or of a copy. */
+const LATE_MS_MAX = 3_000;
+
+/**
+ * The calls that a network carries between services. A network for services of another kind takes another table:
+ * `Service` answers the calls, and `Connection` has their methods for callers.
+ */
+export interface CallTable<Service, Connection> {
+  /** The calls that the hash of a run tells apart. */
+  readonly names: readonly string[];
+  /** Has the service answer the call. */
+  answer(service: Service, call: string, request: unknown, done: Done<never>): void;
+  /** Returns a connection whose calls go through the channel. */
+  open(channel: Pick<Channel<Service>, 'call' | 'close'>): Connection;
+  /**
+   * Returns the size of a message on the wire in bytes. `message` is undefined if the answer is an error. With
+   * `deflates` large messages are compressed.
+   */
+  bytesOf(call: string, what: 'request' | 'reply', message: unknown, deflates: boolean): number;
+  /** Returns a number that distinguishes the answer from others in the hash of a run. */
+  detailOf(answer: object): number;
+}
+
+/** Carries calls between the hosts of a simulated world. */
+export class Network<Service, Connection> {
+  conditions: NetworkConditions = CALM;
+  /** True if `recorder.bytes` counts the bytes of all messages. That takes time, since each is encoded. */
+  countsBytes = false;
+  readonly calls: CallTable<Service, Connection>;
+  readonly scheduler: Scheduler;
+  readonly recorder: Recorder;
+  readonly #random: Random;
+  readonly #hosts: Host<Service, Connection>[] = [];
+  readonly #byName = new Map<string, Host<Service, Connection>>();
+  readonly #wires = new Map<number, Wire>();
+  readonly #channels = new Set<Channel<Service>>();
+  readonly #numbers: ReadonlyMap<string, number>;
+  #moves = 0;
+
+  constructor(calls: CallTable<Service, Connection>, scheduler: Scheduler, random: Random, recorder: Recorder) {
+    this.calls = calls;
+    this.scheduler = scheduler;
+    this.#random = random;
+    this.recorder = recorder;
+    this.#numbers = new Map(calls.names.map((name, i) => [name, 2 * i]));
+  }
+
+  /** Returns the number of a call in the hash of a run. Its answer has the next one. */
+  numberOf(call: string): number {
+    return this.#numbers.get(call) ?? 0;
+  }
+
+  /** Returns the host of that name, which is there from the first time that it is asked for. */
+  host(name: string): Host<Service, Connection> {
+    let host = this.#byName.get(name);
+    if (host === undefined) {
+      const number = this.#hosts.length + 1;
+      host = new Host(this, name, number, { host: 'simulated', port: number });
+      this.#hosts.push(host);
+      this.#byName.set(name, host);
+    }
+    return host;
+  }
+
+  /** Returns the host that is, or was, at the address; undefined if none ever was. */
+  hostAt({ port }: Address): Host<Service, Connection> | undefined {
+    return this.#hosts[port - 1];
+  }
+
+  /** Gives the host another address. Its connections are lost, and nobody is told. */
+  move(host: AnyHost): void {
+    this.silence(host);
+    this.#moves += 1;
+    host.address = { host: `simulated-${this.#moves}`, port: host.number };
+  }
+
+  /** Prevents new connections to the host. The present ones to it are lost. */
+  hide(host: AnyHost): void {
+    host.isHidden = true;
+    for (const channel of this.#channels) if (channel.to === host) channel.silence();
+  }
+
+  /** Connects the process of a host to whatever is at the address. */
+  connect(from: AnyHost, address: Address): Connection {
+    const to = this.hostAt(address) ?? new Host(this, 'nobody', 0, address);
+    const channel = new Channel<Service>(this, from, to, address);
+    this.#channels.add(channel);
+    return this.calls.open(channel);
+  }
+
+  /** Forgets channels that are no longer in use. */
+  forget(isOver: (channel: Channel<Service>) => boolean): void {
+    for (const channel of this.#channels) if (isOver(channel)) this.#channels.delete(channel);
+  }
+
+  /** Cuts the link from one host to another. Calls in progress between them break, or hang until they time out. */
+  cut(from: AnyHost, to: AnyHost): void {
+    const wire = this.wire(from, to);
+    if (wire.isCut) return;
+    wire.isCut = true;
+    wire.drop(null);
+    if (this.#random.below(2) === 0) return;
+    for (const channel of this.#channels) {
+      if (channel.uses(wire) && channel.break()) this.recorder.fault('connection-break');
+    }
+  }
+
+  /** The pace of the slowest link, in bytes per second; infinite if no link has one. */
+  get slowest(): number {
+    return Math.min(
+      ...Array.from(this.#wires.values(), ({ pace }) => pace?.bytesPerSecond ?? Number.POSITIVE_INFINITY),
+    );
+  }
+
+  /** Silences the present connections of the host, or only those with `other`. New ones work. */
+  silence(host: AnyHost, other = host): void {
+    for (const channel of this.#channels) if (channel.touches(host) && channel.touches(other)) channel.silence();
+  }
+
+  /**
+   * Ends all faults of the network except slow links. Links that are too slow for replicas to agree get the least pace
+   * at which they must.
+   */
+  calm(): void {
+    this.conditions = CALM;
+    for (const wire of this.#wires.values()) {
+      const { pace } = wire;
+      if (pace !== null) wire.pace = { ...pace, bytesPerSecond: Math.max(pace.bytesPerSecond, SLOWEST) };
+      wire.isCut = false;
+      wire.cloggedUntil = 0;
+    }
+    for (const host of this.#hosts) host.mutedUntil = 0;
+  }
+
+  /** Returns the size of a message in bytes; 0 if nothing depends on it. */
+  bytesOf(wire: Wire, call: string, what: 'request' | 'reply', message: unknown): number {
+    if (wire.pace === null && !this.countsBytes) return 0;
+    return this.calls.bytesOf(call, what, message, this.countsBytes);
+  }
+
+  /** Sends a message of the channel over a wire. Returns false if it is lost. */
+  send(wire: Wire, channel: Channel<Service>, bytes: number, onPiece: OnPiece, arrive: () => void): boolean {
+    const { recorder } = this;
+    recorder.messages += 1;
+    if (wire.isCut) return this.#lose('cut');
+    recorder.bytes += bytes;
+    if (this.#falls(this.conditions.loss)) return this.#lose('loss');
+    if (wire.pace === null) {
+      this.#deliver(wire, arrive);
+    } else {
+      recorder.fault('slow-link');
+      wire.carry(channel, bytes, onPiece, () => this.#deliver(wire, arrive));
+    }
+    return true;
+  }
+
+  #deliver(wire: Wire, arrive: () => void): void {
+    const { reordering, delayMs } = this.conditions;
+    const { now } = this.scheduler;
+    let at = now + delayMs[0] + this.#random.below(delayMs[1] - delayMs[0] + 1) + (wire.pace?.delayMs ?? 0);
+    if (this.#falls(reordering)) {
+      this.recorder.fault('reordering');
+      at += 1 + this.#random.below(LATE_MS_MAX);
+    } else {
+      at = Math.max(at, wire.lastArrival);
+      wire.lastArrival = at;
+    }
+    if (at < wire.cloggedUntil) {
+      this.recorder.fault('clog');
+      at = wire.cloggedUntil;
+    }
+    this.scheduler.after(at - now, arrive);
+  }
+
+  /** Draws the delay of a copy of the message, in milliseconds; null if there is none. */
+  copyAfter(): number | null {
+    if (!this.#falls(this.conditions.duplication)) return null;
+    this.recorder.fault('duplication');
+    return this.#random.below(LATE_MS_MAX);
+  }
+
+  /** Draws after how many milliseconds the loss of a message breaks the connection; null: it does not. */
+  breakAfter(): number | null {
+    return this.#random.below(2) === 0 ? null : this.#random.below(1_000);
+  }
+
+  #lose(kind: string): false {
+    this.recorder.fault(kind);
+    return false;
+  }
+
+  #falls(chance: number): boolean {
+    return chance > 0 && this.#random.below(1_000_000) < chance * 1_000_000;
+  }
+
+  /** Returns the link from one host to another. */
+  wire(from: AnyHost, to: AnyHost): Wire {
+    const name = from.number * 65_536 + to.number;
+    let wire = this.#wires.get(name);
+    if (wire === undefined) {
+      wire = new Wire(this.scheduler);
+      this.#wires.set(name, wire);
+    }
+    return wire;
+  }
+}

@@ -1,0 +1,130 @@
+import { textOf } from '../../base/byte-codec.js';
+import { incarnationOf, type Origin, replicaIdOf } from '../../base/ids.js';
+import { assert } from '../../base/outcome.js';
+import {
+  type AcceptStamp,
+  acceptTimeSpan,
+  type ClockKind,
+  type VersionVector,
+  type Write,
+} from '../../kv/core/write.js';
+import type { KvOperation } from '../../kv/machine/kv.js';
+import type { LoggedWrite, Stamp, StateEvent, Vector, WriteEvent } from '../check/history.js';
+import type { SimMachine } from './sim-machine.js';
+
+/*
+ * Converts the state of replicas, and the writes of clients, to the form of a recorded history.
+ */
+
+/** Caches the parts of origins. */
+const PARTS = new Map<Origin, readonly [id: string, incarnation: number]>();
+
+export function stampOf({ origin, acceptTime }: AcceptStamp): Stamp {
+  let parts = PARTS.get(origin);
+  if (parts === undefined) {
+    parts = [replicaIdOf(origin), incarnationOf(origin)];
+    PARTS.set(origin, parts);
+  }
+  return [acceptTime, parts[0], parts[1]];
+}
+
+export function vectorOf(vector: VersionVector): Vector {
+  const stamps: Stamp[] = [];
+  for (const [origin, acceptTime] of vector.entries()) stamps.push(stampOf({ origin, acceptTime }));
+  return stamps;
+}
+
+/**
+ * Returns everything that the machine's replica shows. Null if the replica does not run, if it shows compacted writes
+ * that it does not claim yet, or if a crash could undo some of its state.
+ */
+export function stateOf(machine: SimMachine, at: number, final: boolean): StateEvent | null {
+  const { replica, wallMs } = machine;
+  if (replica === null || replica.isBehind || replica.isJoining || !machine.isSettled) return null;
+  const asOf = replica.reading(wallMs);
+  const store = Array.from(replica.entries(null, wallMs), ({ key, value }) => {
+    const reply = replica.read({ key, needs: null }, wallMs);
+    assert(reply.kind === 'found', 'what is there can be read');
+    const entry = [key, shownOf(value), stampOf(reply.stamp)] as const;
+    return reply.expires === undefined ? entry : ([...entry, reply.expires] as const);
+  });
+  return {
+    type: 'state',
+    at,
+    replica: machine.id,
+    incarnation: machine.incarnation,
+    seen: vectorOf(replica.seen()),
+    received: replica.received.map(vectorOf),
+    base: replica.base,
+    stable: replica.stable,
+    log: Array.from(replica.log(null), (write) => loggedOf(write, replica.terms.clock)),
+    store,
+    asOf: [asOf, asOf],
+    final,
+  };
+}
+
+function loggedOf(write: Write<KvOperation>, clock: ClockKind): LoggedWrite {
+  const { client, clientTime, key, operation, part, replaced } = write;
+  if (replaced === true) return { stamp: stampOf(write), client, clientTime, key, value: null, replaced };
+  const isPlain = operation.kind === 'put' && operation.ttlMs === undefined && operation.expires === undefined;
+  if (isPlain && part !== true) {
+    return { stamp: stampOf(write), client, clientTime, key, value: shownOf(operation.value) };
+  }
+  const logged = { stamp: stampOf(write), client, clientTime, key, ...whatOf(operation, clock), ...endOf(operation) };
+  return part === true ? { ...logged, part } : logged;
+}
+
+type Carried = Pick<WriteEvent, 'value' | 'change' | 'ttl'>;
+
+/** Returns the content of a client's write, in the form of a history. */
+export function carriedBy(operation: KvOperation, clock: ClockKind): Carried {
+  const { value, change, ttl } = whatOf(operation, clock);
+  assert(change !== 'total', 'no client sends a total');
+  if (ttl !== undefined) return change === undefined ? { value, ttl } : { value, change, ttl };
+  return change === undefined ? { value } : { value, change };
+}
+
+function endOf(operation: KvOperation): Pick<LoggedWrite, 'expires'> {
+  return 'expires' in operation ? { expires: operation.expires } : {};
+}
+
+function whatOf(operation: KvOperation, clock: ClockKind): Pick<LoggedWrite, 'value' | 'change' | 'ttl'> {
+  switch (operation.kind) {
+    case 'put':
+      return operation.ttlMs === undefined
+        ? { value: shownOf(operation.value) }
+        : { value: shownOf(operation.value), ...ttlOf(operation, clock) };
+    case 'delete':
+      return { value: null };
+    case 'increment':
+      return { value: String(operation.by), change: 'increment' };
+    case 'append':
+      return { value: shownOf(operation.bytes), change: 'append' };
+    case 'setAdd':
+    case 'setRemove':
+      return { value: operation.member, change: operation.kind };
+    case 'merge': {
+      const { procedure, value, expects, reads } = operation;
+      const carried = { procedure, value: shownOf(value), ...(reads === undefined ? {} : { reads }) };
+      if (expects === null) return { value: JSON.stringify(carried), change: 'merge' };
+      const expected = expects === 'absent' ? null : shownOf(expects);
+      return { value: JSON.stringify({ ...carried, expects: expected }), change: 'merge' };
+    }
+    case 'putIfAbsent':
+      return { value: shownOf(operation.value), change: operation.kind, ...ttlOf(operation, clock) };
+    default:
+      return { value: shownOf(operation.value), change: operation.kind };
+  }
+}
+
+function ttlOf({ ttlMs }: { readonly ttlMs?: number }, clock: ClockKind): Pick<LoggedWrite, 'ttl'> {
+  return ttlMs === undefined ? {} : { ttl: acceptTimeSpan(clock, ttlMs) };
+}
+
+/** Returns a value in the form of a history. Clients of a simulation write only text. */
+export function shownOf(value: Uint8Array): string {
+  const text = textOf(value);
+  assert(text !== null, 'values of a simulation are text');
+  return text;
+}

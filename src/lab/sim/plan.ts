@@ -1,0 +1,55 @@
+import type { Guarantee } from '../../kv/core/session.js';
+import type { TieBreak } from '../../kv/core/write.js';
+import type { Action } from './actions.js';
+
+/*
+ * A run of the simulator, written down: the world, and the actions on it with their times. A plan and its seed
+ * determine everything that happens. So a failing run can be shrunk by leaving actions out, and kept as a script.
+ */
+
+export interface PlannedAction {
+  /** Virtual milliseconds since the world began. */
+  readonly at: number;
+  readonly action: Action;
+}
+
+/** The ways to change the leader of a group (src/group/raft/order.ts), as plans and options name them. */
+export const GROUP_ORDERS = ['raft', 'vr', 'paxos'] as const;
+export type GroupOrder = (typeof GROUP_ORDERS)[number];
+
+export interface PlannedClient {
+  readonly id: string;
+  readonly guarantees: readonly Guarantee[];
+  /** The most replicas that the client asks, one after the other, its own first; absent: all. */
+  readonly tries?: number;
+}
+
+export interface Plan {
+  /** The seed for the random choices of the network, the disks and the timers. */
+  readonly seed: number;
+  /** The replicas that are there from the beginning; others join. */
+  readonly replicas: readonly string[];
+  readonly clients: readonly PlannedClient[];
+  /** The links between replicas, including replicas that join later; absent: each with each. */
+  readonly links?: readonly (readonly [string, string])[];
+  readonly tieBreak: TieBreak;
+  readonly clock: 'logical' | 'hybrid';
+  readonly retryWindowMs: number;
+  /** `whole`: nothing is pruned, so that merges may read other keys. */
+  readonly history: 'pruned' | 'whole';
+  readonly antiEntropyMs: number;
+  readonly compactMs: number;
+  readonly maxDriftMs: number | null;
+  /** `small`: what takes thousands of writes in the product happens after a few (small-limits.ts). */
+  readonly limits: 'usual' | 'small';
+  /** The way in which the replicas, beside their stores, agree as a group; `none`: they are no group. */
+  readonly group: 'none' | GroupOrder;
+  /** `on`: the group keeps an SQL database, which clients use. */
+  readonly sql: 'off' | 'on';
+  /**
+   * Virtual milliseconds during which clients act and faults occur. Then all faults end and the replicas must agree.
+   */
+  readonly durationMs: number;
+  /** The actions, sorted by time. */
+  readonly actions: readonly PlannedAction[];
+}

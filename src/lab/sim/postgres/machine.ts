@@ -1,0 +1,89 @@
+import { Agent, TICK_MS } from '../../../group/postgres/failover/agent.js';
+import type { Standing } from '../../../group/postgres/failover/ports.js';
+import { ModelServer } from './model-server.js';
+import type { Database } from './wal.js';
+import type { FailoverWorld } from './world.js';
+
+/** One run of a member's process, from its start to its crash. */
+export class Process {
+  readonly server: ModelServer;
+  readonly agent: Agent;
+  /** The index up to which it has applied the group's log, and the member that it takes for the leader. */
+  applied: number;
+  leader: number | null = null;
+  readonly #world: FailoverWorld;
+  readonly #machine: Machine;
+
+  constructor(world: FailoverWorld, machine: Machine, applied: number) {
+    this.#world = world;
+    this.#machine = machine;
+    this.applied = applied;
+    this.server = new ModelServer(world, machine);
+    const say = (_: unknown, message: string): void => world.trace(`member ${machine.number}: ${message}`);
+    this.agent = new Agent({
+      group: world.group.portOf(machine, this),
+      server: this.server,
+      clock: { now: () => world.now * machine.clockRate },
+      random: world.random,
+      log: { info: say, warn: say },
+      port: 1,
+      hasDirectClients: world.isDirect,
+      endSessions: () => undefined,
+    });
+    this.#tick();
+  }
+
+  /** Runs `run` later, unless the process has ended by then. A suspended process runs it when it continues. */
+  after(ms: number, run: () => void): void {
+    const machine = this.#machine;
+    this.#world.after(ms, () => {
+      if (machine.process !== this) return;
+      if (machine.isAwake) run();
+      else this.after(machine.suspendedUntil - this.#world.now, run);
+    });
+  }
+
+  #tick(): void {
+    this.after(TICK_MS + this.#world.random.below(2 * TICK_MS), () => {
+      this.agent.tick();
+      this.#tick();
+    });
+  }
+}
+
+/** A member's machine: its disk, and the process that runs on it. */
+export class Machine {
+  readonly number: number;
+  /** The speed of its clock. The lease tolerates 5 % between two members. */
+  readonly clockRate: number;
+  data: Database | null = null;
+  standing: Standing | null = null;
+  process: Process | null = null;
+  suspendedUntil = 0;
+  /** True while PostgreSQL cannot start. */
+  hasBadSetting = false;
+  readonly #world: FailoverWorld;
+  #applied = 0;
+
+  constructor(world: FailoverWorld, number: number) {
+    this.#world = world;
+    this.number = number;
+    this.clockRate = world.clockRate * (0.98 + world.random.below(41) / 1_000);
+  }
+
+  get isAwake(): boolean {
+    return this.process !== null && this.#world.now >= this.suspendedUntil;
+  }
+
+  start(): void {
+    if (this.process !== null) return;
+    this.suspendedUntil = 0;
+    this.process = new Process(this.#world, this, this.#world.group.snapshotIndex(this.#applied));
+  }
+
+  crash(): void {
+    this.#applied = this.process?.applied ?? this.#applied;
+    this.process?.server.crash(true);
+    this.process = null;
+  }
+}

@@ -1,0 +1,318 @@
+import { BaristaError } from '../../../base/errors.js';
+import { assert, type Done, fail, succeed } from '../../../base/outcome.js';
+import type {
+  PrimaryConfig,
+  PrimaryStatus,
+  Replayed,
+  Server,
+  StandbyStatus,
+  Standing,
+  Upstream,
+} from '../../../group/postgres/failover/ports.js';
+import { majorityOf } from '../../../group/postgres/failover/record.js';
+import type { History, Lsn } from '../../../group/postgres/failover/timeline.js';
+import type { Machine } from './machine.js';
+import { type Database, SEGMENT_RECORDS, type WalRecord } from './wal.js';
+import type { FailoverWorld } from './world.js';
+
+const HUNG = new BaristaError('ERR_TIMEOUT', 'PostgreSQL does not respond');
+const FAILED = new BaristaError('ERR_START', 'the operation failed', { advice: 'It is tried again.' });
+
+/** The state of a running server, which a crash loses. */
+interface Running {
+  role: 'primary' | 'standby';
+  isHung: boolean;
+  /** For a primary: the configuration in effect, the position that each standby has flushed, and the commits that wait. */
+  config: PrimaryConfig | null;
+  readonly flushed: Map<number, Lsn>;
+  waiting: WalRecord[];
+  /** For a standby: its source, and the time until which it still streams from there after a fence. */
+  source: { readonly upstream: Upstream; readonly member: number | null } | null;
+  fencedAt: number | null;
+  streamedAt: number;
+}
+
+/**
+ * Models PostgreSQL for one process of a member: timelines, streaming, synchronous commits, base backups, rewinds and
+ * promotions. Each operation is a sequence of steps, and the machine may crash between any two.
+ */
+export class ModelServer implements Server {
+  readonly settings = '';
+  isAdmitting = false;
+  readonly #world: FailoverWorld;
+  readonly #machine: Machine;
+  #running: Running | null = null;
+  #fences = 0;
+  #isDead = false;
+
+  constructor(world: FailoverWorld, machine: Machine) {
+    this.#world = world;
+    this.#machine = machine;
+  }
+
+  get role(): Server['role'] {
+    return this.#running?.role ?? null;
+  }
+
+  get hasData(): boolean {
+    return this.#machine.data !== null;
+  }
+
+  get standing(): Standing | null {
+    return this.#machine.standing;
+  }
+
+  get directPort(): number | undefined {
+    return this.#world.isDirect ? 5432 : undefined;
+  }
+
+  get #data(): Database {
+    assert(this.#machine.data !== null, 'the server runs on data');
+    return this.#machine.data;
+  }
+
+  /** True if the server is a primary that executes statements. */
+  get isWritable(): boolean {
+    return this.#running?.role === 'primary' && !this.#running.isHung;
+  }
+
+  /** Ends the server. After `isFinal` nothing that its agent still does reaches the disk. */
+  crash(isFinal: boolean): void {
+    this.#running = null;
+    this.#isDead ||= isFinal;
+  }
+
+  hang(): void {
+    if (this.#running !== null) this.#running.isHung = true;
+  }
+
+  /** Commits a transaction at a primary. It is acknowledged when enough standbys have flushed it. */
+  commit(): WalRecord {
+    const record = this.#data.append();
+    this.#running?.waiting.push(record);
+    this.#acknowledge();
+    return record;
+  }
+
+  /** Streams some WAL, if the server is a standby that reaches its source. */
+  stream(recordsMax: number): void {
+    const running = this.#running;
+    if (running?.role !== 'standby' || running.isHung || running.source === null) return;
+    if (running.fencedAt !== null && this.#world.now >= running.fencedAt) return;
+    const { upstream, member } = running.source;
+    const primary = this.#reach(upstream, upstream.directPort !== undefined);
+    if (primary === null || !this.#data.receive(primary.#data, recordsMax)) return;
+    running.streamedAt = this.#world.now;
+    if (member === null) return;
+    primary.#running?.flushed.set(member, this.#data.lsn);
+    primary.#acknowledge();
+  }
+
+  #acknowledge(): void {
+    const running = this.#running;
+    if (running?.config == null || running.waiting.length === 0) return;
+    const { voters, self } = running.config;
+    const isStored = ({ lsn }: WalRecord): boolean =>
+      voters.filter((number) => number === self || (running.flushed.get(number) ?? 0) >= lsn).length >=
+      majorityOf(voters);
+    const last = running.waiting.findLast(isStored);
+    if (last === undefined) return;
+    running.waiting = running.waiting.filter(({ lsn }) => lsn > last.lsn);
+    this.#world.checker.promise(this.#data, last.lsn, this.#machine.number);
+  }
+
+  /** Returns the primary if it accepts this member. The proxy checks the epoch; on the direct port the password does. */
+  #reach({ member, epoch }: Upstream, isDirect = false): ModelServer | null {
+    const machine = this.#world.machine(member);
+    const { process } = machine;
+    if (process === null || !process.server.isWritable || !this.#world.areConnected(this.#machine, machine))
+      return null;
+    if (isDirect) return process.server.#running?.config?.epoch === epoch ? process.server : null;
+    return machine.isAwake && process.agent.isPrimary && process.agent.epoch === epoch ? process.server : null;
+  }
+
+  /** Runs the steps one after the other. A step returns false to fail the operation. */
+  #perform<T>(name: string, done: Done<T>, steps: readonly (() => boolean | undefined)[], result: () => T): void {
+    const { process } = this.#machine;
+    if (this.#isDead || process === null) return;
+    const next = (at: number): void => {
+      if (this.#world.mayCrash(this.#machine, `${name} ${at}`)) return;
+      const step = steps[at];
+      if (step === undefined) return done(succeed(result()));
+      process.after(this.#world.duration(), () => (step() === false ? done(fail(FAILED)) : next(at + 1)));
+    };
+    next(0);
+  }
+
+  /** Answers a query of the running server. */
+  #query<T>(done: Done<T>, answer: (running: Running) => T): void {
+    const { process } = this.#machine;
+    if (this.#isDead || process === null) return;
+    if (this.#running?.isHung === true) return process.after(10_000, () => done(fail(HUNG)));
+    const outcome = this.#running === null ? fail<T>(FAILED) : succeed(answer(this.#running));
+    process.after(this.#world.latency(), () => done(outcome));
+  }
+
+  save(standing: Standing): void {
+    if (this.#isDead) return;
+    this.#machine.standing = standing;
+    this.#world.mayCrash(this.#machine, 'save');
+  }
+
+  takeSettings(): void {}
+
+  create(standing: Standing, done: Done<void>): void {
+    const clear = (): undefined => void Object.assign(this.#machine, { data: null, standing: null });
+    const initdb = (): undefined => void Object.assign(this.#machine, { data: this.#world.initdb(), standing });
+    this.#perform('initdb', done, [clear, initdb], () => undefined);
+  }
+
+  adopt(standing: Standing, done: Done<void>): void {
+    const recover = (): boolean => this.hasData;
+    this.#perform('adopt', done, [recover, () => void this.save(standing)], () => undefined);
+  }
+
+  copy(upstream: Upstream, standing: Standing, _keepsOld: boolean, done: Done<void>): void {
+    assert(this.#isDead || this.#running === null, 'a running server is not overwritten');
+    const fences = this.#fences;
+    let copy: Database | null = null;
+    const read = (): boolean => {
+      const primary = fences === this.#fences ? this.#reach(upstream) : null;
+      copy = primary === null ? null : primary.#data.clone();
+      return copy !== null;
+    };
+    const swap = (): undefined => void Object.assign(this.#machine, { data: copy, standing });
+    this.#perform('copy', done, [read, read, swap], () => undefined);
+  }
+
+  isWorthRewinding(done: Done<boolean>): void {
+    this.#query(done, () => this.#world.random.below(4) > 0);
+  }
+
+  rewind(upstream: Upstream, done: Done<void>): void {
+    const fences = this.#fences;
+    const destroy = (): undefined => void Object.assign(this.#data, { isDamaged: true });
+    const overwrite = (): boolean => {
+      const primary = fences === this.#fences ? this.#reach(upstream) : null;
+      if (primary !== null) this.#machine.data = primary.#data.rewound(this.#world.random.below(3));
+      return primary !== null;
+    };
+    this.#perform('rewind', done, [destroy, overwrite], () => undefined);
+  }
+
+  trim(timeline: number): void {
+    if (!this.#isDead) this.#data.trim(timeline);
+  }
+
+  #start(role: Running['role'], config: PrimaryConfig | null): boolean {
+    assert(this.#running === null, 'one server runs on the data');
+    if (this.#data.isDamaged || this.#machine.hasBadSetting) return false;
+    this.#data.recover();
+    this.#running = {
+      role,
+      config,
+      isHung: false,
+      flushed: new Map(),
+      waiting: [],
+      source: null,
+      fencedAt: null,
+      streamedAt: Number.NEGATIVE_INFINITY,
+    };
+    return true;
+  }
+
+  startStandby(done: Done<void>): void {
+    // A server that fails exits after it was started.
+    this.#perform('start', done, [() => void this.#start('standby', null)], () => undefined);
+  }
+
+  startPrimary(config: PrimaryConfig, done: Done<string>): void {
+    this.#perform('start', done, [() => this.#start('primary', config)], () => this.#data.system);
+  }
+
+  stop(how: 'fast' | 'immediate', done: Done<void>): void {
+    const drain = (): undefined => {
+      if (how === 'immediate' || !this.isWritable) return;
+      this.#data.append();
+      for (const { process } of this.#world.machines) for (let i = 0; i < 3; i++) process?.server.stream(1_000);
+    };
+    this.#perform('stop', done, [drain, () => void this.crash(false)], () => undefined);
+  }
+
+  fence(): void {
+    this.#fences += 1;
+    const running = this.#running;
+    if (running?.source == null) return;
+    // A direct connection ends only when the server has reloaded its configuration.
+    const isDirect = running.source.upstream.directPort !== undefined;
+    running.fencedAt ??= this.#world.now + (isDirect ? this.#world.random.below(600) : 0);
+  }
+
+  replayed(_isUrgent: boolean, done: Done<Replayed | null>): void {
+    this.#query(done, ({ source, fencedAt }) => {
+      if (source !== null && (fencedAt === null || this.#world.now < fencedAt)) return null;
+      const { position, system, target } = this.#data;
+      return { position, system: position === null ? null : system, target };
+    });
+  }
+
+  follow(upstream: Upstream, member: number | null): void {
+    if (this.#running === null || this.#isDead) return;
+    Object.assign(this.#running, { source: { upstream, member }, fencedAt: null });
+    this.#data.learn(upstream.timeline, upstream.history);
+  }
+
+  standbyStatus(done: Done<StandbyStatus>): void {
+    this.#query(done, ({ streamedAt }) => {
+      const behind = this.#world.now < streamedAt + 500 ? { bytes: 0, ms: 0 } : null;
+      const { position } = this.#data;
+      return { isOpen: position !== null, behind: position === null ? null : behind, replayed: position?.lsn ?? 0 };
+    });
+  }
+
+  canCatchUp(upstream: Upstream, _replayed: Lsn, done: Done<boolean>): void {
+    this.#query(done, () => {
+      const primary = this.#reach(upstream);
+      return (
+        primary === null || (primary.#data.system === this.#data.system && primary.#data.hasWalFrom(this.#data.needed))
+      );
+    });
+  }
+
+  promote(config: PrimaryConfig, done: Done<History>): void {
+    const running = this.#running;
+    const isRunning = (): boolean => running !== null && running === this.#running && !running.isHung;
+    const fork = (): boolean => isRunning() && this.#data.fork(config.epoch);
+    const open = (): boolean => {
+      if (running === null || !isRunning()) return false;
+      this.#data.append();
+      Object.assign(running, { role: 'primary', config, source: null });
+      return true;
+    };
+    this.#perform('promote', done, [fork, open], () => this.#data.history);
+  }
+
+  primaryStatus(config: PrimaryConfig, _flushes: boolean, done: Done<PrimaryStatus>): void {
+    this.#query(done, (running) => {
+      const isConfigured = running.config?.voters.join() === config.voters.join();
+      // A reload takes effect a moment later.
+      if (!isConfigured) this.#world.after(this.#world.duration(), () => Object.assign(running, { config }));
+      return { isConfigured, flushed: this.#data.lsn, standbys: new Map(running.flushed), xid: 0 };
+    });
+  }
+
+  skipXids(_xid: number, done: Done<void>): void {
+    this.#query(done, () => undefined);
+  }
+
+  checkpoint(done: Done<void>): void {
+    const recycle = (): undefined => {
+      if (this.isWritable) this.#data.recycle(4 * SEGMENT_RECORDS);
+    };
+    this.#perform('checkpoint', done, [recycle], () => undefined);
+  }
+
+  admit(isAdmitted: boolean): void {
+    this.isAdmitting = isAdmitted;
+  }
+}

@@ -1,0 +1,167 @@
+import { messageOf } from '../../../base/errors.js';
+import { pickOf } from '../../../base/random.js';
+import { majorityOf } from '../../../group/postgres/failover/record.js';
+import { Machine } from './machine.js';
+import { SEGMENT_RECORDS } from './wal.js';
+import { FailoverWorld } from './world.js';
+
+/** The virtual milliseconds with faults, and those within which a majority must serve afterwards. */
+const FAULTS_MS = 30_000;
+const RECOVERY_MS = 180_000;
+const MACHINES_MAX = 7;
+
+export interface FailoverHistory {
+  /** Null if every check held. */
+  readonly violation: string | null;
+  readonly epochs: number;
+  /** How often commits were acknowledged. */
+  readonly acknowledgements: number;
+  /** The steps of operations at which a machine crashed. */
+  readonly crashSteps: ReadonlySet<string>;
+}
+
+type Fault = (world: FailoverWorld, machine: Machine, ms: number) => void;
+
+const FAULTS: Readonly<Record<string, Fault>> = {
+  crash: (world, machine, ms) => world.crashFor(machine, ms, 'loses power'),
+  'long crash': (world, machine, ms) => world.crashFor(machine, 3 * ms, 'loses power'),
+  'crash of PostgreSQL': (_, { process }) => process?.server.crash(false),
+  hang: (_, { process }) => process?.server.hang(),
+  suspension: (world, machine, ms) => {
+    machine.suspendedUntil = world.now + ms;
+  },
+  isolation: (world, machine, ms) => {
+    for (const other of world.machines) cut(world, machine, other, 2 * ms);
+  },
+  'cut link': (world, machine, ms) => cut(world, machine, pickOf(world.machines, world.random), 2 * ms),
+  'bad setting': (world, machine, ms) => {
+    machine.hasBadSetting = true;
+    machine.process?.server.crash(false);
+    world.after(ms, () => Object.assign(machine, { hasBadSetting: false }));
+  },
+  'clean stop': (world, machine, ms) => {
+    const { process } = machine;
+    process?.agent.stop(() => (machine.process === process ? world.crashFor(machine, ms, 'has stopped') : undefined));
+  },
+  'restart in place': (_, { process }) => process?.agent.restart(() => undefined),
+  'recycled WAL': (_, { data }) => data?.recycle(SEGMENT_RECORDS),
+  'lost data directory': (world, machine, ms) => {
+    // The promise holds while a majority of the disks does.
+    if (world.group.committed.voters.length < 3 || !isWhole(world)) return;
+    world.crashFor(machine, ms, 'loses its data');
+    Object.assign(machine, { data: null, standing: null });
+  },
+  switchover: ({ group }, { number }) => {
+    const { record } = group.committed;
+    if (record?.isReady === true && record.isPaused !== true) group.change({ record: { ...record, switchTo: number } });
+  },
+  pause: ({ group }) => {
+    const { record } = group.committed;
+    if (record !== null) group.change({ record: { ...record, isPaused: record.isPaused !== true } });
+  },
+  'change of members': (world, { number }) => {
+    const { group, machines } = world;
+    const { voters } = group.committed;
+    if (!isSettled(world)) return;
+    // `barista group remove` refuses while another member still needs a copy.
+    if (voters.length > 3 && voters.includes(number) && isWhole(world)) {
+      group.change({ voters: voters.filter((voter) => voter !== number) });
+    } else if (machines.length < MACHINES_MAX) {
+      const added = new Machine(world, machines.length + 1);
+      machines.push(added);
+      added.start();
+      group.change({ voters: [...voters, added.number] });
+    }
+  },
+};
+
+/** Plays one history of PostgreSQL failovers, in which faults overlap, and checks it. */
+export function playFailovers(seed: number, onTrace?: (line: string) => void): FailoverHistory {
+  const world = new FailoverWorld(seed, onTrace);
+  const { random, scheduler, checker, group } = world;
+  try {
+    // Each history has its own subset of the faults, so that rare combinations occur often in some.
+    const names = ['crash', ...Object.keys(FAULTS).filter(() => random.below(2) === 0)];
+    const gapMs = pickOf([1_000, 3_000, 6_000], random);
+    if (random.below(8) === 0) pickOf(world.machines, random).data = world.initdb(1 + random.below(5));
+    for (const machine of world.machines) machine.start();
+    while (world.now < FAULTS_MS && checker.violation === null) {
+      scheduler.runUntil(world.now + random.below(gapMs));
+      const primary = group.committed.record?.primary ?? null;
+      const machine =
+        primary !== null && random.below(2) === 0 ? world.machine(primary) : pickOf(world.machines, random);
+      const name = pickOf(names, random);
+      world.trace(`${name} at member ${machine.number}`);
+      FAULTS[name]?.(world, machine, random.below(5_000));
+    }
+    if (checker.violation === null) recover(world);
+  } catch (thrown) {
+    checker.fail(`exception: ${messageOf(thrown)}`);
+  }
+  const epochs = group.committed.record?.epoch ?? 0;
+  return { violation: checker.violation, epochs, acknowledgements: checker.promises, crashSteps: world.crashSteps };
+}
+
+/** Ends the faults. A majority must then acknowledge commits, and afterwards every member must catch up. */
+function recover(world: FailoverWorld): void {
+  const { group, checker, machines } = world;
+  world.hasFaults = false;
+  world.cuts.clear();
+  const absent = absentees(world);
+  world.trace(`the faults end; absent: ${absent.map(({ number }) => number).join()}`);
+  for (const machine of absent) machine.crash();
+  const isReached = (goal: string, running: readonly Machine[], isDone: () => boolean): boolean => {
+    for (const until = world.now + RECOVERY_MS; checker.violation === null; world.scheduler.runUntil(world.now + 250)) {
+      for (const machine of running) machine.start();
+      const { record } = group.committed;
+      if (record?.isPaused === true) group.change({ record: { ...record, isPaused: undefined } });
+      if (isDone()) return true;
+      if (world.now > until) checker.fail(`${goal} within ${RECOVERY_MS} ms after the faults`);
+    }
+    return false;
+  };
+  const before = checker.promises;
+  const present = machines.filter((machine) => !absent.includes(machine));
+  if (
+    !isReached('no commit is acknowledged', present, () => world.serving.length === 1 && checker.promises > before + 2)
+  )
+    return;
+  const caughtUp = new Set<number>();
+  isReached('not every member catches up', machines, () => {
+    for (const { number, data, process } of machines) {
+      if (checker.isComplete(data) && process?.agent.state().role !== 'prepares') caughtUp.add(number);
+    }
+    return group.committed.voters.every((number) => caughtUp.has(number));
+  });
+}
+
+/** Draws members that stay down. The others are a majority, of the group and of the voters that have a database. */
+function absentees(world: FailoverWorld): readonly Machine[] {
+  const { record, voters } = world.group.committed;
+  if (record === null || !record.established || !isSettled(world)) return [];
+  const hasNone = ({ number, data }: Machine): boolean => voters.includes(number) && data?.system !== record.system;
+  const spare = voters.length - majorityOf(voters) - world.machines.filter(hasNone).length;
+  const drawn = Array.from({ length: Math.max(spare, 0) }, () => world.machine(pickOf(voters, world.random)));
+  return [...new Set(drawn)];
+}
+
+/** True if the voters of the primary record are those of the group. */
+function isSettled({ group }: FailoverWorld): boolean {
+  const { record, voters } = group.committed;
+  return record?.voters.length === voters.length && record.voters.every((number) => voters.includes(number));
+}
+
+/** True if every voter has the database. */
+function isWhole(world: FailoverWorld): boolean {
+  const { record, voters } = world.group.committed;
+  if (record === null || !record.established || !isSettled(world)) return false;
+  return voters.every((number) => {
+    const { standing, data } = world.machine(number);
+    return standing?.counts === true && standing.generation === record.generation && data?.system === record.system;
+  });
+}
+
+function cut(world: FailoverWorld, a: Machine, b: Machine, ms: number): void {
+  world.cuts.add(world.pairOf(a, b));
+  world.after(ms, () => world.cuts.delete(world.pairOf(a, b)));
+}

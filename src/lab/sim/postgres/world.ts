@@ -1,0 +1,148 @@
+import { type Random, seededRandom } from '../../../base/random.js';
+import { Scheduler } from '../scheduler.js';
+import { FailoverChecker } from './checker.js';
+import { Machine } from './machine.js';
+import { ModelGroup } from './model-group.js';
+import { Database, type WalRecord } from './wal.js';
+
+/** Members, their network and their clients on virtual time. A seed decides everything. */
+export class FailoverWorld {
+  readonly random: Random;
+  readonly scheduler: Scheduler = new Scheduler();
+  readonly checker: FailoverChecker = new FailoverChecker();
+  readonly machines: Machine[];
+  readonly group: ModelGroup;
+  /** True if standbys and clients connect to the servers directly. */
+  readonly isDirect: boolean;
+  /** Whether a cut link rejects connections, as some firewalls do, or drops packets. */
+  readonly cutReply: 'refused' | 'silent';
+  /** The speed of all members' clocks. With slow ones, a failover fits into the lease of the former primary. */
+  readonly clockRate: number;
+  /** The pairs of members that cannot reach each other. */
+  readonly cuts: Set<number> = new Set();
+  /** The steps of operations at which a machine has crashed. */
+  readonly crashSteps: Set<string> = new Set();
+  readonly trace: (line: string) => void;
+  /** False once the faults have ended. */
+  hasFaults = true;
+  /** The number of databases that initdb has created. */
+  created = 0;
+  readonly #slowness: number;
+  readonly #stepsPerCrash: number;
+  /** A commit that became visible without waiting for the standbys; null if there is none. */
+  #cancelled: WalRecord | null = null;
+
+  constructor(seed: number, onTrace?: (line: string) => void) {
+    const random = seededRandom(seed);
+    this.random = random;
+    this.trace = (line) => onTrace?.(`${this.now} ${line}`);
+    this.isDirect = random.below(2) === 0;
+    this.cutReply = random.below(2) === 0 ? 'refused' : 'silent';
+    this.clockRate = random.below(4) === 0 ? 0.3 : 1;
+    this.#slowness = 1 + random.below(4) ** 2;
+    this.#stepsPerCrash = 10 + random.below(60);
+    const size = [3, 3, 3, 3, 5, 2, 1][random.below(7)] as number;
+    this.machines = Array.from({ length: size }, (_, at) => new Machine(this, at + 1));
+    this.group = new ModelGroup(
+      this,
+      this.machines.map(({ number }) => number),
+    );
+    this.#tick();
+  }
+
+  get now(): number {
+    return this.scheduler.now;
+  }
+
+  after(ms: number, run: () => void): void {
+    this.scheduler.after(ms, run);
+  }
+
+  machine(number: number): Machine {
+    return this.machines[number - 1] as Machine;
+  }
+
+  latency(): number {
+    return 1 + this.random.below(4 * this.#slowness) + (this.isFaulty(200) ? this.random.below(1_500) : 0);
+  }
+
+  /** The time of one step of an operation on the data. */
+  duration(): number {
+    return 1 + this.random.below(30 * this.#slowness);
+  }
+
+  /** Returns true once in about `odds` calls, while there are faults. */
+  isFaulty(odds: number): boolean {
+    return this.hasFaults && this.random.below(odds) === 0;
+  }
+
+  pairOf(a: Machine, b: Machine): number {
+    return (1 << a.number) | (1 << b.number);
+  }
+
+  areConnected(a: Machine, b: Machine): boolean {
+    return a === b || !this.cuts.has(this.pairOf(a, b));
+  }
+
+  /** Crashes the machine at this step of an operation, now and then. Returns true if it did. */
+  mayCrash(machine: Machine, step: string): boolean {
+    if (!this.isFaulty(this.#stepsPerCrash)) return false;
+    this.crashSteps.add(step);
+    this.crashFor(machine, this.random.below(4_000), `crashes at step ${step}`);
+    return true;
+  }
+
+  crashFor(machine: Machine, ms: number, how: string): void {
+    this.trace(`member ${machine.number} ${how}`);
+    machine.crash();
+    this.after(ms, () => {
+      if (this.hasFaults) machine.start();
+    });
+  }
+
+  initdb(timeline = 1): Database {
+    return new Database(`system ${++this.created}`, timeline);
+  }
+
+  /** The members whose proxies pass responses of a primary to clients. */
+  get serving(): readonly Machine[] {
+    return this.machines.filter(
+      ({ process, isAwake }) => isAwake && process?.agent.gate === 'open' && process.server.isWritable,
+    );
+  }
+
+  #tick(): void {
+    this.after(20 + this.random.below(120), () => this.#tick());
+    this.group.tick();
+    const { serving } = this;
+    this.checker.serving(serving);
+    for (const machine of serving) this.#read(machine);
+    for (const machine of this.machines) {
+      this.#write(machine);
+      // Standbys lag by different amounts, and some stall.
+      if (!this.isFaulty(3)) machine.process?.server.stream(1 + this.random.below(6));
+    }
+  }
+
+  /** A client reads everything that is visible: the WAL of earlier timelines, and cancelled commits. */
+  #read({ data, number }: Machine): void {
+    if (data === null) return;
+    const [, inherited = 1] = data.history.at(-1) ?? [];
+    const record = this.#cancelled;
+    this.checker.promise(
+      data,
+      record !== null && data.at(record.lsn) === record ? Math.max(inherited, record.lsn) : inherited,
+      number,
+    );
+  }
+
+  /** Statements that were sent earlier still execute at a primary whose gate has closed, also while its member is suspended. */
+  #write({ process, isAwake }: Machine): void {
+    if (process === null || !process.server.isWritable || !process.server.isAdmitting || this.random.below(2) === 0)
+      return;
+    const record = process.server.commit();
+    if (!isAwake || !this.isFaulty(30)) return;
+    this.#cancelled = record;
+    process.agent.hold();
+  }
+}

@@ -1,0 +1,636 @@
+import { BaristaError, messageOf } from '../../base/errors.js';
+import { type Origin, originOf, type ReplicaId } from '../../base/ids.js';
+import { type Log, type LogFields, SILENT_LOG } from '../../base/log.js';
+import { type Done, fail, succeed, unwrap } from '../../base/outcome.js';
+import type { Random } from '../../base/random.js';
+import type { StateMachine } from '../../base/state-machine.js';
+import type { GroupStatus } from '../../group/host/calls.js';
+import type { ServedGroup } from '../../group/host/served-group.js';
+import { withAnswers } from '../../kv/core/calls.js';
+import type { ClusterTerms, PullBatch, PullRequest, ReadRequest } from '../../kv/core/messages/messages.js';
+import type { StoredLinks } from '../../kv/core/ports.js';
+import { Replica, type ReplicaConfig } from '../../kv/core/replica.js';
+import type { VersionVector } from '../../kv/core/write.js';
+import { Driver, served } from '../../kv/driver/driver.js';
+import { LinkKeeper, type Peer } from '../../kv/driver/link-keeper.js';
+import { StallWatch } from '../../kv/driver/loop/flush-gate.js';
+import type { DriverSettings } from '../../kv/driver/settings.js';
+import type { KvOperation } from '../../kv/machine/kv.js';
+import type { DurableStorage } from '../../kv/storage/durable.js';
+import type { Vector } from '../check/history.js';
+import type { DiskFault } from './actions.js';
+import { FaultyDirectory, PowerLoss } from './disk/faulty-directory.js';
+import { SimDisk } from './disk/sim-disk.js';
+import { GROUP_NAME } from './group/operator.js';
+import { type SimGroupSpec, serveGroup } from './group/serve-group.js';
+import { SimGroupDisk } from './group/sim-group-disk.js';
+import { lieAbout, lieInAsking } from './lies.js';
+import { vectorOf } from './observe.js';
+import { type SimProcess, wallClockAt } from './process.js';
+import type { ReplicaHost, ReplicaNetwork, ReplicaService, SimConnection } from './replica-calls.js';
+import type { SimLimits } from './small-limits.js';
+import type { SimDatabases } from './sqlite/sim-databases.js';
+
+/** The size of a sector of the disk that holds the log of a group. */
+const GROUP_SECTOR_BYTES = 64;
+const NO_LINKS: StoredLinks = { links: [], cut: [] };
+
+type Core = Replica<KvOperation, Uint8Array>;
+
+export interface SimMachineParts {
+  readonly stateMachine: StateMachine<KvOperation, Uint8Array>;
+  readonly id: ReplicaId;
+  readonly seed: number;
+  readonly network: ReplicaNetwork;
+  readonly random: Random;
+  readonly terms: ClusterTerms;
+  readonly settings: DriverSettings;
+  readonly maxDriftMs: number | null;
+  readonly limits: SimLimits;
+  readonly checksum: (bytes: Uint8Array) => number;
+  /** Batches that are lies, each with a description of the lie. */
+  readonly lies: WeakMap<object, string>;
+  /** Returns the machines to which this one must be linked. */
+  readonly peers: () => readonly SimMachine[];
+  /** Returns the hosts of these machines, including machines that join later. */
+  readonly links: () => readonly ReplicaHost[];
+  /** True if the replica maintains its links itself. */
+  readonly keepsLinks: boolean;
+  /** The group in which the replica takes part, beside its store; null: none. */
+  readonly group: Pick<SimGroupSpec, 'order' | 'limits'> | null;
+  /** Makes the SQL databases of a disk; null: the group keeps none. */
+  readonly makeDatabases: ((seed: number) => SimDatabases) | null;
+  /** True if the group can do without the data of this machine. */
+  readonly mayLoseGroup: (machine: SimMachine) => boolean;
+  /** Called when the process has ended by itself. */
+  readonly onDeath: (machine: SimMachine) => void;
+  /** Called when the replica logs an error with this code. */
+  readonly onNoticed: (machine: SimMachine, code: string, message: string) => void;
+  /** Called when the replica has taken another incarnation. */
+  readonly onIncarnation: (machine: SimMachine) => void;
+}
+
+/** The content of a data directory. */
+interface OwnData {
+  readonly disk: SimDisk;
+  readonly groupDisk: SimGroupDisk;
+  readonly incarnation: number;
+  readonly lastLife: number;
+  readonly isCopied: boolean;
+  readonly links: StoredLinks;
+}
+
+/** The parts of a running replica process. */
+interface Life {
+  readonly driver: Driver;
+  readonly storage: DurableStorage<KvOperation>;
+  readonly group: ServedGroup | null;
+}
+
+/** The vector and the accept time of a replica in the step in which it answered. */
+export interface Claims {
+  readonly seen: Vector | null;
+  readonly asOf: number;
+}
+
+/**
+ * A simulated machine with a disk, on which the process of a replica starts and ends. The process runs the real driver,
+ * core and storage.
+ */
+export class SimMachine {
+  readonly id: ReplicaId;
+  readonly host: ReplicaHost;
+  incarnation = 1;
+  /** The highest incarnation that any data of this id ever had. */
+  incarnationsUsed = 1;
+  /**
+   * True if the data directory is a copy, as its mark shows. It is opened only under a new incarnation. Copies with the
+   * mark of the original, such as of a whole machine, are noticed only by their peers, and only after they have given
+   * stamps. So no client knows of a clone.
+   */
+  isCopied = false;
+  /** The protocol version from its next start on. */
+  protocol: number;
+  liesUntil = 0;
+  /** Its own data, while it runs on other data; else null. */
+  #aside: OwnData | null = null;
+  /** The copy of the data directory that `keepBackup` made; null if there is none. */
+  backup: { readonly disk: SimDisk; readonly groupDisk: SimGroupDisk; readonly incarnation: number } | null = null;
+  readonly #parts: SimMachineParts;
+  readonly #isClone: boolean;
+  #isTwin = false;
+  #disk: SimDisk;
+  /** The part of the data directory that a member of a group keeps. */
+  #groupDisk: SimGroupDisk;
+  /** True if that part is a copy of an earlier state. */
+  #isGroupCopied = false;
+  #life: Life | null = null;
+  #replica: Core | null = null;
+  /** The vector that the replica claimed when it last answered a read. */
+  #shown: { readonly seen: VersionVector; readonly vector: Vector } | null = null;
+  #disks = 0;
+  #groupDisks = 0;
+  readonly #peers = new Map<string, Peer>();
+  /** The links that its data directory stores. */
+  #links: StoredLinks = NO_LINKS;
+  #lastLife = 0;
+
+  /** `original` is the machine that it copies at the beginning. */
+  constructor(parts: SimMachineParts, host: ReplicaHost, original?: SimMachine) {
+    this.#parts = parts;
+    this.#isClone = original !== undefined;
+    this.id = parts.id;
+    this.host = host;
+    this.protocol = original?.protocol ?? parts.terms.protocol;
+    this.incarnation = original?.incarnation ?? 1;
+    host.skewMs = original?.host.skewMs ?? 0;
+    this.#lastLife = original === undefined ? 0 : original.#lastLife;
+    this.#disk = original === undefined ? this.#newDisk() : original.#disk.copy(parts.seed);
+    this.#groupDisk = this.#newGroupDisk();
+  }
+
+  /** The part that the replica takes in a group; null unless its process runs, and takes part in one. */
+  get group(): ServedGroup | null {
+    return this.#life?.group ?? null;
+  }
+
+  get groupStatus(): GroupStatus | null {
+    let status: GroupStatus | null = null;
+    this.group?.groupState(undefined, (outcome) => {
+      if (outcome.ok) status = outcome.value;
+    });
+    return status;
+  }
+
+  /** The number under which its disk holds a member; null if it holds none. */
+  get groupNumber(): number | null {
+    const identity = this.#groupDisk.identity();
+    // Dormant data takes no part in the group until the operator replaces its member.
+    return identity === null || identity.dormant !== undefined ? null : identity.number;
+  }
+
+  /** True if its part in the group may not be readable, or is a copy that counts for nothing. */
+  get isGroupDamaged(): boolean {
+    return this.#groupDisk.isDamaged || this.#isGroupCopied;
+  }
+
+  /** Starts the process again without its part in the group. */
+  forgetGroup(): void {
+    this.end('kill');
+    this.#groupDisk = this.#newGroupDisk();
+    this.start();
+  }
+
+  get isRunning(): boolean {
+    return this.#life !== null;
+  }
+
+  get origin(): Origin {
+    return originOf(this.id, this.incarnation);
+  }
+
+  /** The replica; null unless its process runs. */
+  get replica(): Core | null {
+    return this.#life === null ? null : this.#replica;
+  }
+
+  /** True if a crash could not undo anything that the replica shows. */
+  get isSettled(): boolean {
+    return this.#life !== null && !this.#life.storage.dirty && !this.#disk.isSyncing;
+  }
+
+  /** The wall clock of its process; 0 if none runs. */
+  get wallMs(): number {
+    return this.#life === null ? 0 : this.host.process.now();
+  }
+
+  /** Starts the process, unless it runs. Returns the error if that fails, else null. */
+  start(takeNew = false): BaristaError | null {
+    if (this.#life !== null) return null;
+    if (this.isCopied && !takeNew) return new BaristaError('ERR_COPIED', `the data directory of ${this.id} is a copy`);
+    if (takeNew) this.takeIncarnation();
+    this.isCopied = false;
+    const isGroupCopied = this.#isGroupCopied || (takeNew && this.#parts.mayLoseGroup(this));
+    this.#isGroupCopied = false;
+    const process = this.host.start((step) => this.#run(step));
+    let failure: BaristaError | null = null;
+    process.run(() => {
+      try {
+        this.#open(process, isGroupCopied);
+      } catch (thrown) {
+        if (!(thrown instanceof BaristaError)) throw thrown;
+        failure = thrown;
+        process.kill();
+        this.#disk.end('kill');
+        this.#groupDisk.databases?.end('kill');
+        this.#groupDisk.directory.kill();
+      }
+    });
+    return failure;
+  }
+
+  /** Ends the process. With `power` the machine also loses all data that it had not stored. */
+  end(how: 'kill' | 'power'): void {
+    this.#life = null;
+    this.host.end(how);
+    this.#disk.end(how);
+    this.#groupDisk.databases?.end(how);
+    if (how === 'kill') this.#groupDisk.directory.kill();
+    else this.#groupDisk.directory.crash();
+  }
+
+  /** Runs a step in the process, as an operator's request. */
+  ask(step: (driver: Driver) => void): void {
+    const life = this.#life;
+    if (life !== null) this.host.process.run(() => step(life.driver));
+  }
+
+  /** The peers that the process is given at each start, with their addresses at the first. */
+  get #named(): readonly Peer[] {
+    for (const { name, address } of this.#parts.links()) {
+      if (!this.#peers.has(name)) this.#peers.set(name, { id: name as ReplicaId, address });
+    }
+    return [...this.#peers.values()];
+  }
+
+  #linkKeeper(driver: Driver, process: SimProcess, log: Log): LinkKeeper {
+    return new LinkKeeper(this.#named, {
+      driver,
+      cluster: this.#parts.terms.cluster,
+      origin: () => this.origin,
+      reach: (address) => this.host.connect(address),
+      reachedFrom: (_peer, done) => done(succeed(this.host.address)),
+      store: {
+        load: () => this.#links,
+        save: (links) => {
+          this.#links = links;
+        },
+      },
+      looks: true,
+      clock: process,
+      timers: process,
+      log,
+    });
+  }
+
+  linkTo({ name, address }: ReplicaHost): void {
+    const request = { peer: name as ReplicaId, address, incarnation: null };
+    this.ask((driver) => driver.link(request, () => undefined));
+  }
+
+  get disk(): SimDisk {
+    return this.#disk;
+  }
+
+  /** Lets a fault of its disk take effect. */
+  disturbDisk(fault: DiskFault): void {
+    this.#disk.do(fault);
+    const { directory } = this.#groupDisk;
+    if (this.#parts.group === null) return;
+    if (fault.kind === 'flip' && this.#parts.mayLoseGroup(this)) this.#groupDisk.damage(fault.nth);
+    else if (fault.kind === 'power') directory.crashAt(fault.nth);
+    else if (fault.kind === 'full') this.#groupDisk.fill();
+    else if (fault.kind === 'mend') this.#groupDisk.heal();
+    else if (fault.kind === 'fail' && fault.call !== 'commit') directory.failAt(fault.call, fault.nth, fault.lasting);
+  }
+
+  /** Ends all faults of its disks, also of its own while it runs on other data. */
+  mendDisk(): void {
+    this.#disk.mend();
+    this.#groupDisk.heal();
+    this.#aside?.disk.mend();
+    this.#aside?.groupDisk.heal();
+  }
+
+  /** Empties the data directory. Call it only while the process is down. */
+  wipe(): void {
+    if (this.#parts.mayLoseGroup(this)) this.#groupDisk = this.#newGroupDisk();
+    this.#disk = this.#newDisk();
+    this.#links = NO_LINKS;
+    this.takeIncarnation();
+    this.isCopied = false;
+  }
+
+  keepBackup(): void {
+    const groupDisk = this.#newGroupDisk(this.#groupDisk);
+    this.backup = { disk: this.#disk.copy(this.#diskSeed()), groupDisk, incarnation: this.incarnation };
+  }
+
+  /**
+   * Replaces the data directory by the backup. Returns false if there is none. Call it only while the process is down.
+   */
+  restore(): boolean {
+    if (this.backup === null) return false;
+    this.#disk = this.backup.disk.copy(this.#diskSeed());
+    if (this.#parts.mayLoseGroup(this)) {
+      this.#groupDisk = this.#newGroupDisk(this.backup.groupDisk);
+      this.#isGroupCopied = true;
+    }
+    this.incarnation = this.backup.incarnation;
+    this.isCopied = true;
+    return true;
+  }
+
+  /** True while it runs on other data than its own. */
+  get isAside(): boolean {
+    return this.#aside !== null;
+  }
+
+  /** The name of its disk in a history; null for the usual disk of this replica id. */
+  get diskName(): string | null {
+    return this.#isTwin ? 'twin' : this.isAside ? 'other' : null;
+  }
+
+  /**
+   * Sets its own data aside, so that the process runs on an empty data directory. Call it only while the process is
+   * down.
+   */
+  setAside(): void {
+    const { isCopied, incarnation } = this;
+    this.#aside = {
+      disk: this.#disk,
+      groupDisk: this.#groupDisk,
+      incarnation,
+      lastLife: this.#lastLife,
+      isCopied,
+      links: this.#links,
+    };
+    this.#disk = this.#newDisk();
+    this.#groupDisk = this.#newGroupDisk();
+    this.#links = NO_LINKS;
+    this.#lastLife = 0;
+    this.isCopied = false;
+    this.#found();
+  }
+
+  /** Makes it another replica that has the same id by mistake. Call it only before the first start. */
+  becomeTwin(): void {
+    this.#isTwin = true;
+    this.#found();
+  }
+
+  /** Takes the wall clock as the incarnation, since an empty data directory knows of no earlier one. */
+  #found(): void {
+    this.incarnation = wallClockAt(this.#parts.network.scheduler.now, this.host.skewMs);
+    this.incarnationsUsed = Math.max(this.incarnationsUsed, this.incarnation);
+  }
+
+  /** Gives the machine its own data again. Call it only while the process is down. */
+  putBack(): void {
+    if (this.#aside === null) return;
+    const { disk, groupDisk, incarnation, lastLife, isCopied, links } = this.#aside;
+    this.#groupDisk = groupDisk;
+    this.#aside = null;
+    this.#disk = disk;
+    this.#lastLife = lastLife;
+    this.#links = links;
+    this.isCopied = isCopied;
+    this.incarnation = incarnation;
+  }
+
+  takeIncarnation(): void {
+    // Two replicas that do not know of each other must not take the same incarnation.
+    this.incarnationsUsed += this.#isTwin ? 2 + this.#parts.random.below(10_000) : 1;
+    this.incarnation = this.incarnationsUsed;
+  }
+
+  #newDisk(): SimDisk {
+    const { network, checksum, limits } = this.#parts;
+    return new SimDisk({
+      limits: limits.storage,
+      seed: this.#diskSeed(),
+      scheduler: network.scheduler,
+      checksum,
+      onFault: (kind) => network.recorder.fault(kind),
+      onDown: () => this.host.process.kill(),
+    });
+  }
+
+  #newGroupDisk(from?: SimGroupDisk): SimGroupDisk {
+    const seed = this.#parts.seed * 37 + this.#groupDisks++;
+    const directory = new FaultyDirectory(seed, {
+      sectorBytes: GROUP_SECTOR_BYTES,
+      answers: (call, answer) => this.#disk.answer(call, answer),
+      onDown: () => {
+        this.#parts.network.recorder.fault('power-in-call');
+        this.host.process.kill();
+      },
+    });
+    for (const name of from?.directory.names() ?? []) {
+      directory.store(name, from?.directory.contents(name) ?? new Uint8Array());
+    }
+    const databases = from?.databases?.copy() ?? this.#parts.makeDatabases?.(seed) ?? null;
+    const options = { sectorBytes: GROUP_SECTOR_BYTES, segmentBytesMax: 20_000 };
+    return new SimGroupDisk(directory, this.#parts.checksum, options, databases);
+  }
+
+  #diskSeed(): number {
+    this.#disks += 1;
+    return this.#parts.seed * 31 + this.#disks;
+  }
+
+  /** Runs a step of the process. Then handles its exception, or a loss of power in it. */
+  #run(step: () => void): void {
+    try {
+      step();
+    } catch (thrown) {
+      if (!(thrown instanceof PowerLoss)) {
+        const where = thrown instanceof Error ? (thrown.stack ?? '').split('\n').slice(0, 4).join(' ') : '';
+        this.#parts.network.recorder.failed(`${this.id} threw ${messageOf(thrown)} ${where}`);
+        this.end('kill');
+        this.#parts.onDeath(this);
+        return;
+      }
+    }
+    if (!this.#disk.isDown && !this.#groupDisk.directory.isDown) return;
+    this.end('power');
+    this.#parts.onDeath(this);
+  }
+
+  #open(process: SimProcess, isGroupCopied: boolean): void {
+    const { settings, network } = this.#parts;
+    const storage = this.#disk.open(process);
+    const terms = { ...this.#parts.terms, protocol: this.protocol };
+    // A data directory numbers its processes in the same way.
+    this.#lastLife = Math.max(Math.floor(process.now()), this.#lastLife + 1);
+    const life = this.#lastLife;
+    const say = (fields: LogFields, message: string): void => this.#said(fields, message);
+    const log = { info: say, warn: say };
+    let keeper: LinkKeeper | null = null;
+    const driver = new Driver({
+      openReplica: (peers) => this.#openReplica({ terms, storage, life, peers }),
+      storage,
+      dialer: {
+        dial: (_peer, address) => this.#lyingConnection(this.host.connect(address), network.hostAt(address)),
+      },
+      clock: process,
+      timers: process,
+      log,
+      settings,
+      onShutdown: () => this.end('kill'),
+      reincarnate: (done, latest) => {
+        if (this.#isClone)
+          return done(fail(new BaristaError('ERR_STORAGE', 'a clone is not to become another member')));
+        network.recorder.fault('renew');
+        this.incarnationsUsed = Math.max(this.incarnationsUsed, latest);
+        this.takeIncarnation();
+        this.#parts.onIncarnation(this);
+        done(succeed(undefined));
+      },
+    });
+    const stalls = new StallWatch({ clock: process, timers: process }, terms.retryWindowMs);
+    const group = this.#openGroup(driver, isGroupCopied);
+    this.#life = { driver, storage, group };
+    const service = this.#service(driver, stalls, () => keeper);
+    this.host.serve(group === null ? service : { ...service, group });
+    if (!this.#parts.keepsLinks) {
+      for (const host of this.#parts.links()) this.linkTo(host);
+      return;
+    }
+    for (const { id, address } of this.#named) {
+      if (id !== null) driver.link({ peer: id, address, incarnation: null }, () => undefined);
+    }
+    keeper = this.#linkKeeper(driver, process, log);
+  }
+
+  /** The disk cannot be read if the machine went down meanwhile. Then it starts again soon. */
+  #openGroup(driver: Driver, isCopied: boolean): ServedGroup | null {
+    const spec = this.#parts.group;
+    if (spec === null) return null;
+    const say = ({ code }: LogFields): void => {
+      if (typeof code === 'string') this.#parts.network.recorder.code(code);
+    };
+    // No fault changes the pages of a database, and a member that mends itself would hide a mistake.
+    const warn = ({ code }: LogFields, message: string): void => {
+      if (code === 'ERR_CORRUPT')
+        this.#parts.network.recorder.failed(`databases of the group differ: ${this.id}: ${message}`);
+    };
+    const { process } = this.host;
+    const group = serveGroup(this.host, {
+      ...spec,
+      databases: this.#groupDisk.databases?.open({ now: () => process.steadyMs }, process, { ...SILENT_LOG, warn }),
+      name: GROUP_NAME,
+      disk: this.#groupDisk,
+      random: this.#parts.random,
+      linkedAt: (replica) => driver.linkTo(replica as ReplicaId)?.address ?? null,
+      log: { info: say, warn: say },
+    });
+    if (isCopied) this.#groupDisk.markAsCopy();
+    group.open(unwrap);
+    return group;
+  }
+
+  #openReplica(config: Pick<ReplicaConfig<KvOperation, Uint8Array>, 'terms' | 'storage' | 'life' | 'peers'>): Core {
+    const { maxDriftMs, stateMachine: machine, limits } = this.#parts;
+    const replica: Core = new Replica({
+      ...config,
+      origin: this.origin,
+      machine,
+      maxDriftMs,
+      limits: limits.core,
+      steady: () => this.#parts.network.scheduler.now,
+    });
+    this.#watchForLies(replica);
+    this.#replica = replica;
+    this.#shown = null;
+    return replica;
+  }
+
+  #said({ code }: LogFields, message: string): void {
+    if (typeof code !== 'string') return;
+    this.#parts.network.recorder.code(code);
+    this.#parts.onNoticed(this, code, message);
+  }
+
+  /**
+   * Returns the driver as a service. Answers to reads also carry the replica's claims, and answers to pulls may be
+   * lies.
+   */
+  #service(driver: Driver, stalls: StallWatch, keeper: () => LinkKeeper | null): ReplicaService {
+    return withAnswers<KvOperation, Uint8Array>(served(driver, stalls, keeper), {
+      read: (request, done) => {
+        const { seen, asOf } = this.#claimsNow(request);
+        driver.read(request, (outcome) => done(outcome.ok ? succeed({ seen, asOf, ...outcome.value }) : outcome));
+      },
+      readMany: (request, done) => {
+        const { seen, asOf } = this.#claimsNow(request);
+        driver.readMany(request, (outcome) => done(outcome.ok ? succeed({ seen, asOf, ...outcome.value }) : outcome));
+      },
+      pull: (request, done) => driver.pull(request, this.#maybeLying(request, done)),
+    });
+  }
+
+  /**
+   * Returns the vector that the replica claims, in the form of a history, and the accept time as of which it answers
+   * the request. The vector is the same object until it changes, and null if the claims have gaps.
+   */
+  #claimsNow({ asOf: known = 0 }: Pick<ReadRequest, 'asOf'>): Claims {
+    const replica = this.#replica;
+    const asOf = Math.max(replica?.reading(this.wallMs) ?? 0, known);
+    if (replica === null || replica.isBehind) return { seen: null, asOf };
+    const seen = replica.seen();
+    if (this.#shown === null || !this.#shown.seen.equals(seen)) this.#shown = { seen, vector: vectorOf(seen) };
+    return { seen: this.#shown.vector, asOf };
+  }
+
+  get #lies(): boolean {
+    return this.liesUntil > this.#parts.network.scheduler.now && this.#parts.random.below(2) === 0;
+  }
+
+  #maybeLying(request: PullRequest, done: Done<PullBatch<KvOperation>>): Done<PullBatch<KvOperation>> {
+    if (!this.#lies) return done;
+    const { random, network, lies } = this.#parts;
+    return (outcome) => {
+      const lie = outcome.ok ? lieAbout(outcome.value, request, random) : null;
+      if (lie === null) return done(outcome);
+      network.recorder.fault('lie');
+      lies.set(lie.said, lie.what);
+      done(succeed(lie.said));
+    };
+  }
+
+  #lyingConnection(connection: SimConnection, to: ReplicaHost | undefined): SimConnection {
+    const pull = connection.pull.bind(connection);
+    connection.pull = (request, timeoutMs, done) => {
+      const asked = this.#parts.peers().find(({ host }) => host === to);
+      if (asked === undefined || !this.#lies) return pull(request, timeoutMs, done);
+      const { random, network } = this.#parts;
+      const { recorder } = network;
+      const { origin } = asked;
+      const { what, said } = lieInAsking(request, origin, random);
+      recorder.fault('lie-in-asking');
+      pull(said, timeoutMs, (outcome) => {
+        // If the replica has taken another incarnation in the meantime, it does not know all stamps of the one before.
+        const isSame = asked.origin === origin;
+        if (outcome.ok && isSame) recorder.failed(`${asked.id} answered ${this.id}, which ${what}`);
+        // The liar drops the answer, which does not concern its real state.
+        done(fail(new BaristaError('ERR_PROTOCOL', what)));
+      });
+    };
+    return connection;
+  }
+
+  /** Checks that the replica refuses false batches and that they change nothing. */
+  #watchForLies(replica: Core): void {
+    const { lies, network } = this.#parts;
+    const { recorder } = network;
+    const integrate = replica.integrate.bind(replica);
+    replica.integrate = (peer, request, batch, now) => {
+      const lie = lies.get(batch);
+      if (lie === undefined) return integrate(peer, request, batch, now);
+      const before = stateOf(replica);
+      const outcome = integrate(peer, request, batch, now);
+      const isIgnored = outcome.kind === 'integrated' && !outcome.fresh;
+      if (outcome.kind !== 'refused' && !isIgnored)
+        recorder.failed(`${this.id} took the word of ${peer}, which ${lie}`);
+      const after = stateOf(replica);
+      if (before !== after) recorder.failed(`${this.id} was changed by ${peer}, which ${lie}: ${before} => ${after}`);
+      return outcome;
+    };
+  }
+}
+
+/** Returns the state that a lie could change for longer than the transfer in which it was told. */
+function stateOf(replica: Core): string {
+  return `${replica.seen()} base ${replica.base} writes ${replica.logSize} retired ${replica.retired}`;
+}

@@ -1,0 +1,54 @@
+import type { StorageLimits } from '../../disk/limits.js';
+import type { CoreLimits } from '../../kv/core/limits.js';
+import type { Plan } from './plan.js';
+
+/**
+ * Limits that a minute of simulation reaches: what happens from the thousandth write on happens from the third. The
+ * number of bytes in a message stays as it is.
+ */
+const SMALL_CORE: Partial<CoreLimits> = {
+  aloneWritesMax: 64,
+  foldWrites: 1,
+  pruneKeys: 1,
+  pruningKeysMax: 3,
+  lateWritesMin: 1,
+  longWritesMin: 3,
+  markGap: 2,
+  clientTimesMax: 1,
+  longBytesMax: 3_000,
+  foldedKeysMax: 2,
+  readingsBytesMax: 600,
+  basePageKeysMax: 3,
+  basePageEntriesMax: 2,
+  tombstonesMax: 16,
+  conflictsMax: 8,
+  conflictBytesMax: 1_000,
+  conflictMsMax: 600_000,
+  compareKeys: 4,
+  scanEntriesMax: 2,
+  scanKeysMax: 3,
+};
+
+const SMALL_STORAGE: Partial<StorageLimits> = {
+  layerKeysMax: 4,
+  commitWrites: 2,
+  arenaBytes: 512,
+  cachedKeysMax: 2,
+  askedKeys: 4,
+  longWritesMin: 2,
+  longKeysMax: 2,
+  slotsMin: 4,
+  removedKeysMax: 2,
+  chunkLengthMax: 4,
+};
+
+export interface SimLimits {
+  readonly core: Partial<CoreLimits>;
+  readonly storage: Partial<StorageLimits>;
+}
+
+/** The limits of the replicas by the setting of a plan. */
+export const SIM_LIMITS: Readonly<Record<Plan['limits'], SimLimits>> = {
+  usual: { core: {}, storage: {} },
+  small: { core: SMALL_CORE, storage: SMALL_STORAGE },
+};

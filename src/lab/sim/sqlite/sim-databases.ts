@@ -1,0 +1,16 @@
+import type { Log } from '../../../base/log.js';
+import type { Clock, Timers } from '../../../base/time.js';
+import type { GroupDatabases } from '../../../group/host/ports.js';
+
+/** The SQL databases of a simulated machine. */
+export interface SimDatabases {
+  /** True while the disk has no room for them. */
+  isFull: boolean;
+  /** Opens them for a process of the machine, which has just begun. */
+  open(clock: Clock, timers: Timers, log: Log): GroupDatabases;
+  /** Ends their processes. With `power` the machine also loses all that was not flushed. */
+  end(how: 'kill' | 'power'): void;
+  /** Returns databases with the same content, for another disk. */
+  copy(): SimDatabases;
+  remove(): void;
+}

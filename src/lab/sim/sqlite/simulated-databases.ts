@@ -1,0 +1,224 @@
+import {
+  copyFileSync,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  truncateSync,
+  unlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import type { Log } from '../../../base/log.js';
+import { pickOf, type Random, seededRandom } from '../../../base/random.js';
+import type { Clock, Timers } from '../../../base/time.js';
+import type { GroupDatabases } from '../../../group/host/ports.js';
+import { MemberDatabases } from '../../../group/sqlite/databases.js';
+import type { DatabaseOptions } from '../../../group/sqlite/process/database.js';
+import { PAGE_BYTES } from '../../../group/sqlite/process/page-file.js';
+import { SimulatedProcess } from './simulated-process.js';
+
+const DATA = 'data.db';
+const SECTOR_BYTES = 512;
+const LOG = 'data.db-wal';
+/** Files that go with a process. */
+const OF_PROCESS = /-(?:shm|lock)$/;
+const PART_BYTES = [600, 5_000, 256 * 1024];
+const LOG_FRAMES = [5, 50, 16 * 1024];
+const FLUSH_MS = 200;
+
+/** The database file as the disk has it. All else is in the cache of the machine. */
+interface Stored {
+  /** The number of the file for which this holds; null if SQLite is about to make it. */
+  readonly file: number | null;
+  readonly bytes: Buffer;
+}
+
+/**
+ * The SQL databases of a simulated machine: the real code of a member, SQLite and real files, on virtual time. When the
+ * machine loses its power, its database files lose any of the sectors that were not flushed.
+ */
+export class SimulatedDatabases {
+  readonly #root: string;
+  readonly #random: Random;
+  readonly #limits: Omit<DatabaseOptions, 'flush'>;
+  readonly #processes = new Set<SimulatedProcess>();
+  /** By folder. */
+  readonly #stored = new Map<string, Stored>();
+  readonly #flushing = new Set<string>();
+  #copies = 0;
+  #folders = 0;
+  /** True while the disk has no room for them. */
+  isFull = false;
+
+  /** Keeps all in the folder `root`, which it makes. */
+  constructor(root: string, seed: number) {
+    this.#root = root;
+    this.#random = seededRandom(seed);
+    this.#limits = { partBytes: pickOf(PART_BYTES, this.#random), logFrames: pickOf(LOG_FRAMES, this.#random) };
+    mkdirSync(this.#folder, { recursive: true });
+  }
+
+  get #folder(): string {
+    return join(this.#root, 'sql');
+  }
+
+  /** Opens them for a process of the machine, which has just begun. */
+  open(clock: Clock, timers: Timers, log: Log): GroupDatabases {
+    return new MemberDatabases(this.#folder, false, log, {
+      clock,
+      timers,
+      start: (path, part, events) => {
+        const folder = dirname(path);
+        const isWriter = part === 'writer';
+        if (isWriter) this.#begin(folder);
+        const simulated = new SimulatedProcess({
+          path,
+          part,
+          events,
+          timers,
+          random: this.#random,
+          isFull: () => this.isFull,
+          options: { ...this.#limits, flush: (_, done) => this.#flush(folder, timers, done) },
+          onClosing: () => {
+            this.#processes.delete(simulated);
+            if (isWriter) this.#leave(folder, 'kill');
+          },
+        });
+        this.#processes.add(simulated);
+        return simulated;
+      },
+    });
+  }
+
+  /** Ends all processes of the machine. With `power` it also loses all that was not flushed. */
+  end(how: 'kill' | 'power'): void {
+    for (const process of [...this.#processes]) process.end();
+    if (how === 'power') for (const name of readdirSync(this.#folder)) this.#leave(join(this.#folder, name), 'power');
+  }
+
+  /** Returns databases with the same content, for another machine. */
+  copy(): SimulatedDatabases {
+    this.#copies += 1;
+    const copy = new SimulatedDatabases(`${this.#root}-${this.#copies}`, this.#random.below(1_000_000_000));
+    for (const name of readdirSync(this.#folder)) {
+      const [from, to] = [join(this.#folder, name), join(copy.#folder, name)];
+      mkdirSync(to);
+      for (const file of readdirSync(from))
+        if (!OF_PROCESS.test(file) && file !== LOG) copyFileSync(join(from, file), join(to, file));
+    }
+    return copy;
+  }
+
+  remove(): void {
+    for (const name of readdirSync(this.#folder)) rmSync(join(this.#folder, name), { recursive: true });
+    this.#stored.clear();
+  }
+
+  #flush(folder: string, timers: Timers, done: (error: Error | null) => void): void {
+    const stored = storedIn(join(folder, DATA));
+    this.#flushing.add(folder);
+    const process = realpathSync(folder);
+    timers.after(this.#random.below(FLUSH_MS), () => {
+      if (!existsSync(folder) || realpathSync(folder) !== process) return;
+      this.#flushing.delete(folder);
+      this.#stored.set(folder, stored);
+      done(null);
+    });
+  }
+
+  /** Notes what the disk has of a database whose process begins. A file that replaced another was flushed before. */
+  #begin(folder: string): void {
+    this.#settle(folder);
+    const file = join(folder, DATA);
+    if (!existsSync(file)) this.#stored.set(folder, { file: null, bytes: Buffer.alloc(0) });
+    else if (this.#stored.get(folder)?.file !== statSync(file).ino) this.#stored.set(folder, storedIn(file));
+  }
+
+  /** Puts the files of a database behind a link, so that its next process gets others than SQLite has open. */
+  #settle(folder: string): void {
+    if (lstatSync(folder).isSymbolicLink()) return;
+    const place = this.#newPlace();
+    renameSync(folder, place);
+    symlinkSync(place, folder);
+  }
+
+  #newPlace(): string {
+    this.#folders += 1;
+    return join(this.#root, `${this.#folders}`);
+  }
+
+  /** Gives a database other files, as its process or its machine leaves them. SQLite may go on with the old ones. */
+  #leave(folder: string, how: 'kill' | 'power'): void {
+    // The disk of the machine may have been taken away.
+    if (!existsSync(folder)) return;
+    this.#settle(folder);
+    const [before, place] = [realpathSync(folder), this.#newPlace()];
+    mkdirSync(place);
+    for (const name of readdirSync(before)) {
+      if (!OF_PROCESS.test(name) && name !== DATA && name !== LOG) renameSync(join(before, name), join(place, name));
+    }
+    // SQLite's log was never flushed, so a part of it may be left.
+    const log = join(before, LOG);
+    if (existsSync(log)) copyFileSync(log, join(place, LOG));
+    if (existsSync(log) && how === 'power') truncateSync(join(place, LOG), this.#random.below(statSync(log).size + 1));
+    const file = join(before, DATA);
+    if (existsSync(file)) {
+      const cached = storedIn(file);
+      const known = this.#stored.get(folder) ?? cached;
+      const stored = known.file === null || known.file === cached.file ? known.bytes : cached.bytes;
+      // A process that ends while it writes has written some of the pages.
+      const isTorn = how === 'power' || this.#flushing.has(folder);
+      const left = isTorn
+        ? this.#some(stored, cached.bytes, how === 'power' ? SECTOR_BYTES : PAGE_BYTES)
+        : cached.bytes;
+      const next = join(place, DATA);
+      writeFileSync(next, left);
+      this.#stored.set(folder, { file: statSync(next).ino, bytes: how === 'power' ? left : stored });
+    }
+    this.#flushing.delete(folder);
+    unlinkSync(folder);
+    symlinkSync(place, folder);
+    rmSync(before, { recursive: true });
+  }
+
+  /** Returns a file with each unit as one of the two has it. */
+  #some(stored: Buffer, cached: Buffer, unit: number): Buffer {
+    const lengths = [stored.length, cached.length];
+    const left = Buffer.alloc(lengths[this.#random.below(2)] as number);
+    for (let at = 0; at < left.length; at += unit) {
+      const from = this.#random.below(2) === 0 ? stored : cached;
+      left.set(from.subarray(at, at + unit).subarray(0, left.length - at), at);
+    }
+    return left;
+  }
+}
+
+function storedIn(file: string): Stored {
+  return { file: statSync(file).ino, bytes: readFileSync(file) };
+}
+
+/** In memory, if the system has a folder there: the databases are flushed often. */
+const MEMORY = '/dev/shm';
+
+/** Calls `run` with a function that makes the databases of a disk. They are removed when it returns. */
+export function withSimulatedDatabases<T>(run: (make: (seed: number) => SimulatedDatabases) => T): T {
+  const root = mkdtempSync(join(existsSync(MEMORY) ? MEMORY : tmpdir(), 'barista-sim-'));
+  let disks = 0;
+  try {
+    return run((seed) => {
+      disks += 1;
+      return new SimulatedDatabases(join(root, `${disks}`), seed);
+    });
+  } finally {
+    rmSync(root, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,147 @@
+import { realpathSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import type { Random } from '../../../base/random.js';
+import type { Timers } from '../../../base/time.js';
+import { encodeFailure } from '../../../group/machine/sql-values.js';
+import { Database, type DatabaseOptions } from '../../../group/sqlite/process/database.js';
+import { DatabaseReader, READER_OPENED } from '../../../group/sqlite/process/database-reader.js';
+import { DISK_FAILS, SQLITE_FULL } from '../../../group/sqlite/process/disk-fault.js';
+import {
+  ABSENT_PATH,
+  decodeOrders,
+  encodeOrders,
+  encodeReport,
+  Frames,
+  type Order,
+  type Report,
+} from '../../../group/sqlite/process/messages.js';
+import { carryOut, openedReport } from '../../../group/sqlite/process/orders.js';
+import { type ProcessEvents, type RunningDatabase, reportsTo } from '../../../group/sqlite/process/process-handle.js';
+
+/** The milliseconds that the work of a simulated process takes at most, and those of one time in `SLOW_ONE_OF`. */
+const WORK_MS = 10;
+const SLOW_MS = 3_000;
+const SLOW_ONE_OF = 200;
+
+const FULL = encodeFailure({ message: 'database or disk is full', errcode: SQLITE_FULL, errstr: '', offset: 0 });
+
+export interface SimulatedProcessParts {
+  readonly path: string;
+  readonly part: 'writer' | 'reader';
+  readonly events: ProcessEvents;
+  readonly timers: Pick<Timers, 'after'>;
+  readonly random: Random;
+  readonly options: DatabaseOptions;
+  /** True while the disk has no room. */
+  readonly isFull: () => boolean;
+  /** Called when the process is to end, while its files are still open. SQLite changes them when they are closed. */
+  readonly onClosing: () => void;
+}
+
+/** The process of a database, played within this one: the real SQLite and the real files, on virtual time. */
+export class SimulatedProcess implements RunningDatabase {
+  readonly #parts: SimulatedProcessParts;
+  readonly #take: (data: Buffer) => void;
+  readonly #orders = new Frames();
+  #open: Database | DatabaseReader | null = null;
+  #waiting: Order[] = [];
+  #isOver = false;
+  /** Reports, and the end, that are on their way to the member. */
+  #steps: (() => void)[] = [];
+
+  constructor(parts: SimulatedProcessParts) {
+    this.#parts = parts;
+    this.#take = reportsTo(parts.events.onReport);
+    this.#later(() => this.#begin());
+  }
+
+  send(order: Order): void {
+    const isFirst = this.#waiting.length === 0;
+    for (const message of this.#orders.add(Buffer.concat(encodeOrders([order]))))
+      this.#waiting.push(...decodeOrders(message));
+    if (isFirst && this.#open !== null) this.#later(() => this.#work());
+  }
+
+  kill(): void {
+    if (this.#isOver) return;
+    this.end();
+    // Its earlier reports still arrive.
+    this.#tell(() => this.#parts.events.onEnd('SIGKILL'));
+  }
+
+  /** Ends the process without telling. */
+  end(): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.#parts.onClosing();
+    this.#open?.close();
+    this.#open = null;
+  }
+
+  #begin(): void {
+    const { path, part, options } = this.#parts;
+    // The folder is another one after each end, and SQLite must not find the files of the next process.
+    const real = path === ABSENT_PATH ? path : join(realpathSync(dirname(path)), basename(path));
+    if (part === 'reader') {
+      this.#open = new DatabaseReader(real);
+      this.#report(READER_OPENED);
+    } else {
+      const database = Database.open(real, options);
+      if (database === null) return this.#later(() => this.#begin());
+      this.#open = database;
+      this.#report(openedReport(database));
+    }
+    if (this.#waiting.length > 0) this.#later(() => this.#work());
+  }
+
+  #work(): void {
+    const orders = this.#waiting;
+    this.#waiting = [];
+    const open = this.#open;
+    if (open instanceof Database && this.#parts.isFull()) this.#refuse(orders, open);
+    else if (open instanceof Database) carryOut(open, orders, (report) => this.#report(report));
+    else for (const order of orders) if (order.kind === 'run') this.#report((open as DatabaseReader).carryOut(order));
+  }
+
+  /** Does what happens on a full disk: SQLite refuses a statement, and whatever else is to be written ends the process. */
+  #refuse(orders: readonly Order[], { state }: Database): void {
+    if (orders.every(({ kind }) => kind === 'run') && this.#parts.random.below(2) === 0) {
+      return this.#report({ done: orders.map(({ id }) => ({ id, answer: FULL })), changes: [], ...state });
+    }
+    this.end();
+    this.#tell(() => this.#parts.events.onEnd(DISK_FAILS));
+  }
+
+  #report(report: Report): void {
+    if (this.#isOver) return;
+    const frames = encodeReport(report).map((frame) => Buffer.from(frame));
+    this.#tell(() => {
+      for (const frame of frames) this.#take(frame);
+    });
+  }
+
+  /** Has something arrive at the member after all that was told before. */
+  #tell(step: () => void): void {
+    this.#steps.push(step);
+    this.#parts.timers.after(this.#parts.random.below(WORK_MS), () => {
+      // Each of these timers lets the oldest one arrive, so that they keep their order.
+      this.#steps.shift()?.();
+    });
+  }
+
+  #later(work: () => void): void {
+    const { timers, random } = this.#parts;
+    const ms = random.below(SLOW_ONE_OF) === 0 ? SLOW_MS : WORK_MS;
+    timers.after(random.below(ms), () => {
+      if (this.#isOver) return;
+      try {
+        work();
+      } catch (thrown) {
+        if (this.#parts.part === 'writer') throw thrown;
+        // The writer has ended, and with it the files. The process of a reader ends by that, and so does its read.
+        this.end();
+        this.#tell(() => this.#parts.events.onEnd('status 1'));
+      }
+    });
+  }
+}

@@ -1,0 +1,86 @@
+import type { Cancel } from '../../base/time.js';
+import type { Scheduler } from './scheduler.js';
+
+/** The bytes that a connection sends before the next one has its turn. */
+const PACKET_BYTES = 1_400;
+
+/** The speed of the link from one host to another. */
+export interface Pace {
+  readonly bytesPerSecond: number;
+  /** Milliseconds that each message takes in addition to the time for its bytes. */
+  readonly delayMs: number;
+}
+
+/** Called for each piece of a message that has gone through. `isPartial`: more follow. */
+export type OnPiece = (bytes: number, isPartial: boolean) => void;
+
+interface Message {
+  bytesLeft: number;
+  readonly onPiece: OnPiece;
+  readonly through: () => void;
+}
+
+/** The messages of one connection, in order. */
+interface Flow {
+  readonly connection: object;
+  readonly messages: Message[];
+}
+
+/** The link from one host to another. */
+export class Wire {
+  isCut = false;
+  cloggedUntil = 0;
+  /** The time of the last arrival. Messages that keep the order do not arrive earlier. */
+  lastArrival = 0;
+  /** The speed; null: messages need no time for their bytes. */
+  pace: Pace | null = null;
+  readonly #scheduler: Scheduler;
+  /** The connections that have something to send. The first one has its turn. */
+  readonly #flows: Flow[] = [];
+  #cancelTurn: Cancel = () => undefined;
+
+  constructor(scheduler: Scheduler) {
+    this.#scheduler = scheduler;
+  }
+
+  /** Holds what arrives back for a while. It then arrives all at once. */
+  clog(forMs: number): void {
+    this.cloggedUntil = Math.max(this.cloggedUntil, this.#scheduler.now + forMs);
+  }
+
+  /** Sends a message after earlier ones of its connection, and calls `through` when its last byte has gone through. */
+  carry(connection: object, bytes: number, onPiece: OnPiece, through: () => void): void {
+    const message: Message = { bytesLeft: bytes, onPiece, through };
+    const flow = this.#flows.find((one) => one.connection === connection);
+    if (flow !== undefined) flow.messages.push(message);
+    else if (this.#flows.push({ connection, messages: [message] }) === 1) this.#takeTurn();
+  }
+
+  /** Drops the messages of a connection that have not gone through; null: of all connections. */
+  drop(connection: object | null): void {
+    const [first] = this.#flows;
+    const left = this.#flows.filter((flow) => connection !== null && flow.connection !== connection);
+    if (left.length === this.#flows.length) return;
+    this.#flows.splice(0, this.#flows.length, ...left);
+    if (left[0] === first) return;
+    this.#cancelTurn();
+    this.#takeTurn();
+  }
+
+  #takeTurn(): void {
+    const [flow] = this.#flows;
+    const message = flow?.messages[0];
+    if (flow === undefined || message === undefined) return;
+    const bytes = Math.min(message.bytesLeft, PACKET_BYTES);
+    const tookMs = this.pace === null ? 0 : Math.ceil((1_000 * bytes) / this.pace.bytesPerSecond);
+    this.#cancelTurn = this.#scheduler.after(tookMs, () => {
+      message.bytesLeft -= bytes;
+      if (message.bytesLeft === 0) flow.messages.shift();
+      this.#flows.shift();
+      if (flow.messages.length > 0) this.#flows.push(flow);
+      this.#takeTurn();
+      message.onPiece(bytes, message.bytesLeft > 0);
+      if (message.bytesLeft === 0) message.through();
+    });
+  }
+}

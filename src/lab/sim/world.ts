@@ -1,0 +1,501 @@
+import type { BaristaError } from '../../base/errors.js';
+import type { ReplicaId } from '../../base/ids.js';
+import { pickOf, type Random, seededRandom } from '../../base/random.js';
+import { type ClusterTerms, PROTOCOL_VERSION } from '../../kv/core/messages/messages.js';
+import { DEFAULT_SETTINGS, type DriverSettings } from '../../kv/driver/settings.js';
+import { kvMachineWith } from '../../kv/machine/kv.js';
+import type { Procedures } from '../../kv/machine/procedures.js';
+import type { HistoryEvent, LifeEvent } from '../check/history.js';
+import type { Action } from './actions.js';
+import { expectedCodes } from './expected-codes.js';
+import { ExpiryCheck } from './expiry-check.js';
+import { GroupObserver } from './group/observer.js';
+import { drawLimits, GroupOperator } from './group/operator.js';
+import { Network } from './network.js';
+import { stateOf } from './observe.js';
+import type { Plan } from './plan.js';
+import { Recorder } from './recorder.js';
+import { REPLICA_CALLS, type ReplicaHost, type ReplicaNetwork } from './replica-calls.js';
+import { Scheduler } from './scheduler.js';
+import { SimClient } from './sim-client.js';
+import { SimMachine, type SimMachineParts } from './sim-machine.js';
+import { SIM_LIMITS } from './small-limits.js';
+import type { SimDatabases } from './sqlite/sim-databases.js';
+
+/** The longest time, in milliseconds, until the operator reacts to a problem. */
+const OPERATOR_MS_MAX = 20_000;
+
+/** Derives the seed of all that concerns a group from that of the plan. */
+const GROUPING = 0x960c9;
+
+/** Actions that need the replica's own data directory. */
+const DATA_ACTIONS: ReadonlySet<Action['kind']> = new Set(['misstart', 'wipe', 'backup', 'restore', 'clone']);
+
+export interface WorldPorts {
+  /** The merge procedures of all replicas. */
+  readonly procedures: Procedures;
+  /** Returns a checksum, such as CRC-32. */
+  readonly checksum: (bytes: Uint8Array) => number;
+  /** Receives the events of the history as they occur. */
+  readonly sink: (event: HistoryEvent) => void;
+  /** Makes the SQL databases of a disk; absent: no plan has any. */
+  readonly makeDatabases?: ((seed: number) => SimDatabases) | undefined;
+}
+
+/** The machines, clients and network of a plan, and the operator who looks after them. */
+export class World {
+  readonly scheduler = new Scheduler();
+  readonly recorder: Recorder;
+  readonly network: ReplicaNetwork;
+  readonly machines = new Map<string, SimMachine>();
+  readonly clients = new Map<string, SimClient>();
+  /** The ids of replicas, and the origins, that lost data which they may have held alone. */
+  readonly losers = new Set<string>();
+  /** The time at which the operator last reacted to a problem. */
+  operatorActedAt = 0;
+  readonly #plan: Plan;
+  readonly #ports: WorldPorts;
+  readonly #random: Random;
+  readonly #terms: ClusterTerms;
+  readonly #settings: DriverSettings;
+  readonly #expected: ReadonlySet<string>;
+  /** True if replicas maintain their links themselves. They must if hosts move or are hidden. */
+  readonly #keepsLinks: boolean;
+  readonly #lies = new WeakMap<object, string>();
+  /** Machines whose replica was fenced as a copy. The operator is about to restart them. */
+  readonly #condemned = new Set<SimMachine>();
+  readonly #doubles = new Set<SimMachine>();
+  /** The links that a later action of the plan makes. */
+  readonly #unmade: Set<string>;
+  /** The operator of the group; null if the replicas are none. */
+  readonly group: GroupOperator | null;
+  readonly #groupObserver: GroupObserver;
+  readonly #groupSpec: SimMachineParts['group'];
+
+  constructor(plan: Plan, ports: WorldPorts) {
+    this.#plan = plan;
+    this.#ports = ports;
+    this.#random = seededRandom(plan.seed);
+    this.recorder = new Recorder(this.scheduler, ports.sink);
+    this.network = new Network(REPLICA_CALLS, this.scheduler, seededRandom(plan.seed + 1), this.recorder);
+    this.#expected = expectedCodes(plan);
+    const meetings = plan.actions.map(({ action }) => action).filter((action) => action.kind === 'meet');
+    this.#unmade = new Set(meetings.map(({ from, to }) => nameLink(from, to)));
+    this.#keepsLinks = plan.actions.some(({ action }) => action.kind === 'move' || action.kind === 'hide');
+    const { tieBreak, clock, retryWindowMs, history, antiEntropyMs, compactMs } = plan;
+    const kept = history === 'whole' ? { history } : {};
+    this.#terms = { protocol: PROTOCOL_VERSION, cluster: 'simulated', tieBreak, clock, retryWindowMs, ...kept };
+    const small = {
+      batchWritesMax: pickOf([2, 7, 50, 4_096], this.#random),
+      batchBytesMax: pickOf([200, 5_000, 1024 * 1024], this.#random),
+    };
+    // Over a slow link small batches would consist mostly of vectors. There the link decides their size, as in
+    // production.
+    const isSlow = plan.actions.some(({ action }) => action.kind === 'pace');
+    this.#settings = { ...DEFAULT_SETTINGS, antiEntropyMs, compactMs, ...(isSlow ? {} : small) };
+    const machines = (): readonly SimMachine[] => [...this.machines.values()];
+    const { recorder, network, scheduler } = this;
+    const grouping = seededRandom(plan.seed ^ GROUPING);
+    this.#groupSpec = plan.group === 'none' ? null : { order: plan.group, limits: drawLimits(grouping) };
+    for (const id of plan.replicas) this.#join(id);
+    this.group = plan.group === 'none' ? null : new GroupOperator({ scheduler, recorder, machines });
+    const observer = new GroupObserver(recorder);
+    this.#groupObserver = observer;
+    const expiries = new ExpiryCheck(recorder, clock === 'hybrid' ? plan.maxDriftMs : null);
+    for (const planned of plan.clients) {
+      const group = plan.group === 'none' ? null : { observer, random: seededRandom(grouping.below(1_000_000_000)) };
+      const parts = { planned, clock, retryWindowMs, expiries, network, machines, group };
+      this.clients.set(planned.id, new SimClient(parts));
+    }
+    for (const client of this.clients.values()) client.relink();
+  }
+
+  /** Does an action of the plan. Skips it if it is not possible at the moment. */
+  do(action: Action): void {
+    if ('client' in action) {
+      this.clients.get(action.client)?.do(action);
+      return;
+    }
+    switch (action.kind) {
+      case 'cut':
+      case 'mend':
+      case 'clog':
+      case 'pace':
+      case 'silence':
+      case 'mute':
+      case 'weather':
+        this.#disturb(action);
+        break;
+      case 'sleep':
+        this.#sleep(action);
+        break;
+      case 'join':
+        if (this.machines.has(action.replica)) return;
+        this.recorder.fault('join');
+        this.#life(this.#join(action.replica), 'absent');
+        for (const client of this.clients.values()) client.relink();
+        break;
+      case 'meet':
+        this.#meet(action.from, action.to);
+        break;
+      case 'retire':
+        this.#retire(action.replica, action.at);
+        break;
+      case 'member':
+        this.group?.want(action.replica, action.part);
+        break;
+      case 'lead':
+        this.group?.wantLeader(action.replica);
+        break;
+      default: {
+        const machine = this.machines.get(action.replica);
+        if (machine !== undefined) this.#meddle(machine, action);
+      }
+    }
+  }
+
+  /** Starts the machine's process. If that fails the operator handles the problem later. */
+  start(machine: SimMachine): void {
+    if (machine.isRunning) return;
+    const failure = machine.start();
+    if (failure !== null) this.#seeTo(machine, failure);
+    else if (machine.isRunning) this.#life(machine, 'start');
+  }
+
+  end(machine: SimMachine, how: 'kill' | 'power'): void {
+    if (machine.isRunning) this.#life(machine, 'end');
+    machine.end(how);
+  }
+
+  /** Records that the machine's data is lost, or is about to be. */
+  lose(machine: SimMachine): void {
+    this.losers.add(machine.id);
+    this.#life(machine, 'lost');
+  }
+
+  /** Ends the clones and twins. */
+  endDoubles(): void {
+    for (const double of this.#doubles) double.end('kill');
+    this.#doubles.clear();
+  }
+
+  /** Records the state of the replicas whose logs are no longer than `logSizeMax`. */
+  observe(logSizeMax: number): void {
+    for (const machine of this.machines.values()) {
+      if (machine.replica === null || machine.replica.logSize > logSizeMax) continue;
+      const state = stateOf(machine, this.scheduler.now, false);
+      if (state !== null) this.recorder.history(state);
+    }
+  }
+
+  /** Records the final state of all replicas. */
+  observeEnd(): void {
+    this.#groupObserver.end();
+    for (const machine of this.machines.values()) {
+      for (let left = 1_000; left > 0 && !machine.isSettled; left--) this.scheduler.runUntil(this.scheduler.now + 1);
+      const state = stateOf(machine, this.scheduler.now, true);
+      if (state !== null) this.recorder.history(state);
+    }
+  }
+
+  /** The newest protocol version of any machine, also of one that takes it from its next start on. */
+  get newestProtocol(): number {
+    return Math.max(...[...this.machines.values()].map(({ protocol }) => protocol));
+  }
+
+  #join(id: string): SimMachine {
+    const machine = new SimMachine(this.#partsOf(id), this.network.host(id));
+    this.machines.set(id, machine);
+    // The operator adds a replica with the newest version in use. Peers would refuse an older one until it is upgraded.
+    machine.protocol = this.newestProtocol;
+    this.start(machine);
+    if (!this.#keepsLinks) for (const peer of this.peersOf(id)) peer.linkTo(machine.host);
+    return machine;
+  }
+
+  #meet(a: string, b: string): void {
+    if (!this.#unmade.delete(nameLink(a, b)) || !this.#isLinked(a, b)) return;
+    this.recorder.fault('meet');
+    this.machines.get(a)?.linkTo(this.network.host(b));
+    this.machines.get(b)?.linkTo(this.network.host(a));
+    this.#noteAbsences();
+  }
+
+  /** Records that any replica may compact without any other. */
+  #noteAbsences(): void {
+    for (const machine of this.machines.values()) this.#life(machine, 'absent');
+  }
+
+  #isLinked(a: string, b: string): boolean {
+    const name = nameLink(a, b);
+    return !this.#unmade.has(name) && this.#plan.links?.some((link) => nameLink(...link) === name) !== false;
+  }
+
+  #partsOf(id: string): SimMachineParts {
+    return {
+      id: id as ReplicaId,
+      seed: this.#random.below(1_000_000_000),
+      network: this.network,
+      random: seededRandom(this.#random.below(1_000_000_000)),
+      terms: this.#terms,
+      settings: this.#settings,
+      maxDriftMs: this.#plan.maxDriftMs,
+      limits: SIM_LIMITS[this.#plan.limits],
+      checksum: this.#ports.checksum,
+      stateMachine: kvMachineWith(this.#ports.procedures),
+      lies: this.#lies,
+      peers: () => this.peersOf(id),
+      links: () => this.#linksOf(id),
+      keepsLinks: this.#keepsLinks,
+      group: this.#groupSpec,
+      makeDatabases: this.#plan.sql === 'on' ? (this.#ports.makeDatabases ?? null) : null,
+      mayLoseGroup: (machine) => this.group?.mayLose(machine) !== false,
+      onDeath: (machine) => {
+        this.#life(machine, 'end');
+        this.#later(() => this.start(machine));
+      },
+      onNoticed: (machine, code, message) => this.#noticed(machine, code, message),
+      onIncarnation: (machine) => this.#life(machine, 'start'),
+    };
+  }
+
+  /** Returns the machines to which a replica is linked. */
+  peersOf(id: string): readonly SimMachine[] {
+    return [...this.machines.values()].filter((machine) => machine.id !== id && this.#isLinked(id, machine.id));
+  }
+
+  /**
+   * Returns the hosts of these machines. If the plan names the links, they include the hosts of machines that join
+   * later.
+   */
+  #linksOf(id: string): readonly ReplicaHost[] {
+    const links = this.#plan.links?.filter((link) => link.includes(id) && this.#isLinked(...link));
+    if (links === undefined) return this.peersOf(id).map(({ host }) => host);
+    return links.map(([a, b]) => this.network.host(a === id ? b : a));
+  }
+
+  #sleep({ who, forMs }: Extract<Action, { kind: 'sleep' }>): void {
+    const host = (this.machines.get(who) ?? this.clients.get(who))?.host;
+    if (host === undefined || host.process.isDead || host.process.isPaused) return;
+    this.recorder.fault('sleep');
+    const { process } = host;
+    process.sleep();
+    this.network.silence(host);
+    this.scheduler.after(forMs, () => process.wake());
+  }
+
+  #disturb(action: Extract<Action, { kind: 'cut' | 'mend' | 'clog' | 'pace' | 'silence' | 'mute' | 'weather' }>): void {
+    const { network } = this;
+    if (action.kind === 'weather') {
+      network.conditions = action.weather;
+    } else if (action.kind === 'mute') {
+      network.host(action.replica).mutedUntil = this.scheduler.now + action.forMs;
+    } else {
+      const from = network.host(action.from);
+      const to = network.host(action.to);
+      const wire = network.wire(from, to);
+      if (action.kind === 'cut') network.cut(from, to);
+      else if (action.kind === 'mend') wire.isCut = false;
+      else if (action.kind === 'silence') network.silence(from, to);
+      else if (action.kind === 'pace') wire.pace = action.bytesPerSecond === 0 ? null : action;
+      else wire.clog(action.forMs);
+    }
+  }
+
+  #meddle(machine: SimMachine, action: Extract<Action, { readonly replica: string }>): void {
+    const { recorder } = this;
+    if (machine.isAside && DATA_ACTIONS.has(action.kind)) return;
+    switch (action.kind) {
+      case 'crash':
+        if (!machine.isRunning) return;
+        recorder.fault(action.how === 'kill' ? 'crash' : 'power');
+        return this.end(machine, action.how);
+      case 'start':
+        return this.start(machine);
+      case 'pause':
+        if (machine.isRunning) recorder.fault('pause');
+        return machine.host.process.pause();
+      case 'resume':
+        return machine.host.process.resume();
+      case 'move':
+        recorder.fault('move');
+        this.network.move(machine.host);
+        // Clients look up the new address. Replicas do not.
+        for (const client of this.clients.values()) client.relink();
+        return;
+      case 'hide':
+        recorder.fault('hide');
+        return this.network.hide(machine.host);
+      case 'unhide':
+        machine.host.isHidden = false;
+        return;
+      case 'disk':
+        return this.#disk(machine, action);
+      case 'wipe':
+        if (machine.isRunning) return;
+        recorder.fault('wipe');
+        this.lose(machine);
+        return machine.wipe();
+      case 'misstart':
+        return this.#misstart(machine, action.forMs);
+      case 'backup':
+        return machine.keepBackup();
+      case 'restore':
+        if (machine.isRunning || machine.backup === null) return;
+        recorder.fault('restore');
+        this.lose(machine);
+        machine.restore();
+        return;
+      case 'clone':
+      case 'twin':
+        return this.#double(machine, action);
+      case 'clock':
+        recorder.fault('clock');
+        machine.host.skewMs = action.skewMs;
+        return;
+      case 'horizon':
+        recorder.fault('horizon');
+        this.#noteAbsences();
+        return machine.ask(() => machine.replica?.setHorizon(action.ms, machine.wallMs));
+      case 'version':
+        machine.protocol = action.protocol;
+        return;
+      case 'lie':
+        machine.liesUntil = this.scheduler.now + action.forMs;
+        return;
+    }
+  }
+
+  #misstart(machine: SimMachine, forMs: number): void {
+    this.recorder.fault('misstart');
+    this.end(machine, 'kill');
+    machine.setAside();
+    this.start(machine);
+    this.scheduler.after(forMs, () => this.startOnOwn(machine));
+  }
+
+  /** Restarts the machine on its own data, if it runs on other data. */
+  startOnOwn(machine: SimMachine): void {
+    if (!machine.isAside) return;
+    this.end(machine, 'kill');
+    this.losers.add(machine.origin);
+    this.#life(machine, 'lost');
+    machine.putBack();
+    this.start(machine);
+  }
+
+  #disk(machine: SimMachine, { fault }: Extract<Action, { kind: 'disk' }>): void {
+    if (fault.kind === 'flip' && machine.isRunning) return;
+    if (fault.kind !== 'mend' && fault.kind !== 'power' && fault.kind !== 'slow')
+      this.recorder.fault(`disk-${fault.kind}`);
+    machine.disturbDisk(fault);
+  }
+
+  #retire(id: string, at: string): void {
+    const retired = this.machines.get(id);
+    const asked = this.machines.get(at);
+    if (retired === undefined || asked === undefined) return;
+    const { incarnation } = retired;
+    asked.ask((driver) =>
+      driver.retire({ id: id as ReplicaId }, (outcome) => {
+        if (!outcome.ok) return;
+        this.recorder.fault('retire');
+        const { now } = this.scheduler;
+        this.recorder.history({ type: 'life', at: now, replica: id, incarnation, event: 'retired' });
+      }),
+    );
+  }
+
+  /** Starts another process under the id of the machine: on a copy of its data, or on data of its own. */
+  #double(original: SimMachine, { kind, forMs }: Extract<Action, { kind: 'clone' | 'twin' }>): void {
+    const parts = {
+      ...this.#partsOf(original.id),
+      group: null,
+      makeDatabases: null,
+      onDeath: () => undefined,
+      onNoticed: () => undefined,
+    };
+    let name = `${original.id}~`;
+    while (this.network.host(name).endpoint !== null) name += '~';
+    const double = new SimMachine(parts, this.network.host(name), kind === 'clone' ? original : undefined);
+    if (kind === 'twin') double.becomeTwin();
+    if (double.start() !== null) return;
+    this.recorder.fault(kind);
+    this.#doubles.add(double);
+    this.scheduler.after(forMs, () => {
+      if (this.#doubles.delete(double)) double.end('kill');
+    });
+  }
+
+  /** Handles an error that an operator would read in the log. */
+  #noticed(machine: SimMachine, code: string, message: string): void {
+    if (!this.#expected.has(code)) this.recorder.failed(`${machine.id} met ${code}: ${message}`);
+    // The replica logs the error before it is fenced, in the same step.
+    this.scheduler.after(0, () => this.#seeToCondemned(machine));
+  }
+
+  #seeToCondemned(machine: SimMachine): void {
+    if (machine.replica?.copied == null || this.#condemned.has(machine)) return;
+    this.recorder.fault('condemned');
+    this.#condemned.add(machine);
+    this.#later(() => {
+      this.#condemned.delete(machine);
+      if (machine.isRunning && machine.replica?.copied == null) return;
+      this.end(machine, 'kill');
+      this.#startAnew(machine);
+    });
+  }
+
+  /** Has the operator handle a process that could not be started. */
+  #seeTo(machine: SimMachine, failure: BaristaError): void {
+    this.recorder.code(failure.code);
+    if (failure.code === 'ERR_COPIED') {
+      this.recorder.fault('copy-noticed');
+      this.#later(() => this.#startAnew(machine));
+    } else if (failure.code === 'ERR_CORRUPT') {
+      if (!this.#expected.has('ERR_CORRUPT'))
+        this.recorder.failed(`${machine.id} cannot be opened: ${failure.message}`);
+      this.recorder.fault('damage-noticed');
+      this.#later(() => this.#repair(machine));
+    } else {
+      this.#later(() => this.start(machine));
+    }
+  }
+
+  #repair(machine: SimMachine): void {
+    if (machine.isRunning) return;
+    this.lose(machine);
+    const isRepaired = this.#random.below(2) === 0 && machine.disk.repair();
+    this.recorder.fault(isRepaired ? 'repair' : 'wiped-for-damage');
+    if (isRepaired) this.#startAnew(machine);
+    else {
+      machine.wipe();
+      this.start(machine);
+    }
+  }
+
+  #startAnew(machine: SimMachine): void {
+    if (machine.isRunning) return;
+    const failure = machine.start(true);
+    if (failure !== null) this.#seeTo(machine, failure);
+    else if (machine.isRunning) this.#life(machine, 'start');
+  }
+
+  #later(act: () => void): void {
+    this.scheduler.after(1_000 + this.#random.below(OPERATOR_MS_MAX - 1_000), () => {
+      this.operatorActedAt = this.scheduler.now;
+      act();
+    });
+  }
+
+  #life({ id, incarnation, diskName }: SimMachine, event: LifeEvent['event']): void {
+    const { now } = this.scheduler;
+    this.recorder.event(200, 0, now);
+    const disk = diskName === null ? {} : { disk: diskName };
+    this.recorder.history({ type: 'life', at: now, replica: id, incarnation, event, ...disk });
+  }
+}
+
+function nameLink(a: string, b: string): string {
+  return a < b ? `${a} ${b}` : `${b} ${a}`;
+}

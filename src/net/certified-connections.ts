@@ -1,0 +1,69 @@
+import type { X509Certificate } from 'node:crypto';
+import type { Socket } from 'node:net';
+import { type Log, SILENT_LOG } from '../base/log.js';
+import { chainOfPeer, firstExpiry, issuersOf } from './tls/chain.js';
+import type { CredentialFiles } from './tls/credential-files.js';
+import type { Credentials } from './tls/credentials.js';
+import { holderOf } from './tls/subject.js';
+
+/** The interval at which the certificates of open connections are checked, in milliseconds. */
+const CHECK_MS = 1_000;
+
+interface Peer {
+  readonly shown: X509Certificate;
+  /** The credentials with which the certificate was last verified. */
+  credentials: Credentials;
+  /** The first expiry in its chain; undefined until the first check, so that short connections cost nothing. */
+  expires?: number;
+}
+
+/**
+ * Closes a connection when the certificate of its peer expires, or its authority is no longer trusted. TLS checks that
+ * only in the handshake. The peer reconnects, and then gets the reason or presents its new certificate.
+ */
+export class CertifiedConnections {
+  readonly #files: CredentialFiles;
+  readonly #log: Log;
+  readonly #peers = new Map<Socket, Peer>();
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(files: CredentialFiles, log: Log = SILENT_LOG) {
+    this.#files = files;
+    this.#log = log;
+  }
+
+  /** Tracks a connection whose handshake verified `shown` with `credentials`. */
+  add(socket: Socket, shown: X509Certificate, credentials: Credentials): void {
+    this.#peers.set(socket, { shown, credentials });
+    this.#timer ??= setInterval(() => this.#check(), CHECK_MS).unref();
+    socket.once('close', () => {
+      this.#peers.delete(socket);
+      if (this.#peers.size > 0) return;
+      clearInterval(this.#timer);
+      this.#timer = undefined;
+    });
+  }
+
+  #check(): void {
+    const [credentials, now] = [this.#files.current(), Date.now()];
+    for (const [socket, peer] of this.#peers) {
+      const fault = faultOf(peer, credentials, now);
+      if (fault === null) continue;
+      const message = `closed a connection: the certificate of ${holderOf(peer.shown)} ${fault}`;
+      this.#log.warn({ code: 'ERR_TLS', peer: socket.remoteAddress ?? null }, message);
+      socket.destroy();
+    }
+  }
+}
+
+function faultOf(peer: Peer, credentials: Credentials, now: number): string | null {
+  const isChanged = peer.credentials !== credentials;
+  if (isChanged || peer.expires === undefined) {
+    // A resumed session lacks the peer's intermediate authorities. They are usually those of this side.
+    const issuers = issuersOf([...chainOfPeer(peer.shown), ...credentials.signers], credentials.authorities, now);
+    if (issuers === null && isChanged) return 'is from an authority that is no longer trusted';
+    peer.credentials = credentials;
+    peer.expires = firstExpiry([peer.shown, ...(issuers ?? [])]);
+  }
+  return now > peer.expires ? 'or of its authority has expired' : null;
+}

@@ -1,0 +1,173 @@
+import type { Socket } from 'node:net';
+import { createServer, type Server, type TLSSocket } from 'node:tls';
+import { nameAddress } from '../base/address.js';
+import { BaristaError, messageOf } from '../base/errors.js';
+import { systemCodeOf } from '../base/file-error.js';
+import type { Log } from '../base/log.js';
+import type { Principal } from '../base/principal.js';
+import type { TableEntry } from '../rpc/server-connection.js';
+import { CertifiedConnections } from './certified-connections.js';
+import { noteHandshake } from './frames.js';
+import type { CredentialFiles } from './tls/credential-files.js';
+import type { Credentials } from './tls/credentials.js';
+import { principalOf } from './tls/trust.js';
+
+/** The first byte of a TLS connection: the type of a handshake record. */
+const HANDSHAKE = 0x16;
+
+/** A connection whose handshake is over. */
+export interface Admitted {
+  readonly socket: Socket;
+  readonly principal: Principal;
+  /** The answer to its first call, after which the connection ends; null if it is served. */
+  readonly refusal: BaristaError | null;
+}
+
+/** A connection from its arrival to the end of its handshake. */
+export interface Arrival extends TableEntry {
+  close(): void;
+}
+
+export interface SecureListenerParts {
+  /** The certificates of the cluster; null: clients show none, and `identity` is given. */
+  readonly files: CredentialFiles | null;
+  /** The certificate and key to show, in PEM; absent: those of `files`. */
+  readonly identity?: { current(): { readonly cert: string; readonly key: string } };
+  /** The application protocols that it accepts (ALPN); absent: it negotiates none. */
+  readonly protocols?: readonly string[];
+  /** How long a handshake may take. */
+  readonly handshakeMsMax: number;
+  /** Receives messages about other parties, which may repeat. */
+  readonly log: Log;
+  /** Called once for each arrival: with null if the connection ended before it was admitted. */
+  readonly onSettled: (arrival: Arrival, admitted: Admitted | null) => void;
+}
+
+interface Handshake {
+  readonly since: number;
+  credentials?: Credentials | undefined;
+  settle(admitted: Admitted | null): void;
+}
+
+/**
+ * Takes connections through the handshake of TLS 1.3 and finds out who is there. A client that speaks plain Thrift, or
+ * whose certificate is refused, is admitted too, but only to hear the reason in the answer to its first call.
+ */
+export class SecureListener {
+  readonly #parts: SecureListenerParts;
+  readonly #server: Server;
+  #credentials: Credentials | undefined;
+  readonly #certified: CertifiedConnections | null;
+  #identity: object | undefined;
+  /** The arrivals in a handshake, by the addresses of their connection. */
+  readonly #arrivals = new Map<string, Handshake>();
+
+  constructor(parts: SecureListenerParts) {
+    this.#parts = parts;
+    this.#credentials = parts.files?.current();
+    this.#certified = parts.files === null ? null : new CertifiedConnections(parts.files, parts.log);
+    this.#identity = parts.identity?.current();
+    const protocols = parts.protocols === undefined ? {} : { ALPNProtocols: [...parts.protocols] };
+    this.#server = createServer({
+      ...this.#options(),
+      ...protocols,
+      requestCert: parts.files !== null,
+      rejectUnauthorized: false,
+    });
+    this.#server.on('secureConnection', (socket) => {
+      const arrived = this.#arrivals.get(nameOf(socket));
+      if (arrived === undefined) return void socket.destroy();
+      noteHandshake(socket, performance.now() - arrived.since);
+      arrived.settle(this.#admitted(socket, arrived.credentials));
+    });
+    this.#server.on('tlsClientError', (error, socket) => {
+      parts.log.warn({ code: 'ERR_TLS', peer: socket.remoteAddress ?? null }, failureOf(error));
+      this.#arrivals.get(nameOf(socket))?.settle(null);
+    });
+  }
+
+  accept(raw: Socket): Arrival {
+    const { handshakeMsMax, onSettled } = this.#parts;
+    const name = nameOf(raw);
+    let isSettled = false;
+    const settle = (admitted: Admitted | null): void => {
+      if (isSettled) return;
+      isSettled = true;
+      this.#arrivals.delete(name);
+      clearTimeout(timer);
+      raw.off('close', onClose);
+      if (admitted === null) raw.destroy();
+      onSettled(arrival, admitted);
+    };
+    const onClose = (): void => settle(null);
+    const arrival = { isIdle: true, evict: onClose, close: onClose };
+    const timer = setTimeout(onClose, handshakeMsMax).unref();
+    const handshake: Handshake = { since: performance.now(), settle };
+    this.#arrivals.set(name, handshake);
+    raw.on('error', () => undefined).on('close', onClose);
+    raw.once('data', (chunk: Buffer) => {
+      raw.pause();
+      raw.unshift(chunk);
+      if (chunk[0] === HANDSHAKE) return this.#secure(raw, handshake);
+      settle({ socket: raw, principal: { kind: 'nobody' }, refusal: plainRefusal(raw) });
+      raw.resume();
+    });
+    return arrival;
+  }
+
+  #secure(raw: Socket, handshake: Handshake): void {
+    const [credentials, identity] = [this.#parts.files?.current(), this.#parts.identity?.current()];
+    if (credentials !== this.#credentials || identity !== this.#identity) {
+      this.#credentials = credentials;
+      this.#identity = identity;
+      // With the context the keys of tickets change, so that nobody resumes a session of the certificates before.
+      this.#server.setSecureContext(this.#options());
+    }
+    handshake.credentials = credentials;
+    this.#server.emit('connection', raw);
+  }
+
+  #options() {
+    return {
+      ...this.#credentials?.pem,
+      ...this.#identity,
+      minVersion: 'TLSv1.3' as const,
+      sessionIdContext: 'barista',
+    };
+  }
+
+  /** `credentials` are those with which the handshake began. They may have been replaced since. */
+  #admitted(socket: TLSSocket, credentials: Credentials | undefined): Admitted {
+    if (credentials === undefined) return { socket, principal: { kind: 'nobody' }, refusal: null };
+    try {
+      const shown = socket.getPeerX509Certificate();
+      const principal = principalOf(socket, shown, credentials, Date.now());
+      if (shown !== undefined) this.#certified?.add(socket, shown, credentials);
+      return { socket, principal, refusal: null };
+    } catch (thrown) {
+      if (!(thrown instanceof BaristaError)) throw thrown;
+      return { socket, principal: { kind: 'nobody' }, refusal: thrown };
+    }
+  }
+}
+
+/** Identifies a connection of this process, in its plain and its secure form. */
+function nameOf(socket: Socket): string {
+  return `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress}`;
+}
+
+function plainRefusal({ localAddress: host = '', localPort: port = 0 }: Socket): BaristaError {
+  const where = nameAddress({ host, port });
+  const message = `${where} speaks TLS: name --tls-ca FILE, and --tls-cert if you have a certificate (the option tls)`;
+  return new BaristaError('ERR_TLS', message);
+}
+
+function failureOf(error: Error): string {
+  if (/UNSUPPORTED_PROTOCOL|VERSION_TOO_LOW/.test(systemCodeOf(error))) {
+    return 'a client was refused: it speaks an older TLS than 1.3';
+  }
+  if (systemCodeOf(error) === 'ECONNRESET') {
+    return 'a client ended its TLS handshake: it may not accept the certificate of this server';
+  }
+  return `a client was refused: its TLS handshake failed: ${messageOf(error)}`;
+}

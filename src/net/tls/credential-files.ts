@@ -1,0 +1,58 @@
+import { messageOf } from '../../base/errors.js';
+import { type Log, SILENT_LOG } from '../../base/log.js';
+import { type Credentials, filesOf, loadCredentials, type TlsOptions } from './credentials.js';
+import { statsOf } from './folder.js';
+
+/** Certificates that are read again when their files change. */
+export class CredentialFiles {
+  readonly #options: TlsOptions;
+  readonly #log: Log;
+  #credentials: Credentials;
+  /** The state of the files when they were last read, whether that succeeded or not. */
+  #version: string;
+  #onChange: () => void = () => undefined;
+
+  /** Throws ERR_OPTION if the files are wrong. */
+  constructor(options: TlsOptions, log: Log = SILENT_LOG) {
+    this.#options = options;
+    this.#log = log;
+    this.#version = versionOf(options);
+    this.#credentials = loadCredentials(options);
+  }
+
+  /** Sets the function that is called after new certificates were loaded. */
+  onChange(listener: () => void): void {
+    this.#onChange = listener;
+  }
+
+  /** Reads the files again, even if they seem unchanged. A pipe is not read again, because that could block. */
+  reload(): void {
+    if (filesOf(this.#options).every((path) => statsOf(path)?.isFile() !== false)) this.#version = '';
+    this.current();
+  }
+
+  /** Returns the certificates for a new connection. While changed files cannot be used, they are those from before. */
+  current(): Credentials {
+    const version = versionOf(this.#options);
+    if (version === this.#version) return this.#credentials;
+    this.#version = version;
+    try {
+      this.#credentials = loadCredentials(this.#options);
+      this.#log.info({}, 'the certificates have changed; new connections use them');
+      this.#onChange();
+    } catch (thrown) {
+      this.#log.warn({}, `the certificates have changed, and those from before stay in use: ${messageOf(thrown)}`);
+    }
+    return this.#credentials;
+  }
+}
+
+/** Identifies the content of the files, without reading it. A pipe can be read only once, and does not count. */
+function versionOf(options: TlsOptions): string {
+  return filesOf(options)
+    .map((path) => {
+      const found = statsOf(path);
+      return found?.isFile() === true ? `${path} ${found.ino} ${found.size} ${found.mtimeMs}` : path;
+    })
+    .join('\n');
+}

@@ -1,0 +1,193 @@
+import type { KeyObject, X509Certificate } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { createSecureContext, type SecureContext } from 'node:tls';
+import { BaristaError } from '../../base/errors.js';
+import { fileError } from '../../base/file-error.js';
+import { firstExpiry, isRoot, issuersOf, isValidAt, renewalsFirst } from './chain.js';
+import { AUTHORITY, isFolder } from './folder.js';
+import { readLimited } from './limited-file.js';
+import { type PemFile, readPem } from './pem.js';
+import { distinguished, holderOf } from './subject.js';
+
+/** Each is the path of a file, or PEM itself. */
+export interface TlsOptions {
+  /** The certificate, with those between it and the authority, in any order. Absent: none is shown. */
+  readonly cert?: string;
+  /** Its private key. Absent: the key is in the file of the certificate, or beside it as NAME.key. */
+  readonly key?: string;
+  /** The certificates of the authorities that are trusted. Absent: those in ca.crt, beside the certificate. */
+  readonly ca?: string;
+}
+
+/** The certificates of a client. */
+export interface ClientTlsOptions extends TlsOptions {
+  /** The token of a user, as `barista user add` prints it, in place of a certificate. */
+  readonly token?: string;
+}
+
+export const TLS_OPTIONS: Readonly<Record<keyof TlsOptions, true>> = { cert: true, key: true, ca: true };
+
+/** Certificates as they were read at one time. */
+export interface Credentials {
+  /** The certificate that is shown; null: none. */
+  readonly own: X509Certificate | null;
+  readonly authorities: readonly X509Certificate[];
+  /** The authorities that may sign permissions: the trusted ones, and the intermediate ones that issued `own`. */
+  readonly signers: readonly X509Certificate[];
+  /** Names the source of the authorities, for messages. */
+  readonly authorityFile: string;
+  /** The same for a server, which makes its own context. */
+  readonly pem: { readonly ca: string[]; readonly cert?: string; readonly key?: string };
+  readonly context: SecureContext;
+  /** When `own` or one of its issuers expires, in Unix milliseconds. */
+  readonly ends: number;
+}
+
+/** The largest file that is read. A system's list of authorities takes a fifth of it. */
+export const FILE_BYTES_MAX = 1024 * 1024;
+
+const isPem = (text: string): boolean => text.includes('-----BEGIN');
+
+/** The paths of the files that the options name, to see when one changes. */
+export function filesOf(options: TlsOptions): readonly string[] {
+  const paths = [options.cert, keyFileOf(options), authorityFileOf(options)].filter(
+    (path) => path !== undefined && !isPem(path),
+  );
+  return [...new Set(paths as readonly string[])];
+}
+
+/** Reads the certificates. Throws ERR_OPTION with the file that is wrong, and what it holds. */
+export function loadCredentials(options: TlsOptions): Credentials {
+  checkTexts(options);
+  const { cert } = options;
+  const shown = cert === undefined ? null : loadShown({ ...options, cert });
+  const ca = authorityFileOf(options);
+  if (ca === undefined) throw wrong('certificates need that of their authority beside them', 'ca');
+  const now = Date.now();
+  const authorities = renewalsFirst(authoritiesIn(read(ca, 'ca'), nameOf(ca, 'ca')), now);
+  const pem = {
+    ca: authorities.map(String),
+    ...(shown === null ? {} : { cert: shown.chain.map(String).join(''), key: pemOf(shown.key) }),
+  };
+  const chain = shown?.chain ?? [];
+  const issuers = issuersOf(chain, authorities, now);
+  return {
+    own: shown?.chain[0] ?? null,
+    authorities,
+    signers: [...new Set([...authorities, ...(issuers ?? [])])],
+    authorityFile: nameOf(ca, 'ca'),
+    pem,
+    context: createSecureContext({ ...pem, minVersion: 'TLSv1.3' }),
+    ends: firstExpiry(issuers === null ? [...chain, ...authorities.slice(0, 1)] : [...chain.slice(0, 1), ...issuers]),
+  };
+}
+
+function checkTexts(options: TlsOptions): void {
+  for (const [name, value] of Object.entries(options)) {
+    if (typeof value === 'string' || value === undefined) continue;
+    throw wrong(
+      `${name} is the path of a file, or PEM as text, and not ${value === null ? value : typeof value}`,
+      'ca',
+    );
+  }
+}
+
+/** The key of an option, or the one that lies beside the certificate. */
+function keyFileOf({ cert, key }: TlsOptions): string | undefined {
+  if (key !== undefined || cert === undefined || isPem(cert)) return key;
+  const beside = `${cert.replace(/\.(?:crt|cer|pem|der)$/i, '')}.key`;
+  return existsSync(beside) ? beside : undefined;
+}
+
+/** The certificates of the authority: an option, or those that lie beside the certificate. */
+export function authorityFileOf({ cert, ca }: TlsOptions): string | undefined {
+  if (ca !== undefined || cert === undefined || isPem(cert)) return ca;
+  const beside = join(dirname(cert), `${AUTHORITY}.crt`);
+  return existsSync(beside) ? beside : undefined;
+}
+
+/** Reads a certificate with its issuers, and its private key. Throws ERR_OPTION with what is wrong. */
+export function loadShown(options: TlsOptions & { readonly cert: string }): {
+  readonly chain: readonly X509Certificate[];
+  readonly key: KeyObject;
+} {
+  checkTexts(options);
+  const { cert } = options;
+  if (!isPem(cert) && isFolder(cert)) {
+    throw wrong(`${cert} is a folder, where the file of a certificate is due`, 'cert');
+  }
+  const key = keyFileOf(options);
+  const where = nameOf(cert, 'cert');
+  const file = read(cert, 'cert');
+  if (file.certificates.length === 0) throw wrong(`${where} holds ${file.holds}, where a certificate is due`, 'cert');
+  const keyFile = key === undefined ? file : read(key, 'key');
+  const keyWhere = key === undefined ? where : nameOf(key, 'key');
+  if (keyFile.keys.length === 0) {
+    const missing =
+      key === undefined
+        ? `${where} holds ${file.holds} and no private key`
+        : `${keyWhere} holds ${keyFile.holds}, where a private key is due`;
+    throw wrong(missing, 'key');
+  }
+  const now = Date.now();
+  // An expired certificate may precede its renewal, which has the same key.
+  for (const own of [...file.certificates.filter((one) => isValidAt(one, now)), ...file.certificates]) {
+    const fitting = keyFile.keys.find((one) => own.checkPrivateKey(one));
+    if (fitting !== undefined) return { chain: chainFrom(own, renewalsFirst(file.certificates, now)), key: fitting };
+  }
+  const [first] = file.certificates as [X509Certificate];
+  throw wrong(`the key in ${keyWhere} does not belong to the certificate of ${holderOf(first)} in ${where}`, 'key');
+}
+
+/** The certificate and its issuers, without the authority at the end, which the other side has. */
+export function chainFrom(own: X509Certificate, among: readonly X509Certificate[]): readonly X509Certificate[] {
+  const chain = [own];
+  for (let last = own; ; ) {
+    const issuer = among.find((one) => !chain.includes(one) && last.checkIssued(one));
+    if (issuer === undefined || isRoot(issuer)) return chain;
+    chain.push(issuer);
+    last = issuer;
+  }
+}
+
+function authoritiesIn({ certificates, holds }: PemFile, where: string): readonly X509Certificate[] {
+  if (certificates.length === 0)
+    throw wrong(`${where} holds ${holds}, where the certificate of an authority is due`, 'ca');
+  const other = certificates.find(({ ca }) => !ca);
+  if (other === undefined) return certificates;
+  throw wrong(
+    `${where} holds the certificate of ${holderOf(other)}, which is no authority; "${distinguished(other.issuer)}" issued it`,
+    'ca',
+  );
+}
+
+const ADVICE = {
+  ca: 'Name the file of the authority that issued the certificates, as `barista certs init` makes it: ca.crt.',
+  cert: 'Name the file of a certificate, as `barista certs init` makes it: replica-1.crt or user-alice.crt.',
+  key: 'Name the private key that was made with the certificate.',
+} as const;
+
+function wrong(message: string, option: keyof typeof ADVICE): BaristaError {
+  return new BaristaError('ERR_OPTION', message, { advice: ADVICE[option] });
+}
+
+/** Names the source in messages. */
+function nameOf(option: string, name: string): string {
+  return isPem(option) ? `the option ${name}` : option;
+}
+
+function read(option: string, name: keyof typeof ADVICE): PemFile {
+  if (isPem(option)) return readPem(Buffer.from(option), nameOf(option, name));
+  let bytes: Buffer;
+  try {
+    bytes = readLimited(option, FILE_BYTES_MAX);
+  } catch (thrown) {
+    throw fileError('ERR_OPTION', thrown, 'read', option);
+  }
+  return readPem(bytes, option);
+}
+
+function pemOf(key: KeyObject): string {
+  return key.export({ type: 'pkcs8', format: 'pem' }).toString();
+}

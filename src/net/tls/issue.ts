@@ -1,0 +1,123 @@
+import {
+  createHash,
+  createPublicKey,
+  generateKeyPairSync,
+  type KeyObject,
+  randomBytes,
+  sign,
+  X509Certificate,
+} from 'node:crypto';
+import { BaristaError } from '../../base/errors.js';
+import { bits, element, identifier, integer, octets, sequence, set, TRUE, text, time } from './der.js';
+
+/** A certificate with its private key. */
+export interface Issued {
+  readonly certificate: X509Certificate;
+  readonly key: KeyObject;
+}
+
+/** The holder of a certificate: `OU` and `CN` of its subject. An authority has only the latter. */
+export interface Holder {
+  readonly kind: 'replica' | 'user' | 'authority';
+  readonly name: string;
+}
+
+/** The time from which on a certificate is valid, in milliseconds before it is made, for machines whose clock is behind. */
+const BEGINS_EARLIER_MS = 24 * 3_600_000;
+
+/** How keys of each type sign, with SHA-256. */
+const ALGORITHMS: Readonly<Record<string, Buffer>> = {
+  ec: sequence(identifier('1.2.840.10045.4.3.2')),
+  rsa: sequence(identifier('1.2.840.113549.1.1.11'), element(0x05)),
+};
+const NAME_PARTS = { O: '2.5.4.10', OU: '2.5.4.11', CN: '2.5.4.3' } as const;
+const SERVER = identifier('1.3.6.1.5.5.7.3.1');
+const CLIENT = identifier('1.3.6.1.5.5.7.3.2');
+
+/**
+ * Makes a key (ECDSA, P-256) and its certificate (RFC 5280), valid up to `until`. `authority` signs it, unless it is the
+ * certificate of an authority, which signs itself.
+ */
+export function issue(cluster: string, holder: Holder, until: number, authority: Issued | null): Issued {
+  const { privateKey: key, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  const isAuthority = holder.kind === 'authority';
+  const own = name({ O: cluster, ...(isAuthority ? {} : { OU: holder.kind }), CN: holder.name });
+  const signer = authority ?? { certificate: null, key };
+  const issuer = signer.certificate === null ? own : subjectOf(signer.certificate);
+  const algorithm = ALGORITHMS[signer.key.asymmetricKeyType ?? ''];
+  if (algorithm === undefined) {
+    const message = `the key of the authority is of type ${signer.key.asymmetricKeyType}, where ec and rsa can sign`;
+    throw new BaristaError('ERR_OPTION', message);
+  }
+  const serial = randomBytes(16);
+  const ends = signer.certificate === null ? until : Math.min(until, Date.parse(signer.certificate.validTo));
+  const content = sequence(
+    element(0xa0, integer(2)),
+    integer(0x40 | ((serial[0] as number) & 0x3f), ...serial.subarray(1)),
+    algorithm,
+    issuer,
+    sequence(time(Date.now() - BEGINS_EARLIER_MS), time(ends)),
+    own,
+    publicKey.export({ type: 'spki', format: 'der' }),
+    element(0xa3, sequence(...extensions(holder.kind, idOf(publicKey), idOf(createPublicKey(signer.key))))),
+  );
+  const signature = sign('sha256', content, signer.key);
+  return { certificate: new X509Certificate(sequence(content, algorithm, bits(signature))), key };
+}
+
+function name(parts: Readonly<Partial<Record<keyof typeof NAME_PARTS, string>>>): Buffer {
+  return sequence(
+    ...Object.entries(parts).map(([part, value]) =>
+      set(sequence(identifier(NAME_PARTS[part as keyof typeof NAME_PARTS]), text(value))),
+    ),
+  );
+}
+
+function extensions(kind: Holder['kind'], ownId: Buffer, issuerId: Buffer): readonly Buffer[] {
+  const isAuthority = kind === 'authority';
+  const uses = kind === 'replica' ? [SERVER, CLIENT] : [CLIENT];
+  return [
+    // Basic constraints: whether it may sign others.
+    sequence(identifier('2.5.29.19'), TRUE, octets(isAuthority ? sequence(TRUE) : sequence())),
+    // Key usage: signing certificates and revocation lists, or signatures.
+    sequence(
+      identifier('2.5.29.15'),
+      TRUE,
+      octets(isAuthority ? bits(Buffer.from([0x06]), 1) : bits(Buffer.from([0x80]), 7)),
+    ),
+    ...(isAuthority ? [] : [sequence(identifier('2.5.29.37'), octets(sequence(...uses)))]),
+    sequence(identifier('2.5.29.14'), octets(octets(ownId))),
+    sequence(identifier('2.5.29.35'), octets(sequence(element(0x80, issuerId)))),
+  ];
+}
+
+/** The key's identifier: the hash of its bits, as RFC 5280 proposes. */
+function idOf(key: KeyObject): Buffer {
+  // SubjectPublicKeyInfo: the algorithm, then the key as a bit string, whose first byte counts unused bits.
+  const der = key.export({ type: 'spki', format: 'der' });
+  const bitString = endOf(der, contentOf(der, 0));
+  return createHash('sha1')
+    .update(der.subarray(contentOf(der, bitString) + 1))
+    .digest();
+}
+
+/** The subject of a certificate as it stands there, so that the issuer's name is the same byte by byte. */
+function subjectOf(certificate: X509Certificate): Buffer {
+  // TBSCertificate: version, serial number, algorithm, issuer, validity, subject.
+  const { raw } = certificate;
+  let at = contentOf(raw, contentOf(raw, 0));
+  for (let skipped = 0; skipped < 5; skipped++) at = endOf(raw, at);
+  return raw.subarray(at, endOf(raw, at));
+}
+
+/** Where the content of the element at `at` begins. */
+function contentOf(der: Buffer, at: number): number {
+  const length = der[at + 1] as number;
+  return at + 2 + (length < 0x80 ? 0 : length & 0x7f);
+}
+
+function endOf(der: Buffer, at: number): number {
+  const content = contentOf(der, at);
+  const length = content === at + 2 ? (der[at + 1] as number) : der.readUIntBE(at + 2, content - at - 2);
+  return content + length;
+}

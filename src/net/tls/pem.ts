@@ -1,0 +1,96 @@
+import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
+import { BaristaError, messageOf } from '../../base/errors.js';
+import { systemCodeOf } from '../../base/file-error.js';
+
+/** The content of a file with certificates or keys. */
+export interface PemFile {
+  readonly certificates: readonly X509Certificate[];
+  readonly keys: readonly KeyObject[];
+  /** Says in words what the file holds, for messages. */
+  readonly holds: string;
+}
+
+/** The content of a block may have single hyphens: an encrypted key in the traditional form has headers with them. */
+const BLOCK = /-----BEGIN ([^-\r\n]+)-----([^-]*(?:-[^-]+){0,16})-----END \1-----/g;
+
+/**
+ * Reads certificates and keys, as PEM or DER. PEM may have line ends of any kind, a byte-order mark, UTF-16, indented
+ * lines, and text around its blocks. `file` names the source in errors.
+ */
+export function readPem(bytes: Buffer, file: string): PemFile {
+  // A DER file begins with a sequence.
+  if (bytes[0] === 0x30 && bytes.length > 2) return readDer(bytes, file);
+  const certificates: X509Certificate[] = [];
+  const keys: KeyObject[] = [];
+  const others: string[] = [];
+  for (const [, label = '', content = ''] of textOf(bytes).matchAll(BLOCK)) {
+    try {
+      if (/^(?:X509 |TRUSTED )?CERTIFICATE$/.test(label)) certificates.push(new X509Certificate(block(label, content)));
+      else if (label === 'ENCRYPTED PRIVATE KEY' || content.includes('ENCRYPTED')) throw encrypted(file);
+      else if (label.endsWith('PRIVATE KEY')) keys.push(createPrivateKey(block(label, content)));
+      else if (label !== 'EC PARAMETERS') others.push(`a ${label.toLowerCase()}`);
+    } catch (thrown) {
+      if (thrown instanceof BaristaError) throw thrown;
+      const message = `${file} holds a ${label.toLowerCase()} that cannot be read: ${messageOf(thrown)}`;
+      throw new BaristaError('ERR_OPTION', message, { cause: thrown, advice: 'Copy the file again, whole.' });
+    }
+  }
+  return { certificates, keys, holds: described(bytes, certificates, keys, others) };
+}
+
+function readDer(bytes: Buffer, file: string): PemFile {
+  try {
+    return { certificates: [new X509Certificate(bytes)], keys: [], holds: 'a certificate' };
+  } catch {
+    // It may be a key.
+  }
+  for (const type of ['pkcs8', 'sec1', 'pkcs1'] as const) {
+    try {
+      return {
+        certificates: [],
+        keys: [createPrivateKey({ key: bytes, format: 'der', type })],
+        holds: 'a private key',
+      };
+    } catch (thrown) {
+      if (systemCodeOf(thrown) === 'ERR_MISSING_PASSPHRASE') throw encrypted(file);
+      // It may be a key in another form.
+    }
+  }
+  const advice = `If it is a PKCS #12 file, convert it: openssl pkcs12 -in ${file} -nodes -out ${file}.pem`;
+  throw new BaristaError('ERR_OPTION', `${file} is binary, and neither a certificate nor a key`, { advice });
+}
+
+function textOf(bytes: Buffer): string {
+  if (bytes[0] === 0xff && bytes[1] === 0xfe) return bytes.toString('utf16le');
+  if (bytes[0] === 0xfe && bytes[1] === 0xff)
+    return Buffer.from(bytes.subarray(0, bytes.length & ~1))
+      .swap16()
+      .toString('utf16le');
+  return bytes.toString('latin1');
+}
+
+/** The block as every reader takes it. */
+function block(label: string, content: string): string {
+  const lines = content.split(/\r\n|\r|\n/).map((line) => line.trim());
+  return [`-----BEGIN ${label}-----`, ...lines.filter((line) => line !== ''), `-----END ${label}-----`, ''].join('\n');
+}
+
+function encrypted(file: string): BaristaError {
+  const advice = `Take the passphrase away, and guard the file: openssl pkey -in ${file} -out plain.key`;
+  return new BaristaError('ERR_OPTION', `the key in ${file} is encrypted with a passphrase`, { advice });
+}
+
+function described(
+  bytes: Buffer,
+  certificates: readonly X509Certificate[],
+  keys: readonly KeyObject[],
+  others: readonly string[],
+): string {
+  const parts = [...others];
+  if (keys.length > 0) parts.unshift(keys.length === 1 ? 'a private key' : `${keys.length} private keys`);
+  if (certificates.length > 0)
+    parts.unshift(certificates.length === 1 ? 'a certificate' : `${certificates.length} certificates`);
+  if (parts.length > 0) return parts.join(' and ');
+  if (bytes.length === 0) return 'nothing';
+  return textOf(bytes).includes('-----BEGIN') ? 'a part of PEM, which is cut off' : 'no PEM';
+}

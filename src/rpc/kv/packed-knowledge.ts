@@ -1,0 +1,198 @@
+import { ByteReader, ByteWriter } from '../../base/byte-codec.js';
+import { checkId } from '../../base/checks.js';
+import { incarnationOf, type Origin, originOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { ORIGINS_MAX } from '../../base/limits.js';
+import { readSummary, type Summary, writeSummary } from '../../base/summary-codec.js';
+import { type AcceptStamp, type Knowledge, saysMore, type Write, withKnowledge } from '../../kv/core/write.js';
+import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
+import { malformed } from '../../net/thrift.js';
+
+/* The parts that follow for a write; barista.thrift describes them (PackedWrites.known). */
+const HAS_AFTER = 1;
+const HAS_OVER = 2;
+const REPLACED = 4;
+const HAS_OVER_TOO = 8;
+const MARKS_MAX = HAS_AFTER + HAS_OVER + REPLACED + HAS_OVER_TOO;
+
+/** An operation that changes nothing, whatever the value. */
+const NOTHING: KvOperation = { kind: 'setRemove', member: '\u0000' };
+
+/**
+ * The form in which a write is sent. A receiver that cannot read the knowledge beside it takes a write without a value
+ * for a delete, or with a time to live for an empty value. That is harmless because the overwriting write comes later.
+ * A resubmitted write may come after the write that overwrote it, so it must be sent as an operation that changes
+ * nothing.
+ */
+export function asSent(write: Write<KvOperation>): Write<KvOperation> {
+  return write.replaced === true && write.resubmitted === true ? { ...write, operation: NOTHING } : write;
+}
+
+/** Packs the knowledge that the writes have of others on their keys; null if none has any. */
+export function packKnowledge(writes: readonly Write<unknown>[]): Uint8Array | null {
+  let packer: Packer | null = null;
+  let next = 0;
+  for (const [index, write] of writes.entries()) {
+    if (!saysMore(write)) continue;
+    packer ??= new Packer();
+    packer.bytes.number(index - next);
+    next = index + 1;
+    packer.write(write);
+  }
+  return packer?.bytes.take() ?? null;
+}
+
+/** Packs the summaries of bases; null if none has one. Earlier editions skip them, so they are apart from the rest. */
+export function packSummaries(writes: readonly Write<unknown>[]): Uint8Array | null {
+  let packer: Packer | null = null;
+  let next = 0;
+  for (let index = 0; index < writes.length; index++) {
+    const { summary } = writes[index] as Write<unknown>;
+    if (summary === undefined) continue;
+    packer ??= new Packer();
+    packer.bytes.number(index - next);
+    next = index + 1;
+    packer.summary(summary);
+  }
+  return packer?.bytes.take() ?? null;
+}
+
+/** Adds the summaries in `bytes` to the writes. */
+export function withPackedSummaries(
+  writes: readonly Write<KvOperation>[],
+  bytes: Uint8Array,
+): readonly Write<KvOperation>[] {
+  const bases = [...writes];
+  const reader = new Reader(bytes);
+  for (let index = 0; reader.bytes.remaining > 0; index++) {
+    index += reader.number();
+    const write = bases[index];
+    if (write === undefined) throw malformed(`the summary of write ${index}, where there are ${bases.length}`);
+    bases[index] = withKnowledge(write, { summary: reader.summary() });
+  }
+  return bases;
+}
+
+class Packer {
+  readonly bytes = new ByteWriter();
+  readonly #origins = new Map<Origin, number>();
+
+  write({ acceptTime, after, over, overToo, replaced }: Write<unknown>): void {
+    const hasOver = (over === undefined ? 0 : HAS_OVER) + (overToo === undefined ? 0 : HAS_OVER_TOO);
+    this.bytes.number((after === undefined ? 0 : HAS_AFTER) + hasOver + (replaced ? REPLACED : 0));
+    if (after !== undefined) this.bytes.number(acceptTime - after);
+    if (over !== undefined) this.#over(acceptTime, over);
+    if (overToo === undefined) return;
+    this.bytes.number(overToo.length);
+    for (const stamp of overToo) this.#over(acceptTime, stamp);
+  }
+
+  summary(summary: Summary): void {
+    writeSummary(this.bytes, summary, (origin) => this.#origin(origin));
+  }
+
+  #over(acceptTime: number, over: AcceptStamp): void {
+    this.#origin(over.origin);
+    this.bytes.number(acceptTime - over.acceptTime);
+  }
+
+  #origin(origin: Origin): void {
+    const place = this.#origins.get(origin);
+    this.bytes.number(place ?? this.#origins.size);
+    if (place !== undefined) return;
+    this.#origins.set(origin, this.#origins.size);
+    this.bytes.text(replicaIdOf(origin));
+    this.bytes.number(incarnationOf(origin));
+  }
+}
+
+/** Adds the knowledge in `bytes` to the writes. */
+export function withPackedKnowledge(
+  writes: readonly Write<KvOperation>[],
+  bytes: Uint8Array,
+): readonly Write<KvOperation>[] {
+  const known = [...writes];
+  const reader = new Reader(bytes);
+  for (let index = 0; reader.bytes.remaining > 0; index++) {
+    index += reader.number();
+    const write = known[index];
+    if (write === undefined) throw malformed(`what is known of write ${index}, where there are ${known.length}`);
+    const knowledge = reader.knowledge(write.acceptTime);
+    const left = knowledge.replaced ? { ...write, operation: kvMachine.emptied(write.operation) } : write;
+    known[index] = withKnowledge(left, knowledge);
+  }
+  return known;
+}
+
+class Reader {
+  readonly bytes: ByteReader;
+  readonly #origins: Origin[] = [];
+
+  constructor(bytes: Uint8Array) {
+    this.bytes = new ByteReader(bytes);
+  }
+
+  knowledge(acceptTime: number): Knowledge {
+    const marks = this.number();
+    if (marks < 1 || marks > MARKS_MAX) throw malformed(`nothing is known that is marked ${marks}`);
+    return {
+      ...((marks & HAS_AFTER) === 0 ? {} : { after: this.#timeBefore(acceptTime) }),
+      ...((marks & HAS_OVER) === 0 ? {} : { over: this.#over(acceptTime) }),
+      ...((marks & HAS_OVER_TOO) === 0 ? {} : { overToo: this.#overToo(acceptTime) }),
+      ...((marks & REPLACED) === 0 ? {} : { replaced: true }),
+    };
+  }
+
+  summary(): Summary {
+    try {
+      return readSummary(this.bytes, () => this.#origin());
+    } catch (thrown) {
+      throw thrown instanceof RangeError ? malformed(`a summary has ${thrown.message}`) : thrown;
+    }
+  }
+
+  number(): number {
+    return this.#checked(() => this.bytes.number());
+  }
+
+  #checked<T>(read: () => T): T {
+    try {
+      return read();
+    } catch (thrown) {
+      throw malformed(`what is known of the writes has ${(thrown as RangeError).message}`);
+    }
+  }
+
+  #overToo(acceptTime: number): readonly AcceptStamp[] {
+    const count = this.number();
+    if (count < 1 || count > ORIGINS_MAX) throw malformed(`a write over ${count} others of as many origins`);
+    const stamps: AcceptStamp[] = [];
+    while (stamps.length < count) stamps.push(this.#over(acceptTime));
+    return stamps;
+  }
+
+  #over(acceptTime: number): AcceptStamp {
+    const origin = this.#origin();
+    return { origin, acceptTime: this.#timeBefore(acceptTime) };
+  }
+
+  #timeBefore(acceptTime: number): number {
+    const time = acceptTime - this.number();
+    if (time < 1) throw malformed(`a write at ${acceptTime} that knows of one at ${time}`);
+    return time;
+  }
+
+  #origin(): Origin {
+    const place = this.number();
+    if (place > this.#origins.length) throw malformed(`place ${place} where ${this.#origins.length} are taken`);
+    const known = this.#origins[place];
+    if (known !== undefined) return known;
+    const id = this.#checked(() => this.bytes.newText());
+    const wrong = checkId(id);
+    if (wrong !== null) throw malformed(wrong.message);
+    const incarnation = this.number();
+    if (incarnation < 1) throw malformed('an incarnation of 0');
+    const origin = originOf(id as ReplicaId, incarnation);
+    this.#origins.push(origin);
+    return origin;
+  }
+}

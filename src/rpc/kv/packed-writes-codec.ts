@@ -1,0 +1,58 @@
+import type { Write } from '../../kv/core/write.js';
+import type { KvOperation } from '../../kv/machine/kv.js';
+import { deflated, inflated } from '../../net/compression.js';
+import { WireType } from '../../net/thrift.js';
+import { type Codec, enumeration, structOf } from '../schema.js';
+import { asSent, packKnowledge, packSummaries, withPackedKnowledge, withPackedSummaries } from './packed-knowledge.js';
+import { readPackedWrites } from './packed-reader.js';
+import { packWrites } from './packed-writer.js';
+
+type Compression = 'none' | 'deflate';
+
+const compression: Codec<Compression> = enumeration<Compression>('Compression', {
+  none: ['NONE', 1],
+  deflate: ['DEFLATE', 2],
+});
+
+/** Returns bytes without copying them. */
+const bytesInPlace: Codec<Buffer> = {
+  shape: { kind: 'binary' },
+  wireType: WireType.string,
+  read: (reader) => reader.view(reader.length()),
+  write: (writer, bytes) => writer.bytes(bytes),
+};
+
+const knowledgeInPlace: Codec<Uint8Array> = bytesInPlace;
+
+interface Packed {
+  readonly compression: Compression;
+  readonly bytes: Buffer;
+  readonly known: Uint8Array | null;
+  readonly summaries: Uint8Array | null;
+}
+
+const packed: Codec<Packed> = structOf<Packed>('PackedWrites')
+  .required(1, 'compression', compression, (packed) => packed.compression)
+  .required(2, 'bytes', bytesInPlace, (packed) => packed.bytes)
+  .optional(3, 'known', knowledgeInPlace, (packed) => packed.known)
+  .optional(4, 'summaries', knowledgeInPlace, (packed) => packed.summaries)
+  .build((compression, bytes, known, summaries) => ({ compression, bytes, known, summaries }));
+
+export const packedWrites: Codec<readonly Write<KvOperation>[]> = {
+  shape: packed.shape,
+  wireType: packed.wireType,
+  read: (reader) => {
+    const { compression, bytes, known, summaries } = packed.read(reader);
+    const writes = readPackedWrites(compression === 'deflate' ? inflated(bytes) : bytes);
+    const knowing = known === null ? writes : withPackedKnowledge(writes, known);
+    return summaries === null ? knowing : withPackedSummaries(knowing, summaries);
+  },
+  write: (writer, writes) => {
+    const known = packKnowledge(writes);
+    const bytes = packWrites(known === null ? writes : writes.map(asSent));
+    const fewer = writer.deflates ? deflated(bytes) : null;
+    const packing =
+      fewer === null ? ({ compression: 'none', bytes } as const) : ({ compression: 'deflate', bytes: fewer } as const);
+    packed.write(writer, { ...packing, known, summaries: packSummaries(writes) });
+  },
+};

@@ -1,0 +1,352 @@
+import type { Origin } from '../../base/ids.js';
+import type {
+  Attestation,
+  ClusterTerms,
+  CompareRequest,
+  Comparison,
+  Correction,
+  HistoryKind,
+  Horizon,
+  News,
+  PullBatch,
+  PullRequest,
+  Report,
+  Resume,
+  Standing,
+  StoreCursor,
+  StorePage,
+} from '../../kv/core/messages/messages.js';
+import type { Survey, SurveyAnswer } from '../../kv/core/messages/survey.js';
+import type { ClockKind, TieBreak } from '../../kv/core/write.js';
+import type { KvOperation } from '../../kv/machine/kv.js';
+import { COLUMNS } from '../../net/origin-table.js';
+import { malformed } from '../../net/thrift.js';
+import {
+  bool,
+  bytesMax,
+  type Codec,
+  clusterName,
+  count,
+  elementsMax,
+  enumeration,
+  hops,
+  key,
+  list,
+  milliseconds,
+  origin,
+  protocolVersion,
+  replicaId,
+  structOf,
+  time,
+  versionVector,
+} from '../schema.js';
+import { tabular } from '../table-codec.js';
+import { conflict } from './conflict-codec.js';
+import { packedWrites } from './packed-writes-codec.js';
+
+/* The messages of service Replication. */
+
+const tieBreak: Codec<TieBreak> = enumeration<TieBreak>('TieBreak', { higher: ['HIGHER', 1], lower: ['LOWER', 2] });
+
+const clockKind: Codec<ClockKind> = enumeration<ClockKind>('ClockKind', {
+  logical: ['LOGICAL', 1],
+  hybrid: ['HYBRID', 2],
+});
+
+const historyKind: Codec<HistoryKind> = enumeration<HistoryKind>('HistoryKind', {
+  pruned: ['PRUNED', 1],
+  whole: ['WHOLE', 2],
+});
+
+export const clusterTerms: Codec<ClusterTerms> = structOf<ClusterTerms>('ClusterTerms')
+  .required(1, 'protocol', protocolVersion, (terms) => terms.protocol)
+  .required(2, 'cluster', clusterName, (terms) => terms.cluster)
+  .required(3, 'tieBreak', tieBreak, (terms) => terms.tieBreak)
+  .required(4, 'clock', clockKind, (terms) => terms.clock)
+  .required(5, 'retryWindowMs', time, (terms) => terms.retryWindowMs)
+  .optional(6, 'history', historyKind, ({ history }) => (history === 'whole' ? history : null))
+  .build((protocol, cluster, tieBreak, clock, retryWindowMs, history) => ({
+    protocol,
+    cluster,
+    tieBreak,
+    clock,
+    retryWindowMs,
+    ...(history === null ? {} : { history }),
+  }));
+
+export const resume: Codec<Resume> = structOf<Resume>('Resume')
+  .required(1, 'received', versionVector, (resume) => resume.received)
+  .required(2, 'target', versionVector, (resume) => resume.target)
+  .build((received, target) => ({ received, target }));
+
+export const storeCursor: Codec<StoreCursor> = structOf<StoreCursor>('StoreCursor')
+  .required(1, 'time', time, (cursor) => cursor.time)
+  .optional(2, 'after', key, (cursor) => cursor.after)
+  .build((time, after) => ({ time, after }));
+
+/**
+ * Says that the requester can inflate compressed data, as all of ours can. It is not a part of the core's messages: the
+ * reader remembers it for the sender.
+ */
+export const inflates: Codec<boolean> = {
+  ...bool,
+  read: (reader) => {
+    reader.senderInflates = reader.bool();
+    return reader.senderInflates;
+  },
+};
+
+const compareRequest: Codec<CompareRequest> = structOf<CompareRequest>('CompareRequest')
+  .optional(1, 'after', key, ({ after }) => after)
+  .required(2, 'keysMax', elementsMax, ({ keysMax }) => keysMax)
+  .build((after, keysMax) => ({ after, keysMax }));
+
+export const pullRequest: Codec<PullRequest> = structOf<PullRequest>('PullRequest')
+  .required(1, 'terms', clusterTerms, (request) => request.terms)
+  .required(2, 'sender', origin, (request) => request.from)
+  .required(3, 'recipient', replicaId, (request) => request.to)
+  .required(4, 'seen', versionVector, (request) => request.seen)
+  .optional(5, 'resume', resume, (request) => request.resume)
+  .optional(6, 'store', storeCursor, (request) => request.store)
+  .required(7, 'report', bool, (request) => request.report)
+  .required(8, 'clock', time, (request) => request.clock)
+  .required(9, 'life', time, (request) => request.life)
+  .required(10, 'writesMax', elementsMax, (request) => request.writesMax)
+  .required(11, 'bytesMax', bytesMax, (request) => request.bytesMax)
+  .required(12, 'outside', bool, (request) => request.outside)
+  .optional(13, 'inflates', inflates, () => true)
+  .optional(14, 'reportHops', hops, ({ reportHops }) => reportHops || null)
+  .optional(15, 'edition', count, ({ edition }) => edition ?? null)
+  .optional(16, 'ahead', bool, ({ ahead }) => ahead || null)
+  .optional(17, 'compacted', time, ({ compacted }) => compacted ?? null)
+  .optional(18, 'compare', compareRequest, ({ compare }) => compare ?? null)
+  .build(
+    (
+      terms,
+      from,
+      to,
+      seen,
+      resume,
+      store,
+      report,
+      clock,
+      life,
+      writesMax,
+      bytesMax,
+      outside,
+      _,
+      reportHops,
+      edition,
+      ahead,
+      compacted,
+      compare,
+    ) => ({
+      terms,
+      from,
+      to,
+      seen,
+      resume,
+      store,
+      report,
+      clock,
+      life,
+      writesMax,
+      bytesMax,
+      outside,
+      reportHops: reportHops ?? undefined,
+      compacted: compacted ?? undefined,
+      compare: compare ?? undefined,
+      ...(edition === null ? {} : { edition }),
+      ...(ahead === true ? { ahead } : {}),
+    }),
+  );
+
+export const standing: Codec<Standing> = structOf<Standing>('Standing')
+  .required(1, 'base', time, (standing) => standing.base)
+  .required(2, 'floor', time, (standing) => standing.floor)
+  .required(3, 'clock', time, (standing) => standing.clock)
+  .required(4, 'members', count, (standing) => standing.members)
+  .build((base, floor, clock, members) => ({ base, floor, clock, members }));
+
+export const storePage: Codec<StorePage<KvOperation>> = structOf<StorePage<KvOperation>>('StorePage')
+  .required(1, 'time', time, (page) => page.time)
+  .required(2, 'vector', versionVector, (page) => page.vector)
+  .optional(3, 'after', key, (page) => page.after)
+  .required(4, 'entries', packedWrites, (page) => page.entries)
+  .optional(5, 'upTo', key, (page) => page.upTo)
+  .optional(6, 'forgotten', versionVector, (page) => page.forgotten ?? null)
+  .optional(7, 'lost', list(conflict), (page) => page.lost ?? null)
+  .build((time, vector, after, entries, upTo, forgotten, lost) => {
+    return { time, vector, after, entries, upTo, forgotten: forgotten ?? undefined, lost: lost ?? undefined };
+  });
+
+export const horizon: Codec<Horizon> = structOf<Horizon>('Horizon')
+  .optional(1, 'ms', time, ({ ms }) => ms)
+  .required(2, 'setAt', time, ({ setAt }) => setAt)
+  .build((ms, setAt) => ({ ms, setAt }));
+
+export const corrections: Codec<readonly Correction[]> = list(
+  structOf<Correction>('Correction')
+    .required(1, 'origin', origin, (correction) => correction.origin)
+    .required(2, 'after', time, ({ after }) => after)
+    .required(3, 'upTo', time, ({ upTo }) => upTo)
+    .optional(4, 'least', time, ({ least }) => least ?? null)
+    .build((of, after, upTo, least) => ({ origin: of, after, upTo, ...(least === null ? {} : { least }) })),
+);
+
+const comparison: Codec<Comparison<KvOperation>> = structOf<Comparison<KvOperation>>('Comparison')
+  .optional(1, 'upTo', key, ({ upTo }) => upTo)
+  .optional(2, 'digest', time, ({ digest }) => digest)
+  .required(3, 'asOf', time, ({ asOf }) => asOf)
+  .optional(4, 'page', storePage, ({ page }) => page ?? null)
+  .optional(5, 'writes', packedWrites, ({ writes }) => writes ?? null)
+  .build((upTo, digest, asOf, page, writes) => ({
+    upTo,
+    digest,
+    asOf,
+    page: page ?? undefined,
+    writes: writes ?? undefined,
+  }));
+
+const attestation: Codec<Attestation> = structOf<Attestation>('Attestation')
+  .required(1, 'origin', origin, (attestation) => attestation.origin)
+  .required(2, 'clock', time, (attestation) => attestation.clock)
+  .required(3, 'held', time, (attestation) => attestation.held)
+  .required(4, 'view', time, (attestation) => attestation.view)
+  .optional(5, 'edition', count, ({ edition }) => edition ?? null)
+  .build((from, clock, held, view, edition) => ({
+    origin: from,
+    clock,
+    held,
+    view,
+    ...(edition === null ? {} : { edition }),
+  }));
+
+/** The cells of an attestation. The type makes a new field of Attestation fail to compile until it has a column. */
+function cellsOf({ clock, held, view, edition = -1 }: Attestation): readonly number[] {
+  const row: Record<Exclude<keyof Attestation, 'origin'>, number> = { clock, held, view, edition: edition + 1 };
+  return Object.values(row);
+}
+
+const attestations: Codec<readonly Attestation[]> = tabular(list(attestation), {
+  kind: 'attestations',
+  size: ({ length }) => length,
+  origins: (all) => all.map((one) => one.origin),
+  cells: (all) => all.flatMap(cellsOf),
+  value: ({ origins, cells }) =>
+    origins.map((from, row) => {
+      const cell = (column: number): number => cells[row * COLUMNS.attestations + column] as number;
+      const edition = cell(3) - 1;
+      if (edition > 0x7fff_ffff) throw malformed(`edition ${edition} is not an i32`);
+      return { origin: from, clock: cell(0), held: cell(1), view: cell(2), ...(edition < 0 ? {} : { edition }) };
+    }),
+});
+
+const originSet: Codec<readonly Origin[]> = tabular(list(origin), {
+  kind: 'origins',
+  size: ({ length }) => length,
+  origins: (origins) => origins,
+  cells: () => [],
+  value: ({ origins }) => origins,
+});
+
+export const report: Codec<Report> = structOf<Report>('Report')
+  .required(1, 'attestations', attestations, (report) => report.attestations)
+  .required(2, 'retired', originSet, (report) => report.retired)
+  .build((attestations, retired) => ({ attestations, retired }));
+
+export const pullBatch: Codec<PullBatch<KvOperation>> = structOf<PullBatch<KvOperation>>('PullBatch')
+  .required(1, 'sender', origin, (batch) => batch.from)
+  .required(2, 'resumed', bool, (batch) => batch.resumed)
+  .required(3, 'writes', packedWrites, (batch) => batch.writes)
+  .required(4, 'seen', versionVector, (batch) => batch.seen)
+  .required(5, 'more', bool, (batch) => batch.more)
+  .required(6, 'standing', standing, (batch) => batch.standing)
+  .optional(7, 'store', storePage, (batch) => batch.store)
+  .optional(8, 'left', time, (batch) => batch.left)
+  .optional(9, 'report', report, (batch) => batch.report)
+  .optional(10, 'replaced', versionVector, (batch) => batch.replaced ?? null)
+  .optional(11, 'edition', count, ({ edition }) => edition ?? null)
+  .optional(12, 'number', time, ({ number }) => number ?? null)
+  .optional(13, 'follows', time, ({ follows }) => follows ?? null)
+  .optional(14, 'horizon', horizon, (batch) => batch.horizon ?? null)
+  .optional(15, 'corrections', corrections, (batch) => batch.corrections ?? null)
+  .optional(16, 'isAhead', bool, ({ isAhead }) => isAhead ?? null)
+  .optional(17, 'comparison', comparison, (batch) => batch.comparison ?? null)
+  .build(
+    (
+      from,
+      resumed,
+      writes,
+      seen,
+      more,
+      standing,
+      store,
+      left,
+      report,
+      replaced,
+      edition,
+      number,
+      follows,
+      horizon,
+      corrections,
+      isAhead,
+      comparison,
+    ) => ({
+      from,
+      resumed,
+      writes,
+      seen,
+      more,
+      standing,
+      store,
+      left,
+      report,
+      horizon: horizon ?? undefined,
+      corrections: corrections ?? undefined,
+      isAhead: isAhead || undefined,
+      comparison: comparison ?? undefined,
+      ...(replaced === null ? {} : { replaced }),
+      ...(edition === null ? {} : { edition }),
+      ...(number === null ? {} : { number }),
+      ...(follows === null ? {} : { follows }),
+    }),
+  );
+
+const survey: Codec<Survey> = structOf<Survey>('Survey')
+  .required(1, 'id', time, ({ id }) => id)
+  .required(2, 'writes', versionVector, ({ writes }) => writes)
+  .optional(3, 'whole', versionVector, ({ whole }) => whole ?? null)
+  .build((id, writes, whole) => (whole === null ? { id, writes } : { id, writes, whole }));
+
+const surveyAnswer: Codec<SurveyAnswer> = structOf<SurveyAnswer>('SurveyAnswer')
+  .required(1, 'survey', time, (answer) => answer.survey)
+  .required(2, 'member', origin, ({ member }) => member)
+  .required(3, 'holds', versionVector, ({ holds }) => holds)
+  .optional(4, 'beyond', versionVector, ({ beyond }) => beyond ?? null)
+  .build((asked, member, holds, beyond) =>
+    beyond === null ? { survey: asked, member, holds } : { survey: asked, member, holds, beyond },
+  );
+
+export const newsRequest: Codec<News> = structOf<News>('NewsRequest')
+  .required(1, 'terms', clusterTerms, (news) => news.terms)
+  .required(2, 'sender', origin, (news) => news.from)
+  .required(3, 'recipient', replicaId, (news) => news.to)
+  .required(4, 'fresh', versionVector, (news) => news.fresh)
+  .optional(5, 'told', list(replicaId), (news) => news.told ?? null)
+  .optional(6, 'surveys', list(survey), ({ surveys }) => some(surveys?.asked))
+  .optional(7, 'surveyAnswers', list(surveyAnswer), ({ surveys }) => some(surveys?.answers))
+  .optional(8, 'budgetMs', milliseconds, (news) => news.budgetMs ?? null)
+  .build((terms, from, to, fresh, told, asked, answers, budgetMs) => ({
+    terms,
+    from,
+    to,
+    fresh,
+    ...(told === null ? {} : { told }),
+    ...(budgetMs === null ? {} : { budgetMs }),
+    ...(asked === null && answers === null ? {} : { surveys: { asked: asked ?? [], answers: answers ?? [] } }),
+  }));
+
+function some<T>(items: readonly T[] = []): readonly T[] | null {
+  return items.length === 0 ? null : items;
+}

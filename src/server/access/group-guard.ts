@@ -1,0 +1,97 @@
+import { BaristaError } from '../../base/errors.js';
+import { givenNameOf, type ReplicaId } from '../../base/ids.js';
+import { type Done, fail, succeed } from '../../base/outcome.js';
+import type { Principal } from '../../base/principal.js';
+import { printable } from '../../base/printable.js';
+import { type GroupCallName, type GroupService, NO_GROUP, type TellRequest } from '../../group/host/calls.js';
+import { type EphemeralNodes, isMet, needsInGroup, onDatabase } from './needs.js';
+import { type Permissions, rechecking, refusalOfUser, revoked, unknownCaller } from './refusals.js';
+
+/** The state of the local member on which permissions depend. */
+export interface GuardedGroup extends GroupService {
+  /** The id of the group; null unless this replica is a member. */
+  readonly id: string | null;
+  /** True if the leader is known and is in the local membership list. */
+  readonly knowsLeader: boolean;
+  hasMember(replica: string): boolean;
+  readonly ephemeralNodes: EphemeralNodes;
+}
+
+/**
+ * The calls that a member may make at another. Members forward the requests of clients that they have checked. Only an
+ * operator changes the membership.
+ */
+const OF_MEMBERS: ReadonlySet<GroupCallName> = new Set([
+  'agree',
+  'keepSession',
+  'readNode',
+  'watchNodes',
+  'groupState',
+  'tell',
+  'confirm',
+  'backup',
+  'sql',
+  'copySql',
+  'sqlDatabases',
+]);
+
+/** Returns the group's service for callers who may do only what their permissions allow. Each call is checked. */
+export function guardedGroup(group: GuardedGroup, permissions: Permissions): GroupService {
+  const answers = (Object.keys(NO_GROUP) as GroupCallName[]).map((name) => {
+    const answer = (request: unknown, done: Done<never>, principal: Principal): void => {
+      const check = (): BaristaError | null => refusalOf(name, request, principal, group, permissions);
+      const refusal = check();
+      if (refusal !== null) return done(fail(refusal));
+      const answered = name === 'watchNodes' ? rechecking(check, done) : done;
+      (group[name] as typeof answer).call(group, request, answered, principal);
+    };
+    return [name, answer];
+  });
+  const guarded = Object.fromEntries(answers) as GroupService;
+  return {
+    ...guarded,
+    // No prefix describes a set of exact names, so a user with such grants gets the list of the readable databases.
+    sqlDatabases: (request, done, principal) => {
+      const grants = principal?.kind === 'user' ? permissions.grantsOf(principal) : null;
+      if (grants?.readDatabases === undefined) return guarded.sqlDatabases(request, done, principal);
+      group.sqlDatabases(request, (outcome) =>
+        done(
+          outcome.ok ? succeed(outcome.value.filter(({ name }) => isMet(onDatabase('read', name), grants))) : outcome,
+        ),
+      );
+    },
+  };
+}
+
+function refusalOf(
+  name: GroupCallName,
+  request: unknown,
+  principal: Principal,
+  group: GuardedGroup,
+  permissions: Permissions,
+): BaristaError | null {
+  if (principal.kind === 'anybody') return null;
+  if (principal.kind === 'nobody') return unknownCaller();
+  if (principal.kind === 'user') {
+    const needs = needsInGroup(name, request, group.ephemeralNodes);
+    if (needs !== null) return refusalOfUser(needs, principal, permissions);
+    return new BaristaError('ERR_DENIED', `only members of the group may call "${name}"`);
+  }
+  const id = givenNameOf(principal.id as ReplicaId) as ReplicaId;
+  if (id === permissions.self) return null;
+  if (permissions.isRevoked(id)) return revoked(id);
+  const isMember = group.hasMember(id);
+  if (isMember ? OF_MEMBERS.has(name) : isOpenToNonMembers(name, request, group, permissions.isLimited(id)))
+    return null;
+  const lack = isMember ? 'is no admin' : 'is not a member of the group';
+  return new BaristaError('ERR_DENIED', `replica ${printable(id)} ${lack}: the call is "${name}"`);
+}
+
+function isOpenToNonMembers(name: GroupCallName, request: unknown, group: GuardedGroup, isLimited: boolean): boolean {
+  if (name === 'groupState') return !isLimited;
+  if (name !== 'tell') return false;
+  // Messages for another group are never delivered. The error tells a former member that the group was rescued.
+  if ((request as TellRequest).id !== group.id) return true;
+  // A member that missed a membership change can only catch up from a leader that it does not know yet.
+  return !isLimited && !group.knowsLeader;
+}

@@ -1,0 +1,109 @@
+import { BaristaError } from '../../base/errors.js';
+import { givenNameOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { type Done, fail } from '../../base/outcome.js';
+import { isAuthority, type Principal } from '../../base/principal.js';
+import { printable } from '../../base/printable.js';
+import { type Answering, CALL_NAMES, type CallName, partsOf, type Submission } from '../../kv/core/calls.js';
+import type { LinkRequest } from '../../kv/core/messages/admin.js';
+import type { BundleOffer, ImportBatch, ImportReply } from '../../kv/core/messages/bundle.js';
+import type { ScanRequest } from '../../kv/core/messages/read.js';
+import type { KvOperation } from '../../kv/machine/kv.js';
+import { needsOf } from './needs.js';
+import { coversRange } from './prefixes.js';
+import { isReserved, RESERVED } from './record.js';
+import { type Permissions, rechecking, refusalOfUser, revoked, unknownCaller } from './refusals.js';
+
+type Service = Answering<KvOperation, Uint8Array>;
+
+/** The most imports whose callers are remembered. */
+const IMPORTS_MAX = 4_096;
+
+/** The calls that wait for new data. The caller may lose its permissions meanwhile. */
+const WAITING: ReadonlySet<CallName> = new Set(['watch', 'conflicts', 'pull']);
+
+/** Returns the store's service for callers who may do only what their permissions allow. Each call is checked. */
+export function guarded(service: Service, permissions: Permissions): Service {
+  const guard = new Guard(permissions);
+  const methods = service as unknown as Readonly<Record<CallName, (...words: readonly unknown[]) => void>>;
+  const answers = CALL_NAMES.map((name) => {
+    // The request comes first, if the call has one; then `done`, and the caller.
+    const answer = (...words: readonly unknown[]): void => {
+      const [request] = words;
+      const principal = words.at(-1) as Principal;
+      const done = words.at(-2) as Done<unknown>;
+      const check = (): BaristaError | null => guard.refusalOf(name, request, principal);
+      const refusal = check();
+      if (refusal !== null) done(fail(refusal));
+      else if (name === 'beginImport') methods[name](request, guard.noting(principal, done), principal);
+      else if (WAITING.has(name)) methods[name](request, rechecking(check, done), principal);
+      else methods[name](...words);
+    };
+    return [name, answer];
+  });
+  return Object.fromEntries(answers) as Service;
+}
+
+class Guard {
+  readonly #permissions: Permissions;
+  /** The callers that began the last imports, by number. */
+  readonly #imports = new Map<number, string>();
+
+  constructor(permissions: Permissions) {
+    this.#permissions = permissions;
+  }
+
+  /** Returns why the principal may not make the call; null if it may. */
+  refusalOf(name: CallName, request: unknown, principal: Principal): BaristaError | null {
+    if (principal.kind === 'anybody' || name === 'authenticate') return null;
+    if (principal.kind === 'nobody') return unknownCaller();
+    if (isAuthority(principal) && isAboutRecords(name, request)) return null;
+    const refusal =
+      principal.kind === 'user'
+        ? refusalOfUser(needsOf(name, request), principal, this.#permissions)
+        : this.#refusalOfReplica(name, request, principal.id);
+    if (refusal !== null || name !== 'importBatch') return refusal;
+    // The batch would count as one of the replica for which the import was begun.
+    if (this.#imports.get((request as ImportBatch<KvOperation>).number) === nameOf(principal)) return null;
+    return new BaristaError('ERR_DENIED', 'another caller began this import, or it has ended');
+  }
+
+  /** Other replicas exchange writes and maintain their links, and do nothing else. */
+  #refusalOfReplica(name: CallName, request: unknown, id: string): BaristaError | null {
+    const own = givenNameOf(id as ReplicaId);
+    if (own === this.#permissions.self) return null;
+    if (this.#permissions.isRevoked(own as ReplicaId)) return revoked(own);
+    const isOwn = (origin: Origin): boolean => givenNameOf(replicaIdOf(origin)) === own;
+    const may =
+      name === 'status' ||
+      name === 'importBatch' ||
+      ((name === 'pull' || name === 'news') && isOwn((request as { readonly from: Origin }).from)) ||
+      (name === 'link' && givenNameOf((request as LinkRequest).peer) === own) ||
+      (name === 'beginImport' && (request as BundleOffer).live === true && isOwn((request as BundleOffer).from));
+    if (may) return null;
+    const message = `replica ${printable(own)} may exchange its writes here, and no more: the call is "${name}"`;
+    return new BaristaError('ERR_DENIED', message);
+  }
+
+  /** Remembers who begins an import, once it has its number. */
+  noting(principal: Principal, done: Done<ImportReply>): Done<ImportReply> {
+    return (outcome) => {
+      if (outcome.ok && outcome.value.request !== null) {
+        this.#imports.set(outcome.value.number, nameOf(principal));
+        const [oldest] = this.#imports.keys();
+        if (this.#imports.size > IMPORTS_MAX && oldest !== undefined) this.#imports.delete(oldest);
+      }
+      done(outcome);
+    };
+  }
+}
+
+function nameOf(principal: Principal): string {
+  if (principal.kind === 'user') return `user ${principal.name}`;
+  return principal.kind === 'replica' ? `replica ${givenNameOf(principal.id as ReplicaId)}` : principal.kind;
+}
+
+/** True if the call lists or writes permission records, and nothing else. */
+function isAboutRecords(name: CallName, request: unknown): boolean {
+  if (name === 'scan') return coversRange([RESERVED], (request as ScanRequest).range);
+  return name === 'write' && partsOf(request as Submission<KvOperation>).every(({ key }) => isReserved(key));
+}

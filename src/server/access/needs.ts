@@ -1,0 +1,147 @@
+import type { GroupCallName, GroupCalls } from '../../group/host/calls.js';
+import type { Space } from '../../group/machine/group-codec.js';
+import type { NodeChange } from '../../group/machine/nodes.js';
+import { type CallName, partsOf, type RequestOf } from '../../kv/core/calls.js';
+import type { KeyRange } from '../../kv/core/messages/read.js';
+import type { KvOperation } from '../../kv/machine/kv.js';
+import { covers, coversRange } from './prefixes.js';
+import { type Grants, RESERVED, type Role } from './record.js';
+
+/** A role that a user needs for a call, and on which names: a key, a prefix, or a range. */
+export interface Need {
+  readonly role: Role;
+  readonly on: { readonly key: string } | { readonly prefix: string } | KeyRange;
+  /** A database on which an exact grant also meets the need. */
+  readonly database?: string;
+  /** A node of the tree. A grant on a subtree that contains it also meets the need. */
+  readonly node?: string;
+}
+
+type Requested<Name extends CallName> = RequestOf<KvOperation, Uint8Array, Name>;
+
+/** The permissions that users need for each call. A call that needs none is open to every user who has any. */
+const NEEDS: { readonly [Name in CallName]: (request: Requested<Name>) => readonly Need[] } = {
+  write: (request) =>
+    partsOf(request).flatMap(({ key, operation }) => [
+      need('write', { key }),
+      ...readsOf(operation).map((other) => need('read', { key: other })),
+    ]),
+  read: ({ key }) => [need('read', { key })],
+  readMany: ({ keys }) => keys.map((key) => need('read', { key })),
+  scan: ({ range }) => [coversRange([RESERVED], range) ? all('admin') : need('read', range)],
+  watch: ({ prefix }) => [need('read', { prefix })],
+  history: ({ key }) => [need('read', { key })],
+  conflicts: ({ prefix }) => [need('read', { prefix })],
+  authenticate: () => [],
+  // These reveal stamps and replicas, but no keys.
+  holds: () => [],
+  writeState: () => [],
+  status: () => [],
+  link: () => [all('admin')],
+  unlink: () => [all('admin')],
+  stabilize: () => [all('admin')],
+  retire: () => [all('admin')],
+  shutdown: () => [all('admin')],
+  store: () => [all('admin'), all('read')],
+  log: () => [all('admin'), all('read')],
+  digest: () => [all('admin'), all('read')],
+  // A user who carries bundles acts as a replica.
+  exportBatch: () => [all('replicate')],
+  beginImport: () => [all('replicate')],
+  importBatch: () => [all('replicate')],
+  pull: () => [all('replicate')],
+  news: () => [all('replicate')],
+};
+
+/** Returns the permissions that a user needs for a call. */
+export function needsOf(name: CallName, request: unknown): readonly Need[] {
+  return (NEEDS[name] as (request: unknown) => readonly Need[])(request);
+}
+
+/** Returns the paths of the ephemeral nodes that a session owns. */
+export type EphemeralNodes = (client: string) => Iterable<string>;
+
+type GroupNeeds<Request> = (request: Request, ephemeral: EphemeralNodes) => readonly Need[] | null;
+
+/** The same for calls about a group; null: no user may make the call. For prefixes, paths and database names count as keys. */
+const NEEDS_IN_GROUP: { readonly [Name in GroupCallName]: GroupNeeds<GroupCalls[Name][0]> } = {
+  // Readers see the id of a session in its nodes. Ending it, or shortening its timeout, deletes all of them.
+  agree: ({ client, action }, ephemeral) =>
+    action.kind === 'change'
+      ? [...action.changes.map((change) => toChange(action.space, change)), ...toUseSession(ephemeral(client))]
+      : Array.from(ephemeral(client), toWriteNode),
+  keepSession: ({ client }, ephemeral) => toUseSession(ephemeral(client)),
+  // The reply has the names of the children.
+  readNode: ({ space, path }) => [inSpace(space, path, need('read', { prefix: path }))],
+  watchNodes: ({ space, path, isDeep }) => [
+    inSpace(space, path, need('read', isDeep ? { prefix: path } : { key: path })),
+  ],
+  groupState: () => [],
+  found: () => [all('admin')],
+  changeMembers: () => [all('admin')],
+  tell: () => null,
+  confirm: () => [],
+  handOver: () => [all('admin')],
+  controlPostgres: () => [all('admin')],
+  rescue: () => [all('admin')],
+  leave: () => [all('admin')],
+  resume: () => [all('admin')],
+  backup: () => [all('replicate')],
+  // A statement that changes rows can also return them.
+  sql: ({ database, kind }) =>
+    kind === 'read' || kind === 'release'
+      ? [onDatabase('read', database)]
+      : [onDatabase('read', database), onDatabase('write', database)],
+  copySql: ({ database }) => [onDatabase('read', database)],
+  sqlDatabases: ({ prefix }) => [need('read', { prefix })],
+};
+
+export function needsInGroup(name: GroupCallName, request: unknown, ephemeral: EphemeralNodes): readonly Need[] | null {
+  return (NEEDS_IN_GROUP[name] as GroupNeeds<unknown>)(request, ephemeral);
+}
+
+export function isMet({ role, on, database, node }: Need, grants: Grants): boolean {
+  const prefixes = grants[role];
+  if ('key' in on ? covers(prefixes, on.key) : 'prefix' in on ? covers(prefixes, on.prefix) : coversRange(prefixes, on))
+    return true;
+  if (role !== 'read' && role !== 'write') return false;
+  if (database !== undefined) return grants[`${role}Databases`]?.includes(database) === true;
+  if (node === undefined) return false;
+  return grants[`${role}Subtrees`]?.some((top) => top === '/' || node === top || node.startsWith(`${top}/`)) === true;
+}
+
+export function onDatabase(role: Role, database: string): Need {
+  return { role, on: { key: database }, database };
+}
+
+function toChange(space: Space, change: NodeChange): Need {
+  const { kind, path } = change;
+  // A numbered node is a sibling of the path that was named, so `/app` creates a node outside the subtree `/app`.
+  const node = kind === 'create' && change.isNumbered ? path.slice(0, path.lastIndexOf('/') + 1) : path;
+  return inSpace(space, node, need(kind === 'check' ? 'read' : 'write', { key: path }));
+}
+
+/** Checks one node only, because a session may own many and this runs for each of its calls. */
+function toUseSession([first]: Iterable<string>): readonly Need[] {
+  return first === undefined ? [] : [toWriteNode(first)];
+}
+
+function toWriteNode(path: string): Need {
+  return { role: 'write', on: { key: path }, node: path };
+}
+
+function inSpace(space: Space, node: string, plain: Need): Need {
+  return space === 'tree' ? { node, ...plain } : plain;
+}
+
+function need(role: Role, on: Need['on']): Need {
+  return { role, on };
+}
+
+function all(role: Role): Need {
+  return { role, on: { prefix: '' } };
+}
+
+export function readsOf(operation: KvOperation): readonly string[] {
+  return operation.kind === 'merge' ? (operation.reads ?? []) : [];
+}

@@ -1,0 +1,224 @@
+import { createHash, timingSafeEqual, type X509Certificate } from 'node:crypto';
+import { givenNameOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import type { Log } from '../../base/log.js';
+import type { Principal } from '../../base/principal.js';
+import { printable } from '../../base/printable.js';
+import type { Clock } from '../../base/time.js';
+import type { ReplicaLimits, Trust } from '../../kv/core/anti-entropy/trust.js';
+import type { ReplicaStorage } from '../../kv/core/ports.js';
+import type { Write } from '../../kv/core/write.js';
+import type { KvOperation } from '../../kv/machine/kv.js';
+import { auditAuthorities, auditRecords, REISSUE_ADVICE } from './audit.js';
+import { currentRecords, needsReissue, type StoredRecord, storedRecord, subjectKey } from './current-records.js';
+import { covers, isWider } from './prefixes.js';
+import {
+  type AccessRecord,
+  type Grants,
+  isReserved,
+  type Kind,
+  mayStand,
+  NO_GRANTS,
+  RESERVED,
+  recordIn,
+} from './record.js';
+
+/** How long new certificates of the authority may go unnoticed. */
+const LOOK_MS = 60_000;
+
+export interface RightsParts {
+  readonly cluster: string;
+  /** The id of this replica. */
+  readonly self: () => ReplicaId;
+  /** The certificates of the authorities that may sign records. */
+  readonly authorities: () => readonly X509Certificate[];
+  readonly storage: Pick<ReplicaStorage<KvOperation>, 'walk'>;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** The rights of users and replicas, by the signed records that a replica holds. */
+export class Rights implements Trust<KvOperation> {
+  readonly #parts: RightsParts;
+  /** The record in effect for each subject; null before the first read. */
+  #current: ReadonlyMap<string, StoredRecord> | null = null;
+  /** The record under each reserved key; null if the value is none. */
+  #known = new Map<string, StoredRecord | null>();
+  #authorities: readonly X509Certificate[];
+  #isStale = true;
+  #isRefreshDue = false;
+  #readAt = Number.NEGATIVE_INFINITY;
+
+  constructor(parts: RightsParts) {
+    this.#parts = parts;
+    this.#authorities = parts.authorities();
+  }
+
+  /** Notes that the records may have changed. They are read after the current step, so that the audit is not delayed. */
+  refreshSoon(): void {
+    this.#isStale = true;
+    if (this.#isRefreshDue) return;
+    this.#isRefreshDue = true;
+    queueMicrotask(() => {
+      this.#isRefreshDue = false;
+      this.#isStale = true;
+      try {
+        this.#records();
+      } catch {
+        // The storage has failed. The next call reads the records again, and reports that.
+      }
+    });
+  }
+
+  /** A notice for the status if records need to be reissued; else null. */
+  notice(): string | null {
+    const count = [...this.#records().values()].filter(needsReissue).length;
+    if (count === 0) return null;
+    return `permission records that no trusted authority signed: ${count}. Their users are denied, and their limits stay. ${REISSUE_ADVICE}`;
+  }
+
+  changing(key: string): void {
+    if (isReserved(key)) this.refreshSoon();
+  }
+
+  /**
+   * The grants of a user; null if there are none, or they have ended. A user who has shown a token keeps them only while
+   * that token is valid.
+   */
+  grantsOf({ name, token }: Extract<Principal, { kind: 'user' }>): Grants | null {
+    const record = this.#recordOf('user', name);
+    if (record === undefined || this.#hasEnded(record)) return null;
+    return token === undefined || token === record.token ? record.grants : null;
+  }
+
+  /** The user whose token it is; null if it is nobody's. The token begins with the name. */
+  holderOf(token: string): Extract<Principal, { kind: 'user' }> | null {
+    const name = token.slice(0, Math.max(0, token.lastIndexOf(':')));
+    const record = this.#recordOf('user', name);
+    const given = Buffer.from(hashOfToken(token), 'hex');
+    const due = Buffer.alloc(given.length);
+    due.write(record?.token ?? '', 'hex');
+    const isRight = timingSafeEqual(due, given);
+    if (!isRight || record?.token == null || this.#hasEnded(record)) return null;
+    return { kind: 'user', name, token: record.token };
+  }
+
+  isRevoked(replica: ReplicaId): boolean {
+    return this.#prefixesOf(givenNameOf(replica)).length === 0;
+  }
+
+  isLimited(replica: ReplicaId): boolean {
+    return !covers(this.#prefixesOf(givenNameOf(replica)), '');
+  }
+
+  limitsOf(replica: ReplicaId): ReplicaLimits | null {
+    const name = givenNameOf(replica);
+    const prefixes = this.#prefixesOf(name);
+    if (covers(prefixes, '') || isWider(prefixes, this.#prefixesOf(this.self))) return null;
+    return this.#limitsFor(name, prefixes);
+  }
+
+  own(): ReplicaLimits | null {
+    const prefixes = this.#prefixesOf(this.self);
+    return covers(prefixes, '') ? null : this.#limitsFor(this.self, prefixes);
+  }
+
+  refusalOf(key: string, operation: KvOperation): string | null {
+    if (isReserved(key)) {
+      const stored = this.#stored(key, operation);
+      if (stored === null) return 'keys that begin with "\\u0000access/" are for rights that the authority has signed';
+      return stored.isTrusted ? null : UNTRUSTED_SIGNER;
+    }
+    const prefixes = this.#prefixesOf(this.self);
+    if (covers(prefixes, key)) return null;
+    return `replica ${printable(this.self)} may not write there: its rights are ${describePrefixes(prefixes)}`;
+  }
+
+  mayStand(key: string, operation: KvOperation): boolean {
+    return mayStand(key, operation);
+  }
+
+  /** The id that this replica was started under. */
+  get self(): string {
+    return givenNameOf(this.#parts.self());
+  }
+
+  #limitsFor(name: string, prefixes: readonly string[]): ReplicaLimits {
+    return {
+      isRevoked: prefixes.length === 0,
+      // Permission records carry their own signature, so any replica may deliver them.
+      mayWrite: (key) => isReserved(key) || covers(prefixes, key),
+      // Untrusted limits apply too, so a limited replica could otherwise change its own, or those of others.
+      isForged: (key, operation) =>
+        key.startsWith(`${RESERVED}replica/`) && this.#stored(key, operation as KvOperation)?.isTrusted !== true,
+      speaksFor: (origin) => {
+        const other = givenNameOf(replicaIdOf(origin));
+        return other === name || isWider(prefixes, this.#prefixesOf(other));
+      },
+    };
+  }
+
+  /** The keys that a replica may write. A replica without a record may write all. */
+  #prefixesOf(name: string): readonly string[] {
+    const record = this.#recordOf('replica', name);
+    if (record === undefined) return ALL;
+    return this.#hasEnded(record) ? NO_GRANTS.replicate : record.grants.replicate;
+  }
+
+  #hasEnded({ expires }: AccessRecord): boolean {
+    return expires !== null && expires <= this.#parts.clock.now();
+  }
+
+  #recordOf(kind: Kind, name: string): AccessRecord | undefined {
+    const stored = this.#records().get(subjectKey(kind, name));
+    return stored?.isTrusted === true || kind === 'replica' ? stored?.record : undefined;
+  }
+
+  #records(): ReadonlyMap<string, StoredRecord> {
+    const now = this.#parts.clock.now();
+    if (this.#current !== null && !this.#isStale && Math.abs(now - this.#readAt) <= LOOK_MS) return this.#current;
+    const { log, storage } = this.#parts;
+    const authorities = this.#parts.authorities();
+    if (authorities !== this.#authorities) {
+      auditAuthorities(log, this.#authorities, authorities);
+      this.#authorities = authorities;
+      this.#known.clear();
+    }
+    const known = new Map<string, StoredRecord | null>();
+    storage.walk(RESERVED, false, (key, { base, history }) => {
+      if (!isReserved(key)) return false;
+      const there = this.#known.get(key);
+      // All writes that may stand under the key have the same value.
+      const isRecord = ({ operation }: Write<KvOperation>): boolean => there !== undefined || mayStand(key, operation);
+      const write = [...history, ...(base === null ? [] : [base])].find(isRecord);
+      if (write !== undefined)
+        known.set(key, there === undefined ? this.#stored(key, write.operation, authorities) : there);
+      return true;
+    });
+    const current = currentRecords(known.values());
+    auditRecords(log, this.#current, current);
+    this.#known = known;
+    this.#current = current;
+    this.#isStale = false;
+    this.#readAt = now;
+    return current;
+  }
+
+  #stored(key: string, operation: KvOperation, authorities = this.#parts.authorities()): StoredRecord | null {
+    const value = recordIn(operation);
+    return value === null ? null : storedRecord(key, value, this.#parts.cluster, authorities);
+  }
+}
+
+const ALL: readonly string[] = [''];
+
+const UNTRUSTED_SIGNER =
+  'this replica does not trust the authority that signed the record. An intermediate authority must have issued the ' +
+  "replica's own certificate, or be listed in its ca.crt beside the root";
+
+export function hashOfToken(token: string): string {
+  return createHash('sha256').update(token).digest('hex');
+}
+
+function describePrefixes(prefixes: readonly string[]): string {
+  return prefixes.length === 0 ? 'revoked' : `for ${prefixes.map((prefix) => JSON.stringify(prefix)).join(' and ')}`;
+}

@@ -1,0 +1,113 @@
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { SectionIndex } from '../../../src/client/bundle/section-index.js';
+import { checkArchive, restoreArchive } from '../../../src/server/backup/postgres-archive.js';
+import { removeUnfinishedRestore } from '../../../src/server/backup/restore.js';
+import { TarError } from '../../../src/server/backup/tar.js';
+import { RESTORING_FILE } from '../../../src/server/data.js';
+
+const SEGMENT = 'w'.repeat(1_024);
+const FILES = {
+  backup_label: 'START WAL LOCATION: 0/2000028 (file 000000010000000000000002)\n',
+  PG_VERSION: '15\n',
+  'standby.signal': '',
+  './base/1/2': 'x'.repeat(1_500),
+  'global/pg_control': 'control',
+  'pg_wal/000000010000000000000002': SEGMENT,
+  'pg_wal/000000020000000000000003': SEGMENT,
+};
+
+function entry(name, text, type = '0') {
+  const header = Buffer.alloc(512);
+  header.write(name);
+  header.write(text.length.toString(8).padStart(11, '0'), 124);
+  header.write(`        ${type}`, 148);
+  header.write(`${header.reduce((sum, byte) => sum + byte, 0).toString(8)}\0`.padStart(7, '0'), 148);
+  return Buffer.concat([header, Buffer.from(text), Buffer.alloc(-text.length & 511)]);
+}
+
+/** An archive of `FILES` with these changes; null removes a file. */
+function archive(changes = {}, ...more) {
+  const files = Object.entries({ ...FILES, ...changes }).filter(([, text]) => text !== null);
+  return Buffer.concat([...files.map(([name, text]) => entry(name, text)), ...more]);
+}
+
+async function* chunksOf(bytes, size = 700) {
+  for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);
+}
+
+function newFolder() {
+  const folder = mkdtempSync(join(tmpdir(), 'barista-archive-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  return folder;
+}
+
+describe("PostgreSQL's archive in a backup", () => {
+  test.each([1, 512, 700, 100_000])('is unpacked for its owner only, from chunks of %i bytes', async (size) => {
+    const bytes = archive({}, entry('pg_tblspc/', '', '5'), Buffer.alloc(1_024));
+    expect(await checkArchive(chunksOf(bytes, size))).toBe(15);
+    const folder = newFolder();
+    await restoreArchive(chunksOf(bytes, size), folder, () => undefined);
+    const data = join(folder, 'postgres/data');
+    for (const [name, text] of Object.entries(FILES).filter(([one]) => one !== 'standby.signal')) {
+      expect(readFileSync(join(data, name), 'utf8')).toBe(text);
+    }
+    expect(existsSync(join(data, 'standby.signal'))).toBe(false);
+    expect(statSync(join(data, 'pg_tblspc')).isDirectory()).toBe(true);
+    for (const name of readdirSync(folder, { recursive: true }))
+      expect(statSync(join(folder, name)).mode & 0o077).toBe(0);
+  });
+
+  test.each([
+    ['a path above its folder', archive({ 'base/../../outside': 'x' })],
+    ['an absolute path', archive({ '/outside': 'x' })],
+    ['a symbolic link', archive({}, entry('link', '', '2'))],
+    ['a hard link', archive({}, entry('link', '', '1'))],
+    ['a damaged header', archive().fill('!', 3, 4)],
+    ['a truncated file', archive().subarray(0, -512)],
+    ['a truncated header', archive({}, Buffer.alloc(100))],
+  ])('is neither verified nor unpacked with %s', async (_, bytes) => {
+    await expect(checkArchive(chunksOf(bytes))).rejects.toThrow(TarError);
+    const folder = newFolder();
+    await expect(restoreArchive(chunksOf(bytes), folder, () => undefined)).rejects.toThrow(TarError);
+    expect(existsSync(join(folder, 'postgres/outside'))).toBe(false);
+  });
+
+  test.each([
+    ['the control file', { 'global/pg_control': null }],
+    ['a readable label', { backup_label: 'other' }],
+    ['its first WAL segment', { 'pg_wal/000000010000000000000002': null }],
+    ['a later WAL segment', { 'pg_wal/000000020000000000000005': SEGMENT }],
+    ['the end of a WAL segment', { 'pg_wal/000000020000000000000003': 'w' }],
+  ])('is refused without %s', async (_, changes) => {
+    await expect(checkArchive(chunksOf(archive(changes)))).rejects.toThrow(TarError);
+  });
+
+  test('is removed with the rest of an interrupted restore', async () => {
+    const folder = newFolder();
+    writeFileSync(join(folder, RESTORING_FILE), '');
+    await restoreArchive(chunksOf(archive()), folder, () => undefined);
+    removeUnfinishedRestore(folder);
+    expect(readdirSync(folder)).toEqual([]);
+  });
+});
+
+// Each chunk is its offset, its number of bytes, and the length that it states.
+test.each([
+  ['ends with the chunk that states its length', '0 4 0, 4 4 0, 8 2 10', 10],
+  ['may end with an empty chunk', '0 4 0, 4 0 4', 4],
+  ['may start again', '0 4 0, 0 3 0, 3 2 5', 5],
+  ['is incomplete without its last chunk', '0 4 0, 4 4 0', null],
+  ['has no gap', '0 4 0, 5 1 6', null],
+  ['has no empty chunk before the last', '0 4 0, 4 0 0, 4 1 5', null],
+  ['states no other length', '0 4 0, 4 2 8, 6 2 8', null],
+])('a streamed section %s', (_, chunks, expected) => {
+  const index = new SectionIndex();
+  const isValid = chunks.split(', ').every((chunk) => {
+    const [offset, size, length] = chunk.split(' ').map(Number);
+    return index.add({ name: 'stream', offset, length, bytes: new Uint8Array(size) }, { at: 0 }) === null;
+  });
+  expect(isValid && index.unfinished === null ? index.complete.get('stream').length : null).toBe(expected);
+});

@@ -1,0 +1,208 @@
+import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, describe, expect, test } from 'vitest';
+import { promised, succeed } from '../../../src/base/outcome.js';
+import { seededRandom } from '../../../src/base/random.js';
+import { exportBundleTo, importBundleFrom } from '../../../src/client/bundle/file.js';
+import { makeBlock, readBlock, START } from '../../../src/client/bundle/format.js';
+import { demandOf } from '../../../src/client/bundle/signature.js';
+import { VersionVector } from '../../../src/kv/core/write.js';
+import { issue } from '../../../src/net/tls/issue.js';
+import { loadSigner } from '../../../src/net/tls/signer.js';
+import { World } from '../../kv/driver/world.js';
+import { keyText, TestAuthority } from '../../net/tls/certificates.js';
+import { bytesIn, good, now } from './memory.js';
+
+const DAY_MS = 24 * 3_600_000;
+
+const folder = mkdtempSync(join(tmpdir(), 'barista-signed-'));
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+const world = new World();
+const a = world.start('a');
+const random = seededRandom(1);
+const noise = (): string => Array.from({ length: 400 }, () => random.below(2 ** 31)).join('');
+for (let i = 0; i < 900; i++) world.put(a, `key-${i} ${noise()}`.slice(0, 3_000));
+const source = a.driver.bundles;
+const CLUSTER = 'test';
+const authority = new TestAuthority(CLUSTER);
+const path = join(folder, 'bundle');
+
+async function exported(options = authority.options('replica', 'a'), more = {}) {
+  const signer = options === null ? null : loadSigner(options, Date.now());
+  await promised((done) => exportBundleTo(path, source, new VersionVector(), done, { signer, ...more }));
+  return readFileSync(path);
+}
+
+/** The outcome of an import, and the offers that a replica was made by it. */
+async function imported(demand = { ca: authority.ca }, more = {}, ask = null) {
+  const offers = [];
+  const target = {
+    pullThrough: (offer, way, done) => {
+      offers.push(offer);
+      if (ask === null) done(succeed(undefined));
+      else ask(way, done);
+    },
+  };
+  const signed = demand === null ? null : demandOf(demand);
+  const outcome = await promised((done) => importBundleFrom(path, target, done, { signed, ...more })).catch((e) => e);
+  return { offers, outcome };
+}
+
+async function refused(message, ...words) {
+  const { offers, outcome } = await imported(...words);
+  expect(outcome).toMatchObject({ code: 'ERR_BUNDLE', message: expect.stringContaining(message) });
+  expect(offers).toEqual([]);
+}
+
+/** The blocks of a bundle. */
+function blocksOf(bundle) {
+  const blocks = [];
+  for (let place = START.next; place.at < bundle.length; ) {
+    const block = good(now((done) => readBlock(bytesIn(bundle), place, done)));
+    blocks.push([block.kind, block.content]);
+    place = block.next;
+  }
+  return blocks;
+}
+
+/** A bundle of blocks, with right checksums: anybody can make one. */
+function bundleOf(blocks) {
+  let place = START.next;
+  const made = blocks.map(([kind, content]) => {
+    const { bytes, next } = makeBlock(kind, content, place);
+    place = next;
+    return bytes;
+  });
+  return Buffer.concat([START.bytes, ...made]);
+}
+
+describe('a signed bundle', () => {
+  test('is taken by whoever demands that signature, or any, or none', async () => {
+    await exported();
+    for (const [demand, signer] of [
+      [{ ca: authority.ca }, { kind: 'replica', id: 'a' }],
+      [
+        { ca: authority.ca, by: ['user-ann', 'replica-a'] },
+        { kind: 'replica', id: 'a' },
+      ],
+      [null, null],
+    ]) {
+      const { offers, outcome } = await imported(demand);
+      expect(outcome.signer).toEqual(signer);
+      expect(outcome.end.entries).toBe(900);
+      expect(offers).toHaveLength(1);
+    }
+  });
+
+  test('can be encrypted, too, and then tells nobody who signed it', async () => {
+    const bundle = await exported(authority.options('user', 'annabelle'), { passphrase: 'tea for two' });
+    expect(bundle.includes('annabelle')).toBe(false);
+    const { outcome } = await imported({ ca: authority.ca, by: 'user-annabelle' }, { passphrase: 'tea for two' });
+    expect(outcome.signer).toEqual({ kind: 'user', name: 'annabelle' });
+  });
+
+  test('is refused if another has signed it', async () => {
+    await exported(authority.options('user', 'a'));
+    await refused('user-a signed the bundle, and not replica-a', { ca: authority.ca, by: 'replica-a' });
+  });
+
+  test('is refused if somebody has changed it, with whatever checksums', async () => {
+    const blocks = blocksOf(await exported());
+    expect(blocks.length).toBeGreaterThan(4);
+    const [head, first, ...rest] = blocks;
+    const signature = blocks.at(-2);
+    const other = world.start('b');
+    world.put(other, 'forged');
+    const forged = await (async () => {
+      await promised((done) => exportBundleTo(path, other.driver.bundles, new VersionVector(), done));
+      return blocksOf(readFileSync(path));
+    })();
+    const cases = [
+      // The writes of another, under this signature.
+      [[...forged.slice(0, -1), signature, forged.at(-1)], 'is not what replica a signed'],
+      // Another end, which claims other writes.
+      [[...blocks.slice(0, -2), signature, ['end', Buffer.concat([blocks.at(-1)[1]])]], null],
+      [[head, first, signature, ...rest.slice(0, -2), blocks.at(-1)], 'a part stands behind the signature'],
+      [blocks.filter((block) => block !== signature), 'the bundle is not signed'],
+    ];
+    for (const [changed, message] of cases) {
+      writeFileSync(path, bundleOf(changed));
+      if (message === null) expect((await imported()).offers).toHaveLength(1);
+      else await refused(message);
+    }
+  });
+
+  test('is refused if its last block has changed', async () => {
+    const blocks = blocksOf(await exported());
+    const [kind, end] = blocks.at(-1);
+    const at = end.lastIndexOf('a');
+    // An end that can be read and is another: the name of an origin in it.
+    const changed = Buffer.from(end);
+    changed[at] = 'b'.charCodeAt(0);
+    writeFileSync(path, bundleOf([...blocks.slice(0, -1), [kind, changed]]));
+    await refused('is not what replica a signed');
+  });
+
+  test.each([
+    ['of another authority of that name', () => new TestAuthority(CLUSTER).options('replica', 'a'), 'comes from'],
+    ['of another cluster', () => authority.options('replica', 'a', undefined, 'shop'), 'is of cluster shop'],
+  ])('is refused with a certificate %s', async (_, options, message) => {
+    await exported(options());
+    await refused(message);
+  });
+
+  test('is refused when the certificate has ended, or has yet to begin', async () => {
+    const brief = authority.options('replica', 'a', Date.now() + 2_000);
+    await exported(brief);
+    expect((await imported()).offers).toHaveLength(1);
+    await new Promise((resolve) => setTimeout(resolve, 3_100));
+    await refused('ended on');
+    expect(() => loadSigner(brief, Date.now())).toThrow('nobody takes a signature of replica a');
+    expect(() => loadSigner(authority.options('replica', 'a'), Date.now() - 3 * DAY_MS)).toThrow('is not valid before');
+  });
+
+  test('may have certificates between its own and the authority', async () => {
+    const between = authority.issue('authority', 'ship authority');
+    const own = issue(CLUSTER, { kind: 'user', name: 'ann' }, Date.now() + DAY_MS, between);
+    const chain = `${own.certificate}${between.certificate}`;
+    await exported({ cert: chain, key: keyText(own) });
+    expect((await imported()).outcome.signer).toEqual({ kind: 'user', name: 'ann' });
+    await exported({ cert: `${own.certificate}`, key: keyText(own) });
+    await refused('comes from "O=test, CN=ship authority"');
+    // A user is no authority.
+    const user = authority.issue('user', 'eve');
+    const forged = issue(CLUSTER, { kind: 'replica', name: 'a' }, Date.now() + DAY_MS, user);
+    await exported({ cert: `${forged.certificate}${user.certificate}`, key: keyText(forged) });
+    await refused('comes from');
+  });
+
+  test('cannot be exchanged between the check and the import', async () => {
+    const bundle = await exported();
+    const request = { from: 'b#1', seen: new VersionVector(), resume: null, store: null, writesMax: 10, report: true };
+    const ask = (way, done) => {
+      // What is read next; the end of the bundle is still known from the check.
+      const file = openSync(path, 'r+');
+      writeSync(file, Buffer.alloc(1_000), 0, 1_000, 100);
+      closeSync(file);
+      way.pull(request, 1_000, done);
+    };
+    expect(bundle.length).toBeGreaterThan(1024 * 1024);
+    const { outcome } = await imported(undefined, {}, ask);
+    expect(outcome).toMatchObject({
+      code: 'ERR_BUNDLE',
+      message: expect.stringContaining('changed while it was read'),
+    });
+  });
+});
+
+test('a bundle that is not signed is taken as ever, and refused where a signature is demanded', async () => {
+  await exported(null);
+  expect((await imported(null)).offers).toHaveLength(1);
+  await refused('the bundle is not signed');
+});
+
+test('a demand names replicas and users', () => {
+  expect(() => demandOf({ ca: authority.ca, by: 'ann' })).toThrow('"ann" names nobody who could sign');
+});

@@ -1,0 +1,49 @@
+import { describe, expect, test } from 'vitest';
+import { isLong } from '../../support/length.js';
+import { whyNoFileLimit } from '../../system/chaos/disks.js';
+import { codesOf } from './codes.js';
+import { runCollectionSuite } from './collection-suite.js';
+import { runConflictSuite } from './conflict-suite.js';
+import { runErrorSuite } from './error-suite.js';
+import { runMergeSuite } from './merge-suite.js';
+import { runOpeningSuite } from './opening-suite.js';
+import { METHODS } from './reached.js';
+import { runLibrarySuite } from './suite.js';
+import { runWatchSuite } from './watch-suite.js';
+import { runWireSuite } from './wire-suite.js';
+import { EmbeddedWorld, REACHED, RemoteWorld } from './world.js';
+
+/* The same program, with its replica in its own process and with replicas over the wire. The long run plays all suites there, and the short one the first. */
+
+describe.skipIf(isLong)('embedded', () => runLibrarySuite(() => new EmbeddedWorld()));
+describe('remote', () => runLibrarySuite(() => new RemoteWorld()));
+describe.skipIf(isLong)('embedded, collections', () => runCollectionSuite(() => new EmbeddedWorld()));
+describe.runIf(isLong)('remote, collections', () => runCollectionSuite(() => new RemoteWorld()));
+describe.skipIf(isLong)('embedded, watching', () => runWatchSuite(() => new EmbeddedWorld()));
+describe.runIf(isLong)('remote, watching', () => runWatchSuite(() => new RemoteWorld()));
+describe.skipIf(isLong)('embedded, merging', () => runMergeSuite(() => new EmbeddedWorld()));
+describe.runIf(isLong)('remote, merging', () => runMergeSuite(() => new RemoteWorld()));
+describe.skipIf(isLong)('embedded, conflicts', () => runConflictSuite(() => new EmbeddedWorld()));
+describe.runIf(isLong)('remote, conflicts', () => runConflictSuite(() => new RemoteWorld()));
+describe.skipIf(isLong)('embedded, errors', () => runErrorSuite(() => new EmbeddedWorld()));
+describe.runIf(isLong)('remote, errors', () => runErrorSuite(() => new RemoteWorld()));
+describe.skipIf(isLong)('embedded, opening', runOpeningSuite);
+describe('remote, over the wire', runWireSuite);
+
+/* The last: what all of the above came to. */
+describe.each([isLong ? ('remote' as const) : ('embedded' as const)])('%s, all together', (world) => {
+  const { methods, codes } = REACHED[world];
+
+  test('every method was called', () => {
+    expect(METHODS.filter((method) => !methods.has(method))).toEqual([]);
+  });
+
+  test('every code was met that codes.ts does not leave out, and no other', () => {
+    const known = codesOf(world);
+    // Only a disk that is full shows them.
+    const isSkipped = (code: string): boolean =>
+      whyNoFileLimit() !== null && ['ERR_STORAGE', 'ERR_SNAPSHOT'].includes(code);
+    expect(known.filter((code) => !codes.has(code) && !isSkipped(code))).toEqual([]);
+    expect([...codes].filter((code) => !known.includes(code))).toEqual([]);
+  });
+});

@@ -1,0 +1,177 @@
+import { CamelCasePlugin, Kysely, Migrator, NO_MIGRATIONS, sql } from 'kysely';
+import { beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { BaristaDialect } from '../../../src/client/orm/kysely.js';
+import { oneMember } from './member.js';
+
+const member = oneMember();
+const open = (database = member.database(), options = {}) =>
+  new Kysely({ dialect: new BaristaDialect({ database, ...options }) });
+const names = async (db = open()) =>
+  (await db.selectFrom('people').select('name').orderBy('name').execute()).map(({ name }) => name);
+const add = (db, name) => db.insertInto('people').values({ name }).executeTakeFirst();
+
+beforeAll(() =>
+  member
+    .database()
+    .exec('create table people(id integer primary key, name text unique, big_number integer, photo blob)'),
+);
+beforeEach(() => member.database().exec('delete from people'));
+
+test('statements report their rows, ids and counts', async () => {
+  const db = open();
+  expect(await add(db, 'Ana')).toMatchObject({ insertId: 1n, numInsertedOrUpdatedRows: 1n });
+  const ignored = db
+    .insertInto('people')
+    .values({ name: 'Ana' })
+    .onConflict((conflict) => conflict.doNothing());
+  expect(await ignored.executeTakeFirst()).toMatchObject({ insertId: undefined, numInsertedOrUpdatedRows: 0n });
+  expect(await db.insertInto('people').values({ name: 'Ben' }).returning('id').execute()).toStrictEqual([{ id: 2 }]);
+  expect(await db.updateTable('people').set({ big_number: true }).executeTakeFirst()).toMatchObject({
+    numUpdatedRows: 2n,
+  });
+  expect(await db.deleteFrom('people').where('id', '=', 9).executeTakeFirst()).toMatchObject({ numDeletedRows: 0n });
+  const camel = db.withPlugin(new CamelCasePlugin());
+  expect(await camel.selectFrom('people').select('bigNumber').executeTakeFirst()).toEqual({ bigNumber: 1 });
+  await expect(add(db, 'Ana')).rejects.toMatchObject({ code: 'ERR_SQL', errcode: 2067 });
+  await expect(add(db, new Date())).rejects.toMatchObject({ code: 'ERR_INVALID_VALUE' });
+});
+
+test('large integers and blobs come back exactly', async () => {
+  const row = { id: 1, big_number: 2n ** 63n - 1n, photo: Buffer.from([0, 255, 1]) };
+  const columns = Object.keys(row);
+  expect(await open().insertInto('people').values(row).returning(columns).execute()).toStrictEqual([row]);
+  const exact = open(member.database(), { bigints: true });
+  expect(await exact.selectFrom('people').select(columns).execute()).toStrictEqual([{ ...row, id: 1n }]);
+});
+
+test('a transaction is isolated from concurrent queries, and rolls back when it throws', async () => {
+  const db = open();
+  let outside: Promise<unknown>;
+  const work = async (trx) => {
+    await add(trx, 'Ana');
+    outside = add(db, 'Ben');
+    expect([await names(trx), await names(db)]).toEqual([['Ana'], []]);
+    throw new RangeError();
+  };
+  await expect(db.transaction().execute(work)).rejects.toBeInstanceOf(RangeError);
+  await outside;
+  expect(await names()).toEqual(['Ben']);
+});
+
+test('savepoints undo part of a transaction', async () => {
+  const trx = await open().startTransaction().execute();
+  await add(trx, 'Ana');
+  const saved = await trx.savepoint('a "name"').execute();
+  await add(saved, 'Ben');
+  await saved.rollbackToSavepoint('a "name"').execute();
+  await saved.releaseSavepoint('a "name"').execute();
+  await trx.commit().execute();
+  expect(await names()).toEqual(['Ana']);
+});
+
+test('statements after SQLite has rolled a transaction back do not autocommit', async () => {
+  const work = async (trx) => {
+    await add(trx, 'Ana');
+    await sql`insert or rollback into people(name) values ('Ana')`.execute(trx).catch(() => undefined);
+    await add(trx, 'Ben');
+  };
+  await expect(open().transaction().execute(work)).rejects.toMatchObject({ code: 'ERR_TRANSACTION' });
+  expect(await names()).toEqual([]);
+});
+
+test('destroy releases the write lock of an open transaction', async () => {
+  const db = open();
+  await add(await db.startTransaction().execute(), 'Ana');
+  await db.destroy();
+  await add(open(), 'Ben');
+  expect(await names()).toEqual(['Ben']);
+});
+
+test('a stream yields a result of many chunks, and can be left early', async () => {
+  const query = open()
+    .withRecursive('n(i)', () => sql`(select 1 union all select i + 1 from n where i < 3000)`)
+    .selectFrom('n')
+    .select(['i', sql`zeroblob(2000)`.as('pad')]);
+  let sum = 0;
+  for await (const { i } of query.stream()) sum += i;
+  expect(sum).toBe((3000 * 3001) / 2);
+  for await (const { i } of query.stream()) if (i === 2) break;
+  expect(await names()).toEqual([]);
+});
+
+test('introspection lists tables and columns', async () => {
+  const [table, ...others] = await open().introspection.getTables();
+  expect([table.name, others]).toEqual(['people', []]);
+  expect(table.columns[0]).toMatchObject({ name: 'id', dataType: 'INTEGER', isAutoIncrementing: true });
+});
+
+test('a pragma foreign_keys that would have no effect is refused', async () => {
+  await sql`pragma foreign_keys = on`.execute(open());
+  for (const text of ['pragma foreign_keys = off', '/* rebuild */ PRAGMA main."foreign_keys"(\'no\');']) {
+    await expect(sql.raw(text).execute(open())).rejects.toMatchObject({ code: 'ERR_SQL' });
+  }
+});
+
+test('invalid options are refused', () => {
+  for (const config of [{}, { database: 'shop.db' }, { database: member.database(), timeout: 1 }]) {
+    expect(() => new BaristaDialect(config)).toThrow(expect.objectContaining({ code: 'ERR_OPTION' }));
+  }
+});
+
+describe('the Migrator', () => {
+  const script =
+    (...statements) =>
+    async (db) => {
+      for (const statement of statements) await sql.raw(statement).execute(db);
+    };
+  const TABLES = {
+    up: script(
+      'create table parent(id integer primary key)',
+      'create table child(parent references parent on delete cascade)',
+      'insert into parent values (1)',
+      'insert into child values (1)',
+    ),
+    down: script('drop table child', 'drop table parent'),
+  };
+  const REBUILD = {
+    up: script(
+      'pragma foreign_keys = off',
+      'create table rebuilt(id integer primary key, name text)',
+      'insert into rebuilt(id) select id from parent',
+      'drop table parent',
+      'alter table rebuilt rename to parent',
+      'pragma foreign_keys = on',
+    ),
+    down: script('alter table parent drop column name'),
+  };
+  const migrator = (database, migrations, options = {}) =>
+    new Migrator({ db: open(database), provider: { getMigrations: async () => migrations }, ...options });
+
+  test.each([false, true])(
+    'applies each migration once for several programs, and rebuilds without cascading (disableTransactions: %s)',
+    async (disableTransactions) => {
+      const database = member.fresh();
+      const migrators = [1, 2, 3].map(() => migrator(database, { a: TABLES, b: REBUILD }, { disableTransactions }));
+      const outcomes = await Promise.all(migrators.map((each) => each.migrateToLatest()));
+      expect(outcomes.map(({ error }) => error)).toEqual([undefined, undefined, undefined]);
+      expect(outcomes.flatMap(({ results }) => results.map(({ migrationName }) => migrationName))).toEqual(['a', 'b']);
+      expect(await database.all('select * from child')).toHaveLength(1);
+      await open(database).deleteFrom('parent').execute();
+      expect(await database.all('select * from child')).toEqual([]);
+      expect((await migrators[0].migrateTo(NO_MIGRATIONS)).error).toBeUndefined();
+      expect(await open(database).introspection.getTables()).toEqual([]);
+    },
+  );
+
+  test('rolls back a failing migration and one that orphans rows, but tolerates earlier orphans', async () => {
+    const database = member.fresh();
+    const errorOf = async (...statements) =>
+      (await migrator(database, { a: TABLES, b: { up: script(...statements) } }).migrateToLatest()).error;
+    expect(await errorOf('not sql')).toMatchObject({ code: 'ERR_SQL' });
+    expect(await errorOf('delete from parent')).toMatchObject({ code: 'ERR_SQL', errcode: 787 });
+    expect(await open(database).introspection.getTables()).toEqual([]);
+    await migrator(database, { a: TABLES }).migrateToLatest();
+    await database.run('insert into child values (7)', [], { foreignKeys: false });
+    expect(await errorOf('create table other(x)')).toBeUndefined();
+  });
+});

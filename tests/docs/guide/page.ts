@@ -1,0 +1,31 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+
+const FOLDER = fileURLToPath(new URL('../../../docs/', import.meta.url));
+
+/** A page of the guide as a program: its blocks of code, one after the other. */
+export interface Page {
+  readonly name: string;
+  readonly program: string;
+  /** True if its blocks are JavaScript, which runs as it is. */
+  readonly isPlain: boolean;
+  /** The lines it is to print. */
+  readonly prints: readonly string[];
+}
+
+export function readPage(name: string, section = 'guide'): Page {
+  const text = readFileSync(`${FOLDER}${section}/${name}.md`, 'utf8');
+  const program = [...text.matchAll(/^```(?:ts|js)\n(.*?)^```$/gms)].map(([, code]) => code).join('\n');
+  const prints = [...program.matchAll(/\/\/ → (.*)$/gm)].map(([, line]) => line as string);
+  return { name, program, isPlain: !text.includes('```ts\n'), prints };
+}
+
+/** Pages whose examples need running servers. */
+const WITH_SERVERS = ['sql.md', 'postgres.md'];
+
+export const PAGES: readonly Page[] = [
+  readPage('quickstart', 'start'),
+  ...readdirSync(`${FOLDER}guide`)
+    .filter((file) => file !== 'README.md' && !WITH_SERVERS.includes(file))
+    .map((file) => readPage(file.slice(0, -'.md'.length))),
+];

@@ -1,0 +1,51 @@
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { releaseWithGroups } from '../../system/releases/released-groups.js';
+import { IDS, Site } from '../../system/runbooks/site.js';
+
+/* Version 2 of a group beside members of the first release with groups. */
+
+const SLOW = { timeoutMs: 60_000 };
+const DAY = { ttlMs: 86_400_000, ...SLOW };
+
+test('keys expire only after the last member is upgraded, and keep their time to live in a backup', async () => {
+  const program = releaseWithGroups();
+  const site = await new Site().begin({ program });
+  const keysAt = (id, work) => site.withClient([id], ({ group }) => work(group.keys));
+  await keysAt('c', async (keys) => {
+    for (const key of ['p/1', 'p/2', 'p/3']) await keys.put(key, key, SLOW);
+    const page = await keys.list('p/', { values: true, after: 'p/1', limit: 1 });
+    expect(page).toMatchObject({ entries: [{ value: 'p/2' }], next: 'p/2' });
+    await expect(keys.put('lease', 'v', DAY)).rejects.toMatchObject({ code: 'ERR_PROTOCOL' });
+  });
+  for (const id of IDS) {
+    await site.stop([id]);
+    await site.start([id]);
+    if (id === 'c') break;
+    await site.must(['group', 'lead', id], IDS);
+    await expect(keysAt(id, (keys) => keys.put('lease', 'v', DAY))).rejects.toMatchObject({ code: 'ERR_GROUP' });
+  }
+  await expect.poll(() => keysAt('a', (keys) => keys.put('lease', 'v', DAY)), { timeout: 60_000 }).toBeDefined();
+
+  await site.start(['d'], { program });
+  await site.admitted('d');
+  expect((await site.run(['group', 'add', site.at('d')], ['a'])).error).toContain('ERR_GROUP');
+
+  const file = join(site.folder, 'all.backup');
+  await site.must(['backup', file], ['b']);
+  await site.lose([...IDS, 'd']);
+  await site.must(['restore', file, '--data-dir', site.dataDir('a'), '--id', 'a']);
+  await site.start(IDS);
+  await site.found(IDS);
+  const { ttlMs } = await keysAt('c', (keys) => keys.get('lease', SLOW));
+  expect(ttlMs).toBeGreaterThan(DAY.ttlMs - 600_000);
+  expect(ttlMs).toBeLessThanOrEqual(DAY.ttlMs);
+}, 600_000);
+
+test('a released replica cannot join a group with another order than Raft', async () => {
+  const site = await new Site().begin({ words: ['--order', 'paxos'] });
+  await site.start(['d'], { program: releaseWithGroups() });
+  await site.admitted('d');
+  expect((await site.run(['group', 'add', site.at('d')], ['a'])).error).toContain('ERR_GROUP');
+  expect(JSON.parse(await site.must(['group', 'status', '--json'], ['a'])).members).toHaveLength(3);
+}, 600_000);

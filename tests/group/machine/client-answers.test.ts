@@ -1,0 +1,38 @@
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { ClientAnswers } from '../../../src/group/machine/client-answers.js';
+
+test('answers are found and forgotten by client time, also if most client times have no request', () => {
+  const time = fc.oneof(fc.nat(40), fc.nat(5_000));
+  const step = fc.record({ kind: fc.constantFrom('add', 'add', 'forgetBelow', 'forgetFirst'), time });
+  fc.assert(
+    fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
+      const [answers, model] = [new ClientAnswers(), new Map()];
+      const times = () => [...model.keys()].sort((a, b) => a - b);
+      for (const { kind, time } of steps) {
+        if (kind === 'add' && !model.has(time)) {
+          answers.add(time, `${time}`);
+          model.set(time, `${time}`);
+        }
+        if (kind === 'forgetBelow') {
+          const forgotten = [];
+          answers.forgetBelow(time, (answer) => forgotten.push(answer));
+          expect(forgotten).toEqual(
+            times()
+              .filter((other) => other < time)
+              .map(String),
+          );
+          for (const other of times()) if (other < time) model.delete(other);
+        }
+        if (kind === 'forgetFirst' && model.size > 0) {
+          const [first] = times();
+          expect(answers.forgetFirst()).toEqual({ clientTime: first, answer: `${first}` });
+          model.delete(first);
+        }
+        expect(answers.size).toBe(model.size);
+        expect(answers.get(time)).toBe(model.get(time));
+      }
+      expect(answers.entries()).toEqual(times().map((time) => [time, `${time}`]));
+    }),
+  );
+});

@@ -1,0 +1,134 @@
+import { renameSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { GroupWork } from '../../../src/cli/group/group-run.js';
+import { MISSING } from './installed.js';
+import { Members } from './members.js';
+
+const members = new Members(['a', 'b', 'c']);
+
+beforeAll(async () => {
+  if (MISSING !== null) return;
+  await members.begin();
+  await members.query('a', 'create table kept as select n from generate_series(1, 1000) n');
+});
+
+afterAll(() => members.end());
+
+/** Waits until all follow again, and checks that they have the same. */
+async function expectAllTheSame() {
+  await members.untilAllServe();
+  await expect.poll(() => members.contents('kept'), { timeout: 20_000 }).toHaveLength(1);
+}
+
+test('all members stop at once, and go on with all rows', async ({ skip }) => {
+  if (MISSING !== null) skip(MISSING);
+  for (const id of members.ids) members.kill(id);
+  await Promise.all(members.ids.map((id) => members.restart(id)));
+  await expectAllTheSame();
+  expect(await members.query('b', 'select count(*)::int from kept')).toEqual([[1000]]);
+});
+
+test('a primary whose data directory is moved away gives way, and sends its clients to the others', async ({
+  skip,
+}) => {
+  if (MISSING !== null) skip(MISSING);
+  const id = await members.primary();
+  const other = members.ids.find((one) => one !== id);
+  const [data, away] = [join(members.folder, id), join(members.folder, 'away')];
+  renameSync(data, away);
+  await expect.poll(async () => [id, undefined].includes(await members.primary()), { timeout: 60_000 }).toBe(false);
+  await members.query(other, 'update kept set n = -2 where n = 1');
+  await expect(members.connect(id)).rejects.toThrow('its disk fails');
+  members.kill(id);
+  renameSync(away, data);
+  await members.restart(id);
+  await expectAllTheSame();
+});
+
+test('a member whose disk was emptied is replaced by itself, and copies the database while the others serve', async ({
+  skip,
+}) => {
+  if (MISSING !== null) skip(MISSING);
+  const primary = await members.primary();
+  const id = members.ids.find((one) => one !== primary);
+  members.kill(id);
+  await members.running.get(id).child;
+  rmSync(join(members.folder, id), { recursive: true });
+  await members.restart(id);
+  await members.query(primary, 'insert into kept values (0)');
+  const work = members.work();
+  await work.remove(id);
+  await work.add({ host: '127.0.0.1', port: members.running.get(id).port }, 'voter');
+  work.close();
+  await expectAllTheSame();
+  // The new member counts: with it alone the primary has a majority.
+  const other = members.ids.find((one) => one !== primary && one !== id);
+  members.kill(other);
+  await members.query(primary, 'insert into kept values (-1)');
+  await members.restart(other);
+  await expectAllTheSame();
+});
+
+test('a member that lost the folder of PostgreSQL copies it anew', async ({ skip }) => {
+  if (MISSING !== null) skip(MISSING);
+  const primary = await members.primary();
+  members.kill(primary);
+  await members.running.get(primary).child;
+  rmSync(join(members.folder, primary, 'postgres'), { recursive: true });
+  await members.restart(primary);
+  await expectAllTheSame();
+  expect(await members.query(primary, 'select count(*)::int from kept')).toEqual([[1002]]);
+});
+
+test('a member that was away for longer than the WAL is kept copies the database anew', async ({ skip }) => {
+  if (MISSING !== null) skip(MISSING);
+  const primary = await members.primary();
+  const id = members.ids.find((one) => one !== primary);
+  await members.query(primary, "alter system set wal_keep_size = '0'");
+  await members.query(primary, 'select pg_reload_conf()');
+  members.kill(id);
+  for (let n = 0; n < 3; n++) await members.query(primary, 'select pg_switch_wal() from txid_current()');
+  await members.query(primary, 'checkpoint');
+  await members.query(primary, 'insert into kept values (-2)');
+  await members.restart(id);
+  await expectAllTheSame();
+});
+
+test('a large database is rewound when its member led before', async ({ skip }) => {
+  if (MISSING !== null) skip(MISSING);
+  const primary = await members.primary();
+  const id = members.ids.find((one) => one !== primary);
+  await members.query(primary, 'create table large (t text)');
+  await members.query(primary, 'alter table large alter t set storage external');
+  await members.query(primary, "insert into large select repeat('x', 1000000) from generate_series(1, 270)");
+  await members.untilAllServe();
+  // The primary goes on with WAL that nobody else gets, and is killed with it.
+  const session = await members.connect(primary);
+  await members.cutOff(primary, 5_000, async () => {
+    await session.query('set synchronous_commit = local; insert into kept values (-3)').catch(() => undefined);
+    members.kill(primary);
+  });
+  await members.query(id, 'insert into kept values (-4)');
+  members.said = [];
+  await members.restart(primary);
+  // Only the last lines are kept, and the start after it says much.
+  const said = () => members.said.join('\n');
+  await expect.poll(said, { timeout: 120_000, interval: 100 }).toContain('pg_rewind has ended');
+  await expectAllTheSame();
+});
+
+test('a primary whose group is rescued goes on alone', async ({ skip }) => {
+  if (MISSING !== null) skip(MISSING);
+  const primary = await members.primary();
+  const [[count]] = await members.query(primary, 'select count(*)::int from kept');
+  for (const id of members.ids) if (id !== primary) members.kill(id);
+  const at = [{ host: '127.0.0.1', port: members.running.get(primary).port }];
+  const work = new GroupWork({ at, timeoutMs: 10_000, tls: null });
+  // The member first has to notice that it waits for the others.
+  const rescue = () => work.rescue(true).then(String, String);
+  await expect.poll(rescue, { timeout: 60_000 }).toContain(`from ${primary} alone`);
+  work.close();
+  await members.query(primary, 'insert into kept values (-5)');
+  expect(await members.query(primary, 'select count(*)::int from kept')).toEqual([[count + 1]]);
+});

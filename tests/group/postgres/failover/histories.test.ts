@@ -1,0 +1,38 @@
+import { expect, test } from 'vitest';
+import { playFailovers } from '../../../../src/lab/sim/postgres/run.js';
+import { searchLength } from '../../../support/length.js';
+
+const COUNT = searchLength('BARISTA_FAILOVERS', 100, 3_000);
+const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
+
+/** The steps of the model's operations, before each of which a machine may crash. */
+const STEPS = Object.entries({ copy: 4, rewind: 3, promote: 3, initdb: 3, start: 2, stop: 3 }).flatMap(
+  ([name, count]) => Array.from({ length: count }, (_, at) => `${name} ${at}`),
+);
+
+test('no acknowledged commit is lost, one primary serves, and a majority recovers', { timeout: 3_600_000 }, () => {
+  let [epochs, acknowledgements] = [0, 0];
+  const crashed = new Set();
+  for (let seed = FIRST_SEED; seed < FIRST_SEED + COUNT; seed++) {
+    const history = playFailovers(seed);
+    expect(history.violation, `barista sim --postgres --seed ${seed}`).toBeNull();
+    epochs += history.epochs;
+    acknowledgements += history.acknowledgements;
+    for (const step of history.crashSteps) crashed.add(step);
+  }
+  // The search has seen what it is about.
+  expect(epochs).toBeGreaterThan(3 * COUNT);
+  expect(acknowledgements).toBeGreaterThan(20 * COUNT);
+  if (COUNT >= 1_000) expect([...crashed]).toEqual(expect.arrayContaining(STEPS));
+});
+
+test('a member does not rewind the only other copy of a commit', () => {
+  expect(playFailovers(295).violation).toBeNull();
+});
+
+test('a seed replays its history', () => {
+  const [first, second] = [[], []];
+  for (const lines of [first, second]) playFailovers(7, (line) => lines.push(line));
+  expect(first.length).toBeGreaterThan(10);
+  expect(second).toEqual(first);
+});

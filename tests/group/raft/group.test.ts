@@ -1,0 +1,29 @@
+import { expect, test } from 'vitest';
+import { MULTI_PAXOS, RAFT, VIEWSTAMPED } from '../../../src/group/raft/order.js';
+import { searchLength } from '../../support/length.js';
+import { playGroup } from './group.js';
+
+const COUNT = searchLength('BARISTA_GROUPS', 20, 1_000);
+const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
+/** Seeds that see planted bugs which few others do. */
+const TELLING = [103, 107];
+const SEEDS = [...TELLING, ...Array.from({ length: COUNT }, (_, i) => FIRST_SEED + i)];
+
+test.each([
+  ['Raft', RAFT],
+  ['Viewstamped Replication', VIEWSTAMPED],
+  ['Multi-Paxos', MULTI_PAXOS],
+])('a group agrees on one log whatever happens, with the elections of %s', { timeout: 600_000 }, (_, order) => {
+  let [agreed, confirmed, epochs] = [0, 0, 0];
+  for (const seed of SEEDS) {
+    const { wrong, group } = playGroup(seed, order);
+    expect(wrong, `seed ${seed}`).toBeNull();
+    agreed += group.log.length;
+    confirmed += group.confirmed;
+    epochs += group.leaders.size;
+  }
+  // The search has seen what it is about.
+  expect(agreed).toBeGreaterThan(SEEDS.length * 20);
+  expect(confirmed).toBeGreaterThan(SEEDS.length);
+  expect(epochs).toBeGreaterThan(SEEDS.length * 2);
+});

@@ -1,0 +1,158 @@
+import { expect, test } from 'vitest';
+import { seededRandom } from '../../../src/base/random.js';
+import { MEMBER_LIMITS, Member } from '../../../src/group/raft/member.js';
+import { RAFT } from '../../../src/group/raft/order.js';
+
+const MEMBERS = new Map([1, 2, 3].map((number) => [number, { part: 'voter', name: `${number}` }]));
+const entry = (index, epoch) => ({ index, epoch, command: new Uint8Array([index]), members: null });
+
+function memberWith(entries, members = MEMBERS, limits = MEMBER_LIMITS) {
+  return new Member({
+    self: 1,
+    order: RAFT,
+    limits,
+    random: seededRandom(1),
+    state: { epoch: 1, supports: null },
+    snapshot: { index: 0, epoch: 0, members },
+    entries,
+    applied: 0,
+    now: 0,
+  });
+}
+
+/** Does the work of all batches at once, and returns them. */
+function work(member) {
+  const batches = [];
+  for (let batch = member.take(); batch !== null; batch = member.take()) {
+    batches.push(batch);
+    member.persisted(batch.number);
+  }
+  return batches;
+}
+
+function elected(entries, limits, members = MEMBERS) {
+  const member = memberWith(entries, members, limits);
+  member.tick(10_000);
+  for (const isTrial of [true, false]) {
+    work(member);
+    member.receive(2, { kind: 'support', epoch: 2, isTrial, isGiven: true, last: { index: 0, epoch: 0 } }, 10_000);
+  }
+  expect(member.isLeader).toBe(true);
+  work(member);
+  return member;
+}
+
+const taken = (index) => ({
+  kind: 'appended',
+  epoch: 2,
+  isTaken: true,
+  index,
+  before: index,
+  round: 0,
+  isWaiting: false,
+});
+
+test('an entry of an earlier epoch is agreed only with one of the leader itself', () => {
+  const member = elected([entry(1, 1)]);
+  member.receive(2, taken(1), 10_000);
+  expect(member.agreed).toBe(0);
+  member.receive(2, taken(2), 10_000);
+  expect(member.agreed).toBe(2);
+});
+
+test('a member alone leads by itself', () => {
+  const member = memberWith([], new Map([[1, { part: 'voter', name: '' }]]));
+  member.tick(10_000);
+  work(member);
+  expect([member.isLeader, member.agreed]).toEqual([true, 1]);
+  expect(member.propose(new Uint8Array([7]))).toEqual({ index: 2, epoch: 2 });
+  expect(work(member).flatMap(({ agreed }) => agreed)).toMatchObject([{ index: 2, command: new Uint8Array([7]) }]);
+});
+
+test('an entry that was lost on its way to a follower whose log is unknown is brought again', () => {
+  const limits = { ...MEMBER_LIMITS, messagesMax: 1 };
+  const member = elected([], limits);
+  // The first entry never arrives, and the follower has the start of the log in common with the leader.
+  member.tick(10_060);
+  member.receive(2, { ...taken(0), round: 1 }, 10_070);
+  const brought = work(member).flatMap(({ send }) => send.filter(({ to }) => to === 2));
+  expect(brought.flatMap(({ message }) => message.entries ?? [])).toMatchObject([{ index: 1 }]);
+});
+
+test('a witness hears of an entry once the leader has it on disk, which alone can bring it to others', () => {
+  const witness = { part: 'witness', name: '3' };
+  const member = elected([], MEMBER_LIMITS, new Map([...MEMBERS, [3, witness]]));
+  for (const number of [2, 3]) member.receive(number, taken(1), 10_000);
+  work(member);
+  member.propose(new Uint8Array([7]));
+  const receivers = ({ send }) => send.filter(({ message }) => message.entries?.length > 0).map(({ to }) => to);
+  const batch = member.take();
+  expect(receivers(batch)).toEqual([2]);
+  member.persisted(batch.number);
+  expect(receivers(member.take())).toEqual([3]);
+});
+
+test('a snapshot that comes late replaces nothing newer', () => {
+  const member = memberWith([]);
+  const piece = (index) => ({
+    ...{ kind: 'piece', epoch: 2, snapshot: { index, epoch: 1, members: MEMBERS } },
+    ...{ offset: 0, bytes: new Uint8Array([1]), isLast: true },
+  });
+  member.receive(2, piece(10), 1);
+  expect(work(member).flatMap(({ pieces }) => pieces)).toHaveLength(1);
+  member.receive(2, piece(5), 2);
+  expect(work(member).flatMap(({ pieces }) => pieces)).toHaveLength(0);
+  expect(member.last.index).toBe(10);
+});
+
+test('the members change again only when the last change is agreed', () => {
+  const member = elected([]);
+  member.receive(2, taken(1), 10_000);
+  const withLearner = new Map([...MEMBERS, [4, { part: 'learner', name: '4' }]]);
+  expect(member.change(withLearner)?.index).toBe(2);
+  expect(member.change(MEMBERS)).toBeNull();
+  work(member);
+  member.receive(2, taken(2), 10_000);
+  expect(member.change(MEMBERS)?.index).toBe(3);
+});
+
+test('a leader that hears no majority resigns, and gives up its reads', () => {
+  const member = elected([]);
+  member.receive(2, taken(1), 10_000);
+  expect(member.read(5)).toBe(true);
+  member.tick(12_000);
+  member.tick(14_000);
+  expect(member.isLeader).toBe(false);
+  expect(work(member).flatMap(({ lostReads }) => lostReads)).toEqual([5]);
+  expect(member.propose(new Uint8Array())).toBeNull();
+});
+
+test('a leader that hears nobody resigns, however often it is asked to let another lead', () => {
+  const member = elected([]);
+  for (let now = 10_000; now <= 12_000; now += 25) {
+    member.tick(now);
+    member.handOver(2);
+    work(member);
+  }
+  expect(member.isLeader).toBe(false);
+});
+
+test('a member whose removal is not agreed leads once more if it alone has the last entries', () => {
+  const [, ...others] = MEMBERS;
+  const removal = { index: 2, epoch: 1, command: null, members: new Map(others) };
+  const member = memberWith([entry(1, 1), removal]);
+  member.tick(10_000);
+  for (const isTrial of [true, false]) {
+    for (const from of [2, 3]) {
+      work(member);
+      expect(member.isLeader).toBe(false);
+      member.receive(from, { kind: 'support', epoch: 2, isTrial, isGiven: true, last: { index: 0, epoch: 0 } }, 10_000);
+    }
+  }
+  expect(member.isLeader).toBe(true);
+  work(member);
+  for (const from of [2, 3]) member.receive(from, taken(3), 10_000);
+  expect([member.agreed, member.isLeader]).toEqual([3, false]);
+  member.tick(20_000);
+  expect(work(member).flatMap(({ answers }) => answers)).toEqual([]);
+});

@@ -1,0 +1,99 @@
+import { expect, test } from 'vitest';
+import { givenNameOf, namesakeOf, type ReplicaId, setApartFrom } from '../../../src/base/ids.js';
+import { OwnStamps } from '../../../src/kv/core/membership/copies.js';
+import {
+  copyOf,
+  fold,
+  get,
+  homeOf,
+  introduce,
+  LIMITS,
+  openOver,
+  pull,
+  put,
+  serve,
+  store,
+  tryPull,
+} from './replicas.js';
+
+/* What a replica can tell of copies of its data, and how it goes on beside them. */
+
+const TERMS = { clock: 'hybrid' } as const;
+const NOW = 1_000_000;
+
+test('a claim that a replica never made is of a copy; one that it made says what was delivered', () => {
+  const stamps = new OwnStamps({ delivered: 5, begun: 10, gaps: [], hasWriteAt: (time) => time === 8 });
+  stamps.claim(20);
+  expect([4, 8, 20].map((time) => [stamps.heard(time), stamps.delivered])).toEqual([
+    [true, 5],
+    [true, 8],
+    [true, 20],
+  ]);
+  stamps.claim(30);
+  expect([stamps.heard(25), stamps.delivered]).toEqual([false, 20]);
+  // The claim of a peer of an earlier edition that has resubmitted the write at 40.
+  const given = new OwnStamps({ delivered: 5, begun: 10, gaps: [], hasWriteAt: (time) => time === 40 });
+  expect([given.heard(39), given.heard(41)]).toEqual([true, false]);
+});
+
+test('a write of an earlier process that is gone may have been replaced: it is not taken for one of a copy', () => {
+  const stamps = new OwnStamps({ delivered: 5, begun: 10, gaps: [], hasWriteAt: () => false });
+  expect([stamps.heard(7), stamps.delivered]).toEqual([true, 5]);
+});
+
+test('a claim between the last stamp before a restart and the first one after it comes from a copy', () => {
+  const stamps = new OwnStamps({ delivered: 5, begun: 30, gaps: [[10, 20]], hasWriteAt: () => false });
+  expect([stamps.heard(25), stamps.forkedAt]).toEqual([true, 30]);
+  expect([stamps.heard(15), stamps.forkedAt]).toEqual([false, 10]);
+});
+
+test('a replica hands on what a copy of it has hidden from its peer, and nothing twice', () => {
+  const [hub, till] = [homeOf('hub', TERMS), homeOf('till', TERMS)];
+  introduce([hub.replica, till.replica]);
+  const count = (client: string, now: number): void => {
+    const operation = { kind: 'increment', by: 1 } as const;
+    till.replica.accept({ ...put(client, 1, 'sum', ''), operation }, now);
+  };
+  count('a', NOW);
+  pull(hub.replica, till.replica, LIMITS, NOW);
+  tryPull(till.replica, hub.replica, NOW);
+  const copied = copyOf(till.storage);
+  // The hub has not this, and something that a copy has accepted after it.
+  count('b', NOW + 10);
+  till.replica.accept(put('c', 1, 'own', 'v'), NOW + 11);
+  const copy = openOver(copied, 'till', TERMS, { life: 1 });
+  copy.accept(put('d', 1, 'of the copy', 'w'), NOW + 20);
+  pull(hub.replica, copy, LIMITS, NOW + 20);
+  expect(tryPull(till.replica, hub.replica, NOW + 30)).toMatchObject({ kind: 'refused', code: 'ERR_FORGED_STAMPS' });
+  expect(till.replica.copied).not.toBeNull();
+  till.replica.leave(NOW + 30);
+  till.replica = openOver(till.storage, 'till', TERMS, { incarnation: 2, life: 2 });
+  pull(till.replica, hub.replica, LIMITS, NOW + 40);
+  pull(hub.replica, till.replica, LIMITS, NOW + 40);
+  for (const { replica } of [hub, till]) expect(store(replica)).toEqual(['of the copy=w', 'own=v', 'sum=2']);
+  expect(get(hub.replica, 'own')).toBe('v');
+});
+
+test('a peer that claims part of a cut transfer does not make its source look like a copy', () => {
+  const [hub, till] = [homeOf('hub'), homeOf('till')];
+  introduce([hub.replica, till.replica]);
+  for (const [i, key] of ['k', 'l', 'm'].entries()) till.replica.accept(put(key, 1, key, 'v', 3 * i), 0);
+  // The hub does not keep the put of `l`, since its client has replaced it there.
+  hub.replica.accept(put('l', 2, 'l', 'w', 10), 0);
+  const request = hub.replica.nextPull(till.replica.id, { ...LIMITS, writesMax: 2 });
+  hub.replica.integrate(till.replica.id, request, serve(till.replica, request), 0);
+  hub.replica.interrupted(till.replica.id);
+  hub.replica.retire(till.replica.id);
+  fold(hub.replica);
+  expect(hub.replica.seen().get(till.replica.origin)).toBe(1);
+  pull(hub.replica, till.replica);
+  expect([till.replica.copied, store(hub.replica)]).toEqual([null, ['k=v', 'l=w', 'm=v']]);
+});
+
+test('names of machines that share an id are told from it, and are ids themselves', () => {
+  const till = 'till' as ReplicaId;
+  const names = [till, namesakeOf(till), namesakeOf(namesakeOf(till)), setApartFrom(till)];
+  expect(names).toEqual(['till', 'till~2', 'till~3', 'till~0']);
+  expect(names.map(givenNameOf)).toEqual(names.map(() => 'till'));
+  expect(Buffer.byteLength(namesakeOf('\u{1F6A2}'.repeat(64) as ReplicaId))).toBeLessThanOrEqual(256);
+});

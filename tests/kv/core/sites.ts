@@ -1,0 +1,150 @@
+import { type ClientId, originOf, type ReplicaId } from '../../../src/base/ids.js';
+import type { CoreLimits } from '../../../src/kv/core/limits.js';
+import { Replica } from '../../../src/kv/core/replica.js';
+import type { AcceptStamp } from '../../../src/kv/core/write.js';
+import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
+import { MemoryStorage } from '../../../src/kv/storage/memory.js';
+import { conflictsOf, copyOf, fold, type KvReplica, TERMS, tryPull } from './replicas.js';
+
+/* Replicas with hybrid clocks on one virtual time, for tests of what happens across compaction. */
+
+export const MINUTE = 60_000;
+export const DAY = 86_400_000;
+
+const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
+
+export const put = (text: string): KvOperation => ({ kind: 'put', value: bytes(text) });
+export const DELETE: KvOperation = { kind: 'delete' };
+export const increment = (by: number): KvOperation => ({ kind: 'increment', by });
+export const append = (text: string): KvOperation => ({ kind: 'append', bytes: bytes(text) });
+export const setAdd = (member: string): KvOperation => ({ kind: 'setAdd', member });
+export const patch = (fields: object): KvOperation => ({
+  kind: 'merge',
+  procedure: 'json-merge-patch@1',
+  expects: null,
+  value: bytes(JSON.stringify(fields)),
+});
+
+export class Sites {
+  /** The true time, in milliseconds. */
+  now = 1_000 * DAY;
+  readonly limits: Partial<CoreLimits>;
+
+  constructor(limits: Partial<CoreLimits> = {}) {
+    this.limits = { aloneWritesMax: 0, ...limits };
+  }
+
+  /** Starts replicas that know each other. */
+  cluster<const Ids extends readonly string[]>(...ids: Ids): { [I in keyof Ids]: Site } {
+    const sites = ids.map((id) => new Site(this, id));
+    this.exchange(...sites);
+    return sites as { [I in keyof Ids]: Site };
+  }
+
+  /** Each pulls from each, four times. */
+  exchange(...sites: readonly Site[]): void {
+    for (let round = 0; round < 4; round++) {
+      this.now += 10;
+      for (const to of sites) for (const from of sites) if (to !== from) to.pull(from);
+    }
+  }
+
+  /** Lets time pass, in which they exchange and compact. A write that all members hold is compacted by the default. */
+  run(sites: readonly Site[], ms = 2 * MINUTE): void {
+    for (const step of [0, ms, 5_000]) {
+      this.now += step;
+      this.exchange(...sites);
+      for (const site of sites) fold(site.replica, site.now);
+    }
+  }
+}
+
+export class Site {
+  readonly storage: MemoryStorage<KvOperation>;
+  replica: KvReplica;
+  /** How far its wall clock is ahead, in milliseconds. */
+  skewMs = 0;
+  readonly #sites: Sites;
+  readonly #id: string;
+  #incarnation = 1;
+  /** The time for which it was switched off, in milliseconds. */
+  #offMs = 0;
+
+  constructor(sites: Sites, id: string, storage = new MemoryStorage<KvOperation>(kvOperationCodec)) {
+    this.#sites = sites;
+    this.#id = id;
+    this.storage = storage;
+    this.replica = this.#open();
+  }
+
+  get now(): number {
+    return this.#sites.now + this.skewMs;
+  }
+
+  restart(offMs = 0): void {
+    this.#sites.now += offMs + 1;
+    this.#offMs += offMs;
+    this.replica = this.#open();
+  }
+
+  /** Starts a second replica on a copy of the storage, under the same origin. */
+  clone(): Site {
+    this.#sites.now += 1;
+    return new Site(this.#sites, this.#id, copyOf(this.storage));
+  }
+
+  /** Accepts a write of a new client, a millisecond later. */
+  write(key: string, operation: KvOperation): AcceptStamp {
+    const client = `${this.#id} ${++this.#sites.now}` as ClientId;
+    const reply = this.replica.accept({ client, clientTime: 1, key, operation, after: 0, needs: null }, this.now);
+    if (reply.kind !== 'accepted') throw new Error(JSON.stringify(reply));
+    return reply.stamp;
+  }
+
+  /** Pulls, and takes a new incarnation where a driver would. */
+  pull(from: Site): void {
+    const skew = from.now - this.now;
+    const peer = {
+      id: from.replica.id,
+      serve: (request: never, now: number) => from.replica.serve(request, now + skew),
+    };
+    const outcome = tryPull(this.replica, peer as KvReplica, this.now);
+    if (outcome.kind === 'refused' && outcome.code === 'ERR_COPIED') this.replica.fence(outcome.message);
+    const isRetired = outcome.kind === 'refused' && outcome.code === 'ERR_RETIRED';
+    if (outcome.kind !== 'renew' && !isRetired && this.replica.copied === null) return;
+    this.replica.leave(this.now);
+    this.#incarnation += 1;
+    this.restart();
+  }
+
+  retire({ replica }: Site): void {
+    const refusal = this.replica.retire(replica.id);
+    if (refusal !== null) throw new Error(refusal.message);
+  }
+
+  get(key: string): string {
+    const reply = this.replica.read({ key, needs: null }, this.now);
+    return reply.kind === 'found' ? new TextDecoder().decode(reply.value) : reply.kind;
+  }
+
+  /** Its conflicts, as `key rule value`. */
+  get conflicts(): string[] {
+    return conflictsOf(this.replica).map(({ key, rule, operation }) => {
+      const value = 'value' in operation ? operation.value : 'bytes' in operation ? operation.bytes : null;
+      return `${key} ${rule} ${value === null ? operation.kind : new TextDecoder().decode(value)}`;
+    });
+  }
+
+  #open(): KvReplica {
+    return new Replica({
+      origin: originOf(this.#id as ReplicaId, this.#incarnation),
+      terms: { ...TERMS, clock: 'hybrid', retryWindowMs: 1_000 },
+      machine: kvMachine,
+      storage: this.storage,
+      maxDriftMs: MINUTE,
+      life: this.#sites.now,
+      steady: () => this.#sites.now - this.#offMs,
+      limits: this.#sites.limits,
+    });
+  }
+}

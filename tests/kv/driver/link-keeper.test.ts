@@ -1,0 +1,346 @@
+import { beforeEach, describe, expect, test } from 'vitest';
+import type { Address } from '../../../src/base/address.js';
+import { originOf } from '../../../src/base/ids.js';
+import { HEARTBEAT_MS } from '../../../src/base/limits.js';
+import { type Done, succeed } from '../../../src/base/outcome.js';
+import type { LinkRequest, UnlinkRequest } from '../../../src/kv/core/messages/admin.js';
+import type { ClusterTerms } from '../../../src/kv/core/messages/messages.js';
+import type { LinkStore, StoredLinks } from '../../../src/kv/core/ports.js';
+import { LinkKeeper, type Peer } from '../../../src/kv/driver/link-keeper.js';
+import type { DriverSettings } from '../../../src/kv/driver/settings.js';
+import { type KvOperation, kvOperationCodec } from '../../../src/kv/machine/kv.js';
+import { MemoryStorage } from '../../../src/kv/storage/memory.js';
+import { type Node, TERMS, World } from './world.js';
+
+/* Who looks after links, over replicas on virtual time. */
+
+const NOWHERE: Address = { host: 'simulated', port: 60_000 };
+const OFTEN = { antiEntropyMs: 1_000, heartbeatMs: HEARTBEAT_MS, compactMs: 10_000 };
+
+interface Kept extends Node {
+  readonly keeper: LinkKeeper;
+  readonly store: LinkStore;
+}
+
+let world: World;
+let terms: ClusterTerms;
+let settings: Partial<DriverSettings>;
+beforeEach(() => {
+  terms = TERMS;
+  settings = OFTEN;
+  world = new World();
+});
+
+function storeOf(stored: StoredLinks = { links: [], cut: [] }): LinkStore {
+  let kept = stored;
+  return {
+    load: () => kept,
+    save: (links) => {
+      kept = links;
+    },
+  };
+}
+
+/** `found`: where others are told to look for it; where it listens if that is not said. */
+function start(
+  id: string,
+  peers: readonly Peer[],
+  found: Address | null = null,
+  store = storeOf(),
+  data = new MemoryStorage<KvOperation>(kvOperationCodec),
+): Kept {
+  const node = world.start(id, settings, terms, null, data);
+  const { driver, host } = node;
+  const { process, address } = host;
+  for (const { id: peer, address: at } of peers) {
+    if (peer !== null) driver.link({ peer, address: at, incarnation: null }, () => undefined);
+  }
+  const say = (_fields: object, message: string): void => void world.said.push(`${id}: ${message}`);
+  const keeper = new LinkKeeper(peers, {
+    driver,
+    cluster: TERMS.cluster,
+    origin: () => originOf(node.id, 1),
+    reach: (at) => host.connect(at),
+    reachedFrom: (_peer, done) => done(succeed(found ?? address)),
+    store,
+    looks: true,
+    clock: process,
+    timers: process,
+    log: { info: say, warn: say },
+  });
+  // As a server has it: requests for links come to the keeper.
+  Object.assign(driver, { link: driver.link.bind(driver), unlink: driver.unlink.bind(driver) });
+  const own = driver as { link: typeof driver.link };
+  const direct = own.link;
+  own.link = (request: LinkRequest, done: Done<void>) =>
+    request.by === undefined ? direct(request, done) : keeper.link(request, done);
+  return { ...node, keeper, store };
+}
+
+const at = (node: Node, id = true): Peer => ({ id: id ? node.id : null, address: node.host.address });
+
+function exchange(a: Node, b: Node, key: string): void {
+  world.put(a, `${key}/a`);
+  world.put(b, `${key}/b`);
+  world.sleep(3_000);
+  expect([a, b].map((node) => [`${key}/a`, `${key}/b`].map((each) => world.has(node, each)))).toEqual([
+    [true, true],
+    [true, true],
+  ]);
+}
+
+const waysOf = (...nodes: Node[]): unknown[] =>
+  nodes.map((node) => world.status(node).links.map(({ lastError, oneWay = null }) => [lastError, oneWay]));
+
+describe('a link', () => {
+  test('works both ways if one side names the other, by id or only by address', () => {
+    for (const byId of [true, false]) {
+      const b = start(`b${byId}`, []);
+      const a = start(`a${byId}`, [at(b, byId)]);
+      world.sleep(1_000);
+      exchange(a, b, 'k');
+      expect(waysOf(a, b)).toEqual([[[null, null]], [[null, null]]]);
+    }
+  });
+
+  test('leads to where a peer has moved to, though the replica is started with its old address', () => {
+    for (const delayMs of [0, 300, 30_000]) {
+      const till = start(`till${delayMs}`, [{ id: `hub${delayMs}` as never, address: NOWHERE }]);
+      world.sleep(delayMs);
+      const hub = start(`hub${delayMs}`, [at(till)]);
+      world.sleep(5_000);
+      exchange(hub, till, 'k');
+      expect(waysOf(hub, till)).toEqual([[[null, null]], [[null, null]]]);
+    }
+  });
+
+  test('carries the writes of both if only one side can connect, and says so', () => {
+    const hub = start('hub', []);
+    const van = start('van', [at(hub)], NOWHERE);
+    world.sleep(10_000);
+    exchange(hub, van, 'k');
+    expect(waysOf(hub, van)).toEqual([[[null, 'in']], [[null, 'out']]]);
+    world.sleep(600_000);
+    exchange(hub, van, 'l');
+    expect(waysOf(hub, van)).toEqual([[[null, 'in']], [[null, 'out']]]);
+    // The hub keeps trying, but not so that anybody notices.
+    expect(world.said.filter((line) => line.startsWith('hub: no writes come from')).length).toBeLessThan(2);
+  });
+
+  test('does not wait for a connection that nobody answers when the peer comes by itself', () => {
+    const hub = start('hub', []);
+    const hole = world.start('hole');
+    hole.host.process.pause();
+    const van = start('van', [at(hub)], hole.host.address);
+    world.sleep(20_000);
+    expect(waysOf(hub, van)).toEqual([[[null, 'in']], [[null, 'out']]]);
+    for (let i = 0; i < 20; i++) {
+      world.put(van, `k${i}`);
+      world.sleep(100 + 300 * i);
+      expect(world.has(hub, `k${i}`)).toBe(true);
+    }
+  });
+
+  test('is not moved, and what comes over it not lost, while nothing is wrong with it', () => {
+    const [a, b] = [start('a', []), start('b', [])];
+    const direct = { peer: a.id, address: a.host.address, incarnation: 1 };
+    world.answer<void>((done) => b.keeper.link({ ...direct, address: NOWHERE }, done));
+    world.answer<void>((done) => b.keeper.link({ ...direct, by: 'peer' }, done));
+    expect(world.status(b).links).toMatchObject([{ address: NOWHERE }]);
+    world.sleep(100);
+    world.answer<void>((done) => b.keeper.link({ ...direct, by: 'peer' }, done));
+    expect(world.status(b).links).toMatchObject([{ address: a.host.address }]);
+  });
+
+  test('is left alone while it works, also if the peer is found elsewhere too', () => {
+    const b = start('b', []);
+    const a = start('a', [at(b)]);
+    world.sleep(5_000);
+    const before = world.calls('status');
+    world.sleep(600_000);
+    expect(world.calls('status')).toBe(before);
+    const request = { peer: a.id, address: NOWHERE, incarnation: 1, by: 'peer' } as const;
+    expect(world.answer<void>((done) => b.keeper.link(request, done))).toMatchObject({ ok: true });
+    expect(world.status(b).links).toMatchObject([{ address: a.host.address }]);
+  });
+});
+
+describe.each([
+  ['both sides can connect', null],
+  ['the till is behind NAT', NOWHERE],
+])('an idle link where %s', (_name, tillAddress) => {
+  const HOUR_MS = 3_600_000;
+  const errorOf = (node: Node): unknown => world.status(node).links[0]?.lastError;
+
+  function idlePair(idleMs = HOUR_MS): readonly [Kept, Kept] {
+    const hub = start('hub', []);
+    const till = start('till', [at(hub)], tillAddress);
+    world.sleep(idleMs);
+    return [hub, till];
+  }
+
+  test('carries about 40 heartbeats and a few pulls an hour, also while an absent member blocks compaction', () => {
+    const [hub, till] = idlePair(20_000);
+    const absent = start('absent', [at(hub)]);
+    world.sleep(5_000);
+    world.answer<void>((done) => hub.keeper.unlink({ peer: absent.id }, done));
+    absent.host.end();
+    exchange(hub, till, 'k');
+    world.sleep(3 * HOUR_MS);
+    const counts = (): number[] =>
+      (['news', 'pull', 'importBatch', 'status'] as const).map((name) => world.calls(name));
+    const before = counts();
+    world.sleep(4 * HOUR_MS);
+    const [heartbeats, pulls, pushes, statuses] = counts().map((count, i) => (count - (before[i] as number)) / 4);
+    expect(heartbeats).toBeLessThanOrEqual(44);
+    expect(pulls).toBeGreaterThanOrEqual(2);
+    expect(pulls).toBeLessThanOrEqual(6);
+    expect(pushes).toBeLessThanOrEqual(4);
+    expect(statuses).toBe(0);
+    expect([hub, till].map(errorOf)).toEqual([null, null]);
+  });
+
+  test('delivers a write within a few round trips', () => {
+    const [hub, till] = idlePair();
+    for (let i = 0; i < 12; i++) {
+      const [from, to] = i % 3 === 0 ? [till, hub] : [hub, till];
+      world.put(from, `k${i}`);
+      world.sleep(30);
+      expect(world.has(to, `k${i}`), `write ${i}`).toBe(true);
+      world.sleep(1_500 + i ** 3 * 333);
+    }
+  });
+
+  test.each([0, 1])('reports a peer that went silent, and recovers (side %i)', (side) => {
+    const pair = idlePair();
+    const [silent, other] = (side === 0 ? pair : pair.toReversed()) as [Kept, Kept];
+    silent.host.process.pause();
+    world.sleep(HEARTBEAT_MS + 20_000);
+    expect(errorOf(other)).not.toBeNull();
+    silent.host.process.resume();
+    world.sleep(30_000);
+    exchange(silent, other, 'k');
+    expect(pair.map(errorOf)).toEqual([null, null]);
+  });
+
+  test('keeps pulling once a period from a peer that holds no heartbeats', () => {
+    settings = { ...OFTEN, heartbeatMs: null };
+    const hub = start('hub', []);
+    settings = OFTEN;
+    const till = start('till', [at(hub)], tillAddress);
+    world.sleep(600_000);
+    const before = world.calls('pull');
+    world.sleep(10_000);
+    expect(world.calls('pull') - before).toBeLessThan(25);
+    exchange(hub, till, 'k');
+    expect([hub, till].map(errorOf)).toEqual([null, null]);
+  });
+
+  test('compacts both logs during and after a stream of writes', () => {
+    terms = { ...TERMS, clock: 'hybrid', retryWindowMs: 1_000 };
+    const pair = idlePair();
+    const logSizes = (): number[] => pair.map(({ driver }) => driver.observe().logWrites);
+    for (let i = 0; i < 200; i++) {
+      world.put(pair[0], `k${i}`);
+      world.sleep(1_000);
+      expect(Math.max(...logSizes()), `after ${i} s`).toBeLessThanOrEqual(40);
+    }
+    world.sleep(45_000);
+    expect(logSizes()).toEqual([0, 0]);
+  });
+
+  test('compacts promptly after an absent member is retired', () => {
+    terms = { ...TERMS, clock: 'hybrid', retryWindowMs: 1_000 };
+    const [hub, till] = idlePair(20_000);
+    const absent = start('absent', [at(hub)]);
+    world.sleep(5_000);
+    absent.host.end();
+    exchange(hub, till, 'k');
+    world.sleep(2 * HOUR_MS);
+    expect(till.driver.observe().logWrites).toBe(2);
+    world.answer<void>((done) => hub.driver.retire({ id: absent.id }, done));
+    world.sleep(60_000);
+    expect([hub, till].map(({ driver }) => driver.observe().logWrites)).toEqual([0, 0]);
+  });
+});
+
+describe('what an operator says', () => {
+  const link = (node: Kept, peer: Peer) => {
+    const request = { peer: peer.id as NonNullable<Peer['id']>, address: peer.address, incarnation: null };
+    return world.answer<void>((done) => node.keeper.link({ ...request, by: 'operator' }, done));
+  };
+  const unlink = (node: Kept, request: UnlinkRequest) =>
+    world.answer<void>((done) => node.keeper.unlink(request, done));
+
+  test('is remembered by both replicas', () => {
+    const data = new MemoryStorage<KvOperation>(kvOperationCodec);
+    const [a, b] = [start('a', [], null, storeOf(), data), start('b', [])];
+    expect(link(a, at(b))).toMatchObject({ ok: true });
+    exchange(a, b, 'k');
+    expect([a, b].map(({ store }) => store.load().links.map(({ peer, by }) => `${peer} ${by}`))).toEqual([
+      ['b operator'],
+      ['a peer'],
+    ]);
+    a.host.end();
+    const again = start('a', [], null, a.store, data);
+    world.sleep(3_000);
+    exchange(again, b, 'l');
+  });
+
+  test('is refused if another replica is there than was meant', () => {
+    const [a, b] = [start('a', []), start('b', [])];
+    expect(link(a, { id: 'hub' as never, address: b.host.address })).toMatchObject({
+      error: { code: 'ERR_IDENTITY' },
+    });
+    expect(world.status(a).links).toEqual([]);
+  });
+
+  test('stands: a peer cannot link itself again with who was told to cut the link, until an operator does', () => {
+    const b = start('b', []);
+    const a = start('a', [at(b)]);
+    world.sleep(3_000);
+    expect(unlink(b, { peer: a.id })).toMatchObject({ ok: true });
+    world.sleep(300_000);
+    expect(world.status(b).links).toEqual([]);
+    expect(world.said.filter((line) => line.startsWith('a: ')).length).toBeLessThan(10);
+    link(b, at(a));
+    world.sleep(3_000);
+    exchange(a, b, 'k');
+  });
+
+  test('also ends what the peer had asked for', () => {
+    const [a, b] = [start('a', []), start('b', [])];
+    link(a, at(b));
+    world.sleep(3_000);
+    unlink(a, { peer: b.id });
+    world.sleep(60_000);
+    expect([a, b].map((node) => world.status(node).links)).toEqual([[], []]);
+    expect(b.store.load().links).toEqual([]);
+  });
+});
+
+test('a peer that was reached and is the wrong one is not told of as out of reach', () => {
+  const foreign = world.start('foreign', OFTEN, { ...TERMS, cluster: 'another' });
+  const till = start('till', [at(foreign, false)]);
+  world.put(till, 'k');
+  world.sleep(25_000);
+  expect(world.status(till).notices).toEqual([
+    expect.stringMatching(/reached no other replica yet: the replica at \S+ is of cluster another, not test\. Only /),
+  ]);
+});
+
+test('a peer that stays away is told of when it goes, when it is back, and now and then', () => {
+  const b = start('b', []);
+  const a = start('a', [at(b)]);
+  world.sleep(5_000);
+  world.said.splice(0);
+  b.host.process.pause();
+  world.sleep(6 * 3_600_000);
+  b.host.process.resume();
+  world.sleep(30_000);
+  const said = world.said.filter((line) => line.startsWith('a: '));
+  expect(said[0]).toMatch(/^a: no writes come from replica b, which is tried again/);
+  expect(said.at(-1)).toMatch(/^a: writes of replica b come again/);
+  expect(said.length).toBeLessThan(20);
+  exchange(a, b, 'k');
+});

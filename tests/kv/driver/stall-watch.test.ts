@@ -1,0 +1,56 @@
+import { describe, expect, test } from 'vitest';
+import { StallWatch } from '../../../src/kv/driver/loop/flush-gate.js';
+import { SimProcess } from '../../../src/lab/sim/process.js';
+import { Scheduler } from '../../../src/lab/sim/scheduler.js';
+
+const MINUTE = 60_000;
+
+function watched(retryWindowMs = 10 * MINUTE) {
+  const scheduler = new Scheduler();
+  const process = new SimProcess(scheduler);
+  const watch = new StallWatch({ clock: process, timers: process }, retryWindowMs);
+  const sleep = (ms: number): void => void scheduler.runUntil(scheduler.now + ms);
+  return { process, watch, sleep };
+}
+
+describe('writes that reach a process', () => {
+  test('are taken as long as it runs, however little it has to do', () => {
+    const { watch, sleep } = watched();
+    for (const ms of [0, 1, MINUTE, 9 * MINUTE, 24 * 60 * MINUTE]) {
+      sleep(ms);
+      expect(watch.refusal()).toBeNull();
+    }
+  });
+
+  test('are refused for a moment when it stood still for most of the retry window', () => {
+    const { process, watch, sleep } = watched();
+    sleep(MINUTE);
+    process.pause();
+    sleep(9 * MINUTE);
+    process.resume();
+    expect(watch.refusal()).toMatchObject({ code: 'ERR_OVERLOADED', message: expect.stringContaining('stood still') });
+    sleep(500);
+    expect(watch.refusal()).not.toBeNull();
+    sleep(1_000);
+    expect(watch.refusal()).toBeNull();
+  });
+
+  test('are taken after a short stop', () => {
+    const { process, watch, sleep } = watched();
+    process.pause();
+    sleep(2 * MINUTE);
+    process.resume();
+    expect(watch.refusal()).toBeNull();
+  });
+
+  test('are refused no longer if the clock is set meanwhile, either way', () => {
+    const { process, watch, sleep } = watched(MINUTE);
+    for (const skewMs of [60 * MINUTE, -60 * MINUTE]) {
+      process.skewMs = skewMs;
+      watch.refusal();
+      sleep(1_001);
+      expect(watch.refusal()).toBeNull();
+    }
+    watch.close();
+  });
+});

@@ -1,0 +1,69 @@
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { type KvOperation, kvMachine } from '../../../src/kv/machine/kv.js';
+import { mayMisfit, misfitOf } from '../../../src/kv/machine/misfits.js';
+
+const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
+const merge = (procedure: string, value: string): KvOperation => {
+  return { kind: 'merge', procedure, value: bytes(value), expects: null, exact: true };
+};
+
+const TEXTS = [
+  'espresso',
+  '',
+  '7',
+  '-0',
+  '9007199254740991',
+  '1e400',
+  '["a"]',
+  '[1]',
+  '{"who":1,"slots":["x"]}',
+  'null',
+  '{a:1}',
+];
+
+const OPERATIONS: readonly KvOperation[] = [
+  { kind: 'increment', by: 1 },
+  { kind: 'append', bytes: bytes('x') },
+  { kind: 'setAdd', member: 'b' },
+  { kind: 'setRemove', member: 'a' },
+  ...[
+    'highest@1',
+    'lowest@1',
+    'json-merge-patch@1',
+    'json-merge-patch-existing@1',
+    'add-to-list@1',
+    'first-free-slot@1',
+  ].flatMap((procedure) => TEXTS.map((value) => merge(procedure, value))),
+  { kind: 'put', value: bytes('x') },
+  { kind: 'putIfAbsent', value: bytes('x') },
+  merge('keep-both@1', 'x'),
+];
+
+describe('why an operation does not apply', () => {
+  test('is only said where it changes nothing', () => {
+    fc.assert(
+      fc.property(fc.constantFrom(...OPERATIONS), fc.constantFrom(undefined, ...TEXTS), (operation, text) => {
+        const current = text === undefined ? undefined : bytes(text);
+        const why = misfitOf(operation, current);
+        if (why === null) return;
+        expect(mayMisfit(operation)).toBe(true);
+        expect(kvMachine.begin(current).apply(operation, 0), why).toBe(false);
+      }),
+      { numRuns: 2_000 },
+    );
+  });
+
+  test.each<readonly [KvOperation, string, string | null]>([
+    [{ kind: 'increment', by: 1 }, 'espresso', '"espresso" is no whole number within 2^53 - 1'],
+    [{ kind: 'increment', by: 2 }, '9007199254740990', 'with 2 more, 9007199254740990 would be beyond 2^53 - 1'],
+    [{ kind: 'increment', by: -2 }, '9007199254740990', null],
+    [{ kind: 'append', bytes: bytes('x') }, 'x'.repeat(2 ** 20), 'the value would be longer than 1 MiB'],
+    [{ kind: 'setAdd', member: 'x' }, '[1]', '"[1]" is no set, a JSON array of texts'],
+    [merge('highest@1', 'seven'), '7', 'the value is no number, which highest@1 takes'],
+    [merge('add-to-list@1', '7'), '{"a":1}', '"{\\"a\\":1}" is no JSON array, which add-to-list@1 takes'],
+    [merge('highest@1', '7'), '9', null],
+  ])('%o, %s: %s', (operation, text, why) => {
+    expect(misfitOf(operation, bytes(text))).toBe(why);
+  });
+});

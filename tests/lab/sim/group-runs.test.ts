@@ -1,0 +1,44 @@
+import { crc32 } from 'node:zlib';
+import { expect, test } from 'vitest';
+import { generatePlan } from '../../../src/lab/sim/generate.js';
+import { GROUP_ORDERS } from '../../../src/lab/sim/plan.js';
+import { judge } from '../../../src/lab/sim/verdict.js';
+import { searchLength } from '../../support/length.js';
+
+const SEEDS = searchLength('BARISTA_GROUP_SEEDS', 1, 20);
+/** This one also sees a planted bug. */
+const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 2);
+
+test.each(GROUP_ORDERS)(
+  'a group that changes its leader by %s keeps its promises beside the stores, whatever fails',
+  {
+    timeout: 600_000,
+  },
+  (group) => {
+    for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+      const plan = generatePlan(seed, { replicas: 5, clients: 4, hours: 0.1, faults: 'all', group });
+      const { violations, operations, checked } = judge(plan, { checksum: (bytes) => crc32(bytes) });
+      expect(violations, `seed ${seed}`).toEqual([]);
+      expect(checked['linearizable'], `seed ${seed}`).toBeGreaterThan(100);
+      expect(operations['accepted'], `seed ${seed}`).toBeGreaterThan(0);
+    }
+  },
+);
+
+test.each(['moved-host', 'hidden-host'])(
+  'a group stays available and consistent with a %s',
+  (fault) => {
+    for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+      const group = GROUP_ORDERS[seed % GROUP_ORDERS.length];
+      const plan = generatePlan(seed, { replicas: 3, clients: 3, hours: 0.2, faults: [fault, 'crash'], group });
+      expect(judge(plan, { checksum: (bytes) => crc32(bytes) }).violations, `seed ${seed}`).toEqual([]);
+    }
+  },
+  600_000,
+);
+
+test('a member whose log has a flipped bit is replaced, and the group loses nothing', () => {
+  const plan = generatePlan(1, { replicas: 5, clients: 4, hours: 0.2, faults: ['bit-flip', 'crash'], group: 'raft' });
+  expect(plan.actions.some(({ action }) => action.kind === 'disk' && action.fault.kind === 'flip')).toBe(true);
+  expect(judge(plan, { checksum: (bytes) => crc32(bytes) }).violations).toEqual([]);
+});

@@ -1,0 +1,36 @@
+import { crc32 } from 'node:zlib';
+import { expect, test } from 'vitest';
+import type { Plan, PlannedAction } from '../../../src/lab/sim/plan.js';
+import { runPlan } from '../../../src/lab/sim/run.js';
+import { QUIET } from './plans.js';
+
+const WRITES = 300;
+const BYTES = 1_500;
+const BEGUN_MS = 30_000;
+
+/** How many seconds a newcomer takes to have 450 kB over a link of so many bytes a second. */
+function secondsFor(bytesPerSecond: number): number | null {
+  const client = 'c1';
+  const actions: PlannedAction[] = [
+    { at: 0, action: { kind: 'roam', client, replica: '1' } },
+    ...Array.from({ length: WRITES }, (_, i): PlannedAction => {
+      return { at: 100 * i, action: { kind: 'put', client, key: `k${i}`, value: `${i}`.padEnd(BYTES, 'x') } };
+    }),
+    ...(['1', '2'] as const).map((from): PlannedAction => {
+      const to = from === '1' ? '2' : '1';
+      return { at: BEGUN_MS, action: { kind: 'pace', from, to, bytesPerSecond, delayMs: 20 } };
+    }),
+    { at: BEGUN_MS, action: { kind: 'join', replica: '2' } },
+  ];
+  const plan: Plan = { ...QUIET, replicas: ['1'], antiEntropyMs: 1_000, durationMs: BEGUN_MS, actions };
+  const { failures, rounds } = runPlan(plan, { checksum: (bytes) => crc32(bytes) });
+  expect(failures).toEqual([]);
+  return rounds;
+}
+
+test.each([5_000, 50_000])('a newcomer has all as soon as %i bytes a second bring it', (bytesPerSecond) => {
+  const needed = (WRITES * BYTES) / bytesPerSecond;
+  const took = secondsFor(bytesPerSecond);
+  expect(took).toBeGreaterThanOrEqual(Math.floor(needed));
+  expect(took).toBeLessThanOrEqual(1.5 * needed + 5);
+});

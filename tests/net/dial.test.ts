@@ -1,0 +1,86 @@
+import { spawn } from 'node:child_process';
+import dns from 'node:dns';
+import { once } from 'node:events';
+import { connect, createServer, type Socket } from 'node:net';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
+import { promised } from '../../src/base/outcome.js';
+import { dial } from '../../src/net/dial.js';
+
+/* Hosts with several addresses, all of them of this machine. */
+
+const SERVER =
+  "const s = require('node:net').createServer().listen({ port: 0, host: '127.0.0.1', backlog: 1 }, () => console.log(s.address().port))";
+
+afterEach(() => void vi.restoreAllMocks());
+
+/** From now on every name leads to these. */
+function named(...addresses: readonly string[]): void {
+  const found = addresses.map((address) => ({ address, family: 4 }));
+  vi.spyOn(dns, 'lookup').mockImplementation(((_host: string, _options: object, done: (...words: unknown[]) => void) =>
+    process.nextTick(done, null, found)) as never);
+}
+
+async function connected(port: number): Promise<string | undefined> {
+  const socket = await promised<Socket>((done) => dial({ host: 'a-name', port }, done));
+  const { remoteAddress } = socket;
+  socket.destroy();
+  return remoteAddress;
+}
+
+/** A port where nobody listens. */
+async function freePort(): Promise<number> {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const { port } = server.address() as { port: number };
+  await new Promise((resolve) => server.close(resolve));
+  return port;
+}
+
+/** A server of 127.0.0.1 that takes no connection for a second, as over a slow link. */
+async function slowServer(): Promise<number> {
+  const server = spawn(process.execPath, ['-e', SERVER], { stdio: ['ignore', 'pipe', 'inherit'] });
+  const port = Number(String((await once(server.stdout, 'data'))[0]));
+  server.kill('SIGSTOP');
+  const fillers = Array.from({ length: 4 }, () => connect(port, '127.0.0.1').on('error', () => undefined));
+  onTestFinished(() => {
+    server.kill('SIGKILL');
+    for (const filler of fillers) filler.destroy();
+  });
+  await once(fillers[0] as Socket, 'connect');
+  setTimeout(() => server.kill('SIGCONT'), 600);
+  return port;
+}
+
+test('an address that answers late is not given up for the next', async () => {
+  const port = await slowServer();
+  named('127.0.0.1', '127.0.0.2', '127.0.0.3');
+  expect(await connected(port)).toBe('127.0.0.1');
+});
+
+test('an address that does not answer keeps no other from being tried', async () => {
+  const port = await slowServer();
+  const other = createServer((socket) => socket.resume()).listen(port, '127.0.0.2');
+  onTestFinished(() => void other.close());
+  await once(other, 'listening');
+  named('127.0.0.1', '127.0.0.2');
+  expect(await connected(port)).toBe('127.0.0.2');
+});
+
+test('a host that refuses at every address names the reasons', async () => {
+  const port = await freePort();
+  named('127.0.0.1', '127.0.0.2');
+  await expect(connected(port)).rejects.toMatchObject({
+    code: 'ERR_CONN',
+    message: `no connection to a-name:${port}: nobody listens at 127.0.0.1; nobody listens at 127.0.0.2`,
+  });
+});
+
+test('an attempt that was ended is not answered', async () => {
+  const port = await freePort();
+  let isAnswered = false;
+  dial({ host: '127.0.0.1', port }, () => {
+    isAnswered = true;
+  })();
+  await new Promise((resolve) => setTimeout(resolve, 50));
+  expect(isAnswered).toBe(false);
+});

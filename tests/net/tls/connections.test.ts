@@ -1,0 +1,233 @@
+import { once } from 'node:events';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
+import { join } from 'node:path';
+import { connect as connectSecurely, createServer as createSecureServer } from 'node:tls';
+import { afterEach, describe, expect, test, vi } from 'vitest';
+import { succeed } from '../../../src/base/outcome.js';
+import { secureDialer } from '../../../src/net/secure-dialer.js';
+import { CredentialFiles } from '../../../src/net/tls/credential-files.js';
+import type { TlsOptions } from '../../../src/net/tls/credentials.js';
+import { memoryService } from '../../rpc/memory-service.js';
+import { connectTo, errorOf, get, startServer } from '../../rpc/replica.js';
+import { slowLink } from '../../rpc/slow-link.js';
+import { freshFolder, TestAuthority } from './certificates.js';
+
+const authority = new TestAuthority();
+const server = authority.options('replica', '1');
+const alice = authority.options('user', 'alice');
+const DAY_MS = 24 * 3_600_000;
+
+/** A server with these certificates that remembers who read, and what it logged. */
+async function secureServer(tls: TlsOptions = server) {
+  const principals: unknown[] = [];
+  const logged: string[] = [];
+  const log = {
+    info: (_fields: unknown, message: string) => void logged.push(message),
+    warn: (_fields: unknown, message: string) => void logged.push(message),
+  };
+  const service = memoryService({
+    read: (_request, done, principal) => {
+      principals.push(principal);
+      done(succeed({ kind: 'absent' }));
+    },
+  });
+  const { address } = await startServer({ service, tls: new CredentialFiles(tls, log), log });
+  return { address, principals, logged };
+}
+
+const readError = (replica: ReturnType<typeof connectTo>, timeoutMs = 10_000) =>
+  errorOf((ms, done) => replica.read({ key: 'k', needs: null }, ms, done), timeoutMs);
+
+afterEach(() => void vi.useRealTimers());
+
+describe('a server with certificates', () => {
+  test('knows replicas, users, and those who show nothing', async () => {
+    const { address, principals } = await secureServer();
+    for (const tls of [alice, authority.options('replica', '2'), { ca: authority.ca }]) {
+      await get(connectTo(address, { secure: secureDialer(tls) }), 'k');
+    }
+    expect(principals).toEqual([{ kind: 'user', name: 'alice' }, { kind: 'replica', id: '2' }, { kind: 'nobody' }]);
+  });
+
+  test('resumes a session, and knows the caller all the same', async () => {
+    const { address, principals } = await secureServer();
+    const link = await slowLink(address, { bytesPerMs: 10_000 });
+    const secure = secureDialer(alice);
+    const carried: number[] = [];
+    for (let round = 0; round < 2; round++) {
+      const before = link.carried.from + link.carried.to;
+      const replica = connectTo(link.address, { secure });
+      await get(replica, 'k');
+      replica.close();
+      carried.push(link.carried.from + link.carried.to - before);
+    }
+    expect(principals).toEqual([
+      { kind: 'user', name: 'alice' },
+      { kind: 'user', name: 'alice' },
+    ]);
+    // The second time both sides spare their certificate.
+    expect(carried[1]).toBeLessThan((carried[0] as number) - 700);
+  });
+
+  test('tells a client that speaks plain text what to do, and logs that once', async () => {
+    const { address, principals, logged } = await secureServer();
+    for (let again = 0; again < 3; again++) {
+      expect(await readError(connectTo(address))).toMatchObject({
+        code: 'ERR_TLS',
+        message: expect.stringContaining(`127.0.0.1:${address.port} speaks TLS: name --tls-ca`),
+      });
+    }
+    expect(principals).toEqual([]);
+    expect(logged).toEqual([expect.stringContaining('speaks TLS')]);
+  });
+
+  test('takes no TLS older than 1.3', async () => {
+    const { address, logged } = await secureServer();
+    const socket = connectSecurely({
+      ...address,
+      maxVersion: 'TLSv1.2',
+      ca: authority.ca,
+      checkServerIdentity: () => undefined,
+    });
+    const [error] = await once(socket, 'error');
+    expect(error.message).toMatch(/protocol version/i);
+    await vi.waitFor(() => expect(logged).toEqual([expect.stringContaining('older TLS than 1.3')]));
+  });
+
+  test('ends a handshake that stalls', async () => {
+    const { address } = await startServer({ tls: new CredentialFiles(server), stallMsMax: 100 });
+    for (const beginning of [Buffer.alloc(0), Buffer.from([0x16, 3, 1, 2, 0, 1])]) {
+      const socket = (await import('node:net')).connect(address);
+      socket.write(beginning);
+      await once(socket, 'close');
+    }
+  });
+
+  test.each([
+    [
+      'of another authority',
+      () => new TestAuthority('shop', 'another').options('user', 'alice'),
+      /comes from "O=shop, CN=another", and replica 1 trusts "O=shop, CN=shop authority"/,
+    ],
+    [
+      'that has ended',
+      () => authority.options('user', 'alice', Date.now() - 60_000),
+      /certificate of user alice ended on .+ UTC, and the clock of replica 1 says .+ UTC/,
+    ],
+    [
+      'of nobody in particular',
+      () => authority.options('other' as 'user', 'alice'),
+      /names neither a replica nor a user/,
+    ],
+  ])('refuses a certificate %s, and says why', async (_, options, message) => {
+    const { address, principals, logged } = await secureServer();
+    const secure = secureDialer({ ...options(), ca: authority.ca });
+    expect(await readError(connectTo(address, { secure }))).toMatchObject({
+      code: 'ERR_TLS',
+      message: expect.stringMatching(message),
+    });
+    expect(principals).toEqual([]);
+    expect(logged).toEqual([expect.stringMatching(message)]);
+  });
+
+  test('refuses a certificate whose time has not come by its clock', async () => {
+    const { address } = await secureServer();
+    const secure = secureDialer(alice);
+    const replica = connectTo(address, { secure });
+    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() - 3 * DAY_MS });
+    expect(await readError(replica)).toMatchObject({
+      code: 'ERR_TLS',
+      message: expect.stringMatching(
+        /not valid before .+ UTC, and the clock of .+ says .+ UTC. Set that clock, which is probably behind/,
+      ),
+    });
+  });
+
+  test('uses new certificates when the files change, and the old ones while a file is half written', async () => {
+    const folder = freshFolder();
+    authority.write(folder, 'replica', '1');
+    const cert = join(folder, '1.crt');
+    const { address, logged } = await secureServer({ cert });
+    const read = (ca = authority.ca) => get(connectTo(address, { secure: secureDialer({ ca }) }), 'k');
+    await read();
+    const whole = readFileSync(cert);
+    writeFileSync(cert, whole.subarray(0, 200));
+    await read();
+    expect(logged).toEqual([
+      expect.stringMatching(/those from before stay in use: .+1.crt holds a part of PEM, which is cut off/),
+    ]);
+    const next = new TestAuthority('shop', 'next authority');
+    next.write(folder, 'replica', '1');
+    await read(next.ca);
+    expect(logged.at(-1)).toContain('new connections use them');
+    await expect(read()).rejects.toMatchObject({ code: 'ERR_TLS' });
+  });
+});
+
+describe('a client', () => {
+  test.each([
+    [
+      'of another authority',
+      () => new TestAuthority('shop', 'another').options('replica', '1'),
+      /certificate of replica 1 comes from "O=shop, CN=another", and user alice trusts "O=shop, CN=shop authority"/,
+    ],
+    [
+      'that has ended',
+      () => authority.options('replica', '1', Date.now() - 60_000),
+      /certificate of replica 1 ended on .+ UTC, and the clock of user alice says/,
+    ],
+    [
+      'of a user',
+      () => authority.options('user', 'ben'),
+      /shows the certificate of user ben, where that of a replica is due/,
+    ],
+    [
+      'of another cluster',
+      () => authority.options('replica', '1', undefined, 'bar'),
+      /certificate of replica 1 is of cluster bar, and that of user alice of shop/,
+    ],
+    [
+      'of another replica',
+      () => authority.options('replica', '3'),
+      /has the certificate of replica 3, not of replica 1/,
+    ],
+  ])('refuses a server with a certificate %s', async (_, options, message) => {
+    const { address, principals } = await secureServer(options());
+    const error = await readError(connectTo(address, { secure: secureDialer(alice), expects: '1' }));
+    expect(error).toMatchObject({ code: 'ERR_TLS', message: expect.stringMatching(message) });
+    expect(error.message).toContain(`no connection to 127.0.0.1:${address.port}`);
+    expect(principals).toEqual([]);
+  });
+
+  test('takes a replica that goes on under another number', async () => {
+    const { address } = await secureServer();
+    await get(connectTo(address, { secure: secureDialer(alice), expects: '1~2' }), 'k');
+  });
+
+  test('hears at once that a server does not speak TLS', async () => {
+    const { address } = await startServer();
+    expect(await readError(connectTo(address, { secure: secureDialer(alice) }))).toMatchObject({
+      code: 'ERR_TLS',
+      message: `127.0.0.1:${address.port} does not speak TLS`,
+    });
+  });
+
+  test('refuses an older TLS', async () => {
+    const old = createSecureServer({ ...server, maxVersion: 'TLSv1.2' }).listen(0, '127.0.0.1');
+    await once(old, 'listening');
+    const { port } = old.address() as AddressInfo;
+    const error = await readError(connectTo({ host: '127.0.0.1', port }, { secure: secureDialer(alice) }));
+    old.close();
+    expect(error).toMatchObject({ code: 'ERR_TLS', message: `127.0.0.1:${port} speaks an older TLS than 1.3` });
+  });
+
+  test('gives up a server that does not go on with the handshake', async () => {
+    const silent = createServer((socket) => void socket.on('error', () => undefined).resume()).listen(0, '127.0.0.1');
+    await once(silent, 'listening');
+    const { port } = silent.address() as AddressInfo;
+    const replica = connectTo({ host: '127.0.0.1', port }, { secure: secureDialer(alice) });
+    expect(await readError(replica, 200)).toMatchObject({ code: 'ERR_TIMEOUT' });
+    silent.close();
+  });
+});

@@ -1,0 +1,337 @@
+import { crc32 } from 'node:zlib';
+import {
+  givenNameOf,
+  incarnationOf,
+  namesakeOf,
+  type Origin,
+  originOf,
+  type ReplicaId,
+  replicaIdOf,
+} from '../../../src/base/ids.js';
+import type { Random } from '../../../src/base/random.js';
+import type { BundlePeer } from '../../../src/client/bundle/bundle-peer.js';
+import type { ClusterTerms, PullBatch, PullRequest } from '../../../src/kv/core/messages/messages.js';
+import type { FlushedStorage } from '../../../src/kv/core/ports.js';
+import { Replica } from '../../../src/kv/core/replica.js';
+import type { Write } from '../../../src/kv/core/write.js';
+import { OVERTAKEN_MAX } from '../../../src/kv/driver/settings.js';
+import { type KvOperation, kvMachineWith, kvOperationCodec } from '../../../src/kv/machine/kv.js';
+import { type Merge, Procedures } from '../../../src/kv/machine/procedures.js';
+import { DurableStorage } from '../../../src/kv/storage/durable.js';
+import { MemoryStorage } from '../../../src/kv/storage/memory.js';
+import { FaultyDirectory, PowerLoss } from '../../../src/lab/sim/disk/faulty-directory.js';
+import { MemoryTable } from '../../../src/lab/sim/disk/memory-table.js';
+import { asSent } from '../../../src/rpc/kv/packed-knowledge.js';
+
+/** A merge procedure that replicas come to have at different times. */
+export const LATE_PROCEDURE = 'late@1';
+
+/** What it does depends on all that is there. */
+const late: Merge = ({ value, current, reads = [] }) => {
+  return new Uint8Array([
+    ...(current ?? []).slice(-20),
+    ...value,
+    ...reads.flatMap((read) => [...(read ?? [0]).slice(-3)]),
+  ]);
+};
+
+/** Small, so that small files have many. */
+const SECTOR_BYTES = 64;
+
+export interface Pull {
+  /** A bundle of the peer that answers; absent: the peer does. */
+  readonly way?: BundlePeer;
+  readonly request: PullRequest;
+  /** Null until the peer has answered. */
+  readonly batch: PullBatch<KvOperation> | null;
+}
+
+/** A disk whose machine can lose power. */
+export class Disk {
+  readonly #random: Random;
+  readonly #directory: FaultyDirectory;
+  readonly #table = new MemoryTable();
+  readonly #checkpointLogBytes: number;
+
+  constructor(random: Random) {
+    this.#random = random;
+    this.#directory = new FaultyDirectory(random.below(1_000_000), { sectorBytes: SECTOR_BYTES });
+    this.#checkpointLogBytes = [1, 300, 3_000, 30_000][random.below(4)] as number;
+  }
+
+  open(): DurableStorage<KvOperation> {
+    this.#table.holdCommits = this.#random.below(2) === 0;
+    return new DurableStorage({
+      directory: this.#directory,
+      table: this.#table,
+      codec: kvOperationCodec,
+      checksum: (bytes) => crc32(bytes),
+      limits: { checkpointLogBytes: this.#checkpointLogBytes, commitKeys: 1 + this.#random.below(3) },
+      logOptions: { sectorBytes: SECTOR_BYTES, segmentBytesMax: 2_000 },
+    });
+  }
+
+  /** A checkpoint under way gets on. */
+  commit(): void {
+    this.#table.held.shift()?.();
+  }
+
+  /** Power will be lost during the flush that comes, or just after. */
+  loseSoon(): void {
+    this.#directory.crashAt(1 + this.#random.below(4));
+  }
+
+  /** What was not flushed is gone, but for a flush that was under way: that is there whole, or not. */
+  lose(): void {
+    if (this.#random.below(2) === 0) this.#directory.crash();
+    else this.#directory.kill();
+    this.#table.crash();
+  }
+}
+
+export interface NodeParts {
+  readonly id: ReplicaId;
+  readonly terms: ClusterTerms;
+  /** Under which it begins, or the next that is free; absent: 1. */
+  readonly incarnation?: number;
+  /** The incarnations that any data ever had: they come of clocks, so that no two are the same. */
+  readonly taken?: Set<Origin>;
+  /** Null: it keeps its data in memory that outlives its process. */
+  readonly disk: Disk | null;
+  readonly random: Random;
+  /** True if it lets go of every value that is overwritten for good, also of small ones. */
+  readonly letsGo: boolean;
+  /** True if it is of an earlier version: it lets go of none, and neither says nor hears what writes were written over. */
+  readonly isEarlier: boolean;
+  /** Whom it is linked with as it starts, by id. */
+  readonly peers: readonly string[];
+  /** Told of each stamp that it gave, once that is durable. */
+  readonly onStamped: (write: Write<KvOperation>) => void;
+}
+
+/** What a replica finds when it starts, and goes on with: a data directory, or the memory of a machine that is put to sleep. */
+interface Data {
+  readonly disk: Disk | null;
+  readonly storage: FlushedStorage<KvOperation>;
+  readonly origin: Origin;
+}
+
+/** A replica, its storage, and the pulls it has under way: its process ends, and starts again over what it kept. */
+export class Node {
+  readonly pulls = new Map<Node, Pull | null>();
+  /** False while it is away: nothing reaches it, its own clients may. */
+  there = true;
+  /** Other data that it was started on, by mistake, and that lies about. */
+  readonly #others: Data[] = [];
+  /** How often it heard of a later incarnation of its id since its process began. */
+  #overtaken = 0;
+  readonly #parts: NodeParts;
+  readonly #taken: Set<Origin>;
+  #disk: Disk | null;
+  readonly #procedures = new Procedures();
+  readonly #machine = kvMachineWith(this.#procedures);
+  #storage: FlushedStorage<KvOperation>;
+  #replica: Replica<KvOperation, Uint8Array>;
+  #life = 0;
+  #doomed = false;
+  /** Stamps that are not durable yet. */
+  #stamped: Write<KvOperation>[] = [];
+
+  constructor(parts: NodeParts) {
+    this.#parts = parts;
+    this.#taken = parts.taken ?? new Set();
+    this.#disk = parts.disk;
+    this.#storage = this.#watch(parts.disk?.open() ?? new MemoryStorage(kvOperationCodec));
+    this.#replica = this.#open(this.#originAfter(parts.id, (parts.incarnation ?? 1) - 1));
+  }
+
+  get id(): ReplicaId {
+    return this.#replica.id;
+  }
+
+  /** The id that it was started under. */
+  get givenId(): ReplicaId {
+    return this.#parts.id;
+  }
+
+  get isEarlier(): boolean {
+    return this.#parts.isEarlier;
+  }
+
+  get replica(): Replica<KvOperation, Uint8Array> {
+    return this.#replica;
+  }
+
+  get storage(): FlushedStorage<KvOperation> {
+    return this.#storage;
+  }
+
+  /** The process dies at the end of the step that comes, before its answer leaves. Only where that can take back something. */
+  doom(isDoomed: boolean): void {
+    this.#doomed = isDoomed && this.#disk !== null;
+  }
+
+  /**
+   * The end of a step, whose answer may leave if this is true: what it changed is durable. Otherwise the process has died,
+   * what it changed is there or not, and `restart` is due.
+   */
+  keep(): boolean {
+    const { random } = this.#parts;
+    const disk = this.#disk;
+    if (disk === null) return this.#tell();
+    if (random.below(4) === 0) disk.commit();
+    if (!this.#doomed) {
+      if (!this.#storage.dirty) return this.#tell();
+      let answered = false;
+      this.#storage.flush(({ ok }) => {
+        answered = ok;
+      });
+      if (!answered) throw new Error(`${this.id} cannot flush`);
+      return this.#tell();
+    }
+    if (random.below(3) === 0) return false;
+    disk.loseSoon();
+    try {
+      this.#storage.flush(({ ok }) => ok && this.#tell());
+    } catch (thrown) {
+      if (!(thrown instanceof PowerLoss)) throw thrown;
+    }
+    return false;
+  }
+
+  /** It is given the procedure that some lack. */
+  learn(): void {
+    this.#procedures.add(LATE_PROCEDURE, late);
+  }
+
+  /** The incarnation that it has ends, and the next begins, as a driver has it: its process goes on. */
+  renew(now: number): void {
+    const overtaken = this.#overtaken + (this.#replica.successor === null ? 0 : 1);
+    this.#replica.leave(now);
+    if (!this.keep()) return this.restart();
+    this.#end();
+    this.#overtaken = overtaken;
+    this.#begin(this.#replica.origin);
+  }
+
+  /** The process ends and starts again over what it kept; under a new incarnation if it has left. */
+  restart(): void {
+    const { origin } = this.#replica;
+    this.#end();
+    this.#begin(origin);
+  }
+
+  /** How much data of it lies about that it does not run on. */
+  get parked(): number {
+    return this.#others.length;
+  }
+
+  /**
+   * It is started without its data, on an empty disk or none, under the first free incarnation from `incarnation` on. The data
+   * lies about unless `isLeft` is false.
+   */
+  startEmpty(disk: Disk | null, incarnation: number, isLeft = true): void {
+    this.#end();
+    this.#tell();
+    if (isLeft) this.#others.push({ disk: this.#disk, storage: this.#storage, origin: this.#replica.origin });
+    this.#disk = disk;
+    this.#storage = this.#watch(disk?.open() ?? new MemoryStorage(kvOperationCodec));
+    this.#replica = this.#open(this.#originAfter(this.#parts.id, incarnation - 1));
+  }
+
+  /** It is started on the data that it has not run on for longest. */
+  startOnParked(): void {
+    const next = this.#others.shift();
+    if (next === undefined) return;
+    this.#end();
+    this.#tell();
+    this.#others.push({ disk: this.#disk, storage: this.#storage, origin: this.#replica.origin });
+    this.#disk = next.disk;
+    this.#storage = next.storage;
+    this.#begin(next.origin);
+  }
+
+  /** The process ends. */
+  #end(): void {
+    const disk = this.#disk;
+    this.#doomed = false;
+    this.#overtaken = 0;
+    this.#life += 1;
+    this.pulls.clear();
+    if (disk !== null) {
+      disk.lose();
+      this.#storage = this.#watch(disk.open());
+      this.#stamped = this.#stamped.filter(({ origin: of, acceptTime }) => {
+        return this.#storage.run(of, acceptTime - 1, acceptTime).next().done !== true;
+      });
+    }
+    this.#tell();
+  }
+
+  #begin(origin: Origin): void {
+    this.#replica = this.#open(origin);
+    if (!this.#replica.hasLeft) return;
+    const isShared = this.#overtaken > OVERTAKEN_MAX;
+    const id = isShared ? namesakeOf(this.id) : this.id;
+    if (isShared) this.#overtaken = 0;
+    this.#replica = this.#open(this.#originAfter(id, Math.max(this.#replica.latestOf(id), incarnationOf(origin))));
+  }
+
+  #originAfter(id: ReplicaId, latest: number): Origin {
+    let incarnation = latest + 1;
+    while (this.#taken.has(originOf(id, incarnation))) incarnation += 1;
+    this.#taken.add(originOf(id, incarnation));
+    return originOf(id, incarnation);
+  }
+
+  #open(origin: Origin): Replica<KvOperation, Uint8Array> {
+    const { terms, peers, letsGo } = this.#parts;
+    return new Replica({
+      origin,
+      terms,
+      machine: this.#machine,
+      storage: this.#storage,
+      life: this.#life,
+      peers,
+      limits: { aloneWritesMax: 0, keptBytesMax: this.isEarlier ? Number.POSITIVE_INFINITY : letsGo ? -1 : 256 },
+    });
+  }
+
+  /** Notes what stamps the replica gives. */
+  #watch(storage: FlushedStorage<KvOperation>): FlushedStorage<KvOperation> {
+    const insert = storage.insert.bind(storage);
+    storage.insert = (write, position) => {
+      insert(write, position);
+      if (givenNameOf(replicaIdOf(write.origin)) !== this.#parts.id || write.replaced === true) return;
+      this.#stamped.push(write);
+    };
+    return storage;
+  }
+
+  #tell(): true {
+    for (const write of this.#stamped.splice(0)) this.#parts.onStamped(write);
+    return true;
+  }
+}
+
+/* How a replica of an earlier version and others hear each other, that knows nothing of PackedWrites.known. */
+
+/** What the request of one says. */
+export function askedByEarlier({ edition: _, ...request }: PullRequest): PullRequest {
+  return request;
+}
+
+/** What is left of a batch where one of the two is such a replica; `isFrom`: the one that answers. */
+export function heardByEarlier(batch: PullBatch<KvOperation>, isFrom: boolean): PullBatch<KvOperation> {
+  const { edition: _, ...rest } = batch;
+  const { report } = batch;
+  const writes = batch.writes.map(withoutKnowledge);
+  const attestations = report?.attestations.map(({ edition: __, ...attested }) => attested);
+  const heard = report === null || attestations === undefined ? null : { ...report, attestations };
+  return { ...(isFrom ? rest : batch), writes, report: heard };
+}
+
+function withoutKnowledge(write: Write<KvOperation>): Write<KvOperation> {
+  const { after: _after, over: _over, overToo: _overToo, replaced: _replaced, ...rest } = asSent(write);
+  return rest;
+}

@@ -1,0 +1,17 @@
+import { expect, test } from 'vitest';
+import { searchLength } from '../../support/length.js';
+import { runOperators, WORLDS } from './operators.js';
+
+const SEEDS = searchLength('BARISTA_OPERATORS', 40, 3_000);
+const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
+
+test.each(Object.keys(WORLDS))(
+  'every write counts by its first stamp in the world "%s"',
+  { timeout: 600_000 },
+  (world) => {
+    for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+      const wrong = runOperators(seed, world);
+      if (wrong !== null) expect.fail(`seed ${seed}: ${wrong}`);
+    }
+  },
+);

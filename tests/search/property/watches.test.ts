@@ -1,0 +1,39 @@
+import { expect, test } from 'vitest';
+import { seededRandom } from '../../../src/base/random.js';
+import { isLong, searchLength } from '../../support/length.js';
+import { runMembership } from './membership.js';
+import { Watchers } from './membership-watchers.js';
+
+const SEEDS = searchLength('BARISTA_WATCHED', 12, 300);
+const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
+
+/** The short run plays the first and the last of these: clocks, whether clients increment, append and the like, too, and whether merges read other keys. */
+const MIXES = [
+  ['logical', false, false],
+  ['hybrid', false, false],
+  ['hybrid', true, false],
+  ['hybrid', true, true],
+] as const;
+
+test.each(MIXES.filter((_, i) => isLong || i % 3 === 0))(
+  'no history of joins, folding, retirements and crashes has a watch miss a change or see it twice: %s clocks, operations %s, across keys %s',
+  {
+    timeout: 600_000,
+  },
+  (clock, operations, across) => {
+    const total = { changes: 0, reordered: 0, restarts: 0 };
+    for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+      const watchers = new Watchers(seededRandom(seed + 7), across);
+      const wrong = runMembership(seed, clock, { watchers, operations, across });
+      if (wrong !== null) expect.fail(`seed ${seed}: ${wrong}`);
+      const { changes, reordered, restarts } = watchers.tally;
+      total.changes += changes;
+      total.reordered += reordered;
+      total.restarts += restarts;
+    }
+    // Of each kind there was enough to tell.
+    expect(total.changes).toBeGreaterThan(20 * SEEDS);
+    expect(total.reordered).toBeGreaterThan(SEEDS / 12);
+    expect(total.restarts).toBeGreaterThan(SEEDS / 10);
+  },
+);

@@ -1,0 +1,24 @@
+import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { expect, test } from 'vitest';
+
+test('errors of the bundled library go by their own name in a stack trace', async () => {
+  const { openReplica } = await import('../../../dist/src/bin/library.js');
+  const error = await openReplica({}).catch((thrown) => thrown);
+  expect(error.constructor.name).toBe('BaristaError');
+});
+
+test.for(['../cli/main.js', '../client/library.js', '../../../package.json', '../../../barista.thrift'])(
+  'programs find %s from the library, as in release 0.1.0',
+  (path) => {
+    expect(existsSync(new URL(path, import.meta.resolve('barista')))).toBe(true);
+  },
+);
+
+test.for(['main', 'replica'])('V8 takes the code cache of %s', (name) => {
+  const path = fileURLToPath(new URL(`../../../dist/src/bin/${name}.cjs`, import.meta.url));
+  const program = `process.stderr.write(String(require(${JSON.stringify(path)}).script.cachedDataRejected)); process.exit()`;
+  const words = ['server', '--id', 'a', '--port', '0', '--lifeline'];
+  expect(spawnSync(process.execPath, ['-e', program, name, ...words], { encoding: 'utf8' }).stderr).toBe('false');
+});

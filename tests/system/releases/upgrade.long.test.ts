@@ -1,0 +1,137 @@
+import { once } from 'node:events';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { setTimeout as delay } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { gunzipSync } from 'node:zlib';
+import { execa } from 'execa';
+import { expect, onTestFinished, test } from 'vitest';
+import { connect } from '../../../src/client/library.js';
+import { initFolder } from '../../../src/net/tls/authority.js';
+import { runHere } from '../../cli/here.js';
+import { CLI } from '../../support/barista.js';
+import { freePort } from '../../support/ports.js';
+
+/*
+ * A cluster of release 0.1.0 that is upgraded, one replica after the other, while clients write. `release-0.1.0/barista.mjs.gz` is the
+ * release's command line, src/cli/main.ts, as esbuild puts it into one file (--bundle --packages=external --format=esm --minify
+ * --keep-names), without what simulates. It logs with pino.
+ */
+
+const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
+const PATIENCE_MS = 120_000;
+
+/** The program of the release. It is put where it finds its dependencies. */
+function releasedProgram() {
+  const folder = join(ROOT, 'dist/earlier');
+  mkdirSync(folder, { recursive: true });
+  const program = join(folder, `${process.pid}.mjs`);
+  writeFileSync(program, gunzipSync(readFileSync(join(ROOT, 'tests/system/releases/release-0.1.0/barista.mjs.gz'))));
+  onTestFinished(() => rmSync(program));
+  return program;
+}
+
+async function start(program, id, port, dataDir, peers) {
+  const words = [
+    '--id',
+    id,
+    '--port',
+    `${port || (await freePort())}`,
+    '--data-dir',
+    dataDir,
+    ...peers.flatMap((peer) => ['--peer', peer]),
+  ];
+  const server = execa(process.execPath, [program, 'server', ...words], { reject: false, stderr: 'ignore' });
+  onTestFinished(async () => {
+    server.kill('SIGKILL');
+    await server;
+  });
+  const lines = createInterface({ input: server.stdout });
+  const [line] = await once(lines, 'line', { signal: AbortSignal.timeout(PATIENCE_MS) });
+  expect(JSON.parse(line)).toMatchObject({ event: 'listening' });
+  return { server, id, dataDir, port: JSON.parse(line).port };
+}
+
+const at = ({ port }) => `127.0.0.1:${port}`;
+const peerOf = (replica) => `${replica.id}=${at(replica)}`;
+
+test('release 0.1.0 takes a signed bundle like any other', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'barista-upgrade-'));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const released = releasedProgram();
+  const [from, to] = [
+    await start(CLI, 'a', 0, join(folder, 'a'), []),
+    await start(released, 'b', 0, join(folder, 'b'), []),
+  ];
+  initFolder(join(folder, 'certs'), 'default', [{ kind: 'user', name: 'ann' }], 1);
+  await runHere(['put', 'k', 'v', '--at', at(from)]);
+  const bundle = join(folder, 'bundle');
+  const made = await runHere(['export', bundle, '--sign', join(folder, 'certs/user-ann.crt'), '--at', at(from)]);
+  expect(made).toMatchObject({ status: 0, error: '' });
+  const { stdout } = await execa(process.execPath, [released, 'import', bundle, '--at', at(to)]);
+  expect(stdout).toMatch(/^from a#\d+\nentries 1$/);
+  expect((await runHere(['get', 'k', '--at', at(to)])).out).toBe('v\n');
+});
+
+test.each([
+  ['release 0.1.0', releasedProgram],
+  ['this version', () => CLI],
+])('from %s loses nothing, and no client notices', async (_, programOf) => {
+  const folder = mkdtempSync(join(tmpdir(), 'barista-upgrade-'));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const released = programOf();
+  const replicas = [];
+  for (const id of ['a', 'b', 'c']) {
+    replicas.push(await start(released, id, 0, join(folder, id), replicas.map(peerOf)));
+  }
+
+  const client = await connect({ endpoints: replicas.map(at) });
+  onTestFinished(() => client.close());
+  const written = [];
+  let isOver = false;
+  const writers = ['x', 'y', 'z'].map(async (name) => {
+    const session = client.session();
+    for (let i = 0; !isOver; i++) {
+      await session.put(`${name}/${i}`, `value ${i}`);
+      await session.increment(`count/${name}`, 1);
+      written.push(`${name}/${i}`);
+      await delay(5);
+    }
+  });
+  const count = async (more) => expect.poll(() => written.length, { timeout: PATIENCE_MS }).toBeGreaterThan(more);
+  await count(20);
+
+  for (const [i, { id, server, port, dataDir }] of replicas.entries()) {
+    server.kill('SIGTERM');
+    expect((await server).exitCode).toBe(0);
+    const others = replicas.filter((other) => other.id !== id);
+    replicas[i] = await start(CLI, id, port, dataDir, others.map(peerOf));
+    await count(written.length + 20);
+    if (i !== 1 || released === CLI) continue;
+    const { status, error } = await runHere(['verify', '--at', at(replicas[0])]);
+    expect([status, error]).toEqual([
+      2,
+      expect.stringMatching(/^barista: replica c#\d+ is not compared: .*\n {2}It runs an earlier version/),
+    ]);
+  }
+  isOver = true;
+  await Promise.all(writers);
+
+  const verified = await runHere(['verify', '--patience', '30s', '--at', at(replicas[0])]);
+  expect(verified).toMatchObject({ status: 0, out: expect.stringMatching(/^equal up to /m) });
+  for (const replica of replicas) {
+    const { out } = await runHere(['store', '--at', at(replica)]);
+    const store = new Map(
+      out
+        .trimEnd()
+        .split('\n')
+        .map((line) => line.split(':')),
+    );
+    expect(written.filter((key) => !store.has(key))).toEqual([]);
+    for (const name of ['x', 'y', 'z']) {
+      expect(store.get(`count/${name}`)).toBe(`${written.filter((key) => key.startsWith(name)).length}`);
+    }
+  }
+});

@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import type { Origin } from '../src/base/ids.js';
-import { printable } from '../src/base/printable.js';
+import { printable, quoted } from '../src/base/printable.js';
 import type { ToldEvent } from '../src/group/host/events.js';
 import type { VersionVector, Write } from '../src/kv/core/write.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
@@ -99,11 +99,4 @@ export function formatMember(member: Origin): string {
 export function formatValue(value: Uint8Array): string {
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength);
   return isUtf8(bytes) ? printable(bytes.toString('utf8')) : `0x${bytes.toString('hex')}`;
-}
-
-const QUOTED_MAX = 60;
-
-/** Quotes a word of the user, and cuts it to a length that suits a message. */
-export function quoted(word: string): string {
-  return printable(JSON.stringify(word.length > QUOTED_MAX ? `${word.slice(0, QUOTED_MAX)}…` : word));
 }

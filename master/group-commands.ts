@@ -1,10 +1,10 @@
 import { BaristaError } from '../src/base/errors.js';
-import { printable } from '../src/base/printable.js';
+import { printable, quoted } from '../src/base/printable.js';
 import type { Space } from '../src/group/machine/group-codec.js';
 import type { NodeChange } from '../src/group/machine/nodes.js';
 import type { Cluster } from './cluster.js';
 import { CLIENT, type Command, define, type Ended, KEY, type Output, type Parameter, SERVER } from './command.js';
-import { describeMisfit, formatChange, formatEntry, formatNode, quoted } from './format.js';
+import { describeMisfit, formatChange, formatEntry, formatNode } from './format.js';
 
 const PATH: Parameter = { name: 'PATH', ids: 'none' };
 const VALUE: Parameter = { name: 'VALUE', ids: 'none' };

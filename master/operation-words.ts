@@ -1,9 +1,9 @@
 import { BaristaError } from '../src/base/errors.js';
 import { TTL_MS_MAX } from '../src/base/limits.js';
 import { didYouMean } from '../src/base/nearest.js';
+import { quoted } from '../src/base/printable.js';
 import type { BatchPart } from '../src/kv/core/messages/messages.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
-import { quoted } from './format.js';
 import { lexLine } from './script.js';
 
 const encoder = new TextEncoder();

@@ -1,25 +1,10 @@
 import { BaristaError } from '../src/base/errors.js';
 import { succeed } from '../src/base/outcome.js';
+import type { ScriptSource } from '../src/formats/script-source.js';
 import type { Cluster } from './cluster.js';
 import type { Command, Ended, Finish, Output } from './command.js';
 import { argumentsOf, commandNamed, restAt } from './commands.js';
 import { lexLine } from './script.js';
-
-/** A line of a script, numbered from 1; `refused` if its bytes are not text. */
-export type ScriptLine =
-  | { readonly kind: 'text'; readonly number: number; readonly text: string }
-  | { readonly kind: 'refused'; readonly number: number; readonly error: BaristaError };
-
-/**
- * A script as it arrives. `take` never waits, so that the runner can show all results before it waits in `more`: the
- * author of the script may be waiting for them.
- */
-export interface ScriptSource {
-  /** Returns the next line if it has arrived, else null. */
-  take(): ScriptLine | null;
-  /** Waits for more lines. Resolves with false when the script has ended. */
-  more(): Promise<boolean>;
-}
 
 /** 0: all commands ran. 1: one failed. 2: one is unknown. */
 export type ExitStatus = 0 | 1 | 2;

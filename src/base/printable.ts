@@ -1,3 +1,5 @@
+import { grouped } from './checks.js';
+
 // C0, DEL, C1, and the two separators that some readers take for a line's end.
 // biome-ignore lint/suspicious/noControlCharactersInRegex: these are what is escaped
 const CONTROLS = /[\u0000-\u001f\u007f-\u009f\u2028\u2029]/;
@@ -21,4 +23,16 @@ export function printable(text: string): string {
     ALL_CONTROLS,
     (control) => SHORT_ESCAPES.get(control) ?? `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
+}
+
+const QUOTED_MAX = 60;
+
+/** Quotes a word of the user, and cuts it to a length that suits a message. */
+export function quoted(word: string): string {
+  return printable(JSON.stringify(word.length > QUOTED_MAX ? `${word.slice(0, QUOTED_MAX)}…` : word));
+}
+
+/** Formats a number like `1,000,000`. */
+export function formatCount(number: number): string {
+  return grouped(Math.round(number));
 }

@@ -1,10 +1,10 @@
 import type { EventEmitter } from 'node:events';
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { quoted } from '../../master/format.js';
 import { type Address, readAddress } from '../base/address.js';
 import { checkId } from '../base/checks.js';
 import { RETRY_WINDOW_MS_DEFAULT, RETRY_WINDOW_MS_MAX, TTL_MS_MAX } from '../base/limits.js';
 import { didYouMean } from '../base/nearest.js';
+import { quoted } from '../base/printable.js';
 import { readStamp } from '../client/session/stamp.js';
 import type { AcceptStamp } from '../kv/core/write.js';
 

@@ -1,7 +1,7 @@
 import type { Command, CommanderError, Option } from 'commander';
-import { quoted } from '../../master/format.js';
 import { BaristaError } from '../base/errors.js';
 import { nearestOf } from '../base/nearest.js';
+import { quoted } from '../base/printable.js';
 
 /** Maps the names of commands in other stores to those of Barista. */
 const ELSEWHERE: ReadonlyMap<string, string> = new Map([

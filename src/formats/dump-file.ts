@@ -12,7 +12,7 @@ import {
 } from 'node:fs';
 import { BaristaError } from '../base/errors.js';
 import { newFileError } from '../base/file-error.js';
-import { type FileLock, lockFile } from '../server/file-lock.js';
+import { type FileLock, lockFile } from '../disk/node/file-lock.js';
 
 /** The file that a dump writes. Its methods throw ERR_OUTPUT. */
 export class DumpFile {

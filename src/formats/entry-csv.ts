@@ -1,5 +1,5 @@
 import { type CsvError, parse } from 'csv-parse/sync';
-import { quoted } from '../../master/format.js';
+import { quoted } from '../base/printable.js';
 import { badLine, type Entry, entryFrom } from './entry.js';
 import { type TextLine, type TextPage, together } from './entry-reader.js';
 import { fromText } from './entry-text.js';

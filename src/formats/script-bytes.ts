@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
-import type { ScriptLine, ScriptSource } from '../../master/runner.js';
 import { BaristaError, type ErrorReason } from '../base/errors.js';
+import type { ScriptLine, ScriptSource } from './script-source.js';
 import { asUtf8, withLineFeeds } from './text-encoding.js';
 
 /** The longest line of a script, in bytes. A value has up to 1 MiB, and escapes make it longer. */

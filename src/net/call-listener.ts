@@ -2,9 +2,10 @@ import { createServer, type Socket } from 'node:net';
 import type { Address } from '../base/address.js';
 import { messageOf } from '../base/errors.js';
 import type { Log } from '../base/log.js';
-import { listenAt, seldom } from '../rpc/server.js';
-import { ConnectionTable, type TableEntry } from '../rpc/server-connection.js';
+import { ConnectionTable, type TableEntry } from './connection-table.js';
 import { HELD_BYTES_MAX, IDLE_MS_MIN, LINGER_MS_MAX, STALL_MS_MAX } from './limits.js';
+import { listenAt } from './listen.js';
+import { seldom } from './throttled-log.js';
 
 /** The connections at a time. Beyond it, the one that was idle longest makes room. */
 const CONNECTIONS_MAX = 1_000;

@@ -1,7 +1,6 @@
 import { createServer, type Server } from 'node:net';
-import { type Address, nameAddress } from '../base/address.js';
-import { BaristaError, messageOf } from '../base/errors.js';
-import { type Log, type LogFields, SILENT_LOG } from '../base/log.js';
+import type { Address } from '../base/address.js';
+import { type Log, SILENT_LOG } from '../base/log.js';
 import type { Metrics } from '../base/metrics.js';
 import { type Done, fail, succeed } from '../base/outcome.js';
 import { ANYBODY } from '../base/principal.js';
@@ -9,6 +8,7 @@ import { type GroupService, NO_GROUP } from '../group/host/calls.js';
 import type { ReplicaService } from '../kv/core/ports.js';
 import type { KvOperation } from '../kv/machine/kv.js';
 import { type CompressReplies, isLoopback } from '../net/compression.js';
+import { ConnectionTable, type Load } from '../net/connection-table.js';
 import {
   BACKLOG,
   CONNECTIONS_MAX,
@@ -18,10 +18,12 @@ import {
   STALL_MS_MAX,
   WAIT_MS_MAX,
 } from '../net/limits.js';
+import { startError } from '../net/listen.js';
 import { type Admitted, type Arrival, SecureListener } from '../net/secure-listener.js';
+import { seldom } from '../net/throttled-log.js';
 import type { CredentialFiles } from '../net/tls/credential-files.js';
 import { Turns } from '../net/turns.js';
-import { ConnectionTable, type Load, ServerConnection, servedMethods } from './server-connection.js';
+import { ServerConnection, servedMethods } from './server-connection.js';
 
 export interface ListenOptions {
   readonly host: string;
@@ -141,57 +143,6 @@ function listenerOf(server: Server, host: string, table: ConnectionTable<Arrival
       // A second close gets an error, which only means that the first one is enough.
       server.close(() => done(succeed(undefined)));
       for (const connection of table.connections()) connection.close();
-    },
-  };
-}
-
-/** Has a server for the clients of another system listen. Resolves to the address, with the port that the system picked for 0. */
-export async function listenAt(server: Server, { host, port }: Address): Promise<Address> {
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', (cause) => reject(startError(host, port, cause)));
-    server.listen(port, host, resolve);
-  });
-  const bound = server.address();
-  return { host, port: typeof bound === 'object' && bound !== null ? bound.port : port };
-}
-
-/** Says why nothing can listen at an address. */
-function startError(host: string, port: number, cause: unknown): BaristaError {
-  const reason = messageOf(cause);
-  if (cause instanceof Error && 'code' in cause && cause.code === 'EADDRINUSE') {
-    const advice =
-      'Another process listens there, perhaps this replica itself: end it, or choose another port; 0 is one that is free.';
-    return new BaristaError('ERR_PORT_IN_USE', `${nameAddress({ host, port })} is in use`, { cause, advice });
-  }
-  const advice = 'Name an address of this machine, or 0.0.0.0 for all that it has, and a port that you may use.';
-  return new BaristaError('ERR_START', `cannot listen on ${nameAddress({ host, port })}: ${reason}`, { cause, advice });
-}
-
-/** How long a message that was logged is not repeated. */
-const REPEATED_AFTER_MS = 3_600_000;
-/** The number of messages that are remembered. */
-const MESSAGES_MAX = 1_000;
-
-/**
- * Returns a log that passes on the same message about the same peer once an hour. So a client that tries again every
- * second does not fill the log.
- */
-export function seldom(log: Log): Log {
-  const logged = new Map<string, number>();
-  const isNew = ({ peer = null }: LogFields, message: string): boolean => {
-    const name = `${peer} ${message}`;
-    const now = performance.now();
-    if (now < (logged.get(name) ?? Number.NEGATIVE_INFINITY) + REPEATED_AFTER_MS) return false;
-    if (logged.size >= MESSAGES_MAX) logged.clear();
-    logged.set(name, now);
-    return true;
-  };
-  return {
-    info: (fields, message) => {
-      if (isNew(fields, message)) log.info(fields, message);
-    },
-    warn: (fields, message) => {
-      if (isNew(fields, message)) log.warn(fields, message);
     },
   };
 }

@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import type { Output } from '../../master/command.js';
-import { Runner, runScript, type ScriptLine, type ScriptSource } from '../../master/runner.js';
+import { Runner, runScript } from '../../master/runner.js';
 import { BaristaError } from '../../src/base/errors.js';
 import { fail, promised, succeed } from '../../src/base/outcome.js';
+import type { ScriptLine, ScriptSource } from '../../src/formats/script-source.js';
 import { RecordingCluster } from './recording-cluster.js';
 
 /** A script in pieces: the lines of one are at hand together, and between two the runner waits. */

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { ConnectionTable, type TableEntry } from '../../src/rpc/server-connection.js';
+import { ConnectionTable, type TableEntry } from '../../src/net/connection-table.js';
 
 class Connection implements TableEntry {
   isIdle = true;

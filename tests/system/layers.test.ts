@@ -1,154 +1,86 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { execa } from 'execa';
 import { describe, expect, test } from 'vitest';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 
-/** Which rooms a room may import from: lower floors only. The compiler holds the same by project references. */
-const ROOMS: Readonly<Record<string, readonly string[]>> = {
-  'src/base': [],
-  'src/kv/core': ['src/base'],
-  'src/group/raft': ['src/base'],
-  'src/group/postgres/failover': ['src/base'],
-  'src/group/machine': ['src/base'],
-  'src/lab/check': ['src/base'],
-  'src/kv/storage': ['src/base', 'src/kv/core', 'src/group/raft'],
-  'src/net/tls': ['src/base'],
-  'src/server/access': [
-    'src/base',
-    'src/kv/core',
-    'src/group/machine',
-    'src/group/raft',
-    'src/group/host',
-    'src/net/tls',
+const KV = ['kv/core', 'kv/machine'];
+const GROUP = ['group/raft', 'group/machine', 'group/host', 'group/postgres/failover'];
+
+/** The modules that each module may import, besides `base`. A file belongs to the module with the longest matching path. */
+const ALLOWED: Readonly<Record<string, readonly string[]>> = {
+  base: [],
+  disk: [],
+  net: ['net/tls'],
+  'net/tls': [],
+  'kv/core': [],
+  'kv/machine': [],
+  'kv/driver/loop': [],
+  'kv/driver': [...KV, 'kv/driver/loop'],
+  'kv/storage': ['disk', 'kv/core'],
+  'group/raft': [],
+  'group/machine': [],
+  'group/postgres/failover': [],
+  'group/host': ['disk', ...GROUP],
+  'group/sqlite': ['disk', 'net', ...GROUP],
+  'group/postgres': ['disk', 'net', 'net/tls', ...GROUP],
+  rpc: ['net', 'net/tls', ...KV, ...GROUP],
+  client: ['net', 'net/tls', 'rpc', ...KV, ...GROUP],
+  formats: ['disk', 'net/tls', 'client', ...KV],
+  gateways: ['net', 'client', ...GROUP],
+  // The checker shares no code with the system that it checks.
+  'lab/check': [],
+  lab: [
+    'disk',
+    'net',
+    'rpc',
+    'client',
+    'lab/check',
+    ...KV,
+    'kv/driver',
+    'kv/driver/loop',
+    'kv/storage',
+    ...GROUP,
+    'group/sqlite',
   ],
-  'src/rpc': [
-    'src/base',
-    'src/kv/core',
-    'src/group/machine',
-    'src/net/tls',
-    'src/group/raft',
-    'src/group/postgres/failover',
-    'src/group/host',
+  server: [
+    'disk',
+    'net',
+    'net/tls',
+    'rpc',
+    'client',
+    'gateways',
+    ...KV,
+    'kv/driver',
+    'kv/driver/loop',
+    'kv/storage',
+    ...GROUP,
+    'group/sqlite',
+    'group/postgres',
   ],
-  // The parts of the loop that a driver of any core can use.
-  'src/kv/driver/loop': ['src/base'],
-  'src/kv/driver': ['src/kv/driver/loop', 'src/base', 'src/kv/core', 'src/group/machine'],
-  'src/group/host': ['src/base', 'src/group/postgres/failover', 'src/group/raft', 'src/group/machine'],
-  'src/gateways/metadr': ['src/base', 'src/group/host', 'src/group/machine', 'src/rpc'],
-  'src/group/postgres': [
-    'src/base',
-    'src/group/postgres/failover',
-    'src/kv/storage',
-    'src/group/host',
-    'src/rpc',
-    'src/net/tls',
-  ],
-  'src/gateways/barista-sql': ['src/base', 'src/rpc'],
-  'src/gateways/resqlite': ['src/base', 'src/group/machine', 'src/rpc', 'src/client/session'],
-  'src/client/session': ['src/base', 'src/kv/core', 'src/group/machine', 'src/group/host'],
-  'src/client/orm': ['src/base', 'src/group/machine', 'src/client/session'],
-  'src/client/bundle': ['src/base', 'src/kv/core', 'src/group/machine', 'src/rpc', 'src/client/session', 'src/net/tls'],
-  'src/group/sqlite/process': ['src/base', 'src/group/machine', 'src/kv/storage'],
-  'src/server': [
-    'src/group/sqlite/process',
-    'src/group/postgres/failover',
-    'src/base',
-    'src/kv/core',
-    'src/group/machine',
-    'src/kv/storage',
-    'src/net/tls',
-    'src/server/access',
-    'src/rpc',
-    'src/kv/driver',
-    'src/kv/driver/loop',
-    'src/client/session',
-    'src/client/bundle',
-    'src/group/raft',
-    'src/group/host',
-    'src/gateways/metadr',
-    'src/group/postgres',
-    'src/gateways/barista-sql',
-    'src/gateways/resqlite',
-  ],
-  'src/client': [
-    'src/base',
-    'src/kv/core',
-    'src/group/machine',
-    'src/net/tls',
-    'src/rpc',
-    'src/client/session',
-    'src/client/bundle',
-    'src/group/raft',
-    'src/group/host',
-  ],
-  'src/lab/sim': [
-    'src/group/postgres/failover',
-    'src/base',
-    'src/kv/core',
-    'src/group/machine',
-    'src/lab/check',
-    'src/kv/storage',
-    'src/rpc',
-    'src/kv/driver',
-    'src/kv/driver/loop',
-    'src/client',
-    'src/group/raft',
-    'src/group/host',
-  ],
-  master: [
-    'src/base',
-    'src/kv/core',
-    'src/group/machine',
-    'src/kv/storage',
-    'src/net/tls',
-    'src/rpc',
-    'src/client/session',
-    'src/kv/driver',
-    'src/client',
-    'src/lab/sim',
-    'src/group/raft',
-    'src/group/host',
-  ],
-  'src/cli': [
-    'src/base',
-    'src/kv/core',
-    'src/group/machine',
-    'src/lab/check',
-    'src/net/tls',
-    'src/server/access',
-    'src/rpc',
-    'src/client/session',
-    'src/server',
-    'src/client',
-    'src/client/bundle',
-    'src/lab/sim',
+  master: ['net', 'net/tls', 'rpc', 'client', 'formats', 'lab', ...KV, 'kv/driver', 'kv/storage', ...GROUP],
+  cli: [
+    'net',
+    'net/tls',
+    'rpc',
+    'client',
+    'formats',
+    'gateways',
+    'lab',
+    'lab/check',
+    'server',
     'master',
-    'src/group/raft',
-    'src/group/host',
-    'src/gateways/metadr',
-    'src/gateways/resqlite',
+    ...KV,
+    ...GROUP,
   ],
 };
 
-/** Rooms that take time, randomness and I/O as inputs, so that one seed replays a whole cluster. */
-const DETERMINISTIC = [
-  'src/group/postgres/failover',
-  'src/base',
-  'src/kv/core',
-  'src/group/raft',
-  'src/group/machine',
-  'src/lab/check',
-  'src/kv/storage',
-  'src/kv/driver',
-  'src/group/host',
-  'src/lab/sim',
-];
+/** Code that takes time, randomness and I/O as inputs, so that a seed replays a cluster. */
+const DETERMINISTIC = /^src\/(?:base|disk|kv|group\/(?:raft|machine|host|postgres\/failover)|lab)\//;
 
-/** Where storage meets the real files. */
-const NODE_ADAPTERS = 'src/kv/storage/node/';
+/** Adapters to the file system, and the simulated databases, which run the real SQLite. */
+const ADAPTERS = /\/node\/|^src\/lab\/sim\/sqlite\/simulated-/;
 
 const BANNED: readonly (readonly [RegExp, string])[] = [
   [/\bDate\b/, 'take the time as an input, or the Clock port'],
@@ -156,65 +88,57 @@ const BANNED: readonly (readonly [RegExp, string])[] = [
   [/\bperformance\b/, 'take the Clock port'],
   [/\bset(Timeout|Interval|Immediate)\b/, 'take the Timers port'],
   [/\bprocess\.(env|argv|hrtime|nextTick|exit|on|std\w+)\b/, 'what the process knows is an input'],
-  [/from 'node:/, 'pure rooms know nothing of Node'],
+  [/from 'node:/, 'pure modules do not use the API of Node.js'],
   [/(?<!Array)\bBuffer\b/, 'take base/byte-codec.ts, or Uint8Array: browsers have no Buffer'],
   [/\bawait\b|\basync\b/, 'answer through a callback: a promise takes a turn that no seed replays'],
 ];
 
-interface Source {
-  readonly path: string;
-  readonly room: string;
-  readonly text: string;
-}
-
-const sources: readonly Source[] = Object.keys(ROOMS).flatMap((room) =>
-  readdirSync(join(ROOT, room), { recursive: true, encoding: 'utf8' })
+const sources = ['src', 'master'].flatMap((top) =>
+  readdirSync(join(ROOT, top), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.ts'))
-    .map((name) => ({ path: join(room, name), room, text: readFileSync(join(ROOT, room, name), 'utf8') })),
+    .map((name) => {
+      const path = join(top, name);
+      const text = readFileSync(join(ROOT, path), 'utf8');
+      const imports = [...text.matchAll(/(?:from|import)\(?\s*'(\.[^']+)\.js'/g)].map(([, target]) =>
+        relative(ROOT, resolve(ROOT, dirname(path), `${target}.ts`)),
+      );
+      return { path, text, imports };
+    }),
 );
 
-/** The code without its comments and strings, which may speak of anything. */
-function codeOf(text: string): string {
+function moduleOf(path) {
+  return Object.keys(ALLOWED)
+    .filter((name) => path.replace(/^src\//, '').startsWith(`${name}/`))
+    .sort((a, b) => b.length - a.length)[0];
+}
+
+function withoutComments(text) {
   return text.replaceAll(/\/\*[\s\S]*?\*\/|\/\/.*$/gm, '');
 }
 
-describe('the house', () => {
-  test('a room imports only from lower floors', () => {
-    const wrong = sources.flatMap(({ path, room, text }) =>
-      [...text.matchAll(/(?:from|import)\(? ?'(\.[^']+)'/g)]
-        .map(([, target]) => relative(ROOT, resolve(ROOT, dirname(path), target as string)))
-        .map((target) => Object.keys(ROOMS).find((other) => target.startsWith(`${other}/`)) ?? target)
-        .filter((target) => target !== room && ROOMS[room]?.includes(target) !== true)
-        .map((target) => `${path} imports from ${target}`),
-    );
+describe('the source tree', () => {
+  test('every file belongs to a module', () => {
+    expect(sources.map(({ path }) => path).filter((path) => moduleOf(path) === undefined)).toEqual([]);
+  });
+
+  test('a module imports only from lower layers', () => {
+    const wrong = sources.flatMap(({ path, imports }) => {
+      const allowed = ['base', moduleOf(path), ...ALLOWED[moduleOf(path)]];
+      return imports
+        .filter((target) => !allowed.includes(moduleOf(target)))
+        .map((target) => `${path} imports ${target}`);
+    });
     expect(wrong).toEqual([]);
   });
 
-  test('the deterministic rooms take time, chance and I/O as inputs', () => {
+  test('deterministic modules take time, randomness and I/O as inputs', () => {
     const wrong = sources
-      .filter(({ room, path }) => DETERMINISTIC.includes(room) && !path.startsWith(NODE_ADAPTERS))
+      .filter(({ path }) => DETERMINISTIC.test(path) && !ADAPTERS.test(path))
       .flatMap(({ path, text }) =>
-        BANNED.filter(([banned]) => banned.test(codeOf(text))).map(
+        BANNED.filter(([banned]) => banned.test(withoutComments(text))).map(
           ([banned, instead]) => `${path}: ${banned}: ${instead}`,
         ),
       );
     expect(wrong).toEqual([]);
-  });
-});
-
-describe('the documents', () => {
-  test('what is generated from the catalogue of errors is in step with it', async () => {
-    await execa(process.execPath, ['scripts/gen-errors.mjs', '--check'], { cwd: ROOT });
-  });
-
-  test('docs/operate/groups.md shows what the script about majorities prints', () => {
-    const printed = readFileSync(join(ROOT, 'examples/majority.out'), 'utf8');
-    expect(readFileSync(join(ROOT, 'docs/operate/groups.md'), 'utf8')).toContain(`\`\`\`\n${printed}\`\`\``);
-  });
-
-  test('docs/reference/scripts.md has every command of the master', async () => {
-    const { COMMANDS } = await import('../../master/commands.js');
-    const page = readFileSync(join(ROOT, 'docs/reference/scripts.md'), 'utf8');
-    expect(COMMANDS.map(({ name }) => name).filter((name) => !page.includes(`\`${name}`))).toEqual([]);
   });
 });

@@ -1,12 +1,11 @@
 import { SILENT_LOG } from '../../base/log.js';
-import { printable } from '../../base/printable.js';
+import { formatCount, printable } from '../../base/printable.js';
 import { removeUnfinished } from '../../client/bundle/file.js';
 import type { TlsOptions } from '../../net/tls/credentials.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
 import { backUp } from '../../server/backup/back-up.js';
 import { type BackupContents, type GroupContents, verifyBackup } from '../../server/backup/contents.js';
 import { removeUnfinishedRestore, restoreData } from '../../server/backup/restore.js';
-import { formatCount } from '../kv/client-format.js';
 import type { ClientTask } from '../kv/client-request.js';
 import { whenStopped } from '../stopping.js';
 import { tell } from '../tell.js';

@@ -1,9 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { formatMember, quoted } from '../../../master/format.js';
+import { formatMember } from '../../../master/format.js';
 import type { Address } from '../../base/address.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { promised } from '../../base/outcome.js';
+import { quoted } from '../../base/printable.js';
 import { type Comparison, compareReplicas } from '../../client/comparison.js';
 import { retrying } from '../../client/session/retrying.js';
 import type { Status } from '../../kv/core/messages/admin.js';

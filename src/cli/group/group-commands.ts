@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander';
-import { quoted } from '../../../master/format.js';
 import { type Address, readAddress } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
+import { quoted } from '../../base/printable.js';
 import { refuseIdleOptions } from '../deeds.js';
 import { addCommand, onAction, PRINTING_HELP, type Run } from '../kv/client-command.js';
 import type { TreeTask } from '../kv/client-request.js';

@@ -1,10 +1,9 @@
 import { isUtf8 } from 'node:buffer';
 import { formatClock, formatGet, formatMember, formatValue } from '../../../master/format.js';
 import type { Address } from '../../base/address.js';
-import { grouped } from '../../base/checks.js';
 import { adviceOf } from '../../base/errors.js';
 import { incarnationOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
-import { printable } from '../../base/printable.js';
+import { formatCount, printable } from '../../base/printable.js';
 import type { Change, Stamp } from '../../client/library.js';
 import { exactFields } from '../../formats/entry-json.js';
 import type { Progress, Status } from '../../kv/core/messages/admin.js';
@@ -154,11 +153,6 @@ function memberOf(member: Origin): { readonly id: string; readonly incarnation: 
 /** Formats progress like `12,000 of 1,000,000 writes, 350,000/s`. */
 export function formatProgress({ done, total, perSecond }: Progress): string {
   return `${formatCount(done)} of ${formatCount(total)} writes, ${formatCount(perSecond)}/s`;
-}
-
-/** Formats a number like `1,000,000`. */
-export function formatCount(number: number): string {
-  return grouped(Math.round(number));
 }
 
 /** Formats an address in the form that `--at` accepts. */

@@ -1,6 +1,6 @@
-import { quoted } from '../../../master/format.js';
 import { DialError } from '../../base/dial-error.js';
 import { type BaristaError, type ErrorCode, isUnsent } from '../../base/errors.js';
+import { quoted } from '../../base/printable.js';
 import { mayBeAccepted } from '../../base/retry/failures.js';
 import type { ClientRequest, ClientTask } from './client-request.js';
 

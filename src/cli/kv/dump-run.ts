@@ -1,7 +1,7 @@
 import { realpathSync, statSync } from 'node:fs';
-import { quoted } from '../../../master/format.js';
 import { BaristaError } from '../../base/errors.js';
 import { newFileError } from '../../base/file-error.js';
+import { formatCount, quoted } from '../../base/printable.js';
 import { binary, type Client, type Scan, type ScanOptions, type Session } from '../../client/library.js';
 import { DumpFile } from '../../formats/dump-file.js';
 import { headerText } from '../../formats/entry-text.js';
@@ -9,7 +9,6 @@ import { furtherAdvised } from '../failure.js';
 import { whenStopped } from '../stopping.js';
 import { tell } from '../tell.js';
 import { TerminalLine } from '../terminal-line.js';
-import { formatCount } from './client-format.js';
 import type { ClientRequest, ClientTask } from './client-request.js';
 import { chunksOf } from './dump-chunks.js';
 import { FileProgress } from './file-progress.js';

@@ -1,9 +1,8 @@
 import { BaristaError } from '../../base/errors.js';
-import { printable } from '../../base/printable.js';
+import { formatCount, printable } from '../../base/printable.js';
 import { followPath } from '../../lab/explore/path.js';
 import { Search, type SearchResult } from '../../lab/explore/search.js';
 import type { WorldOptions } from '../../lab/explore/world.js';
-import { formatCount } from '../kv/client-format.js';
 import type { ExploreRequest } from './explore-command.js';
 import { formatDuration } from './sim-format.js';
 import { INTERRUPTED_STATUS, onInterrupt, type SimScreen } from './sim-screen.js';

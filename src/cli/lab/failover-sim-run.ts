@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { formatCount } from '../../base/printable.js';
 import { playFailovers } from '../../lab/sim/postgres/run.js';
-import { formatCount } from '../kv/client-format.js';
 import { onInterrupt, type SimScreen } from './sim-screen.js';
 
 /** The request to simulate PostgreSQL failovers. */

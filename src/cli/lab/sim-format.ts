@@ -1,5 +1,5 @@
+import { formatCount } from '../../base/printable.js';
 import type { Counts, Verdict } from '../../lab/sim/verdict.js';
-import { formatCount } from '../kv/client-format.js';
 
 const HOUR_MS = 3_600_000;
 const MINUTE_MS = 60_000;

@@ -2,10 +2,9 @@ import { accessSync, closeSync, constants, existsSync, mkdirSync, openSync, writ
 import { dirname, join, resolve } from 'node:path';
 import { describeViolation } from '../../../master/simulation.js';
 import { fileError, newFileError } from '../../base/file-error.js';
-import { printable } from '../../base/printable.js';
+import { formatCount, printable } from '../../base/printable.js';
 import { THINK_MS } from '../../lab/sim/faults.js';
 import { writePlan } from '../../lab/sim/script.js';
-import { formatCount } from '../kv/client-format.js';
 import type { SimWorld } from './sim-request.js';
 import type { SimFailure } from './sim-task.js';
 

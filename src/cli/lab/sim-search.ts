@@ -1,6 +1,5 @@
 import { hashText } from '../../base/hash.js';
-import { printable } from '../../base/printable.js';
-import { formatCount } from '../kv/client-format.js';
+import { formatCount, printable } from '../../base/printable.js';
 import { addTotals, formatDuration, formatSummary, NO_TOTALS } from './sim-format.js';
 import type { SimSearchRequest } from './sim-request.js';
 import { INTERRUPTED_STATUS, type SimScreen } from './sim-screen.js';

@@ -1,6 +1,5 @@
 import { describeViolation } from '../../../master/simulation.js';
-import { printable } from '../../base/printable.js';
-import { formatCount } from '../kv/client-format.js';
+import { formatCount, printable } from '../../base/printable.js';
 import { formatDuration, formatSummary } from './sim-format.js';
 import type { SimRunRequest } from './sim-request.js';
 import { INTERRUPTED_STATUS, type SimScreen } from './sim-screen.js';

@@ -1,8 +1,7 @@
-import { printable } from '../../base/printable.js';
+import { formatCount, printable } from '../../base/printable.js';
 import { exploreGroup } from '../../lab/sim/group/small-world.js';
 import { SEARCHED_ORDERS, SMALL_WORLDS } from '../../lab/sim/group/small-worlds.js';
 import type { GroupOrder } from '../../lab/sim/plan.js';
-import { formatCount } from '../kv/client-format.js';
 import type { SimScreen } from './sim-screen.js';
 
 /** The request to go through every run of small groups. */

@@ -1,8 +1,7 @@
 import { BaristaError } from '../../base/errors.js';
-import { printable } from '../../base/printable.js';
+import { formatCount, printable } from '../../base/printable.js';
 import { type RepairReport, repairData } from '../../server/repair.js';
 import { describeFailure } from '../failure.js';
-import { formatCount } from '../kv/client-format.js';
 import { advisedAt } from '../kv/command-advice.js';
 import { printableLines } from '../printable-lines.js';
 import type { RepairRequest } from './repair-command.js';

@@ -1,7 +1,7 @@
 import { type Command, CommanderError, InvalidArgumentError, Option } from 'commander';
-import { quoted } from '../../../master/format.js';
 import { BaristaError } from '../../base/errors.js';
 import { didYouMean } from '../../base/nearest.js';
+import { quoted } from '../../base/printable.js';
 import { RepeatedOption } from '../option-values.js';
 import type { FileSetting } from './config-file.js';
 

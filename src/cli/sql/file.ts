@@ -1,8 +1,7 @@
 import { BaristaError, toBaristaError } from '../../base/errors.js';
-import { printable } from '../../base/printable.js';
+import { formatCount, printable } from '../../base/printable.js';
 import { SqlError } from '../../client/library.js';
 import { QUOTED } from '../../group/machine/split-sql.js';
-import { formatCount } from '../kv/client-format.js';
 import { advisedAt } from '../kv/command-advice.js';
 import type { TerminalLine } from '../terminal-line.js';
 import { commandWithin } from './commands.js';

@@ -1,7 +1,7 @@
 import { BaristaError } from '../../base/errors.js';
+import { formatCount } from '../../base/printable.js';
 import { badLine } from '../../formats/entry.js';
 import { fromText } from '../../formats/entry-text.js';
-import { formatCount } from '../kv/client-format.js';
 import { type CsvRow, csvRows } from './csv.js';
 import { type DecimalMark, isNumericType, NumberReader } from './numbers.js';
 import type { TextPart } from './parts.js';

@@ -1,5 +1,5 @@
+import { formatCount } from '../../base/printable.js';
 import { badLine } from '../../formats/entry.js';
-import { formatCount } from '../kv/client-format.js';
 
 export type DecimalMark = '.' | ',';
 

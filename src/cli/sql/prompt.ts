@@ -1,9 +1,8 @@
 import type { ReadStream, WriteStream } from 'node:tty';
 import { toBaristaError } from '../../base/errors.js';
-import { printable } from '../../base/printable.js';
+import { formatCount, printable } from '../../base/printable.js';
 import { SqlError, type SqlPart, splitSql } from '../../client/library.js';
 import { describeFailure } from '../failure.js';
-import { formatCount } from '../kv/client-format.js';
 import { advisedAt } from '../kv/command-advice.js';
 import type { History } from '../lab/history.js';
 import { TerminalInput } from '../line-input.js';

@@ -3,9 +3,10 @@ import type { Address } from '../../base/address.js';
 import { messageOf } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import type { CallListener } from '../../net/call-listener.js';
+import { ConnectionTable, type TableEntry } from '../../net/connection-table.js';
 import { HELD_BYTES_MAX, IDLE_MS_MIN, STALL_MS_MAX } from '../../net/limits.js';
-import { listenAt, seldom } from '../../rpc/server.js';
-import { ConnectionTable, type TableEntry } from '../../rpc/server-connection.js';
+import { listenAt } from '../../net/listen.js';
+import { seldom } from '../../net/throttled-log.js';
 import { encodeMessage, endWhenSilent, framed, GrpcError, MessageSplitter, SESSION_MEMORY_MB, STATUS } from './grpc.js';
 
 /** The connections at a time. Beyond it, the one that was idle longest makes room. */

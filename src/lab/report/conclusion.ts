@@ -1,4 +1,4 @@
-import { formatCount } from '../../cli/kv/client-format.js';
+import { formatCount } from '../../base/printable.js';
 import { OUTAGE, type OutageResult, type ReportData } from './experiments.js';
 import { TOPOLOGIES, type TopologyName } from './topology.js';
 import { duration, percent } from './units.js';

@@ -1,4 +1,4 @@
-import { formatCount } from '../../cli/kv/client-format.js';
+import { formatCount } from '../../base/printable.js';
 
 /*
  * Formats the figures of the report.

@@ -2,7 +2,7 @@ import type { ErrorCode } from '../../base/errors.js';
 import type { GroupStatus, MemberProgress, PostgresState } from '../../group/host/calls.js';
 import type { Status } from '../../kv/core/messages/admin.js';
 import type { Observation, PeerObservation } from '../../kv/driver/observation.js';
-import type { Load } from '../../rpc/server-connection.js';
+import type { Load } from '../../net/connection-table.js';
 import type { DiskUse } from './disk.js';
 import { BOUNDS_SECONDS, type Meter, type Work } from './meter.js';
 

@@ -1,8 +1,8 @@
 import { createHash, createHmac, pbkdf2Sync, randomBytes } from 'node:crypto';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
+import { listenAt } from '../../../net/listen.js';
 import { issue } from '../../../net/tls/issue.js';
-import { listenAt } from '../../../rpc/server.js';
 import { quoted } from '../server/configuration.js';
 import { ControlConnection, OWN_ROLE } from '../server/control-connection.js';
 import type { HostCertificate } from '../server/host-certificate.js';

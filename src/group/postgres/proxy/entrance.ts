@@ -4,8 +4,8 @@ import type { Log } from '../../../base/log.js';
 import type { Principal } from '../../../base/principal.js';
 import { STALL_MS_MAX } from '../../../net/limits.js';
 import { type Admitted, type Arrival, SecureListener, type SecureListenerParts } from '../../../net/secure-listener.js';
+import { seldom } from '../../../net/throttled-log.js';
 import type { CredentialFiles } from '../../../net/tls/credential-files.js';
-import { seldom } from '../../../rpc/server.js';
 import type { HostCertificate } from '../server/host-certificate.js';
 
 /** The certificates of the cluster, and the permissions of their holders. */

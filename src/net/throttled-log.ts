@@ -1,0 +1,30 @@
+import type { Log, LogFields } from '../base/log.js';
+
+/** How long a message that was logged is not repeated. */
+const REPEATED_AFTER_MS = 3_600_000;
+/** The number of messages that are remembered. */
+const MESSAGES_MAX = 1_000;
+
+/**
+ * Returns a log that passes on the same message about the same peer once an hour. So a client that tries again every
+ * second does not fill the log.
+ */
+export function seldom(log: Log): Log {
+  const logged = new Map<string, number>();
+  const isNew = ({ peer = null }: LogFields, message: string): boolean => {
+    const name = `${peer} ${message}`;
+    const now = performance.now();
+    if (now < (logged.get(name) ?? Number.NEGATIVE_INFINITY) + REPEATED_AFTER_MS) return false;
+    if (logged.size >= MESSAGES_MAX) logged.clear();
+    logged.set(name, now);
+    return true;
+  };
+  return {
+    info: (fields, message) => {
+      if (isNew(fields, message)) log.info(fields, message);
+    },
+    warn: (fields, message) => {
+      if (isNew(fields, message)) log.warn(fields, message);
+    },
+  };
+}

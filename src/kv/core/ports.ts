@@ -135,7 +135,7 @@ export interface CompactionState {
   readonly forgotten: VersionVector;
   readonly pages: StoreProgress | null;
   readonly awaited: AwaitedStore | null;
-  /** Covers the writes that the transfer of `resume` has brought in pages; null if it has brought none. */
+  /** Covers the writes of the snapshots that were merged in full; null once all of them are claimed. */
   readonly snapshot: VersionVector | null;
   readonly corrections: readonly Correction[];
   /** The starts of the origin `of` since its writes last reached a peer. */

@@ -161,7 +161,7 @@ export class Replica<Op, Value> {
     this.#log = new WriteLog(storage, rules, {
       isWhole,
       uptime: () => this.#retention.uptime,
-      canLetGo: () => this.#members.areCurrent,
+      areMembersCurrent: () => this.#members.areCurrent,
       prunes: () => !this.#isLimited,
       beforeChange: (key, write) => {
         this.reader.changing(key, write);
@@ -175,7 +175,7 @@ export class Replica<Op, Value> {
     const expected = (): Iterable<string> => (this.#log.baseTime > 0 ? [] : (config.peers ?? []));
     this.#members = new Membership({ self: origin, seen: this.#log.seen, kept: state, expected });
     this.#transfers = new Transfers(
-      state?.resume ? { ...state.resume, snapshot: kept?.snapshot ?? null } : null,
+      state?.resume ?? null,
       (peer) => this.limitsOf(peer) !== null,
       () => this.#saveState(),
     );
@@ -192,6 +192,7 @@ export class Replica<Op, Value> {
       comparisons: this.#comparisons,
       pages: kept?.pages ?? null,
       awaited: isCut ? { from: origin, vector: this.#log.baseVector.clone(), isBehind: true } : (kept?.awaited ?? null),
+      snapshot: kept?.snapshot ?? null,
       corrections,
       save: () => this.#saveState(),
       trust: this.#trust,
@@ -712,18 +713,18 @@ export class Replica<Op, Value> {
 
   /**
    * Claims the writes that a cut transfer brought, once nobody is going to bring the rest: their origin has ended and
-   * every member was heard from since, or they have waited for longer than the horizon.
+   * every member was heard from since, or it attests a later time without them, or the horizon has passed.
    */
   #claimOrphans(stable: number, overdue: number, now: number): void {
     const log = this.#log;
     for (const origin of [...this.#storage.origins()]) {
-      const upTo = stable > 0 && this.#members.hasEnded(origin) ? Number.POSITIVE_INFINITY : overdue;
+      const upTo = stable > 0 && this.#members.hasEnded(origin) ? Number.POSITIVE_INFINITY : Math.max(overdue, stable);
       const first = this.#storage.run(origin, log.seen.get(origin), upTo).next().value;
       if (first === undefined || origin === this.origin) continue;
       // The pages of that transfer may lack what stands before these writes.
       if (this.#integration.awaited !== null || this.#transfers.isBringing(origin, log.seen)) continue;
       const orphans = [...iterable(this.#storage.run(origin, log.seen.get(origin), Number.POSITIVE_INFINITY))];
-      log.claim(new VersionVector([[origin, (orphans.at(-1) ?? first).acceptTime]]));
+      this.#integration.claim(new VersionVector([[origin, (orphans.at(-1) ?? first).acceptTime]]));
       this.#retention.arrived(first.acceptTime, now);
       this.#saveState();
     }
@@ -782,7 +783,7 @@ export class Replica<Op, Value> {
         if (origin !== this.origin && (time <= after || !this.#isOwn(origin))) continue;
         const first = this.#storage.run(origin, after, Number.POSITIVE_INFINITY).next().value?.acceptTime ?? upTo;
         const least = Math.max(after, first - span(WRONG_CLOCK_MARGIN_MS));
-        move(origin, after, { by: upTo - wall, span });
+        move(origin, after, { by: upTo - wall, now: wall, span });
         this.#integration.corrections = [...this.#integration.corrections, { origin, after, upTo, least }];
       }
       this.#clock.reset(this.#highestTime(true));
@@ -968,7 +969,7 @@ export class Replica<Op, Value> {
   }
 
   #saveState(): void {
-    const { pages, awaited, corrections } = this.#integration;
+    const { pages, awaited, snapshot, corrections } = this.#integration;
     const { baseTime, baseVector, replaced, archive } = this.#log;
     const { latest } = this.#transfers;
     this.#uptimeKept = this.#retention.uptime;
@@ -988,7 +989,7 @@ export class Replica<Op, Value> {
         forgotten: archive.forgotten.clone(),
         pages,
         awaited,
-        snapshot: latest?.snapshot ?? null,
+        snapshot,
         corrections,
         starts: { of: this.origin, gaps: this.#stamps.gaps },
         isMixed: this.#members.isMixed,

@@ -171,7 +171,7 @@ const FAR_RATE = 1 / 16;
  */
 const STEADY_MS = 60_000;
 /** A clock that is ahead by this many milliseconds more than others accept is corrected, and not waited for. */
-const WRONG_MS = 15 * 60_000;
+export const WRONG_MS = 15 * 60_000;
 
 /**
  * Converts milliseconds to a difference of accept times. A logical clock knows no time: a millisecond is one accept
@@ -519,6 +519,20 @@ export class VersionVector {
     for (let at = 0; at < times.length; at++) {
       this.#raiseAt(this.#placeBeside(other, at), origins[at] as Origin, times[at] as number);
     }
+  }
+
+  /** The least vector that dominates both. */
+  join(other?: VersionVector | null): VersionVector {
+    const joined = this.clone();
+    if (other) joined.merge(other);
+    return joined;
+  }
+
+  /** This vector, with each entry lowered to that of `other`. */
+  meet(other: VersionVector): VersionVector {
+    return new VersionVector(
+      Array.from(this.entries(), ([origin, time]) => [origin, Math.min(time, other.get(origin))]),
+    );
   }
 
   /** Returns a copy that changes apart from this vector. The two share their arrays until one of them changes. */

@@ -38,6 +38,13 @@ test.each([
   ['away', 1_352, 'a conflict outlasts a page that includes its loser'],
   ['restored', 8_110, 'a conflict is listed though its winner is never claimed'],
   ['away', 1_373, 'a write that arrives beside an unclaimed base is listed'],
+  ['away', 4_707, 'a write that arrives after a cut snapshot transfer is listed'],
+  ['restored', 3_669, 'orphans are claimed together with the snapshot that precedes them'],
+  ['awayClock', 6_749, 'a write keeps its order when the clock error has grown since'],
+  ['snapshots', 3_192, 'a write that its own origin has lost is claimed'],
+  ['snapshots', 3_994, 'the origin of such a write takes a new incarnation'],
+  ['apart', 5_705, 'two lost totals that end with the same write are both listed'],
+  ['away', 20_010, 'a conflict outlasts a page though its winner overwrote nothing that it knew'],
   ['forgetful', 1_378, 'a delete stays though the peer has dropped its tombstone'],
 ] as const)('operators in the world "%s", seed %i: %s', (world, seed) => {
   expect(runOperators(seed, world)).toBeNull();

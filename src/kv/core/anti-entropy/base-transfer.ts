@@ -122,7 +122,7 @@ function joinEntry<Op, Value>(
   for (const write of storage.history(key)) {
     if (theirs.covers(write.origin, write.acceptTime) && log.order(write, base) <= 0) continue;
     // A conflict that the log shows must outlast the loser's removal from it.
-    const isShown = write.over !== undefined && log.get(base) !== undefined;
+    const isShown = (write.over !== undefined || log.areMembersCurrent()) && log.get(base) !== undefined;
     ledger.arrived(write, base, { isClaimed: true, isKnown: seen.covers(base.origin, base.acceptTime) && !isShown });
   }
   return true;

@@ -18,7 +18,7 @@ import {
 } from '../messages/messages.js';
 import type { AwaitedStore, StoreProgress } from '../ports.js';
 import { checkBatch, firstAhead } from '../refusals.js';
-import { type AcceptClock, VersionVector, type Write } from '../write.js';
+import type { AcceptClock, VersionVector, Write } from '../write.js';
 import { dropForgotten, joinPage } from './base-transfer.js';
 import type { Comparisons } from './comparison.js';
 import type { Transfers } from './transfers.js';
@@ -34,6 +34,7 @@ export interface IntegrationParts<Op, Value> {
   readonly clock: AcceptClock;
   readonly pages: StoreProgress | null;
   readonly awaited: AwaitedStore | null;
+  readonly snapshot: VersionVector | null;
   readonly corrections: readonly Correction[];
   /** Saves the state that is kept beside the writes. */
   readonly save: () => void;
@@ -53,12 +54,15 @@ export class Integration<Op, Value> {
   #pagesPeer: ReplicaId | null = null;
   /** Set from the first page until the writes in the pages are claimed. */
   awaited: AwaitedStore | null;
+  /** Covers the writes of the snapshots that were merged in full; null once all of them are claimed. */
+  snapshot: VersionVector | null;
   corrections: readonly Correction[];
 
   constructor(parts: IntegrationParts<Op, Value>) {
     this.#parts = parts;
     this.pages = parts.pages;
     this.awaited = parts.awaited;
+    this.snapshot = parts.snapshot;
     this.corrections = parts.corrections;
   }
 
@@ -84,7 +88,7 @@ export class Integration<Op, Value> {
   fingerprint(): string {
     const { time, after, vector, target } = this.pages ?? {};
     const { from, isBehind, vector: awaited } = this.awaited ?? {};
-    return `${time} ${after} ${vector} ${target} from ${this.#pagesPeer} ${from} ${isBehind} ${awaited}`;
+    return `${time} ${after} ${vector} ${target} from ${this.#pagesPeer} ${from} ${isBehind} ${awaited} ${this.snapshot}`;
   }
 
   interrupted(peer: ReplicaId): void {
@@ -197,16 +201,18 @@ export class Integration<Op, Value> {
     const end = ahead === null ? -1 : batch.writes.indexOf(ahead as Write<Op>);
     const taken = end === -1 ? batch.writes : batch.writes.slice(0, end);
     clock.observe(taken.at(-1)?.acceptTime ?? 0);
-    log.insertAllReceived(this.#thatMayStand(taken), { unnamed: members.isMixed ? batch.seen : null });
+    log.insertAllReceived(this.#thatMayStand(taken), {
+      unnamed: members.isMixed ? batch.seen : null,
+      paged: this.awaited?.vector,
+    });
     const first = taken.find(({ origin, acceptTime }) => !log.seen.covers(origin, acceptTime));
     const isMarked = first !== undefined && retention.arrived(first.acceptTime, now);
-    const snapshot = batch.resumed ? transfers.snapshot(peer) : null;
-    if (ahead === null && !batch.more) return this.#finish(peer, batch, snapshot, isMarked);
+    if (ahead === null && !batch.more) return this.#finish(peer, batch, isMarked);
     const received = base.clone();
     received.raiseTo(taken);
     // Nobody compacts these writes while their replica may still bring the rest.
     if (first !== undefined) for (const [origin] of received.entries()) if (batch.seen.has(origin)) log.letIn(origin);
-    transfers.advance(peer, { received, target: batch.seen, snapshot }, ahead !== null);
+    transfers.advance(peer, { received, target: batch.seen }, ahead !== null);
     save();
     if (ahead === null) return ASK_AGAIN;
     return { kind: 'deferred', origin: ahead.origin, aheadMs: clock.aheadMs(ahead.acceptTime, now) };
@@ -224,20 +230,29 @@ export class Integration<Op, Value> {
     return { ...page, entries: this.#thatMayStand(page.entries) };
   }
 
-  /**
-   * Ends a transfer of which nothing is left: this replica may claim what the peer claims. `snapshot` covers the writes
-   * that came in pages.
-   */
-  #finish(peer: ReplicaId, batch: PullBatch<Op>, snapshot: VersionVector | null, isMarked: boolean): Integrated {
+  /** Claims the writes up to `target`. Those that came in a snapshot count as compacted. True if any is new. */
+  claim(target: VersionVector): boolean {
+    const { log, save } = this.#parts;
+    const { snapshot } = this;
+    if (snapshot === null) return log.claim(target);
+    const claimed = snapshot.meet(log.seen.join(target));
+    if (!log.baseVector.dominates(claimed)) log.dropCompacted(claimed);
+    if (claimed.dominates(snapshot)) this.snapshot = null;
+    const fresh = log.claim(target);
+    save();
+    return fresh;
+  }
+
+  /** Ends a transfer of which nothing is left: this replica may claim what the peer claims. */
+  #finish(peer: ReplicaId, batch: PullBatch<Op>, isMarked: boolean): Integrated {
     const { log, transfers, members, retention, save } = this.#parts;
     const { report, replaced, edition = 1 } = batch;
     const before = [transfers.latest, this.pages, this.awaited];
-    let isChanged = isMarked || snapshot !== null || (replaced !== undefined && !log.replaced.dominates(replaced));
+    let isChanged = isMarked || (replaced !== undefined && !log.replaced.dominates(replaced));
     if (replaced !== undefined) log.replaced.merge(replaced);
-    if (snapshot !== null) log.dropCompacted(snapshot);
     // A new replica does not wait for the source of its first pages once another peer has given it all it has.
     if (this.isBehind && !this.isJoining && this.#isNew) this.awaited &&= { ...this.awaited, isBehind: false };
-    const fresh = log.claim(batch.seen);
+    const fresh = this.claim(batch.seen);
     transfers.finish(peer, log.seen);
     if (this.pages !== null && log.seen.dominates(this.pages.vector)) [this.pages, this.#pagesPeer] = [null, null];
     if (report !== null) isChanged = members.adopt(report) || isChanged;
@@ -254,7 +269,7 @@ export class Integration<Op, Value> {
 
   #takePage(
     peer: ReplicaId,
-    { from, seen: target, resumed }: PullBatch<Op>,
+    { from, seen: target }: PullBatch<Op>,
     page: StorePage<Op>,
     base: VersionVector,
     now: number,
@@ -275,19 +290,14 @@ export class Integration<Op, Value> {
     const isBehind = dropForgotten(log, page) || this.#isNew || this.isBehind;
     joinPage(log, this.#allowedOf(page), target);
     if (target.has(from)) log.letIn(from);
-    const awaited = page.vector.clone();
-    if (this.awaited !== null) awaited.merge(this.awaited.vector);
-    this.awaited = { from, vector: awaited, isBehind };
+    this.awaited = { from, vector: page.vector.join(this.awaited?.vector), isBehind };
     // The peer may have compacted more since the first page, which the keys of that page lack.
-    const shared = ([origin, time]: [Origin, number]) => [origin, Math.min(time, page.vector.get(origin))] as const;
-    const vector = new VersionVector(Array.from((earlier ?? page).vector.entries(), shared));
+    const vector = (earlier ?? page).vector.meet(page.vector);
     this.pages = page.upTo === null ? null : { time: page.time, after: page.upTo, vector, target };
     this.#pagesPeer = page.upTo === null ? null : peer;
     if (page.upTo === null) {
-      const [received, snapshot] = [base.clone(), vector];
-      received.merge(vector);
-      snapshot.merge((resumed ? transfers.snapshot(peer) : null) ?? vector);
-      transfers.advance(peer, { received, target, snapshot }, false);
+      this.snapshot = vector.join(this.snapshot);
+      transfers.advance(peer, { received: base.join(vector), target }, false);
     }
     save();
     return ASK_AGAIN;

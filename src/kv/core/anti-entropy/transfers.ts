@@ -8,8 +8,6 @@ export interface Progress {
   readonly received: VersionVector;
   /** The `seen` of the last reply. */
   readonly target: VersionVector;
-  /** Covers the writes that came in the pages of a base store; null if none did. */
-  readonly snapshot: VersionVector | null;
 }
 
 interface Transfer extends Omit<Progress, 'target'> {
@@ -59,12 +57,12 @@ export class Transfers {
     const from = active ?? this.#interrupted;
     const waits = active?.waits === true;
     if (from === null || from.target === null) {
-      this.#active.set(peer, { received: seen, target: null, waits, snapshot: null });
+      this.#active.set(peer, { received: seen, target: null, waits });
       return null;
     }
     const received = from.received.clone();
     received.merge(seen);
-    this.#active.set(peer, { received, target: from.target, waits, snapshot: from.snapshot });
+    this.#active.set(peer, { received, target: from.target, waits });
     return { received, target: from.target };
   }
 
@@ -72,10 +70,6 @@ export class Transfers {
   advance(peer: ReplicaId, progress: Progress, waits: boolean): void {
     this.#active.set(peer, { ...progress, waits });
     if (!waits && !this.#isLimited(peer)) this.#latest = progress;
-  }
-
-  snapshot(peer: ReplicaId): VersionVector | null {
-    return this.#active.get(peer)?.snapshot ?? null;
   }
 
   /** True if a transfer that is under way has yet to bring writes of the origin, or the claim to them. */
@@ -110,7 +104,7 @@ export class Transfers {
       if (it?.target == null) return 'none';
       const received = it.received.clone();
       received.merge(seen);
-      return `${received} to ${it.target} with ${it.snapshot}`;
+      return `${received} to ${it.target}`;
     };
     const active = [...this.#active].map(([peer, it]) => `${peer} ${place(it)} ${it.waits}`);
     const latest = restarts ? this.#latest : null;
@@ -135,6 +129,6 @@ export class Transfers {
     if (transfer?.waits === true) return;
     this.#active.delete(peer);
     if (transfer?.target != null && !this.#isLimited(peer))
-      this.#interrupted = { received: transfer.received, target: transfer.target, snapshot: transfer.snapshot };
+      this.#interrupted = { received: transfer.received, target: transfer.target };
   }
 }

@@ -56,13 +56,19 @@ export class Ledger<Op, Value> {
     return this.#entries.get(nameWrite({ key, ...stamp }))?.conflict;
   }
 
-  add(conflict: Conflict<Op>): void {
+  /** `isShifted` is true if the conflict is listed under an earlier stamp than its own. */
+  add(conflict: Conflict<Op>, isShifted = false): void {
     const { operation, ...rest } = conflict;
     const { key, lost } = rest;
     const known = this.find(key, lost.stamp);
     const { isTotal, equal } = this.#log.rules.machine;
     // A total has the stamp of its last write, and stands for more.
     if (known !== undefined && (!isTotal(operation) || equal(operation, known.operation))) return;
+    if (known !== undefined && (isShifted || isTotal(known.operation)) && lost.stamp.acceptTime > 1) {
+      // Two totals may end with the same write, and each may hold operations that the other lacks.
+      const stamp = { origin: lost.stamp.origin, acceptTime: lost.stamp.acceptTime - 1 };
+      return this.add({ ...conflict, lost: { ...lost, stamp } }, true);
+    }
     this.#remove(nameWrite({ key, ...lost.stamp }));
     const at = this.#uptime();
     const label = JSON.stringify([at, rest] satisfies Label<Op>);

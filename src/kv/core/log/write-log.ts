@@ -54,13 +54,15 @@ interface Receipt {
   readonly isRepair?: boolean;
   /** The writes that the writer may have overwritten without naming them, since it may run an earlier edition. */
   readonly unnamed?: VersionVector | null;
+  /** The writes that the peers had compacted whose snapshots are merged here, but not claimed yet. */
+  readonly paged?: VersionVector | undefined;
 }
 
 interface WriteLogOptions {
   /** True if no write leaves the log before it is folded, so that operations may read other keys. Default: false. */
   readonly isWhole?: boolean;
-  /** Returns true if every member can take a write whose value was dropped. Default: true. */
-  readonly canLetGo?: () => boolean;
+  /** Returns true if no member runs edition 1, which neither names overwritten writes nor drops values. Default: true. */
+  readonly areMembersCurrent?: () => boolean;
   /** Returns false while no write may leave the log before it is folded. Default: true. */
   readonly prunes?: () => boolean;
   /**
@@ -90,7 +92,7 @@ export class WriteLog<Op, Value> {
   readonly #dependencies: Dependencies<Op, Value> | null;
   readonly archive: Archive<Op>;
   readonly ledger: Ledger<Op, Value>;
-  readonly #canLetGo: () => boolean;
+  readonly areMembersCurrent: () => boolean;
   readonly #prunes: () => boolean;
   readonly #beforeChange: (key: string, write: AcceptStamp | null) => void;
   /**
@@ -123,14 +125,14 @@ export class WriteLog<Op, Value> {
     rules: KeyRules<Op, Value>,
     {
       isWhole = false,
-      canLetGo = () => true,
+      areMembersCurrent = () => true,
       prunes = () => true,
       beforeChange = () => undefined,
       uptime = () => 0,
     }: WriteLogOptions = {},
   ) {
     const { order } = rules;
-    this.#canLetGo = canLetGo;
+    this.areMembersCurrent = areMembersCurrent;
     this.#prunes = prunes;
     this.#beforeChange = beforeChange;
     this.storage = storage;
@@ -365,7 +367,7 @@ export class WriteLog<Op, Value> {
   }
 
   /** Records the conflicts between a received write and the base of its key. False if it is a retry of a compacted one. */
-  #meetsBase(write: Write<Op>, { unnamed }: Receipt): boolean {
+  #meetsBase(write: Write<Op>, { unnamed, paged }: Receipt): boolean {
     const { key } = write;
     const stored = this.storage.base(key);
     const base = stored ?? (write.acceptTime <= this.baseTime ? this.archive.tombstone(key) : null);
@@ -377,8 +379,9 @@ export class WriteLog<Op, Value> {
       this.#kept.setBase(key, base);
       this.#based(key);
     }
-    const [isClaimed, isKnown] = [this.seen, unnamed].map((it) => it?.covers(base.origin, base.acceptTime) === true);
-    this.ledger.arrived(write, base, { isClaimed: isClaimed === true, isKnown: isKnown === true });
+    const hasBase = (vector?: VersionVector | null): boolean => vector?.covers(base.origin, base.acceptTime) === true;
+    const isClaimed = hasBase(this.seen) || (hasBase(paged) && paged?.covers(write.origin, write.acceptTime) === false);
+    this.ledger.arrived(write, base, { isClaimed, isKnown: hasBase(unnamed) });
     return true;
   }
 
@@ -633,7 +636,7 @@ export class WriteLog<Op, Value> {
   /** Drops the values that are overwritten for good since writes came to the key that stand at `from` or after. */
   #letGoOfValues(key: string, from: number): void {
     const history = this.storage.history(key);
-    if (history.length < 2 || this.rules.readings !== undefined || !this.#canLetGo()) return;
+    if (history.length < 2 || this.rules.readings !== undefined || !this.areMembersCurrent()) return;
     for (const place of overwrittenSince(history, from, this.seen, this.rules)) {
       const write = history[place] as Write<Op>;
       this.#exchange({ ...write, operation: this.rules.machine.emptied(write.operation), replaced: true }, place);

@@ -3,13 +3,20 @@ import { type Origin, originOf, replicaIdOf, setApartFrom } from '../../../base/
 import { iterable } from '../conflicts/archive.js';
 import { positionOf } from '../log/key-history.js';
 import type { WriteLog } from '../log/write-log.js';
-import { type AcceptStamp, marked, type Write, withKnowledge, withOperation } from '../write.js';
+import { type AcceptStamp, marked, WRONG_MS, type Write, withKnowledge, withOperation } from '../write.js';
 
 /*
  * A write keeps its stamp, except where the stamp itself is wrong: a copy of the replica may have given it too, or it
  * comes from a clock that was far ahead. The replica then moves these writes to an origin that no process runs under.
  * They keep their client and client time, so a replica that has both versions in its log applies one.
  */
+
+/** How far a wrong clock is ahead at the accept time `now`, and the conversion of milliseconds to accept time. */
+export interface Shift {
+  readonly by: number;
+  readonly now: number;
+  readonly span: (ms: number) => number;
+}
 
 /**
  * Moves the writes of `origin` after the accept time `after` to a new origin, and returns that. `salt` tells this move
@@ -21,7 +28,7 @@ export function moveWrites<Op, Value>(
   origin: Origin,
   after: number,
   salt: string,
-  shift: { readonly by: number; readonly span: (ms: number) => number } | null = null,
+  shift: Shift | null = null,
 ): Origin {
   const claimed = log.seen.get(origin);
   const apart = originOf(setApartFrom(replicaIdOf(origin)), hashText(`${origin} ${claimed} ${salt}`) || 1);
@@ -31,12 +38,14 @@ export function moveWrites<Op, Value>(
     return { origin: apart, acceptTime: times.get(stamp.acceptTime) ?? stamp.acceptTime - (shift?.by ?? 0) };
   };
   let last = shift === null ? 0 : lastBefore(log, origin, after);
-  for (const write of dropWrites(log, origin, after)) {
+  const writes = dropWrites(log, origin, after);
+  const errors = shift === null ? [] : clockErrors(writes, shift, last);
+  for (const [i, write] of writes.entries()) {
     const known = [write.over ?? [], write.overToo ?? []].flat().map(moved);
     if (shift !== null && !times.has(write.acceptTime)) {
       // The write stays after those that it knew.
       const sound = known.map(({ acceptTime }) => acceptTime).filter((time) => time <= after);
-      last = Math.max(write.acceptTime - shift.by, last + 1, ...sound.map((time) => time + 1));
+      last = Math.max(write.acceptTime - (errors[i] as number), last + 1, ...sound.map((time) => time + 1));
       times.set(write.acceptTime, last);
     }
     const { acceptTime } = moved(write);
@@ -62,6 +71,20 @@ export function moveWrites<Op, Value>(
   // Sessions need these writes by their first stamps.
   log.replaced.raise(origin, claimed);
   return apart;
+}
+
+/**
+ * Estimates the clock's error at each write. A write that would move to well before the last correct one (`floor`) was
+ * made under a smaller error. It is placed as late as possible, so that it still follows the writes that it had seen.
+ */
+function clockErrors(writes: readonly AcceptStamp[], { by, now, span }: Shift, floor: number): readonly number[] {
+  let next = now;
+  const errors = writes.toReversed().map(({ acceptTime }) => {
+    if (acceptTime - by < floor - span(WRONG_MS)) by = acceptTime - next + 1;
+    next = acceptTime - by;
+    return by;
+  });
+  return errors.reverse();
 }
 
 function lastBefore<Op, Value>(log: WriteLog<Op, Value>, origin: Origin, upTo: number): number {

@@ -64,7 +64,7 @@ if (isDue) {
       { name: 'packages', setup: leavePackages },
     ],
   };
-  await build({ ...cached, entryPoints: { 'main-code': 'src/cli/main.ts' } });
+  await build({ ...cached, entryPoints: { 'main-code': 'src/cli/entry.ts' } });
   await build({
     ...cached,
     entryPoints: { 'replica-code': 'src/cli/replica.ts' },

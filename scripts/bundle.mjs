@@ -124,13 +124,17 @@ function wrap(path) {
   writeFileSync(path, `(function (module, require, __load, __filename, __fileUrl) {${code}\n})`, 'latin1');
 }
 
-/** Omits the modules that an in-memory replica of the master never loads. */
-function leaveOut({ onResolve }) {
+/** Replaces the lazily imported modules that an in-memory replica of the master never loads with one that throws. */
+function leaveOut({ onResolve, onLoad }) {
   const omitted =
     /^src\/(?:kv\/storage\/node|disk\/node|gateways|group\/(?:postgres(?!\/failover)|sqlite)|server\/metrics)\//;
-  onResolve({ filter: /^\./ }, ({ path, resolveDir }) =>
-    omitted.test(relative(root, join(resolveDir, path)).replaceAll(sep, '/')) ? { path, external: true } : undefined,
-  );
+  onResolve({ filter: /^\./ }, ({ path, resolveDir, kind }) => {
+    const source = relative(root, join(resolveDir, path)).replaceAll(sep, '/');
+    return kind === 'dynamic-import' && omitted.test(source) ? { path: source, namespace: 'omitted' } : undefined;
+  });
+  onLoad({ filter: /^/, namespace: 'omitted' }, ({ path }) => ({
+    contents: `throw new Error('the in-memory replica program omits ${path}');`,
+  }));
 }
 
 /** Has the programs do what is done most, and save what was compiled for it. */

@@ -29,7 +29,8 @@ let tarball: string;
 
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), 'barista-package-'));
-  // What it is made of is built already.
+  // The code is already built.
+  await run(ROOT, process.execPath, 'scripts/package-files.mjs');
   await run(ROOT, 'npm', 'pack', '--ignore-scripts', '--silent', '--pack-destination', folder);
   tarball = join(folder, readdirSync(folder).find((name) => name.endsWith('.tgz')) as string);
 }, TIMEOUT_MS);

@@ -1,0 +1,93 @@
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { execa } from 'execa';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+
+/* The contents of the packed file. package.long.test.ts installs it with npm and type-checks programs against it. */
+
+const ROOT = fileURLToPath(new URL('../..', import.meta.url));
+const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
+const RELEASED_PATHS = ['dist/src/cli/main.js', 'dist/src/client/library.js'];
+
+let project: string;
+let installed: string;
+/** The packed files under dist/. */
+let shipped: string[];
+
+beforeAll(async () => {
+  project = mkdtempSync(join(tmpdir(), 'barista-packed-'));
+  installed = join(project, 'node_modules/barista');
+  mkdirSync(installed, { recursive: true });
+  await execa(process.execPath, ['scripts/package-files.mjs'], { cwd: ROOT });
+  const pack = ['pack', '--ignore-scripts', '--offline', '--silent', '--pack-destination', project];
+  const { stdout: tarball } = await execa('npm', pack, { cwd: ROOT });
+  await execa('tar', ['-xzf', join(project, tarball), '--strip-components=1', '-C', installed]);
+  for (const name of Object.keys(manifest.dependencies)) {
+    const link = join(project, 'node_modules', name);
+    mkdirSync(dirname(link), { recursive: true });
+    symlinkSync(join(ROOT, 'node_modules', name), link);
+  }
+  shipped = readdirSync(join(installed, 'dist'), { recursive: true, encoding: 'utf8' })
+    .map((name) => join('dist', name))
+    .filter((file) => statSync(join(installed, file)).isFile());
+});
+
+afterAll(() => rmSync(project, { recursive: true, force: true }));
+
+const read = (file: string): string => readFileSync(join(installed, file), 'utf8');
+
+/** Returns the files that `file` names by a relative path that matches `pattern`. */
+function named(file: string, pattern: RegExp): string[] {
+  // Minified bundles break long lines inside string literals.
+  const paths = [...read(file).replaceAll('\\\n', '').matchAll(pattern)].map(([, path]) => join(dirname(file), path));
+  return file.endsWith('.d.ts') ? paths.map((path) => path.replace(/\.js$/, '.d.ts')) : paths;
+}
+
+test('every shipped module is reachable from an entry point', () => {
+  const exported = Object.values(manifest.exports).flatMap((entry) => (entry.types ? Object.values(entry) : []));
+  const reached = new Set([...exported, manifest.bin.barista, ...RELEASED_PATHS].map((file) => join(file)));
+  for (const file of reached) {
+    if (file.endsWith('.cache')) continue;
+    // Imports, workers and child processes. The loader of src/cli/cached.ts derives two names from its own.
+    const loaded = ['-code.cjs', '-code.cache'].map((suffix) => file.replace(/\.cjs$/, suffix));
+    for (const next of [...named(file, /["'](\.\.?\/[\w./-]+\.c?js)["']/g), ...loaded])
+      if (shipped.includes(next)) reached.add(next);
+  }
+  expect([...reached, 'dist/src/bin/LICENSES.txt'].sort()).toEqual(shipped.toSorted());
+});
+
+test('every module and declaration file that is imported is shipped', () => {
+  const imported = shipped
+    .filter((file) => /\.(?:js|d\.ts)$/.test(file))
+    .flatMap((file) => named(file, /\b(?:from |import[ (])["'](\.\.?\/[^"']+)["']/g));
+  expect(imported.length).toBeGreaterThan(100);
+  expect(imported.filter((file) => !shipped.includes(file))).toEqual([]);
+});
+
+test('no shipped file is a source map or refers to one', () => {
+  expect(shipped.filter((file) => file.endsWith('.map') || read(file).includes('//# sourceMappingURL='))).toEqual([]);
+});
+
+test.for(['dist/src/cli/main.js', 'dist/src/bin/main.cjs'])('the released program %s runs', async (path) => {
+  const program = join(installed, path);
+  expect((await execa(program, ['--version'])).stdout).toContain(manifest.version);
+  const input = 'joinServer s\njoinClient c s\nput c k v\nget c k\n';
+  expect((await execa(process.execPath, [program, 'master', '--world', 'processes'], { input })).stdout).toBe('k:v');
+});
+
+test('programs load the client and find files by their paths from the library, as in release 0.1.0', async () => {
+  const program = `
+    import { openReplica } from 'barista';
+    const { connect } = await import(new URL('../client/library.js', import.meta.resolve('barista')));
+    const replica = await openReplica({ id: 'a', dataDir: 'data', listen: 0 });
+    await replica.session().put('k', 'v');
+    const client = await connect({ endpoints: ['127.0.0.1:' + replica.address.port] });
+    console.log((await client.session().get('k')).value);
+    await client.close();
+    await replica.close();`;
+  expect((await execa(process.execPath, ['--input-type=module', '-e', program], { cwd: project })).stdout).toBe('v');
+  for (const file of ['package.json', 'barista.thrift', 'cleanup-ports.sh'])
+    expect(existsSync(join(installed, file)), file).toBe(true);
+});

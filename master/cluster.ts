@@ -6,7 +6,7 @@ import type { VersionVector, Write } from '../src/kv/core/write.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
 import type { Plan } from '../src/lab/sim/plan.js';
 import type { Judge } from '../src/lab/sim/verdict.js';
-import type { TlsOptions } from '../src/net/tls/credentials.js';
+import type { TlsOptions } from '../src/net/tls/options.js';
 import type { ScriptedGroup } from './scripted-group.js';
 import type { Simulation } from './simulation.js';
 

@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { Address } from '../src/base/address.js';
 import { BaristaError } from '../src/base/errors.js';
-import type { TlsOptions } from '../src/net/tls/credentials.js';
+import type { TlsOptions } from '../src/net/tls/options.js';
 import { type Announcement, readAnnouncement } from './announcement.js';
 import { childEnvironment } from './child-environment.js';
 import { ReplicaLog } from './replica-log.js';

@@ -1,4 +1,4 @@
-import type { TlsOptions } from '../src/net/tls/credentials.js';
+import type { TlsOptions } from '../src/net/tls/options.js';
 
 /*
  * A master configures a replica through the arguments of `barista server`, so that another program, or an earlier

@@ -1,6 +1,6 @@
 import { Command, CommanderError } from 'commander';
 import { BaristaError } from '../base/errors.js';
-import type { ServerOptions } from '../server/start.js';
+import type { ServerOptions } from '../server/options.js';
 import { version } from '../server/version.js';
 import { addCertsCommand, type CertsRequest } from './admin/certs-command.js';
 import { addCompletionCommands } from './completion-command.js';

@@ -1,7 +1,7 @@
 import { Option } from 'commander';
 import { BaristaError } from '../base/errors.js';
-import type { TlsOptions } from '../net/tls/credentials.js';
 import { isFolder } from '../net/tls/folder.js';
+import type { TlsOptions } from '../net/tls/options.js';
 
 /** The options of a command that name certificates. */
 export interface TlsWords {

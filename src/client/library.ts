@@ -1,6 +1,6 @@
 /** `import { connect } from 'barista/client'`: a client of replicas elsewhere. */
 
-export type { ClientTlsOptions, TlsOptions } from '../net/tls/credentials.js';
+export type { ClientTlsOptions, TlsOptions } from '../net/tls/options.js';
 export * from './bundle/exports.js';
 export { type Client, type ConnectOptions, connect, type EndpointStatus } from './connect.js';
 export * from './session/exports.js';

@@ -1,6 +1,6 @@
 import { deflateRawSync, type InflateRaw, inflateRawSync } from 'node:zlib';
+import { malformed } from './field-error.js';
 import { DEFLATED_BYTES_MIN, FRAME_BYTES_MAX } from './limits.js';
-import { malformed } from './thrift.js';
 
 /**
  * Says whether replies are compressed for peers that can inflate them. Over the loopback interface this costs more than

@@ -2,7 +2,7 @@ import { type ByteReader, type ByteWriter, textOf } from '../base/byte-codec.js'
 import { checkId } from '../base/checks.js';
 import { incarnationOf, type Origin, originOf, type ReplicaId, replicaIdOf } from '../base/ids.js';
 import { ORIGINS_MAX } from '../base/limits.js';
-import { malformed } from './thrift.js';
+import { malformed } from './field-error.js';
 
 /* Tables with one row per origin, and the deltas between them. barista.thrift describes the encoding (VersionVector). */
 

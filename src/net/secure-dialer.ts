@@ -7,7 +7,8 @@ import { type Done, fail, succeed } from '../base/outcome.js';
 import { CertifiedConnections } from './certified-connections.js';
 import { noteHandshake } from './frames.js';
 import { CredentialFiles } from './tls/credential-files.js';
-import type { ClientTlsOptions, Credentials } from './tls/credentials.js';
+import type { Credentials } from './tls/credentials.js';
+import type { ClientTlsOptions } from './tls/options.js';
 import { checkServer } from './tls/trust.js';
 
 /** The number of servers whose sessions are kept. */

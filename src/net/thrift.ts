@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { isWellFormed, utf8Length } from '../base/byte-codec.js';
-import { BaristaError, type ErrorCode } from '../base/errors.js';
+import { BaristaError } from '../base/errors.js';
+import { malformed } from './field-error.js';
 import { LIST_SIZE_MAX, SKIP_DEPTH_MAX } from './limits.js';
 import type { OriginTable } from './origin-table.js';
 
@@ -522,39 +523,4 @@ export class BinaryWriter {
     const message = `the message exceeds a frame of ${this.#frameBytesMax} bytes`;
     return new BaristaError('ERR_FRAME_TOO_LARGE', message, { advice: 'Send, or ask for, less at a time.' });
   }
-}
-
-/**
- * Says that a value does not match barista.thrift. Codecs throw it in both directions, and the structs and lists around
- * the value add its path. It never leaves this module.
- */
-export class FieldError extends Error {
-  override readonly name = 'FieldError';
-  readonly code: ErrorCode;
-  #path = '';
-
-  constructor(code: ErrorCode, message: string) {
-    super(message);
-    this.code = code;
-  }
-
-  /** Prepends one step of the path from the message to the value: `.key` or `[3]`. */
-  within(step: string): this {
-    this.#path = step + this.#path;
-    return this;
-  }
-
-  /** Turns this into an error that names the path from `root`, with this code or another. */
-  toBaristaError(root: string, code: ErrorCode = this.code): BaristaError {
-    return BaristaError.of(code, `${root}${this.#path}: ${this.message}`);
-  }
-}
-
-export function malformed(message: string): FieldError {
-  return new FieldError('ERR_PROTOCOL', message);
-}
-
-/** Adds a step to the path of an error that a codec caught. */
-export function located(thrown: unknown, step: string): unknown {
-  return thrown instanceof FieldError ? thrown.within(step) : thrown;
 }

@@ -7,6 +7,7 @@ import type { GroupCallName } from '../group/host/calls.js';
 import { Caller, type CallName } from '../kv/core/calls.js';
 import type { KvOperation } from '../kv/machine/kv.js';
 import { type DialOptions, dial } from '../net/dial.js';
+import { FieldError, malformed } from '../net/field-error.js';
 import { FrameSplitter, Outbound, Patience } from '../net/frames.js';
 import {
   BATCH_BYTES_MAX,
@@ -20,16 +21,7 @@ import {
   UNSENT_REQUESTS_BYTES_MAX,
 } from '../net/limits.js';
 import type { SecureDialer } from '../net/secure-dialer.js';
-import {
-  BinaryReader,
-  BinaryWriter,
-  FieldError,
-  HAS_DELTAS,
-  MessageHeader,
-  MessageType,
-  malformed,
-  TELLS_ARRIVAL,
-} from '../net/thrift.js';
+import { BinaryReader, BinaryWriter, HAS_DELTAS, MessageHeader, MessageType, TELLS_ARRIVAL } from '../net/thrift.js';
 import { Deltas } from './deltas.js';
 import { applicationException } from './failure-codec.js';
 import { type Method, methodOf } from './services.js';

@@ -1,5 +1,6 @@
 import { ByteReader, ByteWriter } from '../base/byte-codec.js';
 import { deflated, inflated } from '../net/compression.js';
+import { malformed } from '../net/field-error.js';
 import { DELTA_TABLES_MAX, FRAME_BYTES_MAX } from '../net/limits.js';
 import {
   deltaBetween,
@@ -10,8 +11,8 @@ import {
   type TableKind,
   writeDelta,
 } from '../net/origin-table.js';
-import { type BinaryReader, type BinaryWriter, HAS_DELTAS, malformed } from '../net/thrift.js';
-import type { Codec } from './schema.js';
+import { type BinaryReader, type BinaryWriter, HAS_DELTAS } from '../net/thrift.js';
+import type { Codec } from './codec.js';
 
 /** The kind of table in each slot. A message may hold several vectors that differ widely, so vectors have four slots. */
 const SLOT_KINDS: readonly TableKind[] = ['vector', 'vector', 'vector', 'vector', 'attestations', 'origins'];

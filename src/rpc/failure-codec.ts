@@ -2,7 +2,8 @@ import { BaristaError, type ErrorCode, type ErrorReason, isErrorCode, isErrorRea
 import { UNFOUNDED } from '../group/host/calls.js';
 import { TAKES_LONGER } from '../group/machine/sql-values.js';
 import { ExceptionType } from '../net/thrift.js';
-import { type Codec, errorCodeText, exceptionType, message, structOf } from './schema.js';
+import { type Codec, structOf } from './codec.js';
+import { errorCodeText, exceptionType, message } from './schema.js';
 
 /**
  * Encodes the error of a call. The advice is for clients in other languages; this client takes it from its own

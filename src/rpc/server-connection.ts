@@ -9,6 +9,7 @@ import { type Answering, type AuthenticateReply, answerCall } from '../kv/core/c
 import type { KvOperation } from '../kv/machine/kv.js';
 import { type CompressReplies, isLoopback } from '../net/compression.js';
 import type { ConnectionTable, TableEntry } from '../net/connection-table.js';
+import { FieldError, malformed } from '../net/field-error.js';
 import { FrameSplitter, Outbound, StallTimer } from '../net/frames.js';
 import {
   BATCH_BYTES_MAX,
@@ -22,13 +23,11 @@ import {
   ACCEPTS_DELTAS,
   BinaryReader,
   BinaryWriter,
-  FieldError,
   FLAGS_AT,
   HAS_DELTAS,
   IS_QUICK,
   MessageHeader,
   MessageType,
-  malformed,
   messageHead,
   TELLS_ARRIVAL,
 } from '../net/thrift.js';

@@ -30,15 +30,9 @@ import {
 } from '../kv/core/messages/read.js';
 import type { KvOperation } from '../kv/machine/kv.js';
 import { checkParts } from '../kv/machine/kv-batch.js';
-import {
-  ACCEPTS_DELTAS,
-  FieldError,
-  IS_QUICK,
-  MessageType,
-  malformed,
-  messageHead,
-  TELLS_ARRIVAL,
-} from '../net/thrift.js';
+import { FieldError, malformed } from '../net/field-error.js';
+import { ACCEPTS_DELTAS, IS_QUICK, MessageType, messageHead, TELLS_ARRIVAL } from '../net/thrift.js';
+import { bool, type Codec, list, mapped, structOf, unionOf } from './codec.js';
 import { failure } from './failure-codec.js';
 import { backupChunk, backupRequest } from './group/backup-codec.js';
 import {
@@ -94,24 +88,18 @@ import { newsRequest, pullBatch, pullRequest } from './kv/pull-codec.js';
 import { watchReply, watchRequest } from './kv/watch-codec.js';
 import {
   acceptStamp,
-  bool,
-  type Codec,
   clientId,
   clusterName,
   count,
   elementsMax,
   key,
-  list,
   type Missing,
-  mapped,
   milliseconds,
   missingReply,
   origin,
   present,
-  structOf,
   time,
   token,
-  unionOf,
   value,
   versionVector,
 } from './schema.js';

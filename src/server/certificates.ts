@@ -2,8 +2,8 @@ import { BaristaError } from '../base/errors.js';
 import { givenNameOf, type ReplicaId } from '../base/ids.js';
 import type { Log } from '../base/log.js';
 import { CredentialFiles } from '../net/tls/credential-files.js';
-import type { TlsOptions } from '../net/tls/credentials.js';
 import { optionsOfReplica } from '../net/tls/folder.js';
+import type { TlsOptions } from '../net/tls/options.js';
 import { holderOf, subjectOf } from '../net/tls/subject.js';
 
 /** How often the files are looked at, and the time that is left. */

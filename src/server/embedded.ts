@@ -18,7 +18,7 @@ import type { Status } from '../kv/core/messages/admin.js';
 import type { HistoryKind } from '../kv/core/messages/messages.js';
 import type { ClockKind, TieBreak } from '../kv/core/write.js';
 import { Procedures } from '../kv/machine/procedures.js';
-import { TLS_OPTIONS, type TlsOptions } from '../net/tls/credentials.js';
+import { TLS_OPTIONS, type TlsOptions } from '../net/tls/options.js';
 import { type RunningReplica, startReplica } from './replica.js';
 
 /** Says what a replica is called, where its data is, and whom it exchanges writes with. */

@@ -1,7 +1,7 @@
 import { type Address, nameAddress } from '../base/address.js';
 import type { BaristaSqlPorts } from '../gateways/barista-sql/start.js';
 import { optionsOfReplica } from '../net/tls/folder.js';
-import type { ServerOptions } from './start.js';
+import type { ServerOptions } from './options.js';
 
 /** The command as a user types it here. One that npx runs is not on the path of the next terminal. */
 export function barista(): string {

@@ -7,5 +7,5 @@ export * from '../client/session/exports.js';
 export type { LinkStatus, OneWay, Progress, Status } from '../kv/core/messages/admin.js';
 export type { ClusterTerms, Drift, HistoryKind, Horizon } from '../kv/core/messages/messages.js';
 export type { ClockKind, TieBreak, VersionVector } from '../kv/core/write.js';
-export type { TlsOptions } from '../net/tls/credentials.js';
+export type { TlsOptions } from '../net/tls/options.js';
 export { type EmbeddedReplica, type OpenOptions, openReplica } from './embedded.js';

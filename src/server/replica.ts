@@ -28,7 +28,7 @@ import type { Procedures } from '../kv/machine/procedures.js';
 import type { CallListener } from '../net/call-listener.js';
 import { SecureDialer } from '../net/secure-dialer.js';
 import { steadyMs, systemClock, systemTimers } from '../net/system.js';
-import type { TlsOptions } from '../net/tls/credentials.js';
+import type { TlsOptions } from '../net/tls/options.js';
 import { ReplicaConnection } from '../rpc/client.js';
 import { type Listener, listen } from '../rpc/server.js';
 import { withoutReserved } from './access/reserved.js';

@@ -1,75 +1,24 @@
-import { type Address, nameAddress } from '../base/address.js';
+import { nameAddress } from '../base/address.js';
 import { checkId } from '../base/checks.js';
 import { BaristaError } from '../base/errors.js';
 import type { ReplicaId } from '../base/ids.js';
 import type { Log } from '../base/log.js';
 import { loadProcedures } from '../client/session/procedure-files.js';
 import { ProgramProcedures } from '../client/session/procedures.js';
-import type { BaristaSqlPorts } from '../gateways/barista-sql/start.js';
-import type { OrderName } from '../group/raft/order.js';
 import { Procedures } from '../kv/machine/procedures.js';
-import type { TlsOptions } from '../net/tls/credentials.js';
 import type { Listener } from '../rpc/server.js';
-import type { DataOptions } from './data.js';
 import { tuneEngine } from './engine.js';
 import { greeting } from './greeting.js';
 import { Hangups } from './hangups.js';
 import { endWithParent } from './lifeline.js';
-import { type LogLevel, openLog } from './log.js';
+import { openLog } from './log.js';
 import type { Watching } from './metrics/watching.js';
-import { type PostgresRequest, type RunningReplica, startReplica } from './replica.js';
+import type { ServerOptions } from './options.js';
+import { type RunningReplica, startReplica } from './replica.js';
 import { tellServiceManager } from './service-manager.js';
 
 /** The longest time that an orderly end takes, in milliseconds. Docker kills a container after ten seconds. */
 const STOP_MS_MAX = 8_000;
-
-export interface ServerOptions extends DataOptions {
-  readonly host: string;
-  /** Port 0: the system picks one. */
-  readonly port: number;
-  readonly peers: readonly { readonly id: string; readonly host: string; readonly port: number }[];
-  /** The address at which peers reach the replica; null: the one it listens on. */
-  readonly advertised: Address | null;
-  /**
-   * Milliseconds that a write of another replica may be ahead of the wall clock, with the hybrid clock; null: no limit.
-   */
-  readonly maxDriftMs: number | null;
-  readonly antiEntropyMs: number | null;
-  /** The interval of heartbeats on idle links; absent: the default. */
-  readonly heartbeatMs?: number | undefined;
-  /** Sets the horizon of the cluster, in milliseconds; null: never. Absent: it is unchanged. */
-  readonly horizonMs?: number | null | undefined;
-  /** The address that answers how the replica is, over HTTP; null: none. */
-  readonly metricsAt: Address | null;
-  readonly logLevel: LogLevel;
-  /** The name of the group that the replica takes part in; absent: none. */
-  readonly group?: string | undefined;
-  /** The leader election protocol that the group must have; absent: any, and `raft` for a new group. */
-  readonly order?: OrderName | undefined;
-  /** True if it also keeps the SQL databases of the group. */
-  readonly sql?: boolean;
-  /** The port that answers metaDR's clients from the tree of the group; absent: none. Port 0: the system picks one. */
-  readonly metadrPort?: number | undefined;
-  /** Has a PostgreSQL run beside the member of the group; absent: none. */
-  readonly postgres?: PostgresRequest | undefined;
-  /** The port that answers ReSqlite's clients from a database of the group; absent: none. Port 0: the system picks one. */
-  readonly resqlitePort?: number | undefined;
-  /** The ports that answer clients of Barista SQL from that PostgreSQL; absent: none. */
-  readonly baristaSql?: BaristaSqlPorts | undefined;
-  /** Modules that export merge procedures. */
-  readonly procedureFiles: readonly string[];
-  /** The certificates of the server; null: it serves everybody who reaches it, in plain text. */
-  readonly tls: TlsOptions | null;
-  /** True to end the replica when the process that holds the other end of standard input ends. */
-  readonly lifeline: boolean;
-  /** True to announce the address as JSON in a terminal too. */
-  readonly json?: boolean;
-  /**
-   * Names the master's run, so that the process list shows it. The master counts the incarnations of its replicas.
-   * Null: no master.
-   */
-  readonly runId: string | null;
-}
 
 /**
  * Runs a replica in this process, and resolves when it listens. By then it has announced its address, as one line of

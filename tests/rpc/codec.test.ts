@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { FieldError } from '../../src/net/thrift.js';
+import { FieldError } from '../../src/net/field-error.js';
 import { nodeReply } from '../../src/rpc/group/group-codec.js';
 import { cases } from '../support/length.js';
 import './equality.js';

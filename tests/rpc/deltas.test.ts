@@ -19,9 +19,10 @@ import {
   messageHead,
 } from '../../src/net/thrift.js';
 import type { ReplicaConnection } from '../../src/rpc/client.js';
+import { type Codec, list } from '../../src/rpc/codec.js';
 import { Deltas } from '../../src/rpc/deltas.js';
 import { report as reportCodec } from '../../src/rpc/kv/pull-codec.js';
-import { type Codec, list, versionVector } from '../../src/rpc/schema.js';
+import { versionVector } from '../../src/rpc/schema.js';
 import { METHODS } from '../../src/rpc/services.js';
 import './equality.js';
 import { memoryService, ORIGIN, STANDING, TERMS } from './memory-service.js';

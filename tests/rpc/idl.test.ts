@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { keyBy, mapValues, sortBy } from 'lodash';
 import { describe, expect, test } from 'vitest';
+import type { FieldShape, Shape } from '../../src/rpc/codec.js';
 import { bundleEnd, bundleHead, bundlePart } from '../../src/rpc/kv/bundle-codec.js';
-import type { FieldShape, Shape } from '../../src/rpc/schema.js';
 import { METHODS } from '../../src/rpc/services.js';
 
 /*

@@ -1,4 +1,5 @@
 import type fc from 'fast-check';
+import type { Codec } from '../../src/rpc/codec.js';
 import { failure } from '../../src/rpc/failure-codec.js';
 import * as admin from '../../src/rpc/kv/admin-codec.js';
 import * as bundle from '../../src/rpc/kv/bundle-codec.js';
@@ -6,7 +7,6 @@ import { conflictsReply, conflictsRequest } from '../../src/rpc/kv/conflict-code
 import { historyReply, historyRequest } from '../../src/rpc/kv/history-codec.js';
 import * as pull from '../../src/rpc/kv/pull-codec.js';
 import { watchReply, watchRequest } from '../../src/rpc/kv/watch-codec.js';
-import type { Codec } from '../../src/rpc/schema.js';
 import * as client from '../../src/rpc/services.js';
 import * as arbitrary from './arbitraries.js';
 

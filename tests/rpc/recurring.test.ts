@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { WireType } from '../../src/net/thrift.js';
-import { type Codec, recurring, structOf } from '../../src/rpc/schema.js';
+import { type Codec, recurring, structOf } from '../../src/rpc/codec.js';
 import { decode, encode } from './wire.js';
 
 describe('values that come again and again', () => {

@@ -1,6 +1,7 @@
+import { FieldError, malformed } from '../../src/net/field-error.js';
 import { FRAME_BYTES_MAX } from '../../src/net/limits.js';
-import { BinaryReader, BinaryWriter, FieldError, MessageType, malformed, messageHead } from '../../src/net/thrift.js';
-import type { Codec } from '../../src/rpc/schema.js';
+import { BinaryReader, BinaryWriter, MessageType, messageHead } from '../../src/net/thrift.js';
+import type { Codec } from '../../src/rpc/codec.js';
 import type { Method } from '../../src/rpc/services.js';
 
 /** The bytes of one value, without message or frame. */

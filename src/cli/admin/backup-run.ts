@@ -1,7 +1,7 @@
 import { SILENT_LOG } from '../../base/log.js';
 import { formatCount, printable } from '../../base/printable.js';
 import { removeUnfinished } from '../../client/bundle/file.js';
-import type { TlsOptions } from '../../net/tls/credentials.js';
+import type { TlsOptions } from '../../net/tls/options.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
 import { backUp } from '../../server/backup/back-up.js';
 import { type BackupContents, type GroupContents, verifyBackup } from '../../server/backup/contents.js';

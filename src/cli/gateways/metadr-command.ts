@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { BaristaError } from '../../base/errors.js';
-import type { TlsOptions } from '../../net/tls/credentials.js';
+import type { TlsOptions } from '../../net/tls/options.js';
 import { host } from '../option-values.js';
 
 const SHELL_HELP = `

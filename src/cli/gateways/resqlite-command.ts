@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { BaristaError } from '../../base/errors.js';
-import type { TlsOptions } from '../../net/tls/credentials.js';
+import type { TlsOptions } from '../../net/tls/options.js';
 
 const HELP = `
 It speaks to a server that answers ReSqlite's clients, by default to localhost:50051. A statement ends with a line that ends with a

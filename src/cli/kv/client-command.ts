@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander';
 import type { Address } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
-import type { ClientTlsOptions, TlsOptions } from '../../net/tls/credentials.js';
+import type { ClientTlsOptions, TlsOptions } from '../../net/tls/options.js';
 import { addresses, count, duration } from '../option-values.js';
 import { type TlsWords, tlsCaOption, tlsCertOption, tlsKeyOption, tlsOf } from '../tls-options.js';
 import type { ClientRequest, ClientTask } from './client-request.js';

@@ -3,7 +3,7 @@ import type { WriteGoal } from '../../client/wait-for-write.js';
 import type { EntryForm } from '../../formats/entry-reader.js';
 import type { WrittenForm } from '../../formats/entry-text.js';
 import type { AcceptStamp } from '../../kv/core/write.js';
-import type { ClientTlsOptions } from '../../net/tls/credentials.js';
+import type { ClientTlsOptions } from '../../net/tls/options.js';
 import type { Peer } from '../option-values.js';
 import type { Mode } from '../sql/modes.js';
 

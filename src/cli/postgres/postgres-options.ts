@@ -1,5 +1,5 @@
 import { BaristaError } from '../../base/errors.js';
-import type { TlsOptions } from '../../net/tls/credentials.js';
+import type { TlsOptions } from '../../net/tls/options.js';
 
 /** Throws if PostgreSQL is asked for, and the replicas take part in no group. */
 export function checkPostgres(hasGroup: boolean): void {

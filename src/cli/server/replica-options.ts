@@ -1,4 +1,4 @@
-import type { ServerOptions } from '../../server/start.js';
+import type { ServerOptions } from '../../server/options.js';
 
 /**
  * Parses the arguments that a master gives a replica (master/replica-words.ts), and no others. Since a master may start

@@ -2,7 +2,7 @@ import { type Command, Option } from 'commander';
 import type { Address } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
 import { LOG_LEVELS } from '../../server/log.js';
-import type { ServerOptions } from '../../server/start.js';
+import type { ServerOptions } from '../../server/options.js';
 import { checkMetadr } from '../gateways/metadr-command.js';
 import { checkResqlite } from '../gateways/resqlite-command.js';
 import {

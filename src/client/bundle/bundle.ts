@@ -6,8 +6,8 @@ import type { BundleEnd, BundleHead, BundlePart, BundleSignature } from '../../k
 import { PROTOCOL_VERSION, type StorePage } from '../../kv/core/messages/messages.js';
 import { areOneBatch, VersionVector } from '../../kv/core/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
+import type { Codec } from '../../rpc/codec.js';
 import { bundleEnd, bundleHead, bundlePart, decoded } from '../../rpc/kv/bundle-codec.js';
-import type { Codec } from '../../rpc/schema.js';
 import { type BlockKind, type BundleBytes, damaged, type Place, readBlock, readStart } from './format.js';
 import { type Section, SectionIndex } from './section-index.js';
 

@@ -2,8 +2,8 @@ import { crc32, deflateRawSync } from 'node:zlib';
 import { BaristaError } from '../../base/errors.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
 import { inflated } from '../../net/compression.js';
+import { FieldError } from '../../net/field-error.js';
 import { FRAME_BYTES_MAX } from '../../net/limits.js';
-import { FieldError } from '../../net/thrift.js';
 
 /*
  * A bundle is the nine bytes of MAGIC, then blocks: a head, any number of parts, an end. A block has:

@@ -12,7 +12,7 @@ import type { PullBatch } from '../../kv/core/messages/messages.js';
 import type { BundleConnection } from '../../kv/core/ports.js';
 import { readVector } from '../../kv/core/vector-text.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
-import type { TlsOptions } from '../../net/tls/credentials.js';
+import type { TlsOptions } from '../../net/tls/options.js';
 import { loadSigner } from '../../net/tls/signer.js';
 import { checkOptions, Deadline, type OptionNames } from '../session/arguments.js';
 import type { Ask, Pin, Route } from '../session/route.js';

@@ -1,17 +1,10 @@
 import type { Group } from '../group/group.js';
 import { openGroup } from '../group/group-session.js';
-import type { ValueCodec } from '../session/arguments.js';
+import type { Conflicts, ConflictsOptions, SessionOptions, Watch, WatchOptions } from '../session/calls.js';
 import { openConflicts, openSession, openWatch } from '../session/replica-session.js';
 import type { Route } from '../session/route.js';
-import type {
-  Conflicts,
-  ConflictsOptions,
-  Session,
-  SessionOptions,
-  Sessions,
-  Watch,
-  WatchOptions,
-} from '../session/session.js';
+import type { Session, Sessions } from '../session/session.js';
+import type { ValueCodec } from '../session/value-codec.js';
 import {
   type BundleSummary,
   type Bundles,

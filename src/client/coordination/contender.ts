@@ -1,5 +1,6 @@
 import { BaristaError, toBaristaError } from '../../base/errors.js';
-import type { GroupCallOptions, GroupSession } from '../group/group.js';
+import type { GroupCallOptions } from '../group/call-options.js';
+import type { GroupSession } from '../group/group.js';
 import { binary, checkOptions, Deadline, type OptionNames } from '../session/arguments.js';
 import { TIMEOUT_MS_MAX } from '../session/limits.js';
 import { admit } from './admission.js';

@@ -1,15 +1,9 @@
 import { toBaristaError } from '../../base/errors.js';
-import type { Group, GroupCallOptions } from '../group/group.js';
-import {
-  checkedCodec,
-  checkOptions,
-  decodeValue,
-  encodeValue,
-  type OptionNames,
-  utf8,
-  type ValueCodec,
-} from '../session/arguments.js';
+import type { GroupCallOptions } from '../group/call-options.js';
+import type { Group } from '../group/group.js';
+import { checkedCodec, checkOptions, decodeValue, encodeValue, type OptionNames, utf8 } from '../session/arguments.js';
 import { WATCH_TIMEOUT_MS } from '../session/limits.js';
+import type { ValueCodec } from '../session/value-codec.js';
 import { type AcquireOptions, Contender, checkWork, type Lease } from './contender.js';
 import type { LockOptions } from './lock.js';
 import { Queue } from './queue.js';

@@ -1,7 +1,8 @@
 import { BaristaError } from '../../base/errors.js';
 import { isLeaderUnavailable } from '../../base/retry/failures.js';
 import { parentOf, pathError } from '../../group/machine/nodes.js';
-import type { Group, GroupCallOptions, GroupChange, Tree } from '../group/group.js';
+import type { GroupCallOptions } from '../group/call-options.js';
+import type { Group, GroupChange, Tree } from '../group/group.js';
 import { NodeError } from '../group/node-error.js';
 import { binary, checkText, kindName } from '../session/arguments.js';
 import { retrying } from '../session/retrying.js';

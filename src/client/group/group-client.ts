@@ -22,15 +22,15 @@ import {
   kindName,
   type OptionNames,
   utf8,
-  type ValueCodec,
 } from '../session/arguments.js';
 import { TIMEOUT_MS } from '../session/limits.js';
 import type { Route } from '../session/route.js';
+import type { ValueCodec } from '../session/value-codec.js';
+import type { GroupCallOptions } from './call-options.js';
 import { checkNewness } from './check-newness.js';
 import { ClientTimes } from './client-times.js';
 import type {
   CreateOptions,
-  GroupCallOptions,
   GroupChange,
   GroupChangeOptions,
   GroupListOptions,

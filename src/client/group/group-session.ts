@@ -6,7 +6,8 @@ import { retrying } from '../session/retrying.js';
 import type { Route } from '../session/route.js';
 import type { SqlDatabase } from '../sql/sql.js';
 import { SqlClient } from '../sql/sql-client.js';
-import type { Group, GroupCallOptions, GroupSession, GroupSessionOptions, Keys, Tree } from './group.js';
+import type { GroupCallOptions } from './call-options.js';
+import type { Group, GroupSession, GroupSessionOptions, Keys, Tree } from './group.js';
 import { askMembers } from './group-caller.js';
 import { GroupClient, spacesFor } from './group-client.js';
 

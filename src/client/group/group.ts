@@ -1,14 +1,7 @@
 import type { NodeFault } from '../../group/machine/nodes.js';
-import type { ValueCodec } from '../session/arguments.js';
+import type { ValueCodec } from '../session/value-codec.js';
 import type { SqlDatabase, SqlDatabaseSize } from '../sql/sql.js';
-
-/** The limits of a call to a group. */
-export interface GroupCallOptions {
-  /** Milliseconds that the call may take, at most an hour. Default: 10,000. */
-  readonly timeoutMs?: number;
-  /** Ends the call with ERR_ABORTED when it fires. A change may take effect all the same. */
-  readonly signal?: AbortSignal;
-}
+import type { GroupCallOptions } from './call-options.js';
 
 export interface GroupReadOptions extends GroupCallOptions {
   /**

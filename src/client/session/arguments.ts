@@ -10,7 +10,6 @@ import type { BatchPart as CorePart } from '../../kv/core/messages/messages.js';
 import { checkOperation, type KvOperation } from '../../kv/machine/kv.js';
 import { checkParts } from '../../kv/machine/kv-batch.js';
 import { integerOf, membersOf } from '../../kv/machine/kv-folding.js';
-import { TIMEOUT_MS_MAX } from './limits.js';
 import type {
   BatchPart,
   CallOptions,
@@ -24,7 +23,9 @@ import type {
   SessionOptions,
   SetOperation,
   WatchOptions,
-} from './session.js';
+} from './calls.js';
+import { TIMEOUT_MS_MAX } from './limits.js';
+import type { ValueCodec } from './value-codec.js';
 
 /*
  * The arguments of a program's calls: options, keys, time limits, operations and values. Each is checked here, and turned
@@ -498,21 +499,6 @@ export function decodeOperation<V>(codec: ValueCodec<V>, key: string, operation:
     case 'setRemove':
       return operation;
   }
-}
-
-/** Turns a program's values into the bytes of the store, and back. A value for which `encode` throws is refused. */
-export interface ValueCodec<V> {
-  /** The name in error messages, such as "utf8". */
-  readonly name: string;
-  /** True if the joined bytes of two values are a value too, as `append` makes them. Default: false. */
-  readonly concatenates?: boolean;
-  /** Returns the bytes of a value, at most 1 MiB. Throws if the value is invalid. */
-  encode(value: V): Uint8Array;
-  /**
-   * Returns the value of bytes, and neither keeps nor changes these. Throws if they are invalid: another program may
-   * have written them.
-   */
-  decode(bytes: Uint8Array): V;
 }
 
 const encoder = new TextEncoder();

@@ -15,7 +15,7 @@ import type {
   Stamp,
   Watch,
   WatchOptions,
-} from './session.js';
+} from './calls.js';
 
 /**
  * Collection is a session's view of the keys that begin with one prefix, all with values of one type. Its calls take

@@ -1,6 +1,7 @@
 import { ByteWriter } from '../../base/byte-codec.js';
 import type { ConflictCursor, ConflictsFrom } from '../../kv/core/messages/conflict.js';
 import { checkPrefix } from './arguments.js';
+import type { ConflictsOptions } from './calls.js';
 import { fromChecksummedText, kindOf, toChecksummedText } from './checksummed-text.js';
 import {
   type CursorScope,
@@ -11,7 +12,6 @@ import {
   writePosition,
   writeScope,
 } from './position-bytes.js';
-import type { ConflictsOptions } from './session.js';
 import { checkedStamp } from './stamp.js';
 import { decodeWatchCursor } from './watch-cursor.js';
 

@@ -12,10 +12,10 @@ export type { AcceptStamp } from '../../kv/core/write.js';
 export type { AcquireOptions, Lease } from '../coordination/contender.js';
 export { Election, type ElectionOptions, type Leader } from '../coordination/election.js';
 export { Lock, type LockOptions } from '../coordination/lock.js';
+export type { GroupCallOptions } from '../group/call-options.js';
 export type {
   CreateOptions,
   Group,
-  GroupCallOptions,
   GroupChange,
   GroupChangeOptions,
   GroupEvent,
@@ -48,19 +48,7 @@ export type {
   SqlTransactionOptions,
 } from '../sql/sql.js';
 export { SqlError, SqlOutcomeError } from '../sql/sql-error.js';
-export { binary, utf8, type ValueCodec } from './arguments.js';
-export type {
-  ChangeOf,
-  Collection,
-  CollectionParts,
-  CounterParts,
-  Counters,
-  FieldsOf,
-  SetParts,
-  Sets,
-} from './collection.js';
-export { type JsonOptions, type JsonValue, json } from './json-codec.js';
-export type { AnyProcedure, Conflict, MergeProcedure, ProcedureRegistry } from './procedures.js';
+export { binary, utf8 } from './arguments.js';
 export type {
   AcceptedBatch,
   AcceptedWrite,
@@ -94,9 +82,7 @@ export type {
   Scan,
   ScanEntry,
   ScanOptions,
-  Session,
   SessionOptions,
-  Sessions,
   SetOperation,
   Stamp,
   StateOptions,
@@ -104,5 +90,19 @@ export type {
   WatchOptions,
   Write,
   WriteProgress,
-} from './session.js';
+} from './calls.js';
+export type {
+  ChangeOf,
+  Collection,
+  CollectionParts,
+  CounterParts,
+  Counters,
+  FieldsOf,
+  SetParts,
+  Sets,
+} from './collection.js';
+export { type JsonOptions, type JsonValue, json } from './json-codec.js';
+export type { AnyProcedure, Conflict, MergeProcedure, ProcedureRegistry } from './procedures.js';
+export type { Session, Sessions } from './session.js';
 export { millisecondsOf } from './stamp.js';
+export type { ValueCodec } from './value-codec.js';

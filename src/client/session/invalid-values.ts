@@ -1,7 +1,8 @@
 import { BaristaError } from '../../base/errors.js';
-import { kindName, type ValueCodec } from './arguments.js';
+import { kindName } from './arguments.js';
+import type { OnInvalid, Stamp } from './calls.js';
 import { WARNING_WINDOW_MS, WARNINGS_MAX } from './limits.js';
-import type { OnInvalid, Stamp } from './session.js';
+import type { ValueCodec } from './value-codec.js';
 
 /** Returns the result of `decode`, or null if the codec rejects the value and the read skips it. */
 export type Tolerate = <T extends object>(key: string, stamp: Stamp, decode: () => T) => T | null;

@@ -1,7 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { types } from 'node:util';
 import { BaristaError } from '../../base/errors.js';
-import { checkOptions, UNCHECKED, utf8, type ValueCodec } from './arguments.js';
+import { checkOptions, UNCHECKED, utf8 } from './arguments.js';
+import type { ValueCodec } from './value-codec.js';
 
 /** A value that JSON can hold. */
 export type JsonValue =

@@ -1,8 +1,10 @@
 import { types } from 'node:util';
 import { BaristaError } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
-import { isProcedureName, type Merge, type Procedures } from '../../kv/machine/procedures.js';
-import { bytesBy, utf8, type ValueCodec } from './arguments.js';
+import type { Merge } from '../../kv/machine/merge.js';
+import { isProcedureName, type Procedures } from '../../kv/machine/procedures.js';
+import { bytesBy, utf8 } from './arguments.js';
+import type { ValueCodec } from './value-codec.js';
 
 /** The most steps that one run of a procedure may spend. */
 const STEPS_MAX = 1_000_000;

@@ -48,25 +48,8 @@ import {
   SESSION_OPTIONS,
   set,
   utf8,
-  type ValueCodec,
   WATCH_OPTIONS,
 } from './arguments.js';
-import type { Collection, Counters, Sets } from './collection.js';
-import { conflictsFrom } from './conflict-cursor.js';
-import { isReadable, type Tolerate, tolerating } from './invalid-values.js';
-import {
-  CONFLICTS_PAGE,
-  GRACE_MS,
-  SLICE_MS,
-  STATE_TIMEOUT_MS,
-  TIMEOUT_MS,
-  TIMEOUT_MS_MAX,
-  WAIT_MS,
-  WATCH_CHANGES,
-  WATCH_TIMEOUT_MS,
-} from './limits.js';
-import type { Ask, AskOptions, Pin, Route } from './route.js';
-import { isInRange, positionOf } from './scan-range.js';
 import type {
   Batch,
   BatchPart,
@@ -90,7 +73,6 @@ import type {
   RefusedWrite,
   Scan,
   ScanOptions,
-  Session,
   SessionOptions,
   SetOperation,
   Stamp,
@@ -99,7 +81,24 @@ import type {
   WatchOptions,
   Write,
   WriteProgress,
-} from './session.js';
+} from './calls.js';
+import type { Collection, Counters, Sets } from './collection.js';
+import { conflictsFrom } from './conflict-cursor.js';
+import { isReadable, type Tolerate, tolerating } from './invalid-values.js';
+import {
+  CONFLICTS_PAGE,
+  GRACE_MS,
+  SLICE_MS,
+  STATE_TIMEOUT_MS,
+  TIMEOUT_MS,
+  TIMEOUT_MS_MAX,
+  WAIT_MS,
+  WATCH_CHANGES,
+  WATCH_TIMEOUT_MS,
+} from './limits.js';
+import type { Ask, AskOptions, Pin, Route } from './route.js';
+import { isInRange, positionOf } from './scan-range.js';
+import type { Session } from './session.js';
 import {
   SessionCollection,
   SessionCounterParts,
@@ -115,6 +114,7 @@ import { SessionScan } from './session-scan.js';
 import { SessionWatch } from './session-watch.js';
 import { checkedStamp } from './stamp.js';
 import { decodeToken, encodeToken } from './token.js';
+import type { ValueCodec } from './value-codec.js';
 import { watchBeginning } from './watch-cursor.js';
 
 const ON_MISSING: readonly OnMissing[] = ['wait', 'try-another', 'report'];

@@ -5,8 +5,8 @@ import { endOfPrefix } from '../../base/key-prefix.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
 import type { KeyRange } from '../../kv/core/messages/read.js';
 import { checkText } from './arguments.js';
+import type { ScanOptions } from './calls.js';
 import { fromChecksummedText, readText, toChecksummedText } from './checksummed-text.js';
-import type { ScanOptions } from './session.js';
 
 /** The position of a scan. */
 export interface ScanPosition {

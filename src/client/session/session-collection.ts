@@ -10,12 +10,9 @@ import {
   lasting,
   ofCodec,
   SCAN_OPTIONS,
-  type ValueCodec,
   WATCH_OPTIONS,
 } from './arguments.js';
 import { allOf } from './async-loop.js';
-import type { Collection, CollectionParts, CounterParts, Counters, FieldsOf, SetParts, Sets } from './collection.js';
-import { cursorWithin, encodeCursor, positionOf } from './scan-range.js';
 import type {
   AcceptedWrite,
   BatchPart,
@@ -33,12 +30,15 @@ import type {
   Scan,
   ScanEntry,
   ScanOptions,
-  Session,
   Stamp,
   Watch,
   WatchOptions,
   Write,
-} from './session.js';
+} from './calls.js';
+import type { Collection, CollectionParts, CounterParts, Counters, FieldsOf, SetParts, Sets } from './collection.js';
+import { cursorWithin, encodeCursor, positionOf } from './scan-range.js';
+import type { Session } from './session.js';
+import type { ValueCodec } from './value-codec.js';
 
 const LACKING = 'Try again when the replicas are linked, or begin another session to see what this replica has.';
 

@@ -8,9 +8,9 @@ import {
 } from '../../kv/core/messages/conflict.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { allOf } from './async-loop.js';
+import type { Conflicts, Loss } from './calls.js';
 import { encodeConflictCursor } from './conflict-cursor.js';
 import type { CursorScope } from './position-bytes.js';
-import type { Conflicts, Loss } from './session.js';
 
 type Reply = ConflictsReply<KvOperation>;
 

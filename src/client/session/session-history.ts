@@ -9,11 +9,12 @@ import type {
 import { nameStamp, VersionVector } from '../../kv/core/write.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { dismissal, dismissed, isPatch } from '../../kv/machine/kv-conflicts.js';
-import { decodeOperation, decodeValue, type ValueCodec } from './arguments.js';
+import { decodeOperation, decodeValue } from './arguments.js';
+import type { Dismissal, History, HistoryOptions, PastBase, PastWrite, Stamp } from './calls.js';
 import type { Tolerate } from './invalid-values.js';
 import { HISTORY_WRITES } from './limits.js';
-import type { Dismissal, History, HistoryOptions, PastBase, PastWrite, Stamp } from './session.js';
 import { checkedStamp, readStamp } from './stamp.js';
+import type { ValueCodec } from './value-codec.js';
 
 /**
  * Reasons for which a write takes no effect and does not count under another stamp either. Such a write may be made

@@ -2,8 +2,8 @@ import { BaristaError } from '../../base/errors.js';
 import type { ScanReply, ScanRequest } from '../../kv/core/messages/read.js';
 import { nameStamp } from '../../kv/core/write.js';
 import { AsyncLoop, allOf } from './async-loop.js';
+import type { Missing, Scan, ScanEntry } from './calls.js';
 import { encodeCursor, type ScanPosition } from './scan-range.js';
-import type { Missing, Scan, ScanEntry } from './session.js';
 
 type Page = Extract<ScanReply<Uint8Array>, { kind: 'page' }>;
 type PageEntry = Page['entries'][number];

@@ -6,8 +6,8 @@ import {
   type WatchFrom,
   type WatchReply,
 } from '../../kv/core/messages/watch.js';
+import type { Change, Watch } from './calls.js';
 import { WATCH_SLICE_MS } from './limits.js';
-import type { Change, Watch } from './session.js';
 import { encodeWatchCursor } from './watch-cursor.js';
 
 type Reply = WatchReply<Uint8Array>;

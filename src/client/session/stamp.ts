@@ -3,7 +3,7 @@ import { BaristaError } from '../../base/errors.js';
 import { incarnationOf, originOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { TIME_MAX } from '../../base/limits.js';
 import { HYBRID_TICKS_PER_MS } from '../../kv/core/write.js';
-import type { Stamp } from './session.js';
+import type { Stamp } from './calls.js';
 
 /**
  * Returns the stamp without other properties of the object. Throws ERR_OPTION if it is invalid; `what` begins the

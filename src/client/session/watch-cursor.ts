@@ -3,9 +3,9 @@ import { DEFAULT_LIMITS } from '../../base/limits.js';
 import { START, type WatchCursor, type WatchFrom } from '../../kv/core/messages/watch.js';
 import { VersionVector } from '../../kv/core/write.js';
 import { checkPrefix } from './arguments.js';
+import type { WatchOptions } from './calls.js';
 import { fromChecksummedText, kindOf, readText, toChecksummedText } from './checksummed-text.js';
 import { type CursorScope, readPosition, readScope, writePosition, writeScope } from './position-bytes.js';
-import type { WatchOptions } from './session.js';
 import { checkedStamp } from './stamp.js';
 import { decodeToken } from './token.js';
 

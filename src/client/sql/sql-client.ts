@@ -14,9 +14,9 @@ import {
   type SqlValue,
   UNENDED,
 } from '../../group/machine/sql-values.js';
+import type { GroupCallOptions } from '../group/call-options.js';
 import { checkNewness } from '../group/check-newness.js';
 import { ClientTimes } from '../group/client-times.js';
-import type { GroupCallOptions } from '../group/group.js';
 import { askMembers } from '../group/group-caller.js';
 import { Turns } from '../group/turns.js';
 import { checkOptions, Deadline, kindName, type OptionNames } from '../session/arguments.js';

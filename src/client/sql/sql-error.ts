@@ -1,6 +1,6 @@
 import { BaristaError } from '../../base/errors.js';
 import type { SqlFailure } from '../../group/machine/sql-values.js';
-import type { GroupCallOptions } from '../group/group.js';
+import type { GroupCallOptions } from '../group/call-options.js';
 import type { SqlResult } from './sql.js';
 
 /** Says that SQLite refuses a statement. */

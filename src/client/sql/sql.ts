@@ -1,5 +1,5 @@
 import type { SqlColumn, SqlParams, SqlValue } from '../../group/machine/sql-values.js';
-import type { GroupCallOptions } from '../group/group.js';
+import type { GroupCallOptions } from '../group/call-options.js';
 
 /** A row: its values by the names of the columns. */
 export type SqlRow = Readonly<Record<string, SqlValue>>;

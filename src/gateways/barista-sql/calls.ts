@@ -1,10 +1,10 @@
+import { malformed } from '../../net/field-error.js';
 import {
   BinaryReader,
   BinaryWriter,
   ExceptionType,
   MessageHeader,
   MessageType,
-  malformed,
   messageHead,
   STOP,
   WireType,

@@ -1,5 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { BinaryReader, BinaryWriter, malformed, STOP, VERSION_1, WireType } from '../../net/thrift.js';
+import { malformed } from '../../net/field-error.js';
+import { BinaryReader, BinaryWriter, STOP, VERSION_1, WireType } from '../../net/thrift.js';
 import type { Head } from './calls.js';
 
 /*

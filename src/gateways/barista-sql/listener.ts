@@ -1,7 +1,7 @@
 import type { Address } from '../../base/address.js';
 import type { Log } from '../../base/log.js';
 import { type CallListener, type Dialogue, listenToCalls } from '../../net/call-listener.js';
-import { FieldError } from '../../net/thrift.js';
+import { FieldError } from '../../net/field-error.js';
 import { headOf, readCall, writeException, writeReply } from './calls.js';
 import { callFromJson, headOfJson, replyToJson } from './json.js';
 import { MESSAGE_BYTES_MAX, type Message, MessageSplitter, type Way } from './message-splitter.js';

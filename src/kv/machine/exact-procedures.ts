@@ -10,7 +10,7 @@ import {
   withElement,
   withMember,
 } from './json-text.js';
-import type { Merge } from './procedures.js';
+import type { Merge } from './merge.js';
 
 /*
  * The ready procedures that read JSON, for merges marked `exact`. They compare numbers of any length, and keep the

@@ -2,7 +2,8 @@ import { utf8Length } from '../../base/byte-codec.js';
 import { grouped } from '../../base/checks.js';
 import { BaristaError } from '../../base/errors.js';
 import { BATCH_BYTES_MAX, BATCH_PARTS_MAX } from '../../base/limits.js';
-import { type KvOperation, kvOperationCodec } from './kv.js';
+import { kvOperationCodec } from './kv.js';
+import type { KvOperation } from './kv-operation.js';
 
 /** Says why these operations, each valid by itself, cannot form a batch; null if they can. */
 export function checkParts(

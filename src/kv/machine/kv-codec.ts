@@ -2,8 +2,8 @@ import { bytesOf, textOf } from '../../base/byte-codec.js';
 import { checkReads } from '../../base/checks.js';
 import { DEFAULT_LIMITS, TIME_MAX, TTL_MS_MAX } from '../../base/limits.js';
 import { exactUnder, nameOfExact } from './exact-procedures.js';
-import type { KvOperation } from './kv.js';
 import { integerOf } from './kv-folding.js';
+import type { KvOperation } from './kv-operation.js';
 import { isProcedureName } from './procedures.js';
 
 /**

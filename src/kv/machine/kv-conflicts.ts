@@ -1,5 +1,5 @@
 import { bytesOf, textOf } from '../../base/byte-codec.js';
-import type { KvOperation } from './kv.js';
+import type { KvOperation } from './kv-operation.js';
 
 /* The operations that bear on conflicts: patches, which lose field by field, and dismissals. */
 

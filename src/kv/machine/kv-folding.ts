@@ -2,7 +2,7 @@ import { bytesOf, sameBytes, textOf, utf8Length } from '../../base/byte-codec.js
 import { compareKeys } from '../../base/ids.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
 import type { Folding, Reading } from '../../base/state-machine.js';
-import type { KvOperation } from './kv.js';
+import type { KvOperation } from './kv-operation.js';
 import type { Procedures } from './procedures.js';
 
 const { valueBytesMax } = DEFAULT_LIMITS;

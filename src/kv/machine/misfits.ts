@@ -2,8 +2,8 @@ import { textOf } from '../../base/byte-codec.js';
 import { DEFAULT_LIMITS } from '../../base/limits.js';
 import { isNumberText } from './decimal.js';
 import { isArrayText, isObjectText, jsonIn } from './json-text.js';
-import type { KvOperation } from './kv.js';
 import { integerOf, membersOf } from './kv-folding.js';
+import type { KvOperation } from './kv-operation.js';
 
 const { valueBytesMax } = DEFAULT_LIMITS;
 

@@ -1,29 +1,6 @@
 import { EXACT_PROCEDURES, exactUnder } from './exact-procedures.js';
+import type { Merge } from './merge.js';
 import { READY_PROCEDURES } from './ready-procedures.js';
-
-/** The input of a merge procedure. Its byte arrays are those of the store, and must not be changed. */
-export interface MergeCall {
-  /** The value that the operation carries. */
-  readonly value: Uint8Array;
-  /**
-   * The value that the writer expected under the key; undefined if it expected the key to be absent, or nothing in
-   * particular.
-   */
-  readonly expected: Uint8Array | undefined;
-  /** The current value of the key; undefined if the key is absent. */
-  readonly current: Uint8Array | undefined;
-  /**
-   * The values of the other keys that the operation reads, in its order; undefined for an absent key. The field is
-   * absent if it reads none.
-   */
-  readonly reads?: readonly (Uint8Array | undefined)[];
-}
-
-/**
- * Returns the new value of the key; undefined leaves the key unchanged. A merge must depend on the call alone, so that
- * every replica gets the same result, and must never throw.
- */
-export type Merge = (call: MergeCall) => Uint8Array | undefined;
 
 /** `name@version`: a name of 1 to 64 lower-case letters, digits and hyphens, and a version from 1 to 999,999,999. */
 const NAME = /^[a-z0-9][a-z0-9-]{0,63}@[1-9][0-9]{0,8}$/;

@@ -1,6 +1,6 @@
 import { bytesOf, textOf } from '../../base/byte-codec.js';
 import { jsonMergePatchExisting } from './exact-procedures.js';
-import type { Merge, MergeCall } from './procedures.js';
+import type { Merge, MergeCall } from './merge.js';
 
 /*
  * The merge procedures that every replica has. The behaviour behind a name and version never changes: another behaviour

@@ -1,6 +1,6 @@
+import { quoted } from './describe.js';
 import { effective, foldTogether, mayShow, readsOf } from './fold.js';
-import { quoted } from './operation.js';
-import { covers, type Place } from './place.js';
+import { covers, type Place } from './operation.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
 import { describeState, type State } from './state.js';

@@ -1,5 +1,6 @@
-import { describePlace, describeRead, type Operation } from './operation.js';
-import { type Claims, covers, namePlace, type Place } from './place.js';
+import { describePlace, describeRead } from './describe.js';
+import type { Operation } from './operation.js';
+import { type Claims, covers, namePlace, type Place } from './operation.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
 import { describeState } from './state.js';

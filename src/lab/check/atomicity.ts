@@ -1,14 +1,7 @@
+import { describeOperation, describeRead } from './describe.js';
 import { momentOf } from './expiry.js';
-import {
-  areOneBatch,
-  type Client,
-  describeOperation,
-  describeRead,
-  nameOperation,
-  type Operation,
-  type ReadStep,
-} from './operation.js';
-import type { Place } from './place.js';
+import type { Place } from './operation.js';
+import { areOneBatch, type Client, nameOperation, type Operation, type ReadStep } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';

@@ -1,7 +1,7 @@
 import { countBefore } from '../../base/maps.js';
+import { describeOperation, describeRead } from './describe.js';
 import { momentOf } from './expiry.js';
-import { type Client, describeOperation, describeRead, type Operation, type ReadStep, type Step } from './operation.js';
-import type { Place } from './place.js';
+import type { Client, Operation, Place, ReadStep, Step } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';

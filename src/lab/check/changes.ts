@@ -1,10 +1,10 @@
 import { countBefore } from '../../base/maps.js';
 import { checkTogether, groupsOf } from './across.js';
+import { describeRead, quoted } from './describe.js';
 import { effective, fold, isUnknown, mayShow, membersOf, readsOf } from './fold.js';
 import type { LateWrites } from './late-writes.js';
 import type { Merges } from './merge.js';
-import { describeRead, mayBeWritten, type Operation, quoted, type ReadStep } from './operation.js';
-import { type Claims, covers, type Place } from './place.js';
+import { type Claims, covers, mayBeWritten, type Operation, type Place, type ReadStep } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { KeyRecord, Recording } from './recording.js';
 import type { Findings } from './report.js';

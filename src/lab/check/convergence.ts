@@ -1,6 +1,6 @@
+import { quoted } from './describe.js';
 import type { LateWrites } from './late-writes.js';
-import { quoted } from './operation.js';
-import { type Claims, covers, namePlace, type Place } from './place.js';
+import { type Claims, covers, namePlace, type Place } from './operation.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
 import { describeState, type State } from './state.js';

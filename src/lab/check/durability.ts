@@ -1,6 +1,7 @@
+import { describeOperation } from './describe.js';
 import type { LifeEvent } from './history.js';
-import { describeOperation, type Operation } from './operation.js';
-import { covers, nameOrigin, type Origin, type Place } from './place.js';
+import type { Operation } from './operation.js';
+import { covers, nameOrigin, type Origin, type Place } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';

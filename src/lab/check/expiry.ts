@@ -1,7 +1,7 @@
 import { TIME_MAX } from '../../base/limits.js';
+import { describePlace, describeRead } from './describe.js';
 import type { Reading } from './history.js';
-import { describePlace, describeRead, type Operation, type ReadStep } from './operation.js';
-import type { Place } from './place.js';
+import type { Operation, Place, ReadStep } from './operation.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
 import { describeState, type State } from './state.js';

@@ -1,7 +1,7 @@
 import { endOf } from './expiry.js';
 import type { ChangeName, Reading } from './history.js';
 import { carriedByMerge, type Merges } from './merge.js';
-import type { Place } from './place.js';
+import type { Place } from './operation.js';
 
 /** The longest value, in bytes. An operation whose result would be longer takes no effect. */
 const VALUE_BYTES_MAX = 1024 * 1024;

@@ -1,12 +1,23 @@
-import type { Operation } from './operation.js';
-import { isSetApart, type Place } from './place.js';
-import type { Recording } from './recording.js';
+import type { Client, Operation, PlaceOrder } from './operation.js';
+import { isSetApart, type Place } from './operation.js';
+import type { Origins } from './origins.js';
+import type { State } from './state.js';
+
+/** The parts of a recording that refer to places. */
+interface Stamped {
+  readonly operations: readonly Operation[];
+  readonly origins: Origins;
+  readonly keys: ReadonlyMap<string, { readonly places: Place[] }>;
+  readonly clients: ReadonlyMap<string, Client>;
+  readonly states: State[];
+  readonly order: PlaceOrder;
+}
 
 /**
  * Puts every write that a replica has stamped again back at the timestamp that its client was given, so that all checks
  * judge it there. Earlier releases did that after a retirement, and marked such writes in their logs as `resubmitted`.
  */
-export function restoreGivenStamps(recording: Recording, resubmitted: ReadonlySet<Place>): void {
+export function restoreGivenStamps(recording: Stamped, resubmitted: ReadonlySet<Place>): void {
   const { operations, origins, keys, clients, states, order } = recording;
   const given = new Map<Place, Place>();
   for (const operation of operations) {

@@ -1,6 +1,5 @@
 import { givenNameOf, type ReplicaId } from '../../base/ids.js';
-import type { Operation } from './operation.js';
-import type { Place } from './place.js';
+import type { Operation, Place } from './operation.js';
 import type { Recording } from './recording.js';
 
 /** The number of tombstones that a replica keeps, unless the header says otherwise. */

@@ -1,5 +1,5 @@
-import { describeOperation, describePlace, describeRead, mayBeWritten } from './operation.js';
-import { namePlace } from './place.js';
+import { describeOperation, describePlace, describeRead } from './describe.js';
+import { mayBeWritten, namePlace } from './operation.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
 

@@ -1,8 +1,9 @@
 import { countBefore } from '../../base/maps.js';
+import { describePlace, describeRead } from './describe.js';
 import { type Moment, momentOf } from './expiry.js';
 import type { LateWrites } from './late-writes.js';
-import { describePlace, describeRead, type ReadStep } from './operation.js';
-import { type Claims, namePlace, type Origin, type Place } from './place.js';
+import type { ReadStep } from './operation.js';
+import { type Claims, namePlace, type Origin, type Place } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';

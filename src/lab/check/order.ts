@@ -1,5 +1,5 @@
-import { areOneBatch, describeOperation, describePlace } from './operation.js';
-import { isSetApart, namePlace, type Place } from './place.js';
+import { describeOperation, describePlace } from './describe.js';
+import { areOneBatch, isSetApart, namePlace, type Place } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';

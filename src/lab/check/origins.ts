@@ -1,5 +1,5 @@
 import type { Vector } from './history.js';
-import type { Claims, Origin, Place } from './place.js';
+import type { Claims, Origin, Place } from './operation.js';
 
 /** Every origin in the history, once, with the stamps that it gave. */
 export class Origins {

@@ -1,8 +1,16 @@
 import { givenNameOf, type ReplicaId, setApartFrom } from '../../base/ids.js';
 import { countBefore } from '../../base/maps.js';
 import { earliestEnd, HYBRID_MIN, type Moment } from './expiry.js';
-import { type Client, mayBeWritten, type Operation } from './operation.js';
-import { covers, isSetApart, type Origin, type Place, type PlaceOrder } from './place.js';
+import {
+  type Client,
+  covers,
+  isSetApart,
+  mayBeWritten,
+  type Operation,
+  type Origin,
+  type Place,
+  type PlaceOrder,
+} from './operation.js';
 import type { Recording } from './recording.js';
 import type { State } from './state.js';
 

@@ -1,6 +1,6 @@
 import { countBefore } from '../../base/maps.js';
-import { describePlace } from './operation.js';
-import { covers, type Origin, type Place } from './place.js';
+import { describePlace } from './describe.js';
+import { covers, type Origin, type Place } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';

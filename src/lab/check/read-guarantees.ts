@@ -1,14 +1,8 @@
+import { describeOperation, describePlace, describeRead } from './describe.js';
 import { momentOf } from './expiry.js';
 import type { GuaranteeName } from './history.js';
-import {
-  type Client,
-  describeOperation,
-  describePlace,
-  describeRead,
-  type Operation,
-  type ReadStep,
-} from './operation.js';
-import { covers, type Place } from './place.js';
+import type { Client, Operation, ReadStep } from './operation.js';
+import { covers, type Place } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';

@@ -1,3 +1,4 @@
+import { describeChange, describeOperation, quoted } from './describe.js';
 import { restoreGivenStamps } from './given-stamps.js';
 import type { GroupHistoryEvent } from './group/events.js';
 import type {
@@ -15,14 +16,14 @@ import type { Merges } from './merge.js';
 import {
   areOneBatch,
   type Client,
-  describeChange,
-  describeOperation,
   mayBeWritten,
+  namePlace,
   type Operation,
-  quoted,
+  type Place,
+  type PlaceOrder,
+  placeOrder,
 } from './operation.js';
 import { Origins } from './origins.js';
-import { namePlace, type Place, type PlaceOrder, placeOrder } from './place.js';
 import type { Findings } from './report.js';
 import type { State } from './state.js';
 import type { TransactionEvent } from './transactions/events.js';

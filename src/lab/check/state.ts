@@ -1,5 +1,5 @@
 import type { Reading } from './history.js';
-import { type Claims, nameOrigin, type Origin, type Place } from './place.js';
+import { type Claims, nameOrigin, type Origin, type Place } from './operation.js';
 
 /** Everything that a replica showed in one step. */
 export interface State {

@@ -1,8 +1,8 @@
+import { describePlace, quoted } from './describe.js';
 import { endOf } from './expiry.js';
 import { effective, fold, isUnknown, mayShow, readsOf } from './fold.js';
 import type { Merges } from './merge.js';
-import { describePlace, quoted } from './operation.js';
-import type { Place } from './place.js';
+import type { Place } from './operation.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
 import { describeState, type State } from './state.js';

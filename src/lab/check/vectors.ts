@@ -1,6 +1,7 @@
 import { countBefore } from '../../base/maps.js';
-import { describeRead, type ReadStep } from './operation.js';
-import { type Claims, nameOrigin, type Origin } from './place.js';
+import { describeRead } from './describe.js';
+import type { ReadStep } from './operation.js';
+import { type Claims, nameOrigin, type Origin } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';

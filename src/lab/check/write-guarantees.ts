@@ -1,6 +1,14 @@
 import { countBefore } from '../../base/maps.js';
-import { areOneBatch, type Client, describePlace, type Operation } from './operation.js';
-import { covers, isSetApart, type Place, type PlaceOrder } from './place.js';
+import { describePlace } from './describe.js';
+import {
+  areOneBatch,
+  type Client,
+  covers,
+  isSetApart,
+  type Operation,
+  type Place,
+  type PlaceOrder,
+} from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
 import type { CheckName, Findings } from './report.js';

@@ -4,9 +4,27 @@ import { hashText } from '../../base/hash.js';
 import { type Done, fail, type Outcome } from '../../base/outcome.js';
 import type { AnyHost, Host, Served } from './host.js';
 import { Line, type LineCall } from './line.js';
-import type { Network } from './network.js';
 import type { SimProcess } from './process.js';
-import type { Wire } from './wire.js';
+import type { Recorder } from './recorder.js';
+import type { Scheduler } from './scheduler.js';
+import type { OnPiece, Wire } from './wire.js';
+
+/** The part of the network that a channel uses. `Network` documents the methods. */
+interface Transport<Service> {
+  readonly scheduler: Scheduler;
+  readonly recorder: Recorder;
+  readonly calls: {
+    answer(service: Service, call: string, request: unknown, done: Done<never>): void;
+    detailOf(answer: object): number;
+  };
+  numberOf(call: string): number;
+  wire(from: AnyHost, to: AnyHost): Wire;
+  bytesOf(wire: Wire, call: string, what: 'request' | 'reply', message: unknown): number;
+  send(wire: Wire, channel: Channel<Service>, bytes: number, onPiece: OnPiece, arrive: () => void): boolean;
+  copyAfter(): number | null;
+  breakAfter(): number | null;
+  forget(channel: Channel<Service>): void;
+}
 
 /** A request in transit or being answered. */
 interface Request<T> {
@@ -27,7 +45,7 @@ export class Channel<Service> {
   readonly caller: SimProcess;
   readonly to: Host<Service, unknown>;
   readonly #from: AnyHost;
-  readonly #network: Network<Service, unknown>;
+  readonly #network: Transport<Service>;
   /** The address at which the caller looks for the host. */
   readonly #address: Address;
   readonly #there: Wire;
@@ -36,7 +54,7 @@ export class Channel<Service> {
   #line: Line;
   #closed = false;
 
-  constructor(network: Network<Service, unknown>, from: AnyHost, to: Host<Service, unknown>, address: Address) {
+  constructor(network: Transport<Service>, from: AnyHost, to: Host<Service, unknown>, address: Address) {
     this.#network = network;
     this.caller = from.process;
     this.#from = from;
@@ -107,7 +125,7 @@ export class Channel<Service> {
 
   close(): void {
     this.#closed = true;
-    this.#network.forget((channel) => channel === this);
+    this.#network.forget(this);
     for (const abort of [...this.#open]) abort(CLOSED);
   }
 

@@ -1,6 +1,6 @@
 import type { Address } from '../../base/address.js';
-import type { Network } from './network.js';
 import { SimProcess } from './process.js';
+import type { Scheduler } from './scheduler.js';
 
 /** A call that reached a process and is not answered. */
 export interface Served {
@@ -15,6 +15,14 @@ interface Endpoint<Service> {
   readonly process: SimProcess;
   readonly service: Service;
   readonly calls: Set<Served>;
+}
+
+/** The part of the network that a host uses. */
+interface HostNetwork<Connection> {
+  readonly scheduler: Scheduler;
+  connect(from: AnyHost, address: Address): Connection;
+  /** Forgets the connections that the process has opened. */
+  forgetCaller(process: SimProcess): void;
 }
 
 /** A machine in the network: it has an address and a clock, and runs one process at a time. */
@@ -34,10 +42,10 @@ export class Host<Service, Connection> {
   mutedUntil = 0;
   /** The number of its requests that arrive a second time. */
   copies = 0;
-  readonly #network: Network<Service, Connection>;
+  readonly #network: HostNetwork<Connection>;
   #skewMs = 0;
 
-  constructor(network: Network<Service, Connection>, name: string, number: number, address: Address) {
+  constructor(network: HostNetwork<Connection>, name: string, number: number, address: Address) {
     this.#network = network;
     this.name = name;
     this.number = number;
@@ -80,7 +88,7 @@ export class Host<Service, Connection> {
     process.kill();
     this.endpoint = null;
     if (this.isOn) for (const { lost } of [...(endpoint?.calls ?? [])]) lost();
-    this.#network.forget((channel) => channel.caller === process);
+    this.#network.forgetCaller(process);
   }
 }
 

@@ -1,6 +1,7 @@
 import { bytesOf, sameBytes, textOf } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
-import { type Merge, Procedures } from '../../kv/machine/procedures.js';
+import type { Merge } from '../../kv/machine/merge.js';
+import { Procedures } from '../../kv/machine/procedures.js';
 import type { Merges } from '../check/merge.js';
 
 /** Values that clients of a simulated world write with a merge procedure. */

@@ -5,6 +5,7 @@ import { SLOWEST_BYTES_PER_MS } from '../../net/limits.js';
 import { CALM, type NetworkConditions } from './actions.js';
 import { Channel } from './channel.js';
 import { type AnyHost, Host } from './host.js';
+import type { SimProcess } from './process.js';
 import type { Recorder } from './recorder.js';
 import type { Scheduler } from './scheduler.js';
 import { type OnPiece, Wire } from './wire.js';
@@ -121,9 +122,14 @@ export class Network<Service, Connection> {
     return this.calls.open(channel);
   }
 
-  /** Forgets channels that are no longer in use. */
-  forget(isOver: (channel: Channel<Service>) => boolean): void {
-    for (const channel of this.#channels) if (isOver(channel)) this.#channels.delete(channel);
+  /** Forgets a closed channel. */
+  forget(channel: Channel<Service>): void {
+    this.#channels.delete(channel);
+  }
+
+  /** Forgets the channels of a process that has ended. */
+  forgetCaller(process: SimProcess): void {
+    for (const channel of this.#channels) if (channel.caller === process) this.#channels.delete(channel);
   }
 
   /** Cuts the link from one host to another. Calls in progress between them break, or hang until they time out. */

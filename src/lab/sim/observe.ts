@@ -9,8 +9,7 @@ import {
   type Write,
 } from '../../kv/core/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
-import type { LoggedWrite, Stamp, StateEvent, Vector, WriteEvent } from '../check/history.js';
-import type { SimMachine } from './sim-machine.js';
+import type { LoggedWrite, Stamp, Vector, WriteEvent } from '../check/history.js';
 
 /*
  * Converts the state of replicas, and the writes of clients, to the form of a recorded history.
@@ -34,37 +33,7 @@ export function vectorOf(vector: VersionVector): Vector {
   return stamps;
 }
 
-/**
- * Returns everything that the machine's replica shows. Null if the replica does not run, if it shows compacted writes
- * that it does not claim yet, or if a crash could undo some of its state.
- */
-export function stateOf(machine: SimMachine, at: number, final: boolean): StateEvent | null {
-  const { replica, wallMs } = machine;
-  if (replica === null || replica.isBehind || replica.isJoining || !machine.isSettled) return null;
-  const asOf = replica.reading(wallMs);
-  const store = Array.from(replica.entries(null, wallMs), ({ key, value }) => {
-    const reply = replica.read({ key, needs: null }, wallMs);
-    assert(reply.kind === 'found', 'what is there can be read');
-    const entry = [key, shownOf(value), stampOf(reply.stamp)] as const;
-    return reply.expires === undefined ? entry : ([...entry, reply.expires] as const);
-  });
-  return {
-    type: 'state',
-    at,
-    replica: machine.id,
-    incarnation: machine.incarnation,
-    seen: vectorOf(replica.seen()),
-    received: replica.received.map(vectorOf),
-    base: replica.base,
-    stable: replica.stable,
-    log: Array.from(replica.log(null), (write) => loggedOf(write, replica.terms.clock)),
-    store,
-    asOf: [asOf, asOf],
-    final,
-  };
-}
-
-function loggedOf(write: Write<KvOperation>, clock: ClockKind): LoggedWrite {
+export function loggedOf(write: Write<KvOperation>, clock: ClockKind): LoggedWrite {
   const { client, clientTime, key, operation, part, replaced } = write;
   if (replaced === true) return { stamp: stampOf(write), client, clientTime, key, value: null, replaced };
   const isPlain = operation.kind === 'put' && operation.ttlMs === undefined && operation.expires === undefined;

@@ -5,7 +5,7 @@ import { type Answering, answerCall, Caller, type CallName, isBatch, type Submis
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { FRAME_BYTES_MAX } from '../../net/limits.js';
 import { BinaryWriter } from '../../net/thrift.js';
-import type { Codec } from '../../rpc/schema.js';
+import type { Codec } from '../../rpc/codec.js';
 import { METHODS, type Method, methodOf } from '../../rpc/services.js';
 import type { Host } from './host.js';
 import type { CallTable, Network } from './network.js';

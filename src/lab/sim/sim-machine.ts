@@ -21,7 +21,6 @@ import type { Vector } from '../check/history.js';
 import type { DiskFault } from './actions.js';
 import { FaultyDirectory, PowerLoss } from './disk/faulty-directory.js';
 import { SimDisk } from './disk/sim-disk.js';
-import { GROUP_NAME } from './group/operator.js';
 import { type SimGroupSpec, serveGroup } from './group/serve-group.js';
 import { SimGroupDisk } from './group/sim-group-disk.js';
 import { lieAbout, lieInAsking } from './lies.js';
@@ -30,6 +29,8 @@ import { type SimProcess, wallClockAt } from './process.js';
 import type { ReplicaHost, ReplicaNetwork, ReplicaService, SimConnection } from './replica-calls.js';
 import type { SimLimits } from './small-limits.js';
 import type { SimDatabases } from './sqlite/sim-databases.js';
+
+export const GROUP_NAME = 'simulated';
 
 /** The size of a sector of the disk that holds the log of a group. */
 const GROUP_SECTOR_BYTES = 64;

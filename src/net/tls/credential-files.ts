@@ -1,7 +1,8 @@
 import { messageOf } from '../../base/errors.js';
 import { type Log, SILENT_LOG } from '../../base/log.js';
-import { type Credentials, filesOf, loadCredentials, type TlsOptions } from './credentials.js';
+import { type Credentials, filesOf, loadCredentials } from './credentials.js';
 import { statsOf } from './folder.js';
+import type { TlsOptions } from './options.js';
 
 /** Certificates that are read again when their files change. */
 export class CredentialFiles {

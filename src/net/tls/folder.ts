@@ -1,7 +1,7 @@
 import { existsSync, type Stats, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { BaristaError } from '../../base/errors.js';
-import type { TlsOptions } from './credentials.js';
+import type { TlsOptions } from './options.js';
 
 /*
  * A folder of certificates, as `barista certs init` makes it: ca.crt, replica-ID.crt and user-NAME.crt, each with its

@@ -1,7 +1,8 @@
 import type { KeyObject, X509Certificate } from 'node:crypto';
 import { BaristaError } from '../../base/errors.js';
 import { issuersOf } from './chain.js';
-import { type Credentials, loadShown, type TlsOptions } from './credentials.js';
+import { type Credentials, loadShown } from './credentials.js';
+import type { TlsOptions } from './options.js';
 import { distinguished, holderOf, type Subject, subjectOf } from './subject.js';
 
 /*

@@ -1,5 +1,6 @@
 import type { BackupChunk, BackupRequest } from '../../group/host/calls.js';
-import { bool, bytes, type Codec, key, message, structOf, time } from '../schema.js';
+import { bool, type Codec, structOf } from '../codec.js';
+import { bytes, key, message, time } from '../schema.js';
 
 export const backupRequest: Codec<BackupRequest> = structOf<BackupRequest>('BackupRequest')
   .optional(1, 'database', key, (request) => request.database)

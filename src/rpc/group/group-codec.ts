@@ -23,28 +23,22 @@ import type { Answer } from '../../group/machine/group-state.js';
 import type { Changed, NodeChange, NodeFault } from '../../group/machine/nodes.js';
 import type { Part } from '../../group/raft/entry.js';
 import type { OrderName } from '../../group/raft/order.js';
-import { malformed } from '../../net/thrift.js';
+import { malformed } from '../../net/field-error.js';
+import { bool, type Codec, enumeration, list, mapped, structOf, unionOf } from '../codec.js';
 import {
-  bool,
   bytes,
-  type Codec,
   clientId,
   clusterName,
   count,
-  enumeration,
   errorCodeText,
   host,
   key,
   keyPrefix,
-  list,
-  mapped,
   milliseconds,
   port,
   bytesMax as positive,
   replicaId,
-  structOf,
   time,
-  unionOf,
   value,
 } from '../schema.js';
 import { postgresState } from './postgres-codec.js';

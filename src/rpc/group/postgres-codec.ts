@@ -1,8 +1,9 @@
 import type { PostgresCommand } from '../../group/host/postgres-command.js';
 import type { MemberState } from '../../group/postgres/failover/ports.js';
 import type { Position } from '../../group/postgres/failover/timeline.js';
-import { malformed } from '../../net/thrift.js';
-import { bool, type Codec, count, enumeration, key, list, message, port, structOf, time } from '../schema.js';
+import { malformed } from '../../net/field-error.js';
+import { bool, type Codec, enumeration, list, structOf } from '../codec.js';
+import { count, key, message, port, time } from '../schema.js';
 
 const postgresRole: Codec<MemberState['role']> = enumeration<MemberState['role']>('PostgresRole', {
   serves: ['SERVES', 1],

@@ -7,22 +7,10 @@ import type {
   SqlRequest,
 } from '../../group/host/calls.js';
 import type { SqlSessionCall } from '../../group/machine/sql-values.js';
-import { malformed, WireType } from '../../net/thrift.js';
-import {
-  bool,
-  bytes,
-  type Codec,
-  clientId,
-  enumeration,
-  key,
-  keyPrefix,
-  list,
-  milliseconds,
-  replicaId,
-  type Shape,
-  structOf,
-  time,
-} from '../schema.js';
+import { malformed } from '../../net/field-error.js';
+import { WireType } from '../../net/thrift.js';
+import { bool, type Codec, enumeration, list, type Shape, structOf } from '../codec.js';
+import { bytes, clientId, key, keyPrefix, milliseconds, replicaId, time } from '../schema.js';
 
 /*
  * The messages of the service Sql. Values and answers pass through as the bytes that they are on the wire: only the

@@ -19,19 +19,16 @@ import { type DigestReply, type DigestRequest, RANGES_MAX, type RangeDigest } fr
 import type { Drift } from '../../kv/core/messages/messages.js';
 import { marked, type Write } from '../../kv/core/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
-import { malformed } from '../../net/thrift.js';
+import { malformed } from '../../net/field-error.js';
+import { bool, type Codec, enumeration, list, structOf } from '../codec.js';
 import {
   acceptStamp,
-  bool,
-  type Codec,
   clientId,
   elementsMax,
-  enumeration,
   errorCode,
   host,
   incarnation,
   key,
-  list,
   message,
   milliseconds,
   origin,
@@ -39,7 +36,6 @@ import {
   port,
   procedureName,
   replicaId,
-  structOf,
   time,
   value,
   versionVector,

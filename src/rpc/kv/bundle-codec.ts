@@ -12,24 +12,12 @@ import type {
   SectionChunk,
 } from '../../kv/core/messages/bundle.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
+import { FieldError, malformed } from '../../net/field-error.js';
 import { FRAME_BYTES_MAX } from '../../net/limits.js';
-import { BinaryReader, BinaryWriter, FieldError, malformed } from '../../net/thrift.js';
+import { BinaryReader, BinaryWriter } from '../../net/thrift.js';
+import { bool, type Codec, list, structOf } from '../codec.js';
 import { failure } from '../failure-codec.js';
-import {
-  value as binary,
-  bool,
-  bytes,
-  bytesMax,
-  type Codec,
-  count,
-  elementsMax,
-  key,
-  list,
-  origin,
-  structOf,
-  time,
-  versionVector,
-} from '../schema.js';
+import { value as binary, bytes, bytesMax, count, elementsMax, key, origin, time, versionVector } from '../schema.js';
 import { packedWrites } from './packed-writes-codec.js';
 import {
   clusterTerms,

@@ -8,21 +8,8 @@ import type {
   LossRule,
 } from '../../kv/core/messages/conflict.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
-import {
-  acceptStamp,
-  bool,
-  type Codec,
-  elementsMax,
-  enumeration,
-  key,
-  list,
-  type Missing,
-  mapped,
-  missingReply,
-  structOf,
-  unionOf,
-  versionVector,
-} from '../schema.js';
+import { bool, type Codec, enumeration, list, mapped, structOf, unionOf } from '../codec.js';
+import { acceptStamp, elementsMax, key, type Missing, missingReply, versionVector } from '../schema.js';
 import { writeName } from './history-codec.js';
 import { operation } from './operation-codec.js';
 import { fromNow, fromStamp } from './watch-codec.js';

@@ -1,20 +1,15 @@
 import type { Fate, NoEffect, WriteName } from '../../kv/core/fates.js';
 import type { HistoryReply, HistoryRequest, PastBase, PastWrite, Stage } from '../../kv/core/messages/history.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
+import { bool, type Codec, enumeration, list, structOf, unionOf } from '../codec.js';
 import {
   acceptStamp,
-  bool,
-  type Codec,
   clientId,
   elementsMax,
-  enumeration,
   key,
-  list,
   type Missing,
   missingReply,
   procedureName,
-  structOf,
-  unionOf,
   versionVector,
 } from '../schema.js';
 import { operation } from './operation-codec.js';

@@ -1,18 +1,7 @@
 import { checkOperation, type KvOperation } from '../../kv/machine/kv.js';
-import { FieldError } from '../../net/thrift.js';
-import {
-  bool,
-  type Codec,
-  integer,
-  key,
-  list,
-  member,
-  procedureName,
-  structOf,
-  time,
-  unionOf,
-  value,
-} from '../schema.js';
+import { FieldError } from '../../net/field-error.js';
+import { bool, type Codec, list, structOf, unionOf } from '../codec.js';
+import { integer, key, member, procedureName, time, value } from '../schema.js';
 
 type Of<Kind extends KvOperation['kind']> = Extract<KvOperation, { kind: Kind }>;
 type TotalUntil = Of<'total'> & { readonly expires: number };

@@ -5,7 +5,7 @@ import { ORIGINS_MAX } from '../../base/limits.js';
 import { readSummary, type Summary, writeSummary } from '../../base/summary-codec.js';
 import { type AcceptStamp, type Knowledge, saysMore, type Write, withKnowledge } from '../../kv/core/write.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
-import { malformed } from '../../net/thrift.js';
+import { malformed } from '../../net/field-error.js';
 
 /* The parts that follow for a write; barista.thrift describes them (PackedWrites.known). */
 const HAS_AFTER = 1;

@@ -4,8 +4,8 @@ import { type ClientId, type Origin, originOf, type ReplicaId } from '../../base
 import { DEFAULT_LIMITS } from '../../base/limits.js';
 import { marked, type Write } from '../../kv/core/write.js';
 import { type KvOperation, kvOperationCodec } from '../../kv/machine/kv.js';
+import { FieldError, located, malformed } from '../../net/field-error.js';
 import { FRAME_BYTES_MAX, LIST_SIZE_MAX } from '../../net/limits.js';
-import { FieldError, located, malformed } from '../../net/thrift.js';
 import {
   NUMBER_BYTES_MAX,
   PACKED_DELETE,

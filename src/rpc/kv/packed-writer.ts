@@ -5,8 +5,8 @@ import { type ClientId, incarnationOf, type Origin, replicaIdOf } from '../../ba
 import { DEFAULT_LIMITS } from '../../base/limits.js';
 import type { Write } from '../../kv/core/write.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../kv/machine/kv.js';
+import { FieldError, located, malformed } from '../../net/field-error.js';
 import { FRAME_BYTES_MAX, LIST_SIZE_MAX } from '../../net/limits.js';
-import { FieldError, located, malformed } from '../../net/thrift.js';
 import {
   NUMBER_BYTES_MAX,
   PACKED_DELETE,

@@ -2,7 +2,7 @@ import type { Write } from '../../kv/core/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { deflated, inflated } from '../../net/compression.js';
 import { WireType } from '../../net/thrift.js';
-import { type Codec, enumeration, structOf } from '../schema.js';
+import { type Codec, enumeration, structOf } from '../codec.js';
 import { asSent, packKnowledge, packSummaries, withPackedKnowledge, withPackedSummaries } from './packed-knowledge.js';
 import { readPackedWrites } from './packed-reader.js';
 import { packWrites } from './packed-writer.js';

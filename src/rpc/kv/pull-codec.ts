@@ -19,24 +19,20 @@ import type {
 import type { Survey, SurveyAnswer } from '../../kv/core/messages/survey.js';
 import type { ClockKind, TieBreak } from '../../kv/core/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
+import { malformed } from '../../net/field-error.js';
 import { COLUMNS } from '../../net/origin-table.js';
-import { malformed } from '../../net/thrift.js';
+import { bool, type Codec, enumeration, list, structOf } from '../codec.js';
 import {
-  bool,
   bytesMax,
-  type Codec,
   clusterName,
   count,
   elementsMax,
-  enumeration,
   hops,
   key,
-  list,
   milliseconds,
   origin,
   protocolVersion,
   replicaId,
-  structOf,
   time,
   versionVector,
 } from '../schema.js';

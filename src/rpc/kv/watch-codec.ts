@@ -1,21 +1,16 @@
 import type { Change, WatchCursor, WatchFrom, WatchReply, WatchRequest } from '../../kv/core/messages/watch.js';
-import { malformed } from '../../net/thrift.js';
+import { malformed } from '../../net/field-error.js';
+import { bool, type Codec, list, mapped, structOf, unionOf } from '../codec.js';
 import {
   acceptStamp,
-  bool,
-  type Codec,
   clientId,
   elementsMax,
   key,
-  list,
   type Missing,
-  mapped,
   milliseconds,
   missingReply,
   present,
-  structOf,
   time,
-  unionOf,
   value,
   versionVector,
 } from '../schema.js';

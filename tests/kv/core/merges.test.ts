@@ -2,7 +2,8 @@ import { describe, expect, test } from 'vitest';
 import type { WriteRequest } from '../../../src/kv/core/messages/messages.js';
 import { START, type WatchCursor } from '../../../src/kv/core/messages/watch.js';
 import { type KvOperation, kvMachineWith, kvOperationCodec } from '../../../src/kv/machine/kv.js';
-import { type Merge, Procedures } from '../../../src/kv/machine/procedures.js';
+import type { Merge } from '../../../src/kv/machine/merge.js';
+import { Procedures } from '../../../src/kv/machine/procedures.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import {
   clusterOf,

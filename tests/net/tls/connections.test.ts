@@ -7,7 +7,7 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import { succeed } from '../../../src/base/outcome.js';
 import { secureDialer } from '../../../src/net/secure-dialer.js';
 import { CredentialFiles } from '../../../src/net/tls/credential-files.js';
-import type { TlsOptions } from '../../../src/net/tls/credentials.js';
+import type { TlsOptions } from '../../../src/net/tls/options.js';
 import { memoryService } from '../../rpc/memory-service.js';
 import { connectTo, errorOf, get, startServer } from '../../rpc/replica.js';
 import { slowLink } from '../../rpc/slow-link.js';

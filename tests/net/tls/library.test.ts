@@ -1,6 +1,6 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { connect } from '../../../src/client/library.js';
-import type { TlsOptions } from '../../../src/net/tls/credentials.js';
+import type { TlsOptions } from '../../../src/net/tls/options.js';
 import { openReplica } from '../../../src/server/library.js';
 import { TestAuthority } from './certificates.js';
 

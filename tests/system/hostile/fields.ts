@@ -1,5 +1,5 @@
 import { WireType } from '../../../src/net/thrift.js';
-import type { FieldShape, Shape } from '../../../src/rpc/schema.js';
+import type { FieldShape, Shape } from '../../../src/rpc/codec.js';
 import { bytesOf } from '../../rpc/wire.js';
 import { answered, type BadInput, badInput, type Expected, refusedWith } from './bad-input.js';
 import { HISTORY_EDGES } from './history-edges.js';

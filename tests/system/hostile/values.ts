@@ -1,5 +1,5 @@
 import { WireType } from '../../../src/net/thrift.js';
-import type { Shape } from '../../../src/rpc/schema.js';
+import type { Shape } from '../../../src/rpc/codec.js';
 import { METHODS } from '../../../src/rpc/services.js';
 import { bytesOf, frame, message } from '../../rpc/wire.js';
 import { TARGET_ID, TERMS } from './target.js';

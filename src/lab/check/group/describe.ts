@@ -1,4 +1,4 @@
-import { quoted } from '../operation.js';
+import { quoted } from '../describe.js';
 import type { GroupChangeEvent, GroupHistoryEvent, GroupPart, GroupReadEvent } from './events.js';
 import { type GroupModel, nodeName } from './model.js';
 

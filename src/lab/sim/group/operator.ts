@@ -5,11 +5,10 @@ import type { Part } from '../../../group/raft/entry.js';
 import type { Recorder } from '../recorder.js';
 import type { Scheduler } from '../scheduler.js';
 import type { SimMachine } from '../sim-machine.js';
+import { GROUP_NAME } from '../sim-machine.js';
 
 /** Milliseconds between two looks at the group. */
 const LOOK_MS = 2_000;
-
-export const GROUP_NAME = 'simulated';
 
 /** Draws the limits of all members. Small ones let a member meet what else takes many changes. */
 export function drawLimits(random: Random): GroupLimits {

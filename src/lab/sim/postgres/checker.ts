@@ -1,5 +1,4 @@
 import type { Lsn } from '../../../group/postgres/failover/timeline.js';
-import type { Machine } from './machine.js';
 import type { Database, WalRecord } from './wal.js';
 
 /** Judges a failover history by what clients were promised. */
@@ -31,7 +30,7 @@ export class FailoverChecker {
   }
 
   /** Checks the members that answer clients as the primary at this instant. */
-  serving(machines: readonly Machine[]): void {
+  serving(machines: readonly { readonly number: number; readonly data: Database | null }[]): void {
     if (machines.length > 1)
       this.fail(`members ${machines.map(({ number }) => number).join(' and ')} both serve as the primary`);
     for (const { number, data } of machines) {

@@ -1,8 +1,16 @@
 import { Agent, TICK_MS } from '../../../group/postgres/failover/agent.js';
-import type { Standing } from '../../../group/postgres/failover/ports.js';
+import type { Group, Standing } from '../../../group/postgres/failover/ports.js';
+import type { Environment } from './environment.js';
 import { ModelServer } from './model-server.js';
 import type { Database } from './wal.js';
-import type { FailoverWorld } from './world.js';
+
+/** The environment of a machine, with the consensus group that its process joins. */
+interface GroupEnvironment extends Environment<Machine> {
+  readonly group: {
+    portOf(machine: Machine, process: Process): Group;
+    snapshotIndex(applied: number): number;
+  };
+}
 
 /** One run of a member's process, from its start to its crash. */
 export class Process {
@@ -11,10 +19,10 @@ export class Process {
   /** The index up to which it has applied the group's log, and the member that it takes for the leader. */
   applied: number;
   leader: number | null = null;
-  readonly #world: FailoverWorld;
+  readonly #world: GroupEnvironment;
   readonly #machine: Machine;
 
-  constructor(world: FailoverWorld, machine: Machine, applied: number) {
+  constructor(world: GroupEnvironment, machine: Machine, applied: number) {
     this.#world = world;
     this.#machine = machine;
     this.applied = applied;
@@ -62,10 +70,10 @@ export class Machine {
   suspendedUntil = 0;
   /** True while PostgreSQL cannot start. */
   hasBadSetting = false;
-  readonly #world: FailoverWorld;
+  readonly #world: GroupEnvironment;
   #applied = 0;
 
-  constructor(world: FailoverWorld, number: number) {
+  constructor(world: GroupEnvironment, number: number) {
     this.#world = world;
     this.number = number;
     this.clockRate = world.clockRate * (0.98 + world.random.below(41) / 1_000);

@@ -3,8 +3,8 @@ import { type Done, fail, succeed } from '../../../base/outcome.js';
 import { pickOf } from '../../../base/random.js';
 import type { Group, GroupView, PeerReply } from '../../../group/postgres/failover/ports.js';
 import { majorityOf, type PrimaryRecord, type StoredRecord } from '../../../group/postgres/failover/record.js';
+import type { Environment } from './environment.js';
 import type { Machine, Process } from './machine.js';
-import type { FailoverWorld } from './world.js';
 
 const NO_QUORUM = new BaristaError('ERR_NO_MAJORITY', 'the group has no reachable leader');
 
@@ -19,11 +19,11 @@ interface Entry {
  * and believes in a deposed leader for a while. Replies are delayed and lost.
  */
 export class ModelGroup {
-  readonly #world: FailoverWorld;
+  readonly #world: Environment<Machine>;
   readonly #log: Entry[];
   #leader: Machine | null = null;
 
-  constructor(world: FailoverWorld, voters: readonly number[]) {
+  constructor(world: Environment<Machine>, voters: readonly number[]) {
     this.#world = world;
     this.#log = [{ record: null, voters }];
   }

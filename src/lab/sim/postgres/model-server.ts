@@ -1,5 +1,6 @@
 import { BaristaError } from '../../../base/errors.js';
 import { assert, type Done, fail, succeed } from '../../../base/outcome.js';
+import type { Agent } from '../../../group/postgres/failover/agent.js';
 import type {
   PrimaryConfig,
   PrimaryStatus,
@@ -11,12 +12,25 @@ import type {
 } from '../../../group/postgres/failover/ports.js';
 import { majorityOf } from '../../../group/postgres/failover/record.js';
 import type { History, Lsn } from '../../../group/postgres/failover/timeline.js';
-import type { Machine } from './machine.js';
+import type { Environment } from './environment.js';
 import { type Database, SEGMENT_RECORDS, type WalRecord } from './wal.js';
-import type { FailoverWorld } from './world.js';
 
 const HUNG = new BaristaError('ERR_TIMEOUT', 'PostgreSQL does not respond');
 const FAILED = new BaristaError('ERR_START', 'the operation failed', { advice: 'It is tried again.' });
+
+/** The machine that a server runs on: its disk, and the member's process. */
+interface ServerMachine {
+  readonly number: number;
+  readonly isAwake: boolean;
+  readonly hasBadSetting: boolean;
+  data: Database | null;
+  standing: Standing | null;
+  readonly process: {
+    readonly server: ModelServer;
+    readonly agent: Agent;
+    after(ms: number, run: () => void): void;
+  } | null;
+}
 
 /** The state of a running server, which a crash loses. */
 interface Running {
@@ -39,13 +53,13 @@ interface Running {
 export class ModelServer implements Server {
   readonly settings = '';
   isAdmitting = false;
-  readonly #world: FailoverWorld;
-  readonly #machine: Machine;
+  readonly #world: Environment<ServerMachine>;
+  readonly #machine: ServerMachine;
   #running: Running | null = null;
   #fences = 0;
   #isDead = false;
 
-  constructor(world: FailoverWorld, machine: Machine) {
+  constructor(world: Environment<ServerMachine>, machine: ServerMachine) {
     this.#world = world;
     this.#machine = machine;
   }

@@ -1,12 +1,13 @@
 import { type Random, seededRandom } from '../../../base/random.js';
 import { Scheduler } from '../scheduler.js';
 import { FailoverChecker } from './checker.js';
+import type { Environment } from './environment.js';
 import { Machine } from './machine.js';
 import { ModelGroup } from './model-group.js';
 import { Database, type WalRecord } from './wal.js';
 
 /** Members, their network and their clients on virtual time. A seed decides everything. */
-export class FailoverWorld {
+export class FailoverWorld implements Environment<Machine> {
   readonly random: Random;
   readonly scheduler: Scheduler = new Scheduler();
   readonly checker: FailoverChecker = new FailoverChecker();

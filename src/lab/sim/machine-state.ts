@@ -1,0 +1,34 @@
+import { assert } from '../../base/outcome.js';
+import type { StateEvent } from '../check/history.js';
+import { loggedOf, shownOf, stampOf, vectorOf } from './observe.js';
+import type { SimMachine } from './sim-machine.js';
+
+/**
+ * Returns everything that the machine's replica shows. Null if the replica does not run, if it shows compacted writes
+ * that it does not claim yet, or if a crash could undo some of its state.
+ */
+export function stateOf(machine: SimMachine, at: number, final: boolean): StateEvent | null {
+  const { replica, wallMs } = machine;
+  if (replica === null || replica.isBehind || replica.isJoining || !machine.isSettled) return null;
+  const asOf = replica.reading(wallMs);
+  const store = Array.from(replica.entries(null, wallMs), ({ key, value }) => {
+    const reply = replica.read({ key, needs: null }, wallMs);
+    assert(reply.kind === 'found', 'what is there can be read');
+    const entry = [key, shownOf(value), stampOf(reply.stamp)] as const;
+    return reply.expires === undefined ? entry : ([...entry, reply.expires] as const);
+  });
+  return {
+    type: 'state',
+    at,
+    replica: machine.id,
+    incarnation: machine.incarnation,
+    seen: vectorOf(replica.seen()),
+    received: replica.received.map(vectorOf),
+    base: replica.base,
+    stable: replica.stable,
+    log: Array.from(replica.log(null), (write) => loggedOf(write, replica.terms.clock)),
+    store,
+    asOf: [asOf, asOf],
+    final,
+  };
+}

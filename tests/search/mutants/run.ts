@@ -15,7 +15,7 @@ import { compile, copyTree, plant, pull } from './tree.js';
  * npm run mutants [-- NAME...] [--budget short|long]
  */
 
-const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
+const ROOT = fileURLToPath(new URL('../../../..', import.meta.url));
 /** So many mutants are tried at a time. */
 const LANES = 2;
 

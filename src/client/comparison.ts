@@ -1,7 +1,8 @@
 import { BaristaError } from '../base/errors.js';
 import { compareKeys, type Origin } from '../base/ids.js';
 import { type DigestReply, type DigestRequest, RANGES_MAX, type RangeDigest } from '../kv/core/messages/digest.js';
-import { type AcceptStamp, VersionVector } from '../kv/core/write.js';
+import { VersionVector } from '../kv/core/version-vector.js';
+import type { AcceptStamp } from '../kv/core/write.js';
 
 /** The number of stored keys in a range: at first, and in each step down into a range that differs. */
 const RANGE_KEYS: readonly number[] = [4_096, 512, 64, 8, 1];

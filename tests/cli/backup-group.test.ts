@@ -15,7 +15,7 @@ import { join } from 'node:path';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
 import { promised } from '../../src/base/outcome.js';
 import { exportBundleTo } from '../../src/client/bundle/file.js';
-import { VersionVector } from '../../src/kv/core/write.js';
+import { VersionVector } from '../../src/kv/core/version-vector.js';
 import { ReplicaConnection } from '../../src/rpc/client.js';
 import { rotate } from '../../src/server/backup/folder.js';
 import { openReplica } from '../../src/server/library.js';

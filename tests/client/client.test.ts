@@ -10,7 +10,7 @@ import type { ReadReply, ReadRequest, WriteReply } from '../../src/kv/core/messa
 import type { ReadManyReply, ReadManyRequest } from '../../src/kv/core/messages/read.js';
 import type { ClientConnection } from '../../src/kv/core/ports.js';
 import { Session } from '../../src/kv/core/session.js';
-import { VersionVector } from '../../src/kv/core/write.js';
+import { VersionVector } from '../../src/kv/core/version-vector.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
 
 const A: Origin = originOf('a' as ReplicaId, 1);

@@ -4,7 +4,8 @@ import { BaristaError, ERROR_CODES } from '../../src/base/errors.js';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../src/base/ids.js';
 import { fail, succeed } from '../../src/base/outcome.js';
 import type { Summary } from '../../src/base/summary-codec.js';
-import { VersionVector, type Write } from '../../src/kv/core/write.js';
+import { VersionVector } from '../../src/kv/core/version-vector.js';
+import type { Write } from '../../src/kv/core/write.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
 
 /* Values of every kind the wire carries, with the edges of each among them. */

@@ -1,14 +1,14 @@
 import { type Origin, originOf, type ReplicaId } from '../../src/base/ids.js';
 import { succeed } from '../../src/base/outcome.js';
-import type { Fate, WriteName } from '../../src/kv/core/fates.js';
 import type { Status } from '../../src/kv/core/messages/admin.js';
 import type { Conflict } from '../../src/kv/core/messages/conflict.js';
-import type { PastWrite } from '../../src/kv/core/messages/history.js';
+import type { Fate, PastWrite, WriteName } from '../../src/kv/core/messages/history.js';
 import { type ClusterTerms, PROTOCOL_VERSION, type Standing } from '../../src/kv/core/messages/messages.js';
 import type { FoundValue } from '../../src/kv/core/messages/read.js';
 import type { ReplicaService } from '../../src/kv/core/ports.js';
 import { writesOf } from '../../src/kv/core/replica.js';
-import { VersionVector, type Write } from '../../src/kv/core/write.js';
+import { VersionVector } from '../../src/kv/core/version-vector.js';
+import type { Write } from '../../src/kv/core/write.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
 
 /** Of a replica that has folded nothing and knows others. */

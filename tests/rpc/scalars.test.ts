@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { ClientId, ReplicaId } from '../../src/base/ids.js';
-import { VersionVector } from '../../src/kv/core/write.js';
+import { VersionVector } from '../../src/kv/core/version-vector.js';
 import { WireType } from '../../src/net/thrift.js';
 import type { Codec } from '../../src/rpc/codec.js';
 import { linkRequest } from '../../src/rpc/kv/admin-codec.js';

@@ -4,7 +4,7 @@ import { BaristaError } from '../../src/base/errors.js';
 import { originOf, type ReplicaId } from '../../src/base/ids.js';
 import type { Done } from '../../src/base/outcome.js';
 import type { PullBatch, PullRequest } from '../../src/kv/core/messages/messages.js';
-import { VersionVector } from '../../src/kv/core/write.js';
+import { VersionVector } from '../../src/kv/core/version-vector.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
 import { FRAME_BYTES_MAX } from '../../src/net/limits.js';
 import type { ReplicaConnection } from '../../src/rpc/client.js';

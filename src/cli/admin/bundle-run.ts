@@ -14,8 +14,7 @@ import {
 import { ReachedReplica } from '../../client/bundle/reached-replica.js';
 import { wrongPassphrase } from '../../client/bundle/sealed.js';
 import { demandOf, wordOfSigner } from '../../client/bundle/signature.js';
-import { isVectorText, readVector } from '../../kv/core/vector-text.js';
-import { VersionVector } from '../../kv/core/write.js';
+import { isVectorText, readVector, VersionVector } from '../../kv/core/version-vector.js';
 import { authorityFileOf } from '../../net/tls/credentials.js';
 import type { TlsOptions } from '../../net/tls/options.js';
 import { loadSigner, type SignerName } from '../../net/tls/signer.js';

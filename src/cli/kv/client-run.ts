@@ -21,7 +21,7 @@ import type { LogReply, StabilizeReply, Status, StoreReply } from '../../kv/core
 import type { BatchPart, WriteReply } from '../../kv/core/messages/messages.js';
 import type { HoldsReply } from '../../kv/core/messages/read.js';
 import { Session } from '../../kv/core/session.js';
-import { VersionVector } from '../../kv/core/write.js';
+import { VersionVector } from '../../kv/core/version-vector.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { type SecureDialer, secureDialer } from '../../net/secure-dialer.js';
 import { ReplicaConnection } from '../../rpc/client.js';

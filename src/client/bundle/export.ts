@@ -10,7 +10,7 @@ import type {
 } from '../../kv/core/messages/bundle.js';
 import type { StoreCursor, StorePage } from '../../kv/core/messages/messages.js';
 import type { BundleService } from '../../kv/core/ports.js';
-import { VersionVector } from '../../kv/core/write.js';
+import { VersionVector } from '../../kv/core/version-vector.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { bundleEnd, bundleHead, bundlePart, encoded } from '../../rpc/kv/bundle-codec.js';
 import { type BlockKind, makeBlock, type Place, START } from './format.js';

@@ -2,7 +2,7 @@ import fs from 'node:fs';
 import { type BaristaError, toBaristaError } from '../../base/errors.js';
 import { fileError, newFileError } from '../../base/file-error.js';
 import { type Done, fail, type Outcome, promised, succeed } from '../../base/outcome.js';
-import type { VersionVector } from '../../kv/core/write.js';
+import type { VersionVector } from '../../kv/core/version-vector.js';
 import type { Signer, SignerName } from '../../net/tls/signer.js';
 import { type Bundle, openBundle } from './bundle.js';
 import { type BundleSink, type BundleSource, exportBundle, type Made } from './export.js';

@@ -10,7 +10,7 @@ import type {
 } from '../../kv/core/messages/bundle.js';
 import type { PullBatch } from '../../kv/core/messages/messages.js';
 import type { BundleConnection } from '../../kv/core/ports.js';
-import { readVector } from '../../kv/core/vector-text.js';
+import { readVector } from '../../kv/core/version-vector.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { TlsOptions } from '../../net/tls/options.js';
 import { loadSigner } from '../../net/tls/signer.js';

@@ -1,7 +1,6 @@
 import type { BaristaError } from '../../base/errors.js';
-import type { Fate } from '../../kv/core/fates.js';
 import type { Concurrent, LossRule } from '../../kv/core/messages/conflict.js';
-import type { Stage } from '../../kv/core/messages/history.js';
+import type { Fate, Stage } from '../../kv/core/messages/history.js';
 import type { WriteState } from '../../kv/core/messages/read.js';
 import type { Guarantee } from '../../kv/core/session.js';
 import type { AcceptStamp } from '../../kv/core/write.js';

@@ -3,9 +3,8 @@ export { BaristaError, type ErrorCode, type ErrorReason } from '../../base/error
 export type { ClientId } from '../../base/ids.js';
 export { type SqlPart, splitSql } from '../../group/machine/split-sql.js';
 export type { SqlColumn, SqlFailure, SqlParams, SqlValue } from '../../group/machine/sql-values.js';
-export type { Fate, NoEffect, WriteName } from '../../kv/core/fates.js';
 export type { Concurrent, LossRule } from '../../kv/core/messages/conflict.js';
-export type { Stage } from '../../kv/core/messages/history.js';
+export type { Fate, NoEffect, Stage, WriteName } from '../../kv/core/messages/history.js';
 export type { WriteState } from '../../kv/core/messages/read.js';
 export type { Guarantee } from '../../kv/core/session.js';
 export type { AcceptStamp } from '../../kv/core/write.js';

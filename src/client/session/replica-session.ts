@@ -2,9 +2,8 @@ import { randomBytes } from 'node:crypto';
 import { BaristaError } from '../../base/errors.js';
 import type { ClientId } from '../../base/ids.js';
 import { partsOf, type Submission } from '../../kv/core/calls.js';
-import type { Fate } from '../../kv/core/fates.js';
 import type { ConflictsFrom, ConflictsReply, Conflict as CoreConflict } from '../../kv/core/messages/conflict.js';
-import type { HistoryReply } from '../../kv/core/messages/history.js';
+import type { Fate, HistoryReply } from '../../kv/core/messages/history.js';
 import type { ReadReply, WriteReply } from '../../kv/core/messages/messages.js';
 import {
   type FoundValue,
@@ -17,7 +16,8 @@ import {
 } from '../../kv/core/messages/read.js';
 import type { Change as CoreChange, WatchFrom, WatchReply } from '../../kv/core/messages/watch.js';
 import { DEFAULT_GUARANTEES, GUARANTEES, type Guarantee, Session as Needs } from '../../kv/core/session.js';
-import { nameStamp, VersionVector } from '../../kv/core/write.js';
+import { VersionVector } from '../../kv/core/version-vector.js';
+import { nameStamp } from '../../kv/core/write.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import {
   CALL_OPTIONS,

@@ -1,12 +1,13 @@
 import { BaristaError } from '../../base/errors.js';
-import type { NoEffect } from '../../kv/core/fates.js';
 import type {
   PastBase as CoreBase,
   PastWrite as CoreWrite,
   HistoryReply,
   HistoryRequest,
+  NoEffect,
 } from '../../kv/core/messages/history.js';
-import { nameStamp, VersionVector } from '../../kv/core/write.js';
+import { VersionVector } from '../../kv/core/version-vector.js';
+import { nameStamp } from '../../kv/core/write.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { dismissal, dismissed, isPatch } from '../../kv/machine/kv-conflicts.js';
 import { decodeOperation, decodeValue } from './arguments.js';

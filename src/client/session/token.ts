@@ -4,7 +4,7 @@ import { hashText } from '../../base/hash.js';
 import type { Origin } from '../../base/ids.js';
 import { DEFAULT_LIMITS, ORIGINS_MAX } from '../../base/limits.js';
 import { GUARANTEES, type SessionState } from '../../kv/core/session.js';
-import { VersionVector } from '../../kv/core/write.js';
+import { VersionVector } from '../../kv/core/version-vector.js';
 import { fromChecksummedText, readList, readText, toChecksummedText } from './checksummed-text.js';
 import { readOrigin, writeOrigin } from './position-bytes.js';
 

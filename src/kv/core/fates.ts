@@ -1,37 +1,8 @@
 import type { ClientId } from '../../base/ids.js';
 import { anchored, isIncluded, join, summaryOf } from './compaction/summary.js';
 import { Effects, type KeyRules, readingsOf, yieldsTo } from './log/key-history.js';
-import { type AcceptStamp, stampOf, type Write } from './write.js';
-
-/** A write, and the client that wrote it. */
-export interface WriteName {
-  readonly stamp: AcceptStamp;
-  readonly client: ClientId;
-}
-
-/**
- * Why a write changed nothing where it stands:
- *
- * - `repeat`: the operation already took effect under another stamp, `by`;
- * - `outdated`: its client overwrote it with a later operation, `by`, which stands before this retry;
- * - `anew`: a replica of an earlier edition resubmitted it, as `by`;
- * - `met`: the set is already as the operation wants it, as `by` left it;
- * - `inapplicable`: it does not apply to the value that `by` left, or its merge procedure leaves that value.
- */
-export type NoEffect = 'repeat' | 'outdated' | 'anew' | 'met' | 'inapplicable';
-
-/** The outcome of a write on its key. */
-export type Fate =
-  /** The value of the key rests on it. */
-  | { readonly kind: 'stands' }
-  /** It took effect, and was overwritten by `by`, the next blind write that takes effect. */
-  | { readonly kind: 'overwritten'; readonly by: WriteName }
-  /** It took effect, and its value has expired since. */
-  | { readonly kind: 'expired' }
-  /** It changed nothing. `by` is null only if the key was never written before. */
-  | { readonly kind: 'no-effect'; readonly rule: NoEffect; readonly by: WriteName | null }
-  /** This replica cannot tell: the write is, or rests on, a merge whose procedure it lacks. `lacks` names that. */
-  | { readonly kind: 'unknown'; readonly lacks: string };
+import type { Fate, WriteName } from './messages/history.js';
+import { stampOf, type Write } from './write.js';
 
 const STANDS: Fate = { kind: 'stands' };
 const EXPIRED: Fate = { kind: 'expired' };

@@ -7,7 +7,8 @@ import type { Gap } from './membership/copies.js';
 import type { LinkAsker } from './messages/admin.js';
 import type { BundleOffer } from './messages/bundle.js';
 import type { Correction, Resume, StoreCursor } from './messages/messages.js';
-import type { VersionVector, Write } from './write.js';
+import type { VersionVector } from './version-vector.js';
+import type { Write } from './write.js';
 
 /**
  * Stores the writes and the state of a replica. Reads are synchronous and see every change made so far. Changes become

@@ -7,7 +7,8 @@ import type { WriteLog } from './log/write-log.js';
 import type { Membership } from './membership/membership.js';
 import { NOBODY } from './messages/bundle.js';
 import type { ClusterTerms, News, PullBatch, PullRequest, StorePage } from './messages/messages.js';
-import { type AcceptStamp, areOneBatch, hasSameStamp, type VersionVector, type Write } from './write.js';
+import type { VersionVector } from './version-vector.js';
+import { type AcceptStamp, areOneBatch, hasSameStamp, type Write } from './write.js';
 
 /** The most bytes that a write takes beside its key and operation, as `WriteLog.bytesOf` counts them. */
 const PART_BYTES_MAX = 32;

@@ -8,12 +8,13 @@ import { Integration } from './anti-entropy/integration.js';
 import { Transfers } from './anti-entropy/transfers.js';
 import { askWithin, newsWithin, partOf, type ReplicaLimits, type Trust } from './anti-entropy/trust.js';
 import { isBatch, partsOf, type Submission } from './calls.js';
+import { AcceptClock, acceptTimeSpan } from './clock.js';
 import { Retention } from './compaction/retention.js';
 import { iterable } from './conflicts/archive.js';
 import { nameOf } from './fates.js';
 import { CORE_LIMITS, type CoreLimits } from './limits.js';
 import { isOutOfReach } from './log/key-history.js';
-import { answerRetry } from './log/long-histories.js';
+import { answerRetry } from './log/retries.js';
 import { WriteLog } from './log/write-log.js';
 import { CopyDetector, OwnStamps } from './membership/copies.js';
 import { Membership } from './membership/membership.js';
@@ -39,7 +40,8 @@ import type { Standpoint } from './messages/survey.js';
 import type { ReplicaStorage } from './ports.js';
 import { Reader } from './reader.js';
 import { checkAddress, checkRequest } from './refusals.js';
-import { AcceptClock, type AcceptStamp, acceptTimeSpan, stampOrder, VersionVector, type Write } from './write.js';
+import { VersionVector } from './version-vector.js';
+import { type AcceptStamp, stampOrder, type Write } from './write.js';
 
 /** The least time between two changes of the stored `delivered`, in milliseconds. */
 const DELIVERED_KEPT_MS = 10_000;

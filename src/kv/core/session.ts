@@ -1,6 +1,7 @@
 import type { ClientId } from '../../base/ids.js';
 import type { BatchPart, BatchRequest, ReadRequest, WriteRequest } from './messages/messages.js';
-import { type AcceptStamp, VersionVector } from './write.js';
+import { VersionVector } from './version-vector.js';
+import type { AcceptStamp } from './write.js';
 
 export type Guarantee = 'read-your-writes' | 'monotonic-reads' | 'writes-follow-reads' | 'monotonic-writes';
 

@@ -13,7 +13,8 @@ import {
 import type { LogWalk } from './log/log-walk.js';
 import type { WriteLog } from './log/write-log.js';
 import type { Change, WatchCursor, WatchFrom, WatchReply, WatchRequest } from './messages/watch.js';
-import { hasSameStamp, stampOf, VersionVector, type Write } from './write.js';
+import { VersionVector } from './version-vector.js';
+import { hasSameStamp, stampOf, type Write } from './write.js';
 
 /** The most changes in one reply, whatever the request allows. */
 const CHANGES_MAX = 4_096;

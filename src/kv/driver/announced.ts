@@ -1,5 +1,5 @@
 import type { ReplicaId } from '../../base/ids.js';
-import type { VersionVector } from '../core/write.js';
+import type { VersionVector } from '../core/version-vector.js';
 
 /** The part of a `Link` that deals with announced writes. */
 interface Announcer {

@@ -27,7 +27,8 @@ import type {
 import type { WatchCursor, WatchReply, WatchRequest } from '../core/messages/watch.js';
 import type { Heard } from '../core/reader.js';
 import type { Replica } from '../core/replica.js';
-import { hasSameStamp, VersionVector, type Write } from '../core/write.js';
+import { VersionVector } from '../core/version-vector.js';
+import { hasSameStamp, type Write } from '../core/write.js';
 import type { KvOperation } from '../machine/kv.js';
 import { DigestHandler } from './digest-handler.js';
 import { HistoryHandler } from './history-handler.js';

@@ -7,7 +7,7 @@ import { type DigestReply, type DigestRequest, RANGES_MAX, type RangeDigest } fr
 import type { FoundValue } from '../core/messages/read.js';
 import type { KeyEntry } from '../core/ports.js';
 import type { Replica } from '../core/replica.js';
-import { VersionVector } from '../core/write.js';
+import { VersionVector } from '../core/version-vector.js';
 import type { KvOperation } from '../machine/kv.js';
 import type { FlushGate } from './loop/flush-gate.js';
 

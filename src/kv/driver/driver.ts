@@ -1,18 +1,11 @@
 import { BaristaError, type ErrorCode } from '../../base/errors.js';
-import { givenNameOf, namesakeOf, type Origin, originOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { namesakeOf, type Origin, originOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import type { Log } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import { type Done, fail, isRefused, outcomeOf, type Refused, succeed } from '../../base/outcome.js';
-import { ANYBODY, type Principal } from '../../base/principal.js';
 import type { Cancel, Clock, Timers } from '../../base/time.js';
 import { turnedPull } from '../core/anti-entropy/turned-pull.js';
-import {
-  type Answering,
-  type AuthenticateReply,
-  type AuthenticateRequest,
-  type Submission,
-  withAnswers,
-} from '../core/calls.js';
+import type { AuthenticateReply, AuthenticateRequest, Submission } from '../core/calls.js';
 import type { LinkRequest, RetireRequest, Status, UnlinkRequest } from '../core/messages/admin.js';
 import type {
   DeferredPull,
@@ -26,7 +19,7 @@ import type {
 } from '../core/messages/messages.js';
 import type { FlushedStorage, ImportConnection, PeerDialer, ReplicaService } from '../core/ports.js';
 import type { Replica } from '../core/replica.js';
-import { VersionVector } from '../core/write.js';
+import { VersionVector } from '../core/version-vector.js';
 import type { KvOperation } from '../machine/kv.js';
 import { pullAnnounced } from './announced.js';
 import { Answers } from './answers.js';
@@ -35,8 +28,7 @@ import { BundleHandler } from './bundle-handler.js';
 import { Compactor } from './compactor.js';
 import { DuplicateSuppression } from './duplicate-suppression.js';
 import { Link, type LinkSteps, type PullManner } from './link.js';
-import type { LinkKeeper } from './link-keeper.js';
-import { FlushGate, Outage, type StallWatch } from './loop/flush-gate.js';
+import { FlushGate, Outage } from './loop/flush-gate.js';
 import { type Arrival, Pace } from './loop/pace.js';
 import { Notices } from './notices.js';
 import { type Observation, observe } from './observation.js';
@@ -730,47 +722,4 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   #notLinked(peer: ReplicaId): BaristaError {
     return new BaristaError('ERR_NOT_LINKED', `replica ${this.#replica.id} has no link to replica ${peer}`);
   }
-}
-
-/**
- * The calls that a replica answers over a network. Writes that may have waited for longer than clients retry them are
- * refused. The link keeper, if there is one, makes and cuts links.
- */
-export function served(
-  driver: Driver,
-  stalls: StallWatch,
-  keeper: () => LinkKeeper | null,
-): Answering<KvOperation, Uint8Array> {
-  return withAnswers<KvOperation, Uint8Array>(driver, {
-    pull: (request, done, principal = ANYBODY) => {
-      const impostor = checkPeer(principal, request.from);
-      if (impostor === null) driver.pull(request, done);
-      else done(fail(impostor));
-    },
-    news: (news, done, principal = ANYBODY) => {
-      const impostor = checkPeer(principal, news.from);
-      if (impostor === null) driver.news(news, done);
-      else done(fail(impostor));
-    },
-    write: (request, done) => {
-      const refusal = stalls.refusal();
-      if (refusal === null) driver.write(request, done);
-      else done(fail(refusal));
-    },
-    link: (request, done) => (keeper() ?? driver).link(request, done),
-    unlink: (request, done) => (keeper() ?? driver).unlink(request, done),
-  });
-}
-
-/** Says why the caller may not exchange writes as the replica `from`; null if it is that replica, or if nobody asks. */
-function checkPeer(principal: Principal, from: Origin): BaristaError | null {
-  if (principal.kind === 'anybody') return null;
-  const id = givenNameOf(replicaIdOf(from));
-  if (principal.kind === 'replica' && givenNameOf(principal.id as ReplicaId) === id) return null;
-  const shown =
-    principal.kind === 'nobody'
-      ? 'no certificate'
-      : `the certificate of ${principal.kind === 'user' ? `user ${principal.name}` : `replica ${principal.id}`}`;
-  const message = `replica ${id} shows ${shown}. Start it with the certificate of replica ${id}`;
-  return new BaristaError('ERR_TLS', message);
 }

@@ -3,7 +3,7 @@ import { ORIGINS_MAX } from '../../base/limits.js';
 import type { News } from '../core/messages/messages.js';
 import type { SurveyNews } from '../core/messages/survey.js';
 import type { Replica } from '../core/replica.js';
-import { VersionVector } from '../core/write.js';
+import { VersionVector } from '../core/version-vector.js';
 
 /**
  * The largest number of neighbours that a notice names as notified. With more, the names would be most of the notice.

@@ -18,12 +18,11 @@ import type {
   Renewal,
 } from '../core/messages/messages.js';
 import type { ImportConnection, LinkConnection, PeerConnection } from '../core/ports.js';
-import { VersionVector } from '../core/write.js';
+import { VersionVector } from '../core/version-vector.js';
 import { Deferred } from './loop/deferred.js';
 import { FailureLog } from './loop/failure-log.js';
 import { Pace } from './loop/pace.js';
 import { Notifier } from './notifier.js';
-import type { PullCounts } from './observation.js';
 import type { DriverSettings } from './settings.js';
 
 /** Failures to pull that end within this time, in milliseconds, are not logged. */
@@ -716,4 +715,12 @@ function isUseful<Op>({ follows }: AskedAhead<Op>, outcome: Outcome<PullBatch<Op
 /** The number of writes or snapshot entries. */
 function sizeOf<Op>({ store, writes }: PullBatch<Op>): number {
   return store?.entries.length ?? writes.length;
+}
+
+/** The pulls from a peer since it was linked. */
+export interface PullCounts {
+  readonly ended: number;
+  readonly failed: number;
+  /** Writes and snapshot entries that were taken. */
+  readonly writes: number;
 }

@@ -2,7 +2,7 @@ import type { Origin, ReplicaId } from '../../base/ids.js';
 import { ORIGINS_MAX } from '../../base/limits.js';
 import type { Done } from '../../base/outcome.js';
 import type { News } from '../core/messages/messages.js';
-import { VersionVector } from '../core/write.js';
+import { VersionVector } from '../core/version-vector.js';
 
 export interface NotifierSteps {
   /**

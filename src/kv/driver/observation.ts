@@ -1,9 +1,10 @@
 import type { ErrorCode } from '../../base/errors.js';
 import { type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { HYBRID_TICKS_PER_MS } from '../core/clock.js';
 import type { ReplicaStorage } from '../core/ports.js';
 import type { Replica } from '../core/replica.js';
-import { HYBRID_TICKS_PER_MS, VersionVector } from '../core/write.js';
-import type { Link } from './link.js';
+import { VersionVector } from '../core/version-vector.js';
+import type { Link, PullCounts } from './link.js';
 
 /** The number of links, and of members that compaction waits for, that an observation names. */
 const NAMED_MAX = 256;
@@ -66,14 +67,6 @@ export interface PeerObservation {
   readonly lag: Lag | null;
   /** How far a write of the peer is ahead of the wall clock, in milliseconds, so that it waits; 0 if none does. */
   readonly aheadMs: number;
-}
-
-/** The pulls from a peer since it was linked. */
-export interface PullCounts {
-  readonly ended: number;
-  readonly failed: number;
-  /** Writes and snapshot entries that were taken. */
-  readonly writes: number;
 }
 
 export interface Lag {

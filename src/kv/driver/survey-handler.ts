@@ -7,7 +7,7 @@ import type { News } from '../core/messages/messages.js';
 import type { SurveyAnswer, SurveyNews } from '../core/messages/survey.js';
 import type { Heard } from '../core/reader.js';
 import type { Replica } from '../core/replica.js';
-import type { VersionVector } from '../core/write.js';
+import type { VersionVector } from '../core/version-vector.js';
 import type { FlushGate } from './loop/flush-gate.js';
 
 interface Neighbour {

@@ -3,7 +3,8 @@ import { SortedMap } from '../../base/maps.js';
 import { type Done, succeed } from '../../base/outcome.js';
 import { isEmpty, withInserted } from '../core/log/key-history.js';
 import type { FlushedStorage, ReplicaState, Visit } from '../core/ports.js';
-import { behindTime, compareRunPlaces, type RunPlace, VersionVector, type Write } from '../core/write.js';
+import { VersionVector } from '../core/version-vector.js';
+import { behindTime, compareRunPlaces, type RunPlace, type Write } from '../core/write.js';
 import type { Entry, OperationCodec } from './record-format.js';
 import { SortedKeys } from './sorted-keys.js';
 

@@ -4,15 +4,8 @@ import type { ClientId, Origin } from '../../base/ids.js';
 import { assert } from '../../base/outcome.js';
 import { readSummary, writeSummary } from '../../base/summary-codec.js';
 import type { CompactionState, ReplicaState } from '../core/ports.js';
-import {
-  type AcceptStamp,
-  type Knowledge,
-  marked,
-  VersionVector,
-  type Write,
-  withKnowledge,
-  withOperation,
-} from '../core/write.js';
+import { VersionVector } from '../core/version-vector.js';
+import { type AcceptStamp, type Knowledge, marked, type Write, withKnowledge, withOperation } from '../core/write.js';
 import type { EntryArena } from './entry-arena.js';
 
 /** The data that storage keeps for one key. */

@@ -1,4 +1,5 @@
-import { type AcceptStamp, nameStamp, VersionVector } from '../../kv/core/write.js';
+import { VersionVector } from '../../kv/core/version-vector.js';
+import { type AcceptStamp, nameStamp } from '../../kv/core/write.js';
 import { type Accepted, effectiveStamp, type Ledger, lastEffective, order } from './ledger.js';
 import type { Facts } from './live-replica.js';
 

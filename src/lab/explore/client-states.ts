@@ -1,7 +1,8 @@
 import type { ClientId } from '../../base/ids.js';
 import type { ReadRequest, WriteRequest } from '../../kv/core/messages/messages.js';
 import { type Guarantee, Session } from '../../kv/core/session.js';
-import { type AcceptStamp, VersionVector } from '../../kv/core/write.js';
+import { VersionVector } from '../../kv/core/version-vector.js';
+import type { AcceptStamp } from '../../kv/core/write.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { canonical } from './canonical.js';
 import { Interner } from './interner.js';

@@ -9,7 +9,8 @@ import type {
 } from '../../kv/core/messages/messages.js';
 import type { ReplicaStorage } from '../../kv/core/ports.js';
 import type { Replica, ReplicaConfig } from '../../kv/core/replica.js';
-import type { AcceptStamp, VersionVector, Write } from '../../kv/core/write.js';
+import type { VersionVector } from '../../kv/core/version-vector.js';
+import type { AcceptStamp, Write } from '../../kv/core/write.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../kv/machine/kv.js';
 import { MemoryStorage } from '../../kv/storage/memory.js';
 import { canonical } from './canonical.js';

@@ -1,13 +1,9 @@
 import { textOf } from '../../base/byte-codec.js';
 import { incarnationOf, type Origin, replicaIdOf } from '../../base/ids.js';
 import { assert } from '../../base/outcome.js';
-import {
-  type AcceptStamp,
-  acceptTimeSpan,
-  type ClockKind,
-  type VersionVector,
-  type Write,
-} from '../../kv/core/write.js';
+import { acceptTimeSpan, type ClockKind } from '../../kv/core/clock.js';
+import type { VersionVector } from '../../kv/core/version-vector.js';
+import type { AcceptStamp, Write } from '../../kv/core/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { LoggedWrite, Stamp, Vector, WriteEvent } from '../check/history.js';
 

@@ -1,5 +1,5 @@
 import { BaristaError, messageOf } from '../../base/errors.js';
-import { acceptTimeSpan } from '../../kv/core/write.js';
+import { acceptTimeSpan } from '../../kv/core/clock.js';
 import type { Procedures } from '../../kv/machine/procedures.js';
 import { HistoryChecker } from '../check/check.js';
 import type { Header, HistoryEvent } from '../check/history.js';

@@ -1,5 +1,13 @@
-import type { Fate, NoEffect, WriteName } from '../../kv/core/fates.js';
-import type { HistoryReply, HistoryRequest, PastBase, PastWrite, Stage } from '../../kv/core/messages/history.js';
+import type {
+  Fate,
+  HistoryReply,
+  HistoryRequest,
+  NoEffect,
+  PastBase,
+  PastWrite,
+  Stage,
+  WriteName,
+} from '../../kv/core/messages/history.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { bool, type Codec, enumeration, list, structOf, unionOf } from '../codec.js';
 import {

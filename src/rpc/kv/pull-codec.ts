@@ -1,4 +1,5 @@
 import type { Origin } from '../../base/ids.js';
+import type { ClockKind } from '../../kv/core/clock.js';
 import type {
   Attestation,
   ClusterTerms,
@@ -17,7 +18,7 @@ import type {
   StorePage,
 } from '../../kv/core/messages/messages.js';
 import type { Survey, SurveyAnswer } from '../../kv/core/messages/survey.js';
-import type { ClockKind, TieBreak } from '../../kv/core/write.js';
+import type { TieBreak } from '../../kv/core/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { malformed } from '../../net/field-error.js';
 import { COLUMNS } from '../../net/origin-table.js';

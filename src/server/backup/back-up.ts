@@ -8,7 +8,7 @@ import type { Made } from '../../client/bundle/export.js';
 import { type BundleWriting, type CheckedBundle, exportBundleTo } from '../../client/bundle/file.js';
 import { syncDirectory } from '../../disk/node/directory.js';
 import type { Status } from '../../kv/core/messages/admin.js';
-import { VersionVector } from '../../kv/core/write.js';
+import { VersionVector } from '../../kv/core/version-vector.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
 import { type BackupContents, contentsOf } from './contents.js';
 import { nameOf, prefixOf, removeAbandoned, rotate } from './folder.js';

@@ -2,7 +2,7 @@ import { type Done, type Outcome, succeed } from '../../../src/base/outcome.js';
 import { type Bundle, openBundle } from '../../../src/client/bundle/bundle.js';
 import { type BundleSink, type BundleSource, exportBundle, type Made } from '../../../src/client/bundle/export.js';
 import type { BundleBytes } from '../../../src/client/bundle/format.js';
-import { VersionVector } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
 
 /* Bundles in memory, made and read at once. */
 

@@ -8,7 +8,7 @@ import { type GroupService, NO_GROUP } from '../../../src/group/host/calls.js';
 import { NO_ANSWER } from '../../../src/group/machine/sql-values.js';
 import type { Submission } from '../../../src/kv/core/calls.js';
 import type { ReadReply } from '../../../src/kv/core/messages/messages.js';
-import { VersionVector } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { type Listener, type ListenOptions, listen } from '../../../src/rpc/server.js';
 import { type KvService, memoryService, ORIGIN, TERMS } from '../../rpc/memory-service.js';

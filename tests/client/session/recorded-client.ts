@@ -3,12 +3,14 @@ import { type ClientId, incarnationOf, type ReplicaId, replicaIdOf } from '../..
 import { type Done, type Outcome, succeed } from '../../../src/base/outcome.js';
 import { Client } from '../../../src/client/client.js';
 import type { Submission } from '../../../src/kv/core/calls.js';
+import { acceptTimeSpan } from '../../../src/kv/core/clock.js';
 import type { Status } from '../../../src/kv/core/messages/admin.js';
 import type { ReadReply, ReadRequest, WriteReply } from '../../../src/kv/core/messages/messages.js';
 import type { ReadManyReply, ReadManyRequest } from '../../../src/kv/core/messages/read.js';
 import type { ClientConnection } from '../../../src/kv/core/ports.js';
 import { type Guarantee, Session } from '../../../src/kv/core/session.js';
-import { type AcceptStamp, acceptTimeSpan, type VersionVector } from '../../../src/kv/core/write.js';
+import type { VersionVector } from '../../../src/kv/core/version-vector.js';
+import type { AcceptStamp } from '../../../src/kv/core/write.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import type { HistoryEvent, ReadEvent, Reading, Stamp, Vector, WriteEvent } from '../../../src/lab/check/history.js';
 

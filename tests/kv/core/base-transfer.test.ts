@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { NOBODY } from '../../../src/kv/core/messages/bundle.js';
 import type { PullBatch, StorePage } from '../../../src/kv/core/messages/messages.js';
-import { VersionVector } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import {
   clusterOf,

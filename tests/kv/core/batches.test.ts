@@ -4,7 +4,8 @@ import { BATCH_PARTS_MAX } from '../../../src/base/limits.js';
 import type { BatchPart, BatchRequest, PullBatch } from '../../../src/kv/core/messages/messages.js';
 import type { ScanRequest } from '../../../src/kv/core/messages/read.js';
 import { cursorBehind, START, type WatchCursor } from '../../../src/kv/core/messages/watch.js';
-import { VersionVector, type Write } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import type { Write } from '../../../src/kv/core/write.js';
 import { type KvOperation, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import {

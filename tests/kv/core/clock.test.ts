@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
-import { AcceptClock, HYBRID_TICKS_PER_MS } from '../../../src/kv/core/write.js';
+import { AcceptClock, HYBRID_TICKS_PER_MS } from '../../../src/kv/core/clock.js';
 
 const NOON = 1_800_000_000_000;
 const MINUTE = 60_000;

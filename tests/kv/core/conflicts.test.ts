@@ -7,7 +7,8 @@ import {
   type ConflictsReply,
   cursorBehindLoser,
 } from '../../../src/kv/core/messages/conflict.js';
-import { type AcceptStamp, VersionVector } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import type { AcceptStamp } from '../../../src/kv/core/write.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import {
   clusterOf,

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { originOf, type ReplicaId } from '../../../src/base/ids.js';
 import type { DeferredPull, Integrated } from '../../../src/kv/core/messages/messages.js';
-import { VersionVector } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import { get, type KvReplica, LIMITS, log, put, replicaOf, serve, TERMS } from './replicas.js';
 
 const HYBRID = { ...TERMS, clock: 'hybrid' } as const;

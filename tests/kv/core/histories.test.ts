@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { ClientId } from '../../../src/base/ids.js';
 import type { HistoryReply, HistoryRequest } from '../../../src/kv/core/messages/history.js';
-import { nameStamp, VersionVector } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { nameStamp } from '../../../src/kv/core/write.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import {
   clusterOf,

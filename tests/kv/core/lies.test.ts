@@ -2,7 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import { ORIGINS_MAX } from '../../../src/base/limits.js';
 import type { PullBatch } from '../../../src/kv/core/messages/messages.js';
-import { VersionVector, type Write } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import type { Write } from '../../../src/kv/core/write.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { get, type KvReplica, LIMITS, log, put, replicaOf } from './replicas.js';
 

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { originOf, type ReplicaId } from '../../../src/base/ids.js';
 import type { PullRequest } from '../../../src/kv/core/messages/messages.js';
-import { VersionVector } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import {
   conflictsOf,
   exchange,

@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { type Origin, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import { TIME_MAX } from '../../../src/base/limits.js';
 import type { News, PullBatch, PullRequest } from '../../../src/kv/core/messages/messages.js';
-import { VersionVector } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { get, type KvReplica, LIMITS, log, pull, put, remove, replicaOf, serve, TERMS } from './replicas.js';
 

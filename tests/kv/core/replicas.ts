@@ -11,7 +11,7 @@ import type {
   WriteRequest,
 } from '../../../src/kv/core/messages/messages.js';
 import { Replica } from '../../../src/kv/core/replica.js';
-import type { VersionVector } from '../../../src/kv/core/write.js';
+import type { VersionVector } from '../../../src/kv/core/version-vector.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 

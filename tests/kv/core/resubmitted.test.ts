@@ -2,7 +2,8 @@ import { expect, test } from 'vitest';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import { foldHistory } from '../../../src/kv/core/log/key-history.js';
 import { WriteLog } from '../../../src/kv/core/log/write-log.js';
-import { stampOrder, VersionVector } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { stampOrder } from '../../../src/kv/core/write.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 

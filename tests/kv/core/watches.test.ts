@@ -8,7 +8,7 @@ import {
   type WatchFrom,
   type WatchReply,
 } from '../../../src/kv/core/messages/watch.js';
-import { VersionVector } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import { kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import {

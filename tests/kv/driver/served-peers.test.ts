@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { originOf, type ReplicaId } from '../../../src/base/ids.js';
 import type { Principal } from '../../../src/base/principal.js';
-import { served } from '../../../src/kv/driver/driver.js';
+import { served } from '../../../src/kv/driver/served.js';
 import { memoryService } from '../../rpc/memory-service.js';
 
 const from = originOf('a~2' as ReplicaId, 1);

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { ByteReader, ByteWriter } from '../../../src/base/byte-codec.js';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import type { CompactionState, ReplicaState } from '../../../src/kv/core/ports.js';
-import { VersionVector } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import { kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { decodeMeta, encodeMeta } from '../../../src/kv/storage/checkpoint-meta.js';
 import { EntryArena } from '../../../src/kv/storage/entry-arena.js';

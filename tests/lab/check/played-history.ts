@@ -5,7 +5,8 @@ import { isBatch, partsOf, type Submission } from '../../../src/kv/core/calls.js
 import { type ClusterTerms, PROTOCOL_VERSION } from '../../../src/kv/core/messages/messages.js';
 import type { FoundValue } from '../../../src/kv/core/messages/read.js';
 import { GUARANTEES, Session } from '../../../src/kv/core/session.js';
-import type { AcceptStamp, VersionVector, Write } from '../../../src/kv/core/write.js';
+import type { VersionVector } from '../../../src/kv/core/version-vector.js';
+import type { AcceptStamp, Write } from '../../../src/kv/core/write.js';
 import { type KvOperation, kvMachine } from '../../../src/kv/machine/kv.js';
 import type {
   History,

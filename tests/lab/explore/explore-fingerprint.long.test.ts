@@ -2,7 +2,7 @@ import { Session as Inspector } from 'node:inspector';
 import { afterAll, expect, test } from 'vitest';
 import { Replica } from '../../../src/kv/core/replica.js';
 import { DEFAULT_GUARANTEES } from '../../../src/kv/core/session.js';
-import { VersionVector } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { Search } from '../../../src/lab/explore/search.js';
 import type { WorldOptions } from '../../../src/lab/explore/world.js';

@@ -1,7 +1,8 @@
 import type { PullBatch, PullRequest, WriteRequest } from '../../../src/kv/core/messages/messages.js';
 import type { ReplicaStorage } from '../../../src/kv/core/ports.js';
 import { Replica, type ReplicaConfig } from '../../../src/kv/core/replica.js';
-import { VersionVector, type Write } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import type { Write } from '../../../src/kv/core/write.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import type { OpenReplica } from '../../../src/lab/explore/live-replica.js';
 

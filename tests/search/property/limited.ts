@@ -11,7 +11,8 @@ import { type Random, seededRandom } from '../../../src/base/random.js';
 import type { ReplicaLimits, Trust } from '../../../src/kv/core/anti-entropy/trust.js';
 import type { PullBatch } from '../../../src/kv/core/messages/messages.js';
 import { Replica } from '../../../src/kv/core/replica.js';
-import { type AcceptStamp, stampOrder, VersionVector } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { type AcceptStamp, stampOrder } from '../../../src/kv/core/write.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 

@@ -5,7 +5,7 @@ import type { Bundle } from '../../../src/client/bundle/bundle.js';
 import { BundlePeer } from '../../../src/client/bundle/bundle-peer.js';
 import { exportBundle, type Made } from '../../../src/client/bundle/export.js';
 import type { PullBatch, PullRequest } from '../../../src/kv/core/messages/messages.js';
-import { VersionVector } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { sourceOf } from '../../client/bundle/bare-replica.js';
 import { good, MemorySink, now, opened } from '../../client/bundle/memory.js';

@@ -1,7 +1,8 @@
 import { type ClientId, givenNameOf, namesakeOf, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import { pickOf, type Random, seededRandom } from '../../../src/base/random.js';
 import { Replica } from '../../../src/kv/core/replica.js';
-import { type AcceptStamp, stampOrder, type VersionVector } from '../../../src/kv/core/write.js';
+import type { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { type AcceptStamp, stampOrder } from '../../../src/kv/core/write.js';
 import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import { conflictsOf, copyOf, type KvReplica, TERMS } from '../../kv/core/replicas.js';

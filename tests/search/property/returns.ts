@@ -1,6 +1,7 @@
 import { incarnationOf } from '../../../src/base/ids.js';
 import { pickOf, type Random, seededRandom } from '../../../src/base/random.js';
-import { type AcceptStamp, stampOrder, VersionVector } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
+import { type AcceptStamp, stampOrder } from '../../../src/kv/core/write.js';
 import {
   copyOf,
   fold,

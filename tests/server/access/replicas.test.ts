@@ -4,7 +4,7 @@ import { promised, succeed } from '../../../src/base/outcome.js';
 import { turnedPull } from '../../../src/kv/core/anti-entropy/turned-pull.js';
 import { PROTOCOL_VERSION } from '../../../src/kv/core/messages/messages.js';
 import { Replica } from '../../../src/kv/core/replica.js';
-import { VersionVector } from '../../../src/kv/core/write.js';
+import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import { kvMachine, kvOperationCodec } from '../../../src/kv/machine/kv.js';
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import { keyOf } from '../../../src/server/access/record.js';

@@ -3,7 +3,8 @@ import { isIncluded, isRetryOf, join, stampsOf, summaryOf, withShare } from '../
 import type { WriteLog } from '../log/write-log.js';
 import type { Conflict } from '../messages/conflict.js';
 import type { StorePage } from '../messages/messages.js';
-import { type AcceptStamp, type VersionVector, type Write, withKnowledge } from '../write.js';
+import type { VersionVector } from '../version-vector.js';
+import { type AcceptStamp, type Write, withKnowledge } from '../write.js';
 import type { BatchLimits } from './batch.js';
 
 /** The most bytes in a page, whatever the requester asks for. Its conflicts may take as many again. */

@@ -1,5 +1,6 @@
 import type { ReplicaStorage } from '../ports.js';
-import { type AcceptStamp, hasSameStamp, type StampOrder, type VersionVector, type Write } from '../write.js';
+import type { VersionVector } from '../version-vector.js';
+import { type AcceptStamp, hasSameStamp, type StampOrder, type Write } from '../write.js';
 
 export interface BatchLimits {
   readonly writesMax: number;

@@ -3,7 +3,7 @@ import { compareKeys, type ReplicaId } from '../../../base/ids.js';
 import { isOver } from '../log/key-history.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { CompareRequest, Comparison } from '../messages/messages.js';
-import type { VersionVector } from '../write.js';
+import type { VersionVector } from '../version-vector.js';
 import { cutPage, joinPage } from './base-transfer.js';
 
 /** A range ends after about this many bytes of values. A repair brings no writes of the log if they take more. */

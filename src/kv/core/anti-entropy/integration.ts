@@ -1,6 +1,7 @@
 import type { Origin, ReplicaId } from '../../../base/ids.js';
 import { ARCHIVE_KEYS, ORIGINS_MAX } from '../../../base/limits.js';
 import { type Refused, refused } from '../../../base/outcome.js';
+import type { AcceptClock } from '../clock.js';
 import { INHERITED_HORIZON, type Retention } from '../compaction/retention.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Membership } from '../membership/membership.js';
@@ -18,7 +19,8 @@ import {
 } from '../messages/messages.js';
 import type { AwaitedStore, StoreProgress } from '../ports.js';
 import { checkBatch, firstAhead } from '../refusals.js';
-import type { AcceptClock, VersionVector, Write } from '../write.js';
+import type { VersionVector } from '../version-vector.js';
+import type { Write } from '../write.js';
 import { dropForgotten, joinPage } from './base-transfer.js';
 import type { Comparisons } from './comparison.js';
 import type { Transfers } from './transfers.js';

@@ -1,7 +1,7 @@
 import { type Origin, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
 import { ORIGINS_MAX } from '../../../base/limits.js';
 import type { Standpoint, Survey, SurveyAnswer, SurveyNews } from '../messages/survey.js';
-import { VersionVector } from '../write.js';
+import { VersionVector } from '../version-vector.js';
 
 /** How long a survey is passed on and answered, in milliseconds. An asker that still waits begins another. */
 export const SURVEY_MS = 10_000;

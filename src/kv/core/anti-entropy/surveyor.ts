@@ -3,7 +3,7 @@ import type { Origin } from '../../../base/ids.js';
 import { ORIGINS_MAX } from '../../../base/limits.js';
 import { newestOf } from '../membership/membership.js';
 import type { Standpoint, Survey, SurveyAnswer } from '../messages/survey.js';
-import { VersionVector } from '../write.js';
+import { VersionVector } from '../version-vector.js';
 import { SURVEY_MS } from './survey-relay.js';
 
 /** The least time between two surveys, in milliseconds. Callers that begin to wait meanwhile share the next one. */

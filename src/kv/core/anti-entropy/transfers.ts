@@ -1,6 +1,6 @@
 import type { Origin, ReplicaId } from '../../../base/ids.js';
 import type { Resume } from '../messages/messages.js';
-import type { VersionVector } from '../write.js';
+import type { VersionVector } from '../version-vector.js';
 
 /** Where a transfer stands after a reply. */
 export interface Progress {

@@ -1,7 +1,8 @@
 import type { Origin, ReplicaId } from '../../../base/ids.js';
 import { TIME_MAX } from '../../../base/limits.js';
 import type { News, PullBatch, Report, Resume } from '../messages/messages.js';
-import { hasSameStamp, VersionVector, type Write } from '../write.js';
+import { VersionVector } from '../version-vector.js';
+import { hasSameStamp, type Write } from '../write.js';
 
 /*
  * A replica may have limits: keys under which alone it may write. Others then take from it only its own writes there,

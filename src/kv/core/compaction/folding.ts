@@ -2,7 +2,8 @@ import { assert } from '../../../base/outcome.js';
 import type { Summary } from '../../../base/summary-codec.js';
 import { Effects, KeyFold, type KeyRules, startAt, startOf } from '../log/key-history.js';
 import type { WriteLog } from '../log/write-log.js';
-import { stampOf, type VersionVector, type Write, withKnowledge } from '../write.js';
+import type { VersionVector } from '../version-vector.js';
+import { stampOf, type Write, withKnowledge } from '../write.js';
 import { commutes, isIncluded, NO_WRITES, REPEATS_MAX, summaryOf, totalOf, withWrite } from './summary.js';
 
 /**

@@ -1,9 +1,10 @@
-import { conflictOf, losersOf } from '../conflicts/conflicts.js';
+import { conflictOf, losersOf } from '../conflicts/losers.js';
 import { nameOf } from '../fates.js';
 import { isOver, knows, startOf } from '../log/key-history.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Conflict } from '../messages/conflict.js';
-import { type AcceptStamp, hasSameStamp, nameStamp, nameWrite, VersionVector, type Write } from '../write.js';
+import { VersionVector } from '../version-vector.js';
+import { type AcceptStamp, hasSameStamp, nameStamp, nameWrite, type Write } from '../write.js';
 import { anchored, commutes, isIncluded, join, summaryOf } from './summary.js';
 
 /** How many writes after the compacted ones are searched for a patch that overwrites one of these. */

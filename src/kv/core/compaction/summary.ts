@@ -1,15 +1,8 @@
 import { compareOrigins } from '../../../base/ids.js';
 import type { StateMachine } from '../../../base/state-machine.js';
 import type { Share, Summary } from '../../../base/summary-codec.js';
-import {
-  type AcceptStamp,
-  hasSameStamp,
-  type StampOrder,
-  stampOf,
-  type VersionVector,
-  type Write,
-  withKnowledge,
-} from '../write.js';
+import type { VersionVector } from '../version-vector.js';
+import { type AcceptStamp, hasSameStamp, type StampOrder, stampOf, type Write, withKnowledge } from '../write.js';
 
 /*
  * A base says which writes it includes, so two bases of one key can be joined, and a write can arrive after later ones

@@ -1,7 +1,8 @@
 import { compareKeys } from '../../../base/ids.js';
 import { ARCHIVE_KEYS } from '../../../base/limits.js';
 import type { ReplicaStorage, Visit } from '../ports.js';
-import type { VersionVector, Write } from '../write.js';
+import type { VersionVector } from '../version-vector.js';
+import type { Write } from '../write.js';
 
 const TOMBSTONES = `${ARCHIVE_KEYS}t`;
 const CONFLICTS = `${ARCHIVE_KEYS}c`;

@@ -2,7 +2,8 @@ import type { Origin } from '../../../base/ids.js';
 import { countBefore } from '../../../base/maps.js';
 import { CORE_LIMITS } from '../limits.js';
 import type { ReplicaStorage } from '../ports.js';
-import { type AcceptStamp, nameWrite, type StampOrder, VersionVector, type Write } from '../write.js';
+import { VersionVector } from '../version-vector.js';
+import { type AcceptStamp, nameWrite, type StampOrder, type Write } from '../write.js';
 import {
   foldHistory,
   isOver,

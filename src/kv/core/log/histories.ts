@@ -1,5 +1,5 @@
-import { type Fate, fatesOf } from '../fates.js';
-import type { HistoryReply, HistoryRequest, PastBase, PastWrite, Stage } from '../messages/history.js';
+import { fatesOf } from '../fates.js';
+import type { Fate, HistoryReply, HistoryRequest, PastBase, PastWrite, Stage } from '../messages/history.js';
 import { type AcceptStamp, stampOf, type Write } from '../write.js';
 import { positionOf } from './key-history.js';
 import { windowOf } from './key-window.js';

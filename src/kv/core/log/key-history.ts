@@ -5,6 +5,7 @@ import type { Folding, Reading, StateMachine } from '../../../base/state-machine
 import { anchored, isIncluded, join, stampsOf, summaryOf } from '../compaction/summary.js';
 import { CORE_LIMITS, type CoreLimits } from '../limits.js';
 import type { KeyEntry, ReplicaStorage } from '../ports.js';
+import { VersionVector } from '../version-vector.js';
 import {
   type AcceptStamp,
   hasSameStamp,
@@ -12,7 +13,6 @@ import {
   nameOperation,
   type StampOrder,
   stampOf,
-  VersionVector,
   type Write,
 } from '../write.js';
 

@@ -1,7 +1,8 @@
 import type { Origin } from '../../../base/ids.js';
 import { type Refused, refused } from '../../../base/outcome.js';
 import { RunMerge } from '../anti-entropy/batch.js';
-import { type AcceptStamp, VersionVector } from '../write.js';
+import { VersionVector } from '../version-vector.js';
+import type { AcceptStamp } from '../write.js';
 import type { WriteLog } from './write-log.js';
 
 const LOST = refused('ERR_FOLDED', 'what was told is lost with the replica that told it, or has a new stamp');

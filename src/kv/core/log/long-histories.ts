@@ -1,11 +1,8 @@
 import type { ClientId } from '../../../base/ids.js';
-import { type Refused, refused } from '../../../base/outcome.js';
-import { isBatch, partsOf, type Submission } from '../calls.js';
 import { isIncluded } from '../compaction/summary.js';
 import { CORE_LIMITS, type CoreLimits } from '../limits.js';
-import type { BatchPart, WriteReply } from '../messages/messages.js';
 import type { KeyEntry, ReplicaStorage } from '../ports.js';
-import { hasSameStamp, stampOf, type Write } from '../write.js';
+import { hasSameStamp, type Write } from '../write.js';
 import {
   Effects,
   type Folded,
@@ -18,7 +15,6 @@ import {
   startOf,
   type ValueUnder,
 } from './key-history.js';
-import type { WriteLog } from './write-log.js';
 
 /** About how many bytes are kept for each write, and for each mark beside its value. */
 const WRITE_BYTES = 100;
@@ -376,79 +372,4 @@ function placesOfMarks(from: number, length: number, markGap: number): number[] 
   const places: number[] = [];
   for (let gap = markGap, at = length - gap; at > from; gap *= 2, at -= gap) places.push(at);
   return places;
-}
-
-/**
- * Answers a request whose client time names an operation that is here already; null if the operation is new. A retry
- * gets the first answer again. Another operation is refused, and so is a blind one that a later operation of its client
- * has overtaken. A batch is a retry if each of its parts is here, or overtaken, and no other part is.
- */
-export function answerRetry<Op, Value>(log: WriteLog<Op, Value>, request: Submission<Op>): WriteReply | Refused | null {
-  const parts = partsOf(request);
-  const found = parts.map((part) => sameOrLater(log, request, part));
-  const earlier = found.filter((write) => write !== null);
-  if (earlier.length === 0) return null;
-  const { client, clientTime } = request;
-  const same = earlier.filter((write) => write.clientTime === clientTime).sort(log.order);
-  const [first] = same;
-  if (first === undefined) {
-    const message = `client ${client} wrote this key at its time ${earlier[0]?.clientTime} already, so its time ${clientTime} is past`;
-    return refused('ERR_CLIENT_TIME', message);
-  }
-  const isOther = found.some((write, i) => {
-    if (write === null) return true;
-    return write.clientTime === clientTime && !isSame(log, write, parts[i] as BatchPart<Op>, isBatch(request));
-  });
-  if (isOther || hasOthers(log, first, parts)) {
-    const what = isBatch(request) ? 'another operation' : 'another operation on this key';
-    return refused('ERR_CLIENT_TIME', `time ${clientTime} of client ${client} already names ${what}`);
-  }
-  return { kind: 'accepted', stamp: stampOf(first) };
-}
-
-/**
- * The client's write on the key with the request's client time. If there is none and the operation is blind, a write
- * with a later client time; null if there is none either.
- */
-function sameOrLater<Op, Value>(
-  log: WriteLog<Op, Value>,
-  { client, clientTime }: Submission<Op>,
-  { key, operation }: BatchPart<Op>,
-): Write<Op> | null {
-  const base = log.storage.base(key);
-  const folded = base !== null && base.client === client && base.clientTime >= clientTime ? base : null;
-  if (folded?.clientTime === clientTime) return folded;
-  const { writes, isPast } = log.histories.named(key, client, clientTime);
-  const [same = null] = writes;
-  if (same !== null || !log.rules.machine.isBlind(operation)) return same;
-  if (folded !== null || !isPast) return folded;
-  return log.storage.history(key).find((write) => write.client === client && write.clientTime > clientTime) ?? null;
-}
-
-/**
- * True if `earlier` may be the same operation. A total has the name of the last operation that it stands for, and no
- * longer tells what that was. Nor does a write whose value was dropped.
- */
-function isSame<Op, Value>(
-  log: WriteLog<Op, Value>,
-  earlier: Write<Op>,
-  { operation }: BatchPart<Op>,
-  isPart: boolean,
-): boolean {
-  const { isTotal, equal } = log.rules.machine;
-  if (earlier.replaced === true) return (earlier.part === true) === isPart;
-  return isTotal(earlier.operation) || (equal(earlier.operation, operation) && (earlier.part === true) === isPart);
-}
-
-/** True if the batch that the write belongs to has keys that are not among `parts`. */
-function hasOthers<Op, Value>(
-  log: WriteLog<Op, Value>,
-  { origin, acceptTime, part }: Write<Op>,
-  parts: readonly BatchPart<Op>[],
-): boolean {
-  if (part !== true) return false;
-  const keys = new Set(parts.map(({ key }) => key));
-  const run = log.storage.run(origin, acceptTime - 1, acceptTime);
-  for (let next = run.next(); next.done !== true; next = run.next()) if (!keys.has(next.value.key)) return true;
-  return false;
 }

@@ -9,12 +9,12 @@ import { isRetryOf, summaryOf, totalOf } from '../compaction/summary.js';
 import { Archive, iterable } from '../conflicts/archive.js';
 import { CORE_LIMITS, type CoreLimits } from '../limits.js';
 import type { KeyEntry, ReplicaStorage } from '../ports.js';
+import { VersionVector } from '../version-vector.js';
 import {
   type AcceptStamp,
   areOneBatch,
   marked,
   type StampOrder,
-  VersionVector,
   type Write,
   type WriteId,
   withKnowledge,

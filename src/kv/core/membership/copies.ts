@@ -2,7 +2,7 @@ import type { Origin } from '../../../base/ids.js';
 import { countBefore } from '../../../base/maps.js';
 import { type Refused, refused } from '../../../base/outcome.js';
 import type { PullRequest } from '../messages/messages.js';
-import type { VersionVector } from '../write.js';
+import type { VersionVector } from '../version-vector.js';
 
 interface Life {
   readonly number: number;

@@ -8,10 +8,11 @@ import {
   replicaIdOf,
 } from '../../../base/ids.js';
 import { ORIGINS_MAX, TIME_MAX } from '../../../base/limits.js';
+import type { AcceptClock } from '../clock.js';
 import { type Attestation, EDITION, type Report } from '../messages/messages.js';
 import type { Standpoint } from '../messages/survey.js';
 import type { ReplicaState } from '../ports.js';
-import type { AcceptClock, VersionVector } from '../write.js';
+import type { VersionVector } from '../version-vector.js';
 
 interface MembershipParts {
   readonly self: Origin;

@@ -1,9 +1,10 @@
 import { hashText } from '../../../base/hash.js';
 import { type Origin, originOf, replicaIdOf, setApartFrom } from '../../../base/ids.js';
+import { WRONG_MS } from '../clock.js';
 import { iterable } from '../conflicts/archive.js';
 import { positionOf } from '../log/key-history.js';
 import type { WriteLog } from '../log/write-log.js';
-import { type AcceptStamp, marked, WRONG_MS, type Write, withKnowledge, withOperation } from '../write.js';
+import { type AcceptStamp, marked, type Write, withKnowledge, withOperation } from '../write.js';
 
 /*
  * A write keeps its stamp, except where the stamp itself is wrong: a copy of the replica may have given it too, or it

@@ -1,7 +1,8 @@
 import type { Address } from '../../../base/address.js';
 import type { ErrorCode } from '../../../base/errors.js';
 import type { Origin, ReplicaId } from '../../../base/ids.js';
-import type { AcceptStamp, VersionVector, Write } from '../write.js';
+import type { VersionVector } from '../version-vector.js';
+import type { AcceptStamp, Write } from '../write.js';
 import type { ClusterTerms, Drift, Horizon } from './messages.js';
 
 export interface LinkRequest {

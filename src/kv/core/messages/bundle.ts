@@ -1,6 +1,7 @@
 import { type Origin, originOf, type ReplicaId } from '../../../base/ids.js';
 import type { Outcome } from '../../../base/outcome.js';
-import type { VersionVector, Write } from '../write.js';
+import type { VersionVector } from '../version-vector.js';
+import type { Write } from '../write.js';
 import type {
   ClusterTerms,
   Correction,

@@ -1,5 +1,6 @@
-import type { WriteName } from '../fates.js';
-import type { AcceptStamp, VersionVector } from '../write.js';
+import type { VersionVector } from '../version-vector.js';
+import type { AcceptStamp } from '../write.js';
+import type { WriteName } from './history.js';
 
 /**
  * Says up to where conflicts were reported. The client keeps it, like the cursor of a watch, and a later request goes

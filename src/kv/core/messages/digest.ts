@@ -1,4 +1,5 @@
-import type { AcceptStamp, VersionVector } from '../write.js';
+import type { VersionVector } from '../version-vector.js';
+import type { AcceptStamp } from '../write.js';
 
 /** The most ranges that one request asks for, and one reply has. */
 export const RANGES_MAX = 1_024;

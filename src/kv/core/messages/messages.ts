@@ -1,5 +1,7 @@
 import type { ClientId, Origin, ReplicaId } from '../../../base/ids.js';
-import type { AcceptStamp, ClockKind, TieBreak, VersionVector, Write } from '../write.js';
+import type { ClockKind } from '../clock.js';
+import type { VersionVector } from '../version-vector.js';
+import type { AcceptStamp, TieBreak, Write } from '../write.js';
 import type { Conflict } from './conflict.js';
 import type { SurveyNews } from './survey.js';
 

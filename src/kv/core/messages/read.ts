@@ -1,5 +1,6 @@
 import type { Origin } from '../../../base/ids.js';
-import type { AcceptStamp, VersionVector } from '../write.js';
+import type { VersionVector } from '../version-vector.js';
+import type { AcceptStamp } from '../write.js';
 
 /** The most keys that one request may name. */
 export const READ_KEYS_MAX = 1_024;

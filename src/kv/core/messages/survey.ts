@@ -1,5 +1,5 @@
 import type { Origin } from '../../../base/ids.js';
-import type { VersionVector } from '../write.js';
+import type { VersionVector } from '../version-vector.js';
 
 /** Asks every replica which of some writes it holds, since somebody waits to know. Neighbours pass it on. */
 export interface Survey {

@@ -1,5 +1,6 @@
 import type { ClientId } from '../../../base/ids.js';
-import { type AcceptStamp, hasSameStamp, VersionVector } from '../write.js';
+import { VersionVector } from '../version-vector.js';
+import { type AcceptStamp, hasSameStamp } from '../write.js';
 import type { StoreCursor } from './messages.js';
 
 /**

@@ -16,8 +16,9 @@ import { BaristaError } from '../../../base/errors.js';
 import { syncDirectory } from '../../../disk/node/directory.js';
 import { codeOf, fileFailure, isFull } from '../../../disk/node/file-failure.js';
 import { replaceFile } from '../../../disk/node/replace-file.js';
+import type { ClockKind } from '../../core/clock.js';
 import type { HistoryKind } from '../../core/messages/messages.js';
-import type { ClockKind, TieBreak } from '../../core/write.js';
+import type { TieBreak } from '../../core/write.js';
 
 /*
  * `replica.json` names the replica that owns a directory and its incarnation. It also identifies the file `mark` and

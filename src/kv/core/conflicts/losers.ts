@@ -1,0 +1,120 @@
+import type { ClientId, Origin } from '../../../base/ids.js';
+import { fatesOf, isBeneath, nameOf } from '../fates.js';
+import { type KeyRules, knows, positionOf, SeenWrites } from '../log/key-history.js';
+import type { Concurrent, Conflict, LossRule } from '../messages/conflict.js';
+import type { Fate, WriteName } from '../messages/history.js';
+import type { VersionVector } from '../version-vector.js';
+import { hasSameStamp, type StampOrder, saysMore, type Write } from '../write.js';
+import { isCovered } from './conflicts.js';
+
+/** A patch is compared with this many concurrent patches of each origin. */
+const PATCHES_MAX = 64;
+
+interface Evidence {
+  readonly order: StampOrder;
+  readonly replaced: VersionVector;
+  readonly told: VersionVector;
+  readonly saysOver?: (origin: Origin) => boolean;
+}
+
+export function conflictOf<Op>(
+  { write, rule, winner }: Loser<Op>,
+  base: Write<Op> | null,
+  history: readonly Write<Op>[],
+  evidence: Evidence,
+): Conflict<Op> {
+  const there = winner === null ? undefined : history[positionOf(history, winner.stamp, evidence.order)];
+  const other = winner !== null && there !== undefined && hasSameStamp(there, winner.stamp) ? there : base;
+  const concurrent = other === null ? 'unknown' : areConcurrent(write, other, rule, evidence);
+  return { key: write.key, lost: nameOf(write), operation: write.operation, rule, winner, concurrent };
+}
+
+/**
+ * Says whether two writes were made without knowledge of each other.
+ *
+ * A blind winner names the writes that it overwrote, unless a replica of edition 1 accepted it. A loser that it does
+ * not name is concurrent.
+ *
+ * In other cases the client's vector may tell. A claimed vector that covers a write dominates the vector that its
+ * accepter claimed at the time, since vectors are only handed on whole. So if the client was told of the later write
+ * and not of the earlier one, the accepter of the later one did not claim the earlier one. A replica that accepted
+ * both knew the first. A resubmitted write was known elsewhere before, so nothing can be said of it.
+ */
+function areConcurrent<Op>(lost: Write<Op>, winner: Write<Op>, rule: LossRule, evidence: Evidence): Concurrent {
+  const { order, replaced, told, saysOver } = evidence;
+  const [earlier, later] = order(lost, winner) < 0 ? [lost, winner] : [winner, lost];
+  if (later.resubmitted === true) return 'unknown';
+  if (earlier.resubmitted === true || replaced.covers(earlier.origin, earlier.acceptTime)) return 'unknown';
+  if (rule === 'overwritten' && (saysMore(winner) || saysOver?.(winner.origin) !== false)) return 'yes';
+  if (earlier.origin === later.origin) return 'no';
+  // A replica that knew the earlier write would have given the later one a higher accept time.
+  if (earlier.acceptTime === later.acceptTime) return 'yes';
+  return isCovered(told, later) && !isCovered(told, earlier) ? 'yes' : 'unknown';
+}
+
+interface Loser<Op> {
+  readonly write: Write<Op>;
+  readonly rule: LossRule;
+  readonly winner: WriteName | null;
+}
+
+/**
+ * Returns the writes of a key that have lost. A write that its own client overwrote has not lost, nor has one that the
+ * overwriting replica held. A write without effect has lost only if it does not apply: otherwise its operation takes
+ * effect elsewhere, or is not needed.
+ */
+export function losersOf<Op, Value>(
+  base: Write<Op> | null,
+  history: readonly Write<Op>[],
+  rules: KeyRules<Op, Value>,
+  isSure: boolean,
+): readonly Loser<Op>[] {
+  const fates = fatesOf(base, history, rules, 0, isSure).writes;
+  const losers: Loser<Op>[] = [];
+  const seenWrites = new SeenWrites();
+  /** The clients with a later blind write that takes effect. */
+  const blinds = new Set<ClientId>();
+  /** By origin, the later patches that take effect before the next blind write, the latest first. */
+  const patches = new Map<Origin, Write<Op>[]>();
+  const { machine } = rules;
+  for (let at = history.length - 1; at >= 0; at--) {
+    const write = history[at] as Write<Op>;
+    const fate = fates[at] as Fate;
+    if (base !== null && isBeneath(base, write, rules)) continue;
+    if (fate.kind === 'no-effect') {
+      const isLost = fate.rule === 'inapplicable' && machine.dismissed(write.operation) === null;
+      if (isLost) losers.push({ write, rule: 'inapplicable', winner: fate.by });
+      continue;
+    }
+    const isBlind = machine.isBlind(write.operation);
+    const isSeen = seenWrites.take(write, isBlind) || write.replaced === true;
+    const isOverwritten = fate.kind === 'overwritten' && !isSeen && !blinds.has(write.client);
+    if (isOverwritten) losers.push({ write, rule: 'overwritten', winner: fate.by });
+    if (isBlind) blinds.add(write.client);
+    if (isBlind) patches.clear();
+    if (!machine.isPatch(write.operation)) continue;
+    const winner = isOverwritten ? undefined : patchOver(write, patches.values(), rules);
+    if (winner !== undefined) losers.push({ write, rule: 'overwritten', winner: nameOf(winner) });
+    const own = patches.get(write.origin) ?? [];
+    own.push(write);
+    patches.set(write.origin, own);
+  }
+  return losers.reverse();
+}
+
+/** The first of the later patches that changes a field of this one to something else, and had not seen it. */
+function patchOver<Op, Value>(
+  patch: Write<Op>,
+  later: Iterable<readonly Write<Op>[]>,
+  { machine, order }: KeyRules<Op, Value>,
+): Write<Op> | undefined {
+  let first: Write<Op> | undefined;
+  for (const run of later) {
+    for (let at = run.length - 1; at >= Math.max(0, run.length - PATCHES_MAX); at--) {
+      const other = run[at] as Write<Op>;
+      if (other.after === undefined || knows(other, patch) || (first !== undefined && order(first, other) < 0)) break;
+      if (other.client !== patch.client && machine.collide(patch.operation, other.operation)) first = other;
+    }
+  }
+  return first;
+}

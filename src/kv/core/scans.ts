@@ -1,0 +1,245 @@
+import { compareKeys, compareKeysDown } from '../../base/ids.js';
+import { isRefused, type Refused, refused } from '../../base/outcome.js';
+import type { CoreLimits } from './limits.js';
+import type { KeyRange, ScanEntry, ScanReply, ScanRequest } from './messages/read.js';
+import type { KeyEntry, ReplicaStorage } from './ports.js';
+import type { VersionVector } from './version-vector.js';
+
+/** A page that has this many bytes takes no more entries. */
+const PAGE_BYTES_MAX = 1024 * 1024;
+
+/** The most states that are held at a time. Beyond that, the one that was used least recently is dropped. */
+const SNAPSHOTS_MAX = 64;
+/** How long a state is held if nobody asks for it, in milliseconds. */
+const SNAPSHOT_IDLE_MS = 60_000;
+/** About how many bytes all states may keep of changed keys. Beyond that, states are dropped, too. */
+const KEPT_BYTES_MAX = 32 * 1024 * 1024;
+/** About how many bytes a kept key takes beside its text and value. */
+const KEPT_BYTES_MIN = 128;
+
+/** The value of a key in a held state; null if it was absent, a refusal if the value cannot be told. */
+type Kept<Value> = Omit<ScanEntry<Value>, 'key'> | Refused | null;
+
+/**
+ * A state that is held for the rest of a scan. It is the present state, but for the keys that have changed since: their
+ * old values are kept.
+ */
+interface Snapshot<Value> {
+  readonly range: KeyRange;
+  readonly reverse: boolean;
+  /** The writes that could be claimed in that state. Parts of other batches are not shown. */
+  readonly seen: VersionVector;
+  /** The accept time that the state shows. Values that expire by then are gone. */
+  readonly asOf: number;
+  /** The scan has passed all keys up to this one. */
+  position: string;
+  readonly kept: Map<string, Kept<Value>>;
+  bytes: number;
+  usedAt: number;
+}
+
+type Cut<Value> = Pick<Extract<ScanReply<Value>, { kind: 'page' }>, 'entries' | 'upTo'>;
+
+interface SnapshotParts<Op, Value> {
+  /**
+   * The present value of the key. Parts of batches count only if `seen` covers them. Values that expire by the accept
+   * time `asOf` are gone.
+   */
+  readonly read: (key: string, seen: VersionVector, asOf: number) => Kept<Value>;
+  /** The writes that can be claimed at present. */
+  readonly seen: () => VersionVector;
+  readonly limits: Pick<CoreLimits, 'scanEntriesMax' | 'scanKeysMax'>;
+  /** Does the same as `read`, for a caller that has the key's entry. */
+  readonly readEntry: (key: string, entry: KeyEntry<Op>, seen: VersionVector, asOf: number) => Kept<Value>;
+  readonly walk: ReplicaStorage<Op>['walk'];
+  /** Returns a number for a new state, which was never given before. */
+  readonly name: (now: number) => number;
+}
+
+/**
+ * Serves ranges of keys in pages. Each page shows one state; with `hold`, all pages of a scan show the same one. Before
+ * a key changes, each scan that has not reached it saves its value. So a scan costs only what changes meanwhile, and
+ * nothing else is copied.
+ */
+export class Snapshots<Op, Value> {
+  readonly #parts: SnapshotParts<Op, Value>;
+  /** By number, in the order of their last use. */
+  readonly #open = new Map<number, Snapshot<Value>>();
+  #bytes = 0;
+
+  constructor(parts: SnapshotParts<Op, Value>) {
+    this.#parts = parts;
+  }
+
+  /** Notes that the value under `key` is about to change. */
+  changing(key: string): void {
+    if (this.#open.size === 0) return;
+    for (const snapshot of this.#open.values()) {
+      if (snapshot.kept.has(key) || !isToCome(snapshot, snapshot.position, key)) continue;
+      const now = this.#parts.read(key, snapshot.seen, snapshot.asOf);
+      snapshot.kept.set(key, now);
+      const bytes = bytesOf(key, now);
+      snapshot.bytes += bytes;
+      this.#bytes += bytes;
+    }
+    while (this.#bytes > KEPT_BYTES_MAX) this.#letGoOfOldest();
+  }
+
+  /**
+   * Returns the next page, as of the accept time `reading` unless its state is held. ERR_SNAPSHOT if the state that was
+   * asked for is no longer held. `now` is the wall clock in milliseconds.
+   */
+  scan(request: ScanRequest, reading: number, now: number): ScanReply<Value> | Refused {
+    for (const [number, { usedAt }] of this.#open) if (now - usedAt > SNAPSHOT_IDLE_MS) this.#letGo(number);
+    const { snapshot: number, hold } = request;
+    const held = number === null ? null : this.#find(number, request);
+    if (held === undefined) return refused('ERR_SNAPSHOT', 'the state that the scan began in is not held any more');
+    const asOf = held?.asOf ?? reading;
+    const page = this.#cut(request, { seen: this.#parts.seen(), asOf, kept: new Map(), ...held });
+    if (isRefused(page)) return page;
+    if (!hold || page.upTo === null) {
+      if (number !== null) this.#letGo(number);
+      return { kind: 'page', ...page, snapshot: null };
+    }
+    if (held !== null) held.usedAt = now;
+    return { kind: 'page', ...page, snapshot: number ?? this.#hold(request, page.upTo, asOf, now) };
+  }
+
+  #hold({ range, reverse }: ScanRequest, position: string, asOf: number, now: number): number {
+    if (this.#open.size >= SNAPSHOTS_MAX) this.#letGoOfOldest();
+    const number = this.#parts.name(now);
+    const seen = this.#parts.seen().clone();
+    this.#open.set(number, { range, reverse, seen, asOf, position, kept: new Map(), bytes: 0, usedAt: now });
+    return number;
+  }
+
+  /**
+   * Returns the snapshot, and drops what it kept for the pages before this one. Undefined if it is gone, or belongs to
+   * another scan.
+   */
+  #find(number: number, { range, reverse, after }: ScanRequest): Snapshot<Value> | undefined {
+    const snapshot = this.#open.get(number);
+    if (snapshot === undefined || after === null) return undefined;
+    const isSame =
+      snapshot.reverse === reverse && snapshot.range.from === range.from && snapshot.range.before === range.before;
+    const isPassed = after !== snapshot.position && !isToCome(snapshot, snapshot.position, after);
+    if (!isSame || isPassed) return undefined;
+    this.#open.delete(number);
+    this.#open.set(number, snapshot);
+    snapshot.position = after;
+    for (const [key, kept] of snapshot.kept) {
+      if (isToCome(snapshot, after, key)) continue;
+      snapshot.kept.delete(key);
+      const bytes = bytesOf(key, kept);
+      snapshot.bytes -= bytes;
+      this.#bytes -= bytes;
+    }
+    return snapshot;
+  }
+
+  #cut(
+    request: ScanRequest,
+    { seen, asOf, kept }: Pick<Snapshot<Value>, 'seen' | 'asOf' | 'kept'>,
+  ): Cut<Value> | Refused {
+    const { range, reverse, after } = request;
+    const compare = reverse ? compareKeysDown : compareKeys;
+    const page = new Page<Value>(
+      Math.min(request.entriesMax, this.#parts.limits.scanEntriesMax),
+      this.#parts.limits.scanKeysMax,
+    );
+    const were = [...kept.keys()].filter((key) => isToCome(request, after, key)).sort(compare);
+    let at = 0;
+    /** Takes the kept keys that come before `key`; all of them if that is null. */
+    const takeKept = (key: string | null): boolean => {
+      for (let was = were[at]; was !== undefined && (key === null || compare(was, key) < 0); was = were[++at]) {
+        if (!page.hasRoom() || !page.take(was, kept.get(was) ?? null)) return false;
+      }
+      return true;
+    };
+    // The walk begins after the first key of the range, so that key is looked up.
+    if (!reverse && after === null && range.from !== null && isToCome(request, null, range.from)) {
+      if (!page.take(range.from, this.#parts.read(range.from, seen, asOf))) return page.cut;
+    }
+    const end = reverse ? range.from : range.before;
+    const isPast = (key: string): boolean =>
+      end !== null && (reverse ? compareKeys(key, end) < 0 : compareKeys(key, end) >= 0);
+    this.#parts.walk(after ?? (reverse ? range.before : range.from), reverse, (key, entry) => {
+      if (isPast(key) || !takeKept(key) || !page.hasRoom()) return false;
+      const isKept = were[at] === key;
+      if (isKept) at += 1;
+      return page.take(key, isKept ? (kept.get(key) ?? null) : this.#parts.readEntry(key, entry, seen, asOf));
+    });
+    takeKept(null);
+    return page.cut;
+  }
+
+  #letGoOfOldest(): void {
+    const [oldest] = this.#open.keys();
+    if (oldest !== undefined) this.#letGo(oldest);
+  }
+
+  #letGo(number: number): void {
+    this.#bytes -= this.#open.get(number)?.bytes ?? 0;
+    this.#open.delete(number);
+  }
+}
+
+/** A page that is being filled. */
+class Page<Value> {
+  readonly #entriesMax: number;
+  readonly #keysMax: number;
+  readonly #entries: ScanEntry<Value>[] = [];
+  #bytes = 0;
+  #looked = 0;
+  #last: string | null = null;
+  #refused: Refused | null = null;
+  #isCut = false;
+
+  constructor(entriesMax: number, keysMax: number) {
+    this.#entriesMax = entriesMax;
+    this.#keysMax = keysMax;
+  }
+
+  /** True if the page can take another key. Called only if there is one. */
+  hasRoom(): boolean {
+    this.#isCut ||=
+      this.#entries.length >= this.#entriesMax || this.#looked >= this.#keysMax || this.#bytes >= PAGE_BYTES_MAX;
+    return !this.#isCut;
+  }
+
+  /** Takes the value of the next key. False if that cannot be told: then the page ends before it. */
+  take(key: string, found: Kept<Value>): boolean {
+    if (found !== null && isRefused(found)) {
+      if (this.#looked === 0) this.#refused = found;
+      this.#isCut = true;
+      return false;
+    }
+    this.#looked += 1;
+    this.#last = key;
+    if (found === null) return true;
+    const { value, stamp, expires, basis } = found;
+    this.#entries.push(expires === undefined && basis === undefined ? { key, value, stamp } : { key, ...found });
+    this.#bytes += bytesOf(key, found);
+    return true;
+  }
+
+  get cut(): Cut<Value> | Refused {
+    return this.#refused ?? { entries: this.#entries, upTo: this.#isCut ? this.#last : null };
+  }
+}
+
+/** True if the scan, which has passed the keys up to `position`, has yet to reach `key`. */
+function isToCome(
+  { range, reverse }: Pick<ScanRequest, 'range' | 'reverse'>,
+  position: string | null,
+  key: string,
+): boolean {
+  if (range.from !== null && compareKeys(key, range.from) < 0) return false;
+  if (range.before !== null && compareKeys(key, range.before) >= 0) return false;
+  return position === null || (reverse ? compareKeysDown : compareKeys)(key, position) > 0;
+}
+
+function bytesOf<Value>(key: string, kept: Kept<Value>): number {
+  const value = kept === null || isRefused(kept) ? null : kept.value;
+  return KEPT_BYTES_MIN + 2 * key.length + (ArrayBuffer.isView(value) ? value.byteLength : 0);
+}

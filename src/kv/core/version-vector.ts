@@ -1,0 +1,296 @@
+import { checkId } from '../../base/checks.js';
+import { BaristaError } from '../../base/errors.js';
+import { compareOrigins, type Origin, originOf, type ReplicaId } from '../../base/ids.js';
+import type { AcceptStamp } from './write.js';
+
+/** A list of up to this many origins is searched one by one; a longer one has a map. */
+const LOOKED_THROUGH_MAX = 4;
+
+/** A list of origins, each once and at a place that it keeps. */
+class OriginList {
+  readonly origins: Origin[];
+  #places: Map<Origin, number> | null = null;
+
+  constructor(origins: Origin[]) {
+    this.origins = origins;
+  }
+
+  /** The place of the origin; -1 if it is not in the list. `expected` is where it may be. */
+  placeOf(origin: Origin, expected = 0): number {
+    const { origins } = this;
+    if (expected < origins.length && origins[expected] === origin) return expected;
+    if (origins.length > LOOKED_THROUGH_MAX) return this.#mapped().get(origin) ?? -1;
+    for (let place = 0; place < origins.length; place++) if (origins[place] === origin) return place;
+    return -1;
+  }
+
+  /** Adds an origin that is not in the list. */
+  add(origin: Origin): void {
+    this.#places?.set(origin, this.origins.length);
+    this.origins.push(origin);
+  }
+
+  #mapped(): Map<Origin, number> {
+    this.#places ??= new Map(this.origins.map((origin, place) => [origin, place]));
+    return this.#places;
+  }
+}
+
+/** The arrays that every empty vector begins with. They are never changed. */
+const NO_ORIGINS = new OriginList([]);
+const NO_TIMES: number[] = [];
+
+/**
+ * For each origin, the highest accept time known of it (Terry et al., SOSP 1995, section 4). An origin at time 0 is
+ * known as a member and has no writes yet.
+ *
+ * Vectors are copied, compared and raised with every message, and new origins are rare. So the times are in an array of
+ * their own, which is copied and compared at once. Vectors that began as one share the list of origins.
+ */
+export class VersionVector {
+  #list = NO_ORIGINS;
+  /** The time of each origin in the list, in its order. */
+  #times = NO_TIMES;
+  /**
+   * True if another vector may have the same list, or the same times. Then this one copies them before it changes them.
+   */
+  #isListShared = true;
+  #areTimesShared = true;
+
+  constructor(entries?: Iterable<readonly [Origin, number]>) {
+    if (entries === undefined) return;
+    for (const [origin, time] of entries) {
+      const place = this.#list.placeOf(origin, this.size);
+      if (place === -1) this.#add(origin, time);
+      else this.#times[place] = time;
+    }
+  }
+
+  get size(): number {
+    return this.#times.length;
+  }
+
+  /** The accept time of `origin`, 0 if it is not known. */
+  get(origin: Origin): number {
+    const place = this.#list.placeOf(origin);
+    return place === -1 ? 0 : (this.#times[place] as number);
+  }
+
+  has(origin: Origin): boolean {
+    return this.#list.placeOf(origin) !== -1;
+  }
+
+  covers(origin: Origin, time: number): boolean {
+    return this.get(origin) >= time;
+  }
+
+  dominates(other: VersionVector): boolean {
+    const times = other.#times;
+    if (times === this.#times) return true;
+    for (let at = 0; at < times.length; at++) if (this.#timeBeside(other, at) < (times[at] as number)) return false;
+    return true;
+  }
+
+  equals(other: VersionVector): boolean {
+    const times = other.#times;
+    if (times === this.#times && other.#list === this.#list) return true;
+    if (times.length !== this.size) return false;
+    for (let at = 0; at < times.length; at++) {
+      const place = this.#placeBeside(other, at);
+      if (place === -1 || this.#times[place] !== times[at]) return false;
+    }
+    return true;
+  }
+
+  /** Raises the entry of `origin`, and never lowers it. True if that changed anything. */
+  raise(origin: Origin, time: number): boolean {
+    return this.#raiseAt(this.#list.placeOf(origin), origin, time);
+  }
+
+  /** Raises the entries to the stamps of writes, which are in stamp order. */
+  raiseTo(writes: readonly AcceptStamp[]): void {
+    for (let at = 0; at < writes.length; at++) {
+      const { origin, acceptTime } = writes[at] as AcceptStamp;
+      // In a row of writes by one origin, the last has the highest accept time.
+      if (writes[at + 1]?.origin !== origin) this.raise(origin, acceptTime);
+    }
+  }
+
+  /** Lowers the entry of `origin` to `time` if it is higher. True if it was. */
+  lower(origin: Origin, time: number): boolean {
+    const place = this.#list.placeOf(origin);
+    if (place === -1 || (this.#times[place] as number) <= time) return false;
+    this.#ownTimes()[place] = time;
+    return true;
+  }
+
+  merge(other: VersionVector): void {
+    if (other.#times === this.#times) return;
+    if (this.size === 0) return this.#begin(other);
+    const { origins } = other.#list;
+    const times = other.#times;
+    for (let at = 0; at < times.length; at++) {
+      this.#raiseAt(this.#placeBeside(other, at), origins[at] as Origin, times[at] as number);
+    }
+  }
+
+  /** The least vector that dominates both. */
+  join(other?: VersionVector | null): VersionVector {
+    const joined = this.clone();
+    if (other) joined.merge(other);
+    return joined;
+  }
+
+  /** This vector, with each entry lowered to that of `other`. */
+  meet(other: VersionVector): VersionVector {
+    return new VersionVector(
+      Array.from(this.entries(), ([origin, time]) => [origin, Math.min(time, other.get(origin))]),
+    );
+  }
+
+  /** Returns a copy that changes apart from this vector. The two share their arrays until one of them changes. */
+  clone(): VersionVector {
+    const copy = new VersionVector();
+    copy.#begin(this);
+    return copy;
+  }
+
+  /** The entries of `other` that this vector does not cover, without those beyond `limit`; null if there are none. */
+  missing(other: VersionVector, limit = Number.POSITIVE_INFINITY): VersionVector | null {
+    const times = other.#times;
+    if (times === this.#times) return null;
+    let lacking: VersionVector | null = null;
+    for (let at = 0; at < times.length; at++) {
+      const time = times[at] as number;
+      if (time > limit || this.#timeBeside(other, at) >= time) continue;
+      lacking ??= new VersionVector();
+      lacking.#add(other.#list.origins[at] as Origin, time);
+    }
+    return lacking;
+  }
+
+  /** How many origins this vector would have together with `others`. */
+  sizeWith(others: VersionVector): number {
+    let size = this.size;
+    for (let at = 0; at < others.size; at++) if (this.#placeBeside(others, at) === -1) size += 1;
+    return size;
+  }
+
+  /** The highest accept time of any origin, among those up to `limit`; 0 if there is none. */
+  highestTime(limit = Number.POSITIVE_INFINITY): number {
+    let highest = 0;
+    for (const time of this.#times) if (time > highest && time <= limit) highest = time;
+    return highest;
+  }
+
+  /** The entries in the order of their insertion, which means nothing. */
+  entries(): IterableIterator<[Origin, number]> {
+    return new Entries(this.#list.origins, this.#times);
+  }
+
+  /** The entries by replica id, then by incarnation. */
+  sorted(): [Origin, number][] {
+    return [...this.entries()].sort(([a], [b]) => compareOrigins(a, b));
+  }
+
+  toString(): string {
+    return this.sorted()
+      .map(([origin, time]) => `${origin}:${time}`)
+      .join(' ');
+  }
+
+  /** The place here of the origin at `place` in another vector; -1 if it is not here. */
+  #placeBeside(other: VersionVector, place: number): number {
+    if (other.#list === this.#list) return place;
+    return this.#list.placeOf(other.#list.origins[place] as Origin, place);
+  }
+
+  /** The accept time here of the origin at `place` in another vector; 0 if it is not known here. */
+  #timeBeside(other: VersionVector, place: number): number {
+    const here = this.#placeBeside(other, place);
+    return here === -1 ? 0 : (this.#times[here] as number);
+  }
+
+  #raiseAt(place: number, origin: Origin, time: number): boolean {
+    if (place === -1) this.#add(origin, time);
+    else if ((this.#times[place] as number) >= time) return false;
+    else this.#ownTimes()[place] = time;
+    return true;
+  }
+
+  #add(origin: Origin, time: number): void {
+    if (this.#isListShared) {
+      this.#list = new OriginList([...this.#list.origins]);
+      this.#isListShared = false;
+    }
+    this.#list.add(origin);
+    this.#ownTimes().push(time);
+  }
+
+  /** Makes this vector equal to `other`, and shares its arrays. */
+  #begin(other: VersionVector): void {
+    this.#list = other.#list;
+    this.#times = other.#times;
+    this.#isListShared = true;
+    this.#areTimesShared = true;
+    other.#isListShared = true;
+    other.#areTimesShared = true;
+  }
+
+  /** Returns the times in an array that no other vector has. */
+  #ownTimes(): number[] {
+    if (this.#areTimesShared) {
+      this.#times = this.#times.slice();
+      this.#areTimesShared = false;
+    }
+    return this.#times;
+  }
+}
+
+class Entries implements IterableIterator<[Origin, number]> {
+  readonly #origins: readonly Origin[];
+  readonly #times: readonly number[];
+  #at = 0;
+
+  constructor(origins: readonly Origin[], times: readonly number[]) {
+    this.#origins = origins;
+    this.#times = times;
+  }
+
+  [Symbol.iterator](): this {
+    return this;
+  }
+
+  next(): IteratorResult<[Origin, number], undefined> {
+    const at = this.#at++;
+    if (at >= this.#times.length) return { done: true, value: undefined };
+    return { done: false, value: [this.#origins[at] as Origin, this.#times[at] as number] };
+  }
+}
+
+const ENTRY = /^(.+)#(\d{1,16}):(\d{1,16})$/su;
+
+const wordsOf = (text: string): string[] => text.split(/[ ,]+/u).filter((word) => word !== '');
+
+/** True if the text has the form of a vector, though its values may be impossible. */
+export function isVectorText(text: string): boolean {
+  const words = wordsOf(text);
+  return words.length > 0 && words.every((word) => ENTRY.test(word));
+}
+
+/**
+ * Reads a vector as `VersionVector.toString` writes it: `id#incarnation:time`, with spaces or commas between. Throws
+ * ERR_OPTION for any other text.
+ */
+export function readVector(text: string): VersionVector {
+  const vector = new VersionVector();
+  for (const word of wordsOf(text)) {
+    const [, id = '', incarnation = '', time = ''] = ENTRY.exec(word) ?? [];
+    const isWrong = checkId(id) !== null || Number(incarnation) < 1;
+    if (isWrong || !Number.isSafeInteger(Number(incarnation)) || !Number.isSafeInteger(Number(time))) {
+      throw new BaristaError('ERR_OPTION', `"${word}" is no ID#INCARNATION:TIME`);
+    }
+    vector.raise(originOf(id as ReplicaId, Number(incarnation)), Number(time));
+  }
+  return vector;
+}

@@ -1,0 +1,52 @@
+import { BaristaError } from '../../base/errors.js';
+import { givenNameOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { fail } from '../../base/outcome.js';
+import { ANYBODY, type Principal } from '../../base/principal.js';
+import { type Answering, withAnswers } from '../core/calls.js';
+import type { KvOperation } from '../machine/kv.js';
+import type { Driver } from './driver.js';
+import type { LinkKeeper } from './link-keeper.js';
+import type { StallWatch } from './loop/flush-gate.js';
+
+/**
+ * The calls that a replica answers over a network. Writes that may have waited for longer than clients retry them are
+ * refused. The link keeper, if there is one, makes and cuts links.
+ */
+export function served(
+  driver: Driver,
+  stalls: StallWatch,
+  keeper: () => LinkKeeper | null,
+): Answering<KvOperation, Uint8Array> {
+  return withAnswers<KvOperation, Uint8Array>(driver, {
+    pull: (request, done, principal = ANYBODY) => {
+      const impostor = checkPeer(principal, request.from);
+      if (impostor === null) driver.pull(request, done);
+      else done(fail(impostor));
+    },
+    news: (news, done, principal = ANYBODY) => {
+      const impostor = checkPeer(principal, news.from);
+      if (impostor === null) driver.news(news, done);
+      else done(fail(impostor));
+    },
+    write: (request, done) => {
+      const refusal = stalls.refusal();
+      if (refusal === null) driver.write(request, done);
+      else done(fail(refusal));
+    },
+    link: (request, done) => (keeper() ?? driver).link(request, done),
+    unlink: (request, done) => (keeper() ?? driver).unlink(request, done),
+  });
+}
+
+/** Says why the caller may not exchange writes as the replica `from`; null if it is that replica, or if nobody asks. */
+function checkPeer(principal: Principal, from: Origin): BaristaError | null {
+  if (principal.kind === 'anybody') return null;
+  const id = givenNameOf(replicaIdOf(from));
+  if (principal.kind === 'replica' && givenNameOf(principal.id as ReplicaId) === id) return null;
+  const shown =
+    principal.kind === 'nobody'
+      ? 'no certificate'
+      : `the certificate of ${principal.kind === 'user' ? `user ${principal.name}` : `replica ${principal.id}`}`;
+  const message = `replica ${id} shows ${shown}. Start it with the certificate of replica ${id}`;
+  return new BaristaError('ERR_TLS', message);
+}

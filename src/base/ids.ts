@@ -96,3 +96,8 @@ export function compareKeysDown(a: string, b: string): number {
 function rankCodeUnit(unit: number): number {
   return unit >= 0xd800 && unit <= 0xdfff ? unit + 0x10000 : unit;
 }
+
+/** True if both origins are incarnations of one replica, under any of its derived ids. */
+export function isSameReplica(a: Origin, b: Origin): boolean {
+  return givenNameOf(replicaIdOf(a)) === givenNameOf(replicaIdOf(b));
+}

@@ -4,7 +4,7 @@ export type { Origin, ReplicaId } from '../base/ids.js';
 export type { Log, LogFields } from '../base/log.js';
 export * from '../client/bundle/exports.js';
 export * from '../client/session/exports.js';
-export type { ClockKind, ClockKind } from '../kv/core/clock.js';
+export type { ClockKind } from '../kv/core/clock.js';
 export type { LinkStatus, OneWay, Progress, Status } from '../kv/core/messages/admin.js';
 export type { ClusterTerms, Drift, HistoryKind, Horizon } from '../kv/core/messages/messages.js';
 export type { VersionVector } from '../kv/core/version-vector.js';

@@ -38,7 +38,7 @@ export function acceptTimeSpan(kind: ClockKind, ms: number): number {
  */
 export class AcceptClock {
   #latest = 0;
-  readonly #kind: ClockKind;
+  readonly kind: ClockKind;
   readonly #maxDriftMs: number | null;
   /**
    * Returns the milliseconds of a clock that nobody sets. If null, this clock stands still while it is ahead of the
@@ -58,7 +58,7 @@ export class AcceptClock {
    * any number.
    */
   constructor(kind: ClockKind, maxDriftMs: number | null, steady: (() => number) | null = null) {
-    this.#kind = kind;
+    this.kind = kind;
     this.#steady = kind === 'hybrid' ? steady : null;
     this.#maxDriftMs = kind === 'hybrid' ? maxDriftMs : null;
   }
@@ -73,7 +73,7 @@ export class AcceptClock {
    * logical clock does not read `now`.
    */
   reading(now: number): number {
-    const wall = this.#kind === 'hybrid' ? Math.min(Math.floor(now) * HYBRID_TICKS_PER_MS, TIME_MAX - 1) : 0;
+    const wall = this.kind === 'hybrid' ? Math.min(Math.floor(now) * HYBRID_TICKS_PER_MS, TIME_MAX - 1) : 0;
     return Math.max(this.#latest, this.#isAhead(now) ? toTicks(this.#shown(now)) : wall);
   }
 
@@ -82,7 +82,7 @@ export class AcceptClock {
    * drives it on.
    */
   after(acceptTime: number, ms: number, now: number): number {
-    if (!this.#isAhead(now)) return Math.min(acceptTime + acceptTimeSpan(this.#kind, ms), TIME_MAX);
+    if (!this.#isAhead(now)) return Math.min(acceptTime + acceptTimeSpan(this.kind, ms), TIME_MAX);
     const wall = Math.floor(now);
     return toTicks(this.#goOn(acceptTime / HYBRID_TICKS_PER_MS, wall, { wall: wall + ms }).time);
   }
@@ -141,7 +141,7 @@ export class AcceptClock {
    */
   next(after: number, now: number): number | null {
     let time = Math.max(this.#latest, after) + 1;
-    if (this.#kind === 'hybrid') time = Math.max(time, Math.floor(now) * HYBRID_TICKS_PER_MS, this.reading(now));
+    if (this.kind === 'hybrid') time = Math.max(time, Math.floor(now) * HYBRID_TICKS_PER_MS, this.reading(now));
     if (time > TIME_MAX) return null;
     this.#reach(time);
     return time;

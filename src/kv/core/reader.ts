@@ -4,14 +4,11 @@ import { compareOrigins, type Origin, replicaIdOf, setApartFrom } from '../../ba
 import { isRefused, type Refused, refused } from '../../base/outcome.js';
 import type { Integration } from './anti-entropy/integration.js';
 import type { Collected } from './anti-entropy/surveyor.js';
-import type { AcceptClock } from './clock.js';
 import { stampsOf } from './compaction/summary.js';
 import { Conflicts } from './conflicts/conflicts.js';
 import { historyPage } from './log/histories.js';
 import { isOver, lackingIs, type ValueUnder } from './log/key-history.js';
 import { LogWalk } from './log/log-walk.js';
-import type { WriteLog } from './log/write-log.js';
-import type { Membership } from './membership/membership.js';
 import type { ConflictsReply, ConflictsRequest } from './messages/conflict.js';
 import type { HistoryReply, HistoryRequest, Stage } from './messages/history.js';
 import type { ReadReply, ReadRequest } from './messages/messages.js';
@@ -24,20 +21,17 @@ import type {
   WriteState,
 } from './messages/read.js';
 import type { WatchReply, WatchRequest } from './messages/watch.js';
+import type { CoreParts } from './parts.js';
 import type { KeyEntry } from './ports.js';
 import { Snapshots } from './scans.js';
 import type { VersionVector } from './version-vector.js';
 import { Watches } from './watches.js';
 import { type AcceptStamp, stampOf, type Write } from './write.js';
 
-interface ReaderParts<Op, Value> {
-  readonly self: Origin;
+interface ReaderParts<Op, Value> extends CoreParts<Op, Value> {
   readonly life: number;
-  readonly log: WriteLog<Op, Value>;
-  readonly members: Membership;
   readonly integration: Integration<Op, Value>;
-  readonly clock: AcceptClock;
-  /** Pauses folding for a while. `now` is the wall clock in milliseconds. */
+  /** Pauses compaction for a while. */
   readonly pin: (now: number) => void;
 }
 
@@ -308,7 +302,7 @@ export class Reader<Op, Value> {
   /** The stamp by which a write is followed. One that this replica has moved counts as held with the last moved write. */
   #claimedFor(stamp: AcceptStamp): AcceptStamp {
     const { seen, replaced } = this.#parts.log;
-    if (seen.covers(stamp.origin, stamp.acceptTime) || !replaced.covers(stamp.origin, stamp.acceptTime)) return stamp;
+    if (seen.includes(stamp) || !replaced.includes(stamp)) return stamp;
     const id = setApartFrom(replicaIdOf(stamp.origin));
     const moved = [...seen.entries()].filter(([origin]) => replicaIdOf(origin) === id).sort((a, b) => b[1] - a[1])[0];
     return moved === undefined ? stamp : { origin: moved[0], acceptTime: moved[1] };
@@ -347,7 +341,7 @@ export class Reader<Op, Value> {
   }
 
   #stageOf(stamp: AcceptStamp, heard: Heard): Stage {
-    if (!this.#parts.log.seen.covers(stamp.origin, stamp.acceptTime)) return 'received';
+    if (!this.#parts.log.seen.includes(stamp)) return 'received';
     return this.stateOf(stamp, heard).stable ? 'stable' : 'accepted';
   }
 }

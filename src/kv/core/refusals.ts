@@ -146,7 +146,7 @@ export function checkBatch<Op, Value>(
   const repair = page === null ? null : checkPage(page, broken);
   if (repair !== null) return repair;
   const isSound = (write: Write<Op>, i: number): boolean =>
-    batch.seen.covers(write.origin, write.acceptTime) &&
+    batch.seen.includes(write) &&
     !isOutOfReach(write.operation, rules) &&
     write.summary === undefined &&
     (i === 0 || (write.key === repairs[0]?.key && order(repairs[i - 1] as Write<Op>, write) < 0));
@@ -165,8 +165,8 @@ export function checkBatch<Op, Value>(
     if (previous !== null && order(previous, write) >= 0 && !hasSameStamp(previous, write)) {
       return broken('is not in stamp order');
     }
-    if (base.covers(write.origin, write.acceptTime)) return broken('holds a write that was not asked for');
-    if (!batch.seen.covers(write.origin, write.acceptTime)) return broken('holds a write its vector does not cover');
+    if (base.includes(write)) return broken('holds a write that was not asked for');
+    if (!batch.seen.includes(write)) return broken('holds a write its vector does not cover');
     if (isOutOfReach(write.operation, rules)) return broken('holds an operation that reads other keys');
     if (write.summary !== undefined) return broken('holds a base among its writes');
     previous = write;
@@ -225,7 +225,7 @@ function checkPage<Op>(page: StorePage<Op>, broken: (what: string) => Refused): 
  */
 export function firstAhead<Op>(batch: PullBatch<Op>, seen: VersionVector, limit: number): AcceptStamp | null {
   for (const write of batch.writes) {
-    if (write.acceptTime > limit && !seen.covers(write.origin, write.acceptTime)) return write;
+    if (write.acceptTime > limit && !seen.includes(write)) return write;
   }
   if (batch.more) return null;
   for (const [origin, acceptTime] of batch.seen.entries()) {

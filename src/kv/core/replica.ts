@@ -1,4 +1,4 @@
-import { compareKeys, givenNameOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { compareKeys, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { ARCHIVE_KEYS } from '../../base/limits.js';
 import { type Refused, refused } from '../../base/outcome.js';
 import type { StateMachine } from '../../base/state-machine.js';
@@ -7,18 +7,20 @@ import { Comparisons } from './anti-entropy/comparison.js';
 import { Integration } from './anti-entropy/integration.js';
 import { Transfers } from './anti-entropy/transfers.js';
 import { askWithin, newsWithin, partOf, type ReplicaLimits, type Trust } from './anti-entropy/trust.js';
+import { Undeliverable } from './anti-entropy/undeliverable.js';
 import { isBatch, partsOf, type Submission } from './calls.js';
 import { AcceptClock, acceptTimeSpan } from './clock.js';
+import { hasExpired } from './compaction/folding.js';
+import { compactDue } from './compaction/policy.js';
 import { Retention } from './compaction/retention.js';
-import { iterable } from './conflicts/archive.js';
-import { nameOf } from './fates.js';
 import { CORE_LIMITS, type CoreLimits } from './limits.js';
 import { isOutOfReach } from './log/key-history.js';
 import { answerRetry } from './log/retries.js';
 import { WriteLog } from './log/write-log.js';
+import { ClockCorrection } from './membership/clock-correction.js';
 import { CopyDetector, OwnStamps } from './membership/copies.js';
 import { Membership } from './membership/membership.js';
-import { dropWrites, moveWrites } from './membership/restamp.js';
+import { moveWrites, type Shift } from './membership/restamp.js';
 import { NOBODY } from './messages/bundle.js';
 import {
   type BatchPart,
@@ -37,20 +39,15 @@ import {
   type WriteReply,
 } from './messages/messages.js';
 import type { Standpoint } from './messages/survey.js';
+import type { CoreParts } from './parts.js';
 import type { ReplicaStorage } from './ports.js';
 import { Reader } from './reader.js';
 import { checkAddress, checkRequest } from './refusals.js';
-import { VersionVector } from './version-vector.js';
+import type { VersionVector } from './version-vector.js';
 import { type AcceptStamp, stampOrder, type Write } from './write.js';
 
-/** The least time between two changes of the stored `delivered`, in milliseconds. */
-const DELIVERED_KEPT_MS = 10_000;
 /** The most uptime that a restart takes back, in milliseconds. */
 const UPTIME_KEPT_MS = 600_000;
-/** A clock may be wrong if it is this many milliseconds beyond all that is known of the peers. */
-const JUMP_MS = 360 * 86_400_000;
-/** How long a wrong clock may have run before the first write of it that is still in the log, in milliseconds. */
-const WRONG_CLOCK_MARGIN_MS = 7 * 86_400_000;
 
 export interface ReplicaConfig<Op, Value> {
   readonly origin: Origin;
@@ -105,130 +102,79 @@ export class Replica<Op, Value> {
   readonly origin: Origin;
   readonly id: ReplicaId;
   readonly terms: ClusterTerms;
+  readonly reader: Reader<Op, Value>;
   readonly #storage: ReplicaStorage<Op>;
+  readonly #parts: CoreParts<Op, Value>;
   readonly #clock: AcceptClock;
   readonly #log: WriteLog<Op, Value>;
   readonly #members: Membership;
-  readonly #transfers: Transfers;
   readonly #integration: Integration<Op, Value>;
-  /** Answers reads from what the replica holds. */
-  readonly reader: Reader<Op, Value>;
-  readonly #comparisons: Comparisons<Op, Value>;
-  readonly #retention: Retention;
-  readonly #steady: (() => number) | null;
-  #uptimeKept = 0;
+  readonly #correction: ClockCorrection<Op, Value>;
+  readonly #undeliverable: Undeliverable<Op, Value>;
   readonly #copies = new CopyDetector();
-  readonly #stamps: OwnStamps;
-  readonly #hasCopies: boolean;
-  /** True if a peer has shown that another process gave stamps under this replica's origin. */
-  #hasDouble = false;
-  #hasWritten = false;
-  /** The highest accept time up to which a peer has compacted; null before the first exchange. */
-  #compactedElsewhere: number | null = null;
-  /** True if the last peer found this replica's clock far ahead, and the highest clock that a peer has attested. */
-  #isDisputed = false;
-  #confirmed = 0;
-  /** True if a peer has confirmed that this replica's clock was wrong. */
-  #isClockWrong = false;
-  /** The origin that its own writes were moved to; null if they were not. */
-  #apart: Origin | null = null;
-  /** The accept time up to which its own writes were delivered, as stored last, and the wall clock at that time. */
-  #deliveredKept = 0;
-  #deliveredKeptAt = Number.NEGATIVE_INFINITY;
-  /** The last vectors of peers that hand on what they have to everybody. Kept only if this replica has limits. */
-  readonly #elsewhere = new Map<ReplicaId, VersionVector>();
-  readonly #life: number;
-  readonly #trust: Trust<Op> | null;
-  readonly #retryWindow: number;
   readonly #pin = new BasePin();
+  readonly #steady: (() => number) | null;
+  readonly #hasCopies: boolean;
+  readonly #life: number;
+  #uptimeKept = 0;
+  /** True if a peer has shown that another process issued stamps under this replica's origin. */
+  #hasDouble = false;
+  /** The origin that this replica's writes were moved to; null if they were not. */
+  #apart: Origin | null = null;
 
   constructor(config: ReplicaConfig<Op, Value>) {
-    const { origin, terms, machine, storage } = config;
+    const { origin, terms, machine, storage, trust = null } = config;
     this.origin = origin;
     this.id = replicaIdOf(origin);
     this.terms = terms;
     this.#storage = storage;
     this.#life = config.life ?? 0;
-    this.#trust = config.trust ?? null;
-    this.#retryWindow = acceptTimeSpan(terms.clock, terms.retryWindowMs);
-    this.#clock = new AcceptClock(terms.clock, config.maxDriftMs ?? null, config.steady ?? null);
-    const [order, isWhole] = [stampOrder(terms.tieBreak), terms.history === 'whole'];
-    const rules = { machine, order, retryWindow: this.#retryWindow, limits: { ...CORE_LIMITS, ...config.limits } };
+    this.#steady = config.steady ?? null;
+    this.#hasCopies = config.hasCopies !== false;
     const state = storage.loadState();
     const kept = state?.compaction;
-    const retainedMs = terms.clock === 'hybrid' ? 2 * terms.retryWindowMs : 0;
     const isUpgraded = kept === undefined && (state !== null || storage.highestTime > 0);
-    this.#retention = new Retention(retainedMs, kept?.retention ?? null, isUpgraded);
-    this.#steady = config.steady ?? null;
-    this.#log = new WriteLog(storage, rules, {
-      isWhole,
-      uptime: () => this.#retention.uptime,
+    const retainedMs = terms.clock === 'hybrid' ? 2 * terms.retryWindowMs : 0;
+    const retention = new Retention(retainedMs, kept?.retention ?? null, isUpgraded);
+    const [order, retryWindow] = [stampOrder(terms.tieBreak), acceptTimeSpan(terms.clock, terms.retryWindowMs)];
+    const rules = { machine, order, retryWindow, limits: { ...CORE_LIMITS, ...config.limits } };
+    const log = new WriteLog(storage, rules, {
+      isWhole: terms.history === 'whole',
+      uptime: () => retention.uptime,
       areMembersCurrent: () => this.#members.areCurrent,
-      prunes: () => !this.#isLimited,
+      prunes: () => !trust?.own(),
       beforeChange: (key, write) => {
         this.reader.changing(key, write);
-        this.#trust?.changing(key);
+        trust?.changing(key);
       },
     });
-    const corrections = kept?.corrections ?? [];
-    this.#clock.observe(Math.max(this.#highestTime(corrections.length > 0), state?.clock ?? 0));
-    // Appends and merges that two sides have each compacted cannot be joined. So a replica that has compacted nothing
-    // waits for its peers first.
-    const expected = (): Iterable<string> => (this.#log.baseTime > 0 ? [] : (config.peers ?? []));
-    this.#members = new Membership({ self: origin, seen: this.#log.seen, kept: state, expected });
-    this.#transfers = new Transfers(
-      state?.resume ?? null,
-      (peer) => this.limitsOf(peer) !== null,
-      () => this.#saveState(),
-    );
-    this.#comparisons = new Comparisons(this.#log);
-    // An earlier edition may have stopped in the middle of a base store.
-    const isCut = isUpgraded && (state?.store != null || this.#log.isAheadOf(this.#log.seen));
-    this.#integration = new Integration({
-      self: origin,
-      log: this.#log,
-      members: this.#members,
-      transfers: this.#transfers,
-      clock: this.#clock,
-      retention: this.#retention,
-      comparisons: this.#comparisons,
-      pages: kept?.pages ?? null,
-      awaited: isCut ? { from: origin, vector: this.#log.baseVector.clone(), isBehind: true } : (kept?.awaited ?? null),
-      snapshot: kept?.snapshot ?? null,
-      corrections,
-      save: () => this.#saveState(),
-      trust: this.#trust,
-    });
-    this.reader = new Reader({
-      self: origin,
-      life: this.#life,
-      log: this.#log,
-      members: this.#members,
-      integration: this.#integration,
-      clock: this.#clock,
-      pin: (now) => this.#pin.renew(now),
-    });
-    this.#log.raiseSeen(origin, 0);
-    this.#hasCopies = config.hasCopies !== false;
-    this.#stamps = new OwnStamps({
+    const clock = new AcceptClock(terms.clock, config.maxDriftMs ?? null, this.#steady);
+    // Appends and merges that two sides compacted separately cannot be merged, so the first compaction awaits all peers.
+    const expected = (): Iterable<string> => (log.baseTime > 0 ? [] : (config.peers ?? []));
+    const members = new Membership({ self: origin, seen: log.seen, kept: state, expected });
+    const stamps = new OwnStamps({
       delivered: state?.delivered ?? null,
-      begun: this.lastOwn,
+      begun: log.seen.get(origin),
       gaps: kept?.starts.of === origin ? kept.starts.gaps : [],
-      hasWriteAt: (acceptTime) =>
-        this.#log.baseVector.covers(origin, acceptTime) ||
-        storage.run(origin, acceptTime - 1, acceptTime).next().done !== true,
+      hasWriteAt: (time) => log.baseVector.covers(origin, time) || log.first(origin, time - 1)?.acceptTime === time,
     });
-  }
-
-  /** The highest accept time of any write here. That of the storage may be one that `isCorrected`. */
-  #highestTime(isCorrected: boolean): number {
-    const { seen, baseTime } = this.#log;
-    let highest = Math.max(seen.highestTime(), baseTime, isCorrected ? 0 : this.#storage.highestTime);
-    for (const origin of isCorrected ? this.#storage.origins() : []) {
-      for (const write of iterable(this.#storage.run(origin, highest, Number.POSITIVE_INFINITY)))
-        highest = write.acceptTime;
+    const save = (): void => this.#saveState();
+    const transfers = new Transfers(state?.resume ?? null, (peer) => this.limitsOf(peer) !== null, save);
+    const comparisons = new Comparisons(log);
+    const parts = { self: origin, log, clock, members, stamps, transfers, retention, comparisons, trust, save };
+    [this.#parts, this.#log, this.#clock, this.#members] = [parts, log, clock, members];
+    const integration = new Integration(parts, kept);
+    // An earlier edition may have stopped in the middle of a snapshot transfer.
+    if (isUpgraded && (state?.store != null || log.isAheadOf(log.seen))) {
+      integration.awaited = { from: origin, vector: log.baseVector.clone(), isBehind: true };
     }
-    return highest;
+    this.#integration = integration;
+    this.#correction = new ClockCorrection(parts, integration);
+    this.#undeliverable = new Undeliverable(parts);
+    const highest = integration.corrections.length > 0 ? this.#correction.highestTime : storage.highestTime;
+    clock.observe(Math.max(highest, log.seen.highestTime(), log.baseTime, state?.clock ?? 0));
+    this.reader = new Reader({ ...parts, integration, life: this.#life, pin: (now) => this.#pin.renew(now) });
+    log.raiseSeen(origin, 0);
   }
 
   /** The state that its answers to surveys rest on; null while its claims have gaps. */
@@ -274,7 +220,8 @@ export class Replica<Op, Value> {
         `replica ${this.id} has corrected its clock, and has yet to take a new incarnation`,
       );
     }
-    this.#keepDelivered(now);
+    const { stamps, retention } = this.#parts;
+    if (stamps.takeStoreTurn(now)) this.#saveState();
     const acceptTime = this.#clock.next(known, now);
     if (acceptTime === null) return refused('ERR_CLOCK_EXHAUSTED', `replica ${this.id} has no accept time left`);
     const stamp = { origin: this.#apart ?? this.origin, acceptTime };
@@ -282,13 +229,11 @@ export class Replica<Op, Value> {
     const { machine } = this.#log.rules;
     const amongReleased = this.#members.hasEarlier;
     const writes = writesOf(request, stamp, (operation) => machine.accepted(operation, after, amongReleased));
-    const isFirst = this.#hasCopies && !this.#hasWritten;
-    this.#hasWritten = true;
-    if (isFirst) this.#stamps.began(acceptTime);
+    const isFirst = this.#hasCopies && stamps.issued(acceptTime);
     // A copy with a logical clock gives the very same accept times, so only those that batches have claimed count then.
-    if (this.#hasCopies && this.terms.clock === 'hybrid') this.#stamps.claim(acceptTime);
+    if (this.#hasCopies && this.terms.clock === 'hybrid') stamps.claim(acceptTime);
     this.#log.accept(writes, known);
-    if (this.#retention.arrived(acceptTime, now) || isFirst) this.#saveState();
+    if (retention.arrived(acceptTime, now) || isFirst) this.#saveState();
     return { kind: 'accepted', stamp };
   }
 
@@ -303,9 +248,8 @@ export class Replica<Op, Value> {
       const message = `the merge reads other keys, and replica ${this.id} does not keep what stood under them`;
       return refused('ERR_PRUNED', message);
     }
-    if (this.#trust === null) return null;
     for (const { key, operation } of parts) {
-      const why = this.#trust.refusalOf(key, operation);
+      const why = this.#parts.trust?.refusalOf(key, operation) ?? null;
       if (why !== null) return refused('ERR_DENIED', why);
     }
     return null;
@@ -313,47 +257,13 @@ export class Replica<Op, Value> {
 
   /** The limits of another replica; null if it is trusted in all it says. */
   limitsOf(peer: ReplicaId): ReplicaLimits | null {
-    return this.#trust?.limitsOf(peer) ?? null;
+    return this.#parts.trust?.limitsOf(peer) ?? null;
   }
 
   /** Says why nothing is exchanged with the peer: its rights were revoked. Null if they were not. */
   revoked(peer: ReplicaId): Refused | null {
     if (this.limitsOf(peer)?.isRevoked !== true) return null;
     return refused('ERR_DENIED', `the rights of replica ${peer} were revoked`);
-  }
-
-  get #isLimited(): boolean {
-    return (this.#trust?.own() ?? null) !== null;
-  }
-
-  /**
-   * For each origin, the first write that only this replica has and may not bring, since it has limits. Either it
-   * accepted the write before it heard of its limits, or it has it of a replica that has ended.
-   */
-  #heldAlone(): readonly AcceptStamp[] {
-    const limits = this.#trust?.own() ?? null;
-    if (limits === null) return [];
-    const alone: AcceptStamp[] = [];
-    for (const [origin, time] of this.#log.seen.entries()) {
-      const isOwn = origin === this.origin;
-      if (!isOwn && !this.#members.hasEnded(origin)) continue;
-      // A replica may end before it has handed on its own writes.
-      const others = [...this.#elsewhere].filter(([peer]) => peer !== replicaIdOf(origin));
-      const run = this.#storage.run(origin, Math.max(0, ...others.map(([, seen]) => seen.get(origin))), time);
-      let next = run.next();
-      const mayBring = isOwn || limits.speaksFor(origin);
-      while (mayBring && next.done !== true && limits.mayWrite(next.value.key)) next = run.next();
-      if (next.done !== true) alone.push(next.value);
-    }
-    return alone;
-  }
-
-  /** Lists writes that were taken out of the log because the others can never get them. */
-  #listDenied(writes: readonly Write<Op>[]): void {
-    const rest = { rule: 'inapplicable', winner: null, concurrent: 'unknown' } as const;
-    for (const write of writes) {
-      this.#log.ledger.add({ key: write.key, lost: nameOf(write), operation: write.operation, ...rest });
-    }
   }
 
   /** The part of a peer's claims that its word counts for. */
@@ -404,7 +314,7 @@ export class Replica<Op, Value> {
     const successor = this.#members.successorIn(vector);
     if (successor !== null) this.#log.letIn(successor);
     // The replica takes a new incarnation anyway, and may not hear again that others gave stamps under its origin.
-    if (this.successor !== null && !this.#stamps.heard(vector.get(this.origin))) this.#hasDouble = true;
+    if (this.successor !== null && !this.#parts.stamps.heard(vector.get(this.origin))) this.#hasDouble = true;
   }
 
   /** The latest incarnation of its id that the replica knows of; null if that is this one. */
@@ -420,14 +330,14 @@ export class Replica<Op, Value> {
    */
   serve(request: PullRequest, now: number): PullBatch<Op> | Refused {
     const refusal = this.refusalOf(request) ?? this.#copies.check(request, this.#log.seen);
-    const log = this.#log;
+    const { log, stamps, retention, comparisons } = this.#parts;
     const isPeer = request.from !== NOBODY;
     // Stamps that only the requester's unfinished transfer knows of are in no batch that this replica pulls.
     const target = request.resume?.target.get(this.origin) ?? 0;
     const isReverted = refusal?.code === 'ERR_FORGED_STAMPS' && target > this.lastOwn && target <= this.reading(now);
     if (isReverted && isPeer && this.limitsOf(replicaIdOf(request.from)) === null) this.#copies.fence(refusal.message);
     if (refusal !== null) return refusal;
-    if (isPeer) this.#compactedElsewhere = Math.max(this.#compactedElsewhere ?? 0, request.compacted ?? 0);
+    if (isPeer) stamps.noteCompacted(request.compacted ?? 0);
     if (isPeer && !this.#hearOwn(request.from, request.seen, now)) {
       return this.refusalOf(request) as Refused;
     }
@@ -440,19 +350,15 @@ export class Replica<Op, Value> {
     if (report !== null) this.#saveState();
     const { resume, compare } = request;
     const resumed = resume !== null && log.seen.dominates(resume.target);
-    this.#stamps.claim(this.lastOwn);
+    stamps.claim(this.lastOwn);
     const known = resumed ? resume.received : request.seen;
-    // A replica that has not taken the wrong stamps knows that they are not stable, and so not compacted. So does one
-    // that has corrected its own on the word of such a replica.
-    const isSure = this.#hasCorrected || !this.#clock.isWrong(this.#clock.latest, now);
-    const isAhead = isSure && this.#clock.isWrong(Math.max(request.clock, request.seen.highestTime()), now);
     const { corrections } = this.#integration;
-    const { horizon } = this.#retention;
+    const { horizon } = retention;
     const isPaged = log.isAheadOf(known);
     const store = isPaged ? this.#page(request, now) : null;
     const { writes, more } = isPaged ? { writes: [], more: true } : log.cut(known, request);
     // A requester that gets no more than this batch may claim up to any write of it that it keeps.
-    if (more) for (const { origin, acceptTime } of writes) if (origin === this.origin) this.#stamps.claim(acceptTime);
+    if (more) for (const { origin, acceptTime } of writes) if (origin === this.origin) stamps.claim(acceptTime);
     let left = more && resume === null && !isPaged ? log.countMissing(known) - writes.length : null;
     if (store?.after === null) left = this.#storage.keyCount + this.#storage.size - store.entries.length;
     const standing = { base: log.baseTime, floor: 0, clock: this.#members.attested, members: this.members.length };
@@ -471,9 +377,9 @@ export class Replica<Op, Value> {
     if (log.replaced.size > 0) batch.replaced = log.replaced.clone();
     if (corrections.length > 0) batch.corrections = corrections;
     if (horizon.setAt > 0) batch.horizon = horizon;
-    if (isAhead) batch.isAhead = true;
+    if (this.#correction.isAhead(request, now)) batch.isAhead = true;
     if (compare !== undefined && !more && this.#integration.awaited === null) {
-      batch.comparison = this.#comparisons.answer(compare, this.reading(now), now);
+      batch.comparison = comparisons.answer(compare, this.reading(now), now);
     }
     return batch;
   }
@@ -501,7 +407,7 @@ export class Replica<Op, Value> {
    */
   nextPull(peer: ReplicaId, limits: PullLimits): PullRequest {
     const seen = this.#log.seen.clone();
-    const resume = this.#transfers.resume(peer, this.#log.seen);
+    const resume = this.#parts.transfers.resume(peer, this.#log.seen);
     const theirs = this.limitsOf(peer);
     return {
       terms: this.terms,
@@ -517,9 +423,11 @@ export class Replica<Op, Value> {
       outside: false,
       compacted: this.#log.baseTime === 0 ? undefined : Math.min(this.#log.emptyUpTo, this.#log.baseTime),
       compare:
-        theirs === null && (limits.compare || this.isComparing(peer)) ? this.#comparisons.request(peer) : undefined,
+        theirs === null && (limits.compare || this.isComparing(peer))
+          ? this.#parts.comparisons.request(peer)
+          : undefined,
       // One write is enough to find out whether the transfer still has to wait.
-      writesMax: this.#transfers.waits(peer) ? 1 : limits.writesMax,
+      writesMax: this.#parts.transfers.waits(peer) ? 1 : limits.writesMax,
       bytesMax: limits.bytesMax,
       edition: EDITION,
     };
@@ -543,50 +451,30 @@ export class Replica<Op, Value> {
     const outcome = this.#integration.take(peer, request, batch, now);
     // The writes that were dropped may have dragged the clock along.
     if (corrections !== this.#integration.corrections && this.#clock.isWrong(this.#clock.latest, now)) {
-      this.#clock.reset(Math.max(this.#highestTime(true), this.#members.attested));
+      this.#clock.reset(Math.max(this.#correction.highestTime, this.#members.attested));
     }
     const isTrusted = this.limitsOf(peer) === null;
-    if (isTrusted) this.#compactedElsewhere = Math.max(this.#compactedElsewhere ?? 0, batch.standing.base);
+    if (isTrusted) this.#parts.stamps.noteCompacted(batch.standing.base);
     if (outcome.kind === 'refused' && outcome.code === 'ERR_FORGED_STAMPS' && isTrusted)
       this.#copies.fence(outcome.message);
     if (outcome.kind === 'refused' || outcome.kind === 'renew') return outcome;
     if (outcome.kind === 'integrated') this.#hearOwn(batch.from, batch.seen, now);
     if (!isTrusted || (outcome.kind === 'integrated' && outcome.more)) return outcome;
-    for (const { origin, acceptTime } of outcome.kind === 'integrated' && !this.isBehind ? this.#heldAlone() : []) {
+    for (const { origin, acceptTime } of outcome.kind === 'integrated' && !this.isBehind
+      ? this.#undeliverable.firsts
+      : []) {
       if (origin === this.origin) return { kind: 'renew', message: `replica ${this.id} has writes beyond its limits` };
       // Until every member was heard from, another one may still bring what was written by a replica that has ended.
-      if (this.stable > 0) this.#listDenied(dropWrites(this.#log, origin, acceptTime - 1));
+      if (this.stable > 0) this.#undeliverable.dropFrom(origin, acceptTime);
     }
-    this.#isDisputed = batch.isAhead === true;
-    this.#confirmed = Math.max(this.#confirmed, batch.standing.clock);
-    this.#isClockWrong = this.#isDisputed && this.#canCorrectClock(batch.standing.base, now);
-    if (!this.#isClockWrong) return outcome;
+    this.#correction.note(batch, now);
+    if (!this.#correction.isDue) return outcome;
     return { kind: 'renew', message: `the clock of replica ${this.id} was far ahead, as replica ${peer} confirms` };
-  }
-
-  /** True if the clock is far ahead of the wall clock, and would be right after its own writes were stamped again. */
-  #canCorrectClock(compactedElsewhere: number, now: number): boolean {
-    const limit = this.#clock.wallLimit(now);
-    if (!this.#clock.isWrong(this.#clock.latest, now)) return false;
-    if (Math.max(this.#log.baseTime, this.stable, compactedElsewhere) > limit) return false;
-    // Replicas that hold each other's wrong stamps would wait for each other, so each goes first, at doubling intervals.
-    const hasOthers = [...this.#log.seen.entries()].some(([origin, time]) => time > limit && !this.#isOwn(origin));
-    const own = this.#integration.corrections.filter(({ origin, after }) => this.#isOwn(origin) && after <= limit);
-    const since = acceptTimeSpan('hybrid', now - 1_000 * 2 ** own.length);
-    return !hasOthers || own.every(({ after }) => after < since);
-  }
-
-  get #hasCorrected(): boolean {
-    return this.#integration.corrections.some(({ origin }) => this.#isOwn(origin));
-  }
-
-  #isOwn(origin: Origin): boolean {
-    return givenNameOf(replicaIdOf(origin)) === givenNameOf(this.id);
   }
 
   /** True while the replica locates a difference from the peer, so that the next pull is due at once. */
   isComparing(peer: ReplicaId): boolean {
-    return this.#comparisons.isLocating(peer);
+    return this.#parts.comparisons.isLocating(peer);
   }
 
   /** True if a peer of an earlier edition has not let this replica in, and would with the next request. */
@@ -600,30 +488,17 @@ export class Replica<Op, Value> {
    */
   #hearOwn(peer: Origin, vector: VersionVector, now: number): boolean {
     const isLimited = this.limitsOf(replicaIdOf(peer)) !== null;
-    if (!isLimited && this.#isLimited) this.#elsewhere.set(replicaIdOf(peer), vector);
+    if (!isLimited) this.#undeliverable.note(replicaIdOf(peer), vector);
     if (!this.#hasCopies) return true;
     const claimed = vector.get(this.origin);
-    if (!this.#stamps.heard(claimed) && !isLimited) {
+    if (!this.#parts.stamps.heard(claimed) && !isLimited) {
       this.#copies.fence(
         `${peer} holds writes of ${this.origin} up to ${claimed}, which this replica never told it of`,
       );
       return false;
     }
-    this.#keepDelivered(now);
+    if (this.#parts.stamps.takeStoreTurn(now)) this.#saveState();
     return true;
-  }
-
-  /**
-   * Stores now and then up to where its own writes have reached a peer. It also does so as it accepts a write. That may
-   * replace the last write that a peer has, and after a restart nothing else would show that the peer's claim came from
-   * here.
-   */
-  #keepDelivered(now: number): void {
-    const { delivered } = this.#stamps;
-    if (delivered === this.#deliveredKept || now < this.#deliveredKeptAt + DELIVERED_KEPT_MS) return;
-    this.#deliveredKept = delivered;
-    this.#deliveredKeptAt = now;
-    this.#saveState();
   }
 
   /** Notes that a peer refuses this replica as a copy. It gives no more stamps. */
@@ -644,7 +519,7 @@ export class Replica<Op, Value> {
 
   /** Notes that the pull from `peer` was cut. The next one goes on from there. */
   interrupted(peer: ReplicaId): void {
-    this.#transfers.interrupt(peer);
+    this.#parts.transfers.interrupt(peer);
     this.#integration.interrupted(peer);
   }
 
@@ -658,90 +533,30 @@ export class Replica<Op, Value> {
    * expired. True if more is left to do. `now` is the wall clock in milliseconds.
    */
   compact(now: number): boolean {
-    const [log, retention] = [this.#log, this.#retention];
-    const { foldWrites, tombstonesMax, aloneWritesMax } = log.limits;
+    const { log, retention } = this.#parts;
     retention.advance(this.#steady?.() ?? now);
     log.ledger.expire();
     const isCounting = this.#storage.size > 0 || log.ledger.size > 0;
     if (isCounting && retention.uptime >= this.#uptimeKept + UPTIME_KEPT_MS) this.#saveState();
     if (this.#integration.isBehind || this.#integration.isJoining || this.#pin.holds(now)) return false;
     const { tombstones } = log.archive;
-    const isSweeping = log.archive.sweep(tombstonesMax, foldWrites, log.baseTime);
+    const isSweeping = log.archive.sweep(log.limits.tombstonesMax, log.limits.foldWrites, log.baseTime);
     if (tombstones !== log.archive.tombstones) this.#saveState();
     if (!this.hasToFold(now)) return isSweeping;
-    const isShort = this.#storage.size <= aloneWritesMax;
-    if (this.#members.alone) this.#clock.advance(now);
-    // A limited replica must keep its writes until others have them, since nobody takes its base store.
-    const overdue = this.#isLimited
-      ? 0
-      : Math.min(retention.overdue, isShort ? this.#plausible(now) : this.reading(now));
-    const isNew = log.baseTime === 0 && this.retired.every((origin) => this.#isOwn(origin));
-    const stable = isNew && this.#members.alone && isShort ? 0 : this.stable;
-    this.#claimOrphans(stable, overdue, now);
-    // Every retry that could yield to a write is here when the write is compacted.
-    const sure = stable - 2 * this.#retryWindow;
-    const upTo = Math.min(
-      Math.max(sure, Math.min(overdue, this.reading(now) - 2 * this.#retryWindow)),
-      retention.retained(now),
-      ...this.#heldAlone().map(({ acceptTime }) => acceptTime - 1),
-    );
-    if (upTo <= log.emptyUpTo && !log.hasExpired(upTo)) return isSweeping;
-    // If most members are elsewhere they may compact too, and only increments, puts and deletes can be joined then.
-    const { isBlind, effectOf } = log.rules.machine;
-    const isCautious = isShort && upTo > sure && (this.#members.alone || !this.#members.haveMostPassed(upTo));
-    // If its disk was reverted, the share of this origin would replace the one that a peer has.
-    const unchecked = this.#members.alone ? Number.POSITIVE_INFINITY : this.#stamps.uncheckedAfter;
-    const waits = ({ origin, acceptTime, operation }: Write<Op>): boolean =>
-      isCautious &&
-      acceptTime > sure &&
-      !isBlind(operation) &&
-      (effectOf(operation) === 'other' || (origin === this.origin && acceptTime > unchecked));
-    const more = log.fold(upTo, foldWrites, waits);
-    this.#saveState();
-    return more || isSweeping || log.archive.tombstones > tombstonesMax;
-  }
-
-  /**
-   * The clock's reading, unless the clock may be wrong: then the last accept time that a peer is known to have. Wrong
-   * stamps can be corrected only while they are in the log.
-   */
-  #plausible(now: number): number {
-    let known = this.#stamps.delivered;
-    for (const [origin, time] of this.#log.seen.entries()) if (time > known && !this.#isOwn(origin)) known = time;
-    const last = Math.max(known, this.#confirmed);
-    const hasJumped = last > 0 && this.reading(now) - last > acceptTimeSpan(this.terms.clock, JUMP_MS);
-    return hasJumped || this.#isDisputed || this.#members.alone ? known : this.reading(now);
-  }
-
-  /**
-   * Claims the writes that a cut transfer brought, once nobody is going to bring the rest: their origin has ended and
-   * every member was heard from since, or it attests a later time without them, or the horizon has passed.
-   */
-  #claimOrphans(stable: number, overdue: number, now: number): void {
-    const log = this.#log;
-    for (const origin of [...this.#storage.origins()]) {
-      const upTo = stable > 0 && this.#members.hasEnded(origin) ? Number.POSITIVE_INFINITY : Math.max(overdue, stable);
-      const first = this.#storage.run(origin, log.seen.get(origin), upTo).next().value;
-      if (first === undefined || origin === this.origin) continue;
-      // The pages of that transfer may lack what stands before these writes.
-      if (this.#integration.awaited !== null || this.#transfers.isBringing(origin, log.seen)) continue;
-      const orphans = [...iterable(this.#storage.run(origin, log.seen.get(origin), Number.POSITIVE_INFINITY))];
-      this.#integration.claim(new VersionVector([[origin, (orphans.at(-1) ?? first).acceptTime]]));
-      this.#retention.arrived(first.acceptTime, now);
-      this.#saveState();
-    }
+    const holds = { plausible: this.#correction.plausible(now), undeliverable: () => this.#undeliverable.firsts };
+    return compactDue(this.#parts, this.#integration, holds, now) || isSweeping;
   }
 
   /** Sets how long writes wait for absent members, for the whole cluster; null: for ever. */
   setHorizon(ms: number | null, now: number): void {
-    const { horizon } = this.#retention;
+    const { horizon } = this.#parts.retention;
     if (horizon.setAt > 1 && horizon.ms === ms) return;
-    this.#retention.adopt({ ms, setAt: Math.max(Math.floor(now), horizon.setAt + 1, 2) });
+    this.#parts.retention.adopt({ ms, setAt: Math.max(Math.floor(now), horizon.setAt + 1, 2) });
     this.#saveState();
   }
 
   get horizon(): Horizon {
-    return this.#retention.horizon;
+    return this.#parts.retention.horizon;
   }
 
   /**
@@ -761,46 +576,22 @@ export class Replica<Op, Value> {
 
   /** Ends this incarnation. The next step is to open the storage under a new one. */
   leave(now: number): void {
-    const log = this.#log;
-    const salt = `${this.#life} ${now}`;
-    const move = (origin: Origin, after: number, shift: Parameters<typeof moveWrites>[4] = null): void => {
-      const apart = moveWrites(log, origin, after, salt, shift);
+    const { log, stamps, retention } = this.#parts;
+    const move = (origin: Origin, after: number | null, shift: Shift | null = null): void => {
+      if (after === null) return;
+      const apart = moveWrites(log, origin, after, `${this.#life} ${now}`, shift);
       this.#members.retire(apart);
-      this.#retention.arrived(
-        this.#storage.run(apart, 0, Number.POSITIVE_INFINITY).next().value?.acceptTime ?? after,
-        now,
-      );
+      retention.arrived(log.first(apart, 0)?.acceptTime ?? after, now);
       if (origin === this.origin) this.#apart = apart;
     };
-    const denied = this.#heldAlone().find(({ origin }) => origin === this.origin);
-    if (this.#apart === null && (this.copied !== null || this.#hasDouble)) {
-      // The copy may share the writes before a start. Those that a peer has compacted would count twice if they moved.
-      const shared = Math.min(this.#stamps.forkedAt, this.#compactedElsewhere ?? Number.POSITIVE_INFINITY);
-      move(this.origin, Math.max(this.#stamps.delivered, shared, log.baseVector.get(this.origin)));
-    } else if (this.#apart === null && this.#isClockWrong) {
-      const span = (ms: number): number => acceptTimeSpan('hybrid', ms);
-      const [wall, upTo] = [span(Math.floor(now)), this.reading(now)];
-      const after = Math.max(wall, log.baseTime, Math.min(this.#stamps.delivered, this.#clock.wallLimit(now)));
-      for (const [origin, time] of log.seen.clone().entries()) {
-        if (origin !== this.origin && (time <= after || !this.#isOwn(origin))) continue;
-        const first = this.#storage.run(origin, after, Number.POSITIVE_INFINITY).next().value?.acceptTime ?? upTo;
-        const least = Math.max(after, first - span(WRONG_CLOCK_MARGIN_MS));
-        move(origin, after, { by: upTo - wall, now: wall, span });
-        this.#integration.corrections = [...this.#integration.corrections, { origin, after, upTo, least }];
-      }
-      this.#clock.reset(this.#highestTime(true));
-    } else if (this.#apart === null && denied !== undefined) {
-      // A peer with limits of its own may have the denied writes. It drops them because nobody else claims them.
-      const own = [...iterable(this.#storage.run(this.origin, denied.acceptTime - 1, Number.POSITIVE_INFINITY))];
-      const isDenied = ({ key }: Write<Op>): boolean => this.#trust?.own()?.mayWrite(key) === false;
-      const times = new Set(own.filter(isDenied).map(({ acceptTime }) => acceptTime));
-      this.#listDenied(own.filter((write) => times.has(write.acceptTime) && log.drop(write)));
-      // They may have pruned earlier ones, so all that is not known to be elsewhere is moved.
-      const claims = [log.baseVector, ...this.#elsewhere.values()];
-      move(this.origin, Math.max(...claims.map((seen) => seen.get(this.origin))));
+    if (this.#apart === null) {
+      const isForked = this.copied !== null || this.#hasDouble;
+      if (isForked) move(this.origin, Math.max(stamps.ownAfter, log.baseVector.get(this.origin)));
+      else if (this.#correction.isDue) this.#correction.apply(now, move);
+      else move(this.origin, this.#undeliverable.dropOwn());
     }
     this.#members.leave();
-    this.#transfers.reset();
+    this.#parts.transfers.reset();
     this.#saveState();
   }
 
@@ -828,7 +619,7 @@ export class Replica<Op, Value> {
 
   /** The accept time up to which its own writes are known to have reached a peer, also before the last start. */
   get delivered(): number {
-    return this.#stamps.delivered;
+    return this.#parts.stamps.delivered;
   }
 
   /** The number of its own writes in the log after an accept time, counted up to `max`. */
@@ -860,7 +651,7 @@ export class Replica<Op, Value> {
 
   /** True if there are writes to fold, or there may be expired values to drop, as soon as that is stable. */
   hasToFold(now: number): boolean {
-    return this.#storage.size > 0 || this.#log.hasExpired(this.reading(now) - 2 * this.#retryWindow);
+    return this.#storage.size > 0 || hasExpired(this.#log, this.reading(now) - 2 * this.#log.rules.retryWindow);
   }
 
   /** The accept time that the replica's clock shows. Values that expire by then are gone. */
@@ -879,7 +670,7 @@ export class Replica<Op, Value> {
 
   /** The ranges of keys that were found equal to a peer's, and the keys that were repaired, since the start. */
   get comparisons(): { readonly equal: number; readonly repaired: number } {
-    return this.#comparisons.counts;
+    return this.#parts.comparisons.counts;
   }
 
   hasEnded(origin: Origin): boolean {
@@ -908,7 +699,7 @@ export class Replica<Op, Value> {
 
   /** The writes that unfinished transfers have brought, each under the target of its peer. */
   get received(): readonly VersionVector[] {
-    return this.#transfers.received;
+    return this.#parts.transfers.received;
   }
 
   /** True while the replica takes over what it missed. Its claims have gaps, so it meets no session's needs. */
@@ -931,7 +722,7 @@ export class Replica<Op, Value> {
 
   /** The merge procedures that operations here need and the replica lacks, by name. Values that rest on them wait. */
   get lacks(): readonly string[] {
-    return this.#log.lacks();
+    return this.#log.lacking.names();
   }
 
   /**
@@ -959,9 +750,9 @@ export class Replica<Op, Value> {
       `${this.origin} ${this.#life} clock ${this.#clock.latest} ${this.#pin.fingerprint()}`,
       this.#log.fingerprint(),
       this.#members.fingerprint(),
-      this.#transfers.fingerprint(this.#log.seen, restarts),
+      this.#parts.transfers.fingerprint(this.#log.seen, restarts),
       this.#integration.fingerprint(),
-      lives ? `${this.#copies.fingerprint()} ${this.#stamps.fingerprint()}` : `${this.#copies.copied}`,
+      lives ? `${this.#copies.fingerprint()} ${this.#parts.stamps.fingerprint()}` : `${this.#copies.copied}`,
     ].join(' | ');
   }
 
@@ -973,27 +764,27 @@ export class Replica<Op, Value> {
   #saveState(): void {
     const { pages, awaited, snapshot, corrections } = this.#integration;
     const { baseTime, baseVector, replaced, archive } = this.#log;
-    const { latest } = this.#transfers;
-    this.#uptimeKept = this.#retention.uptime;
+    const { latest } = this.#parts.transfers;
+    this.#uptimeKept = this.#parts.retention.uptime;
     this.#storage.saveState({
       baseTime,
       baseVector: baseVector.clone(),
       replaced: replaced.clone(),
       retired: this.#members.retired,
       clock: this.#members.attested,
-      delivered: this.#stamps.delivered,
+      delivered: this.#parts.stamps.delivered,
       current: this.#members.current,
       resume: latest && { received: latest.received, target: latest.target },
       store: this.#integration.store,
       compaction: {
-        retention: this.#retention.state,
+        retention: this.#parts.retention.state,
         tombstones: archive.tombstones,
         forgotten: archive.forgotten.clone(),
         pages,
         awaited,
         snapshot,
         corrections,
-        starts: { of: this.origin, gaps: this.#stamps.gaps },
+        starts: { of: this.origin, gaps: this.#parts.stamps.gaps },
         isMixed: this.#members.isMixed,
       },
     });

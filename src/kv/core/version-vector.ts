@@ -84,6 +84,10 @@ export class VersionVector {
     return this.get(origin) >= time;
   }
 
+  includes(stamp: AcceptStamp): boolean {
+    return this.get(stamp.origin) >= stamp.acceptTime;
+  }
+
   dominates(other: VersionVector): boolean {
     const times = other.#times;
     if (times === this.#times) return true;

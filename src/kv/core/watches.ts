@@ -216,7 +216,7 @@ export class Watches<Op, Value> {
     const { log } = this.#parts;
     const { seen, storage, rules } = log;
     const all = storage.history(key);
-    const isClaimed = (write: Write<Op>): boolean => seen.covers(write.origin, write.acceptTime);
+    const isClaimed = (write: Write<Op>): boolean => seen.includes(write);
     if (isWhole || (all.every(isClaimed) && !log.readsOthers(key))) {
       return { history: all, takesEffect: (at) => log.histories.takesEffect(key, at), folded: log.read(key) };
     }
@@ -255,7 +255,7 @@ export class Watches<Op, Value> {
     for (let at = history.length - 1; at > position; at--) {
       if (!mayBeReordered && last !== write && !(stands && mayBeOverwritten)) break;
       const later = history[at] as Write<Op>;
-      reordered ||= told?.covers(later.origin, later.acceptTime) === true;
+      reordered ||= told?.includes(later) === true;
       const overwrites = rules.machine.isBlind(later.operation);
       if ((last !== write && !(stands && overwrites)) || !takesEffect(at)) continue;
       if (last === write) last = later;

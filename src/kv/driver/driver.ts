@@ -235,9 +235,9 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   readonly scan: Calls['scan'] = (request, done) => this.#answers.scan(request, done);
   readonly holds: Calls['holds'] = (request, done) => this.#answers.holds(request, done);
   readonly writeState: Calls['writeState'] = (request, done) => this.#answers.writeState(request, done);
-  readonly watch: Calls['watch'] = (request, done) => this.#answers.watch(request, done);
-  readonly history: Calls['history'] = (request, done) => this.#answers.histories.history(request, done);
-  readonly conflicts: Calls['conflicts'] = (request, done) => this.#answers.histories.conflicts(request, done);
+  readonly watch: Calls['watch'] = (request, done) => this.#answers.watches.watch(request, done);
+  readonly history: Calls['history'] = (request, done) => this.#answers.history(request, done);
+  readonly conflicts: Calls['conflicts'] = (request, done) => this.#answers.conflicts(request, done);
   readonly store: Calls['store'] = (request, done) => this.#answers.store(request, done);
   readonly log: Calls['log'] = (request, done) => this.#answers.log(request, done);
   readonly digest: Calls['digest'] = (request, done) => this.#answers.digests.digest(request, done);

@@ -1,5 +1,6 @@
 import { compareKeys } from '../../../base/ids.js';
 import { isIncluded, isRetryOf, join, stampsOf, summaryOf, withShare } from '../compaction/summary.js';
+import { iterable } from '../conflicts/archive.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Conflict } from '../messages/conflict.js';
 import type { StorePage } from '../messages/messages.js';
@@ -86,7 +87,7 @@ export function joinPage<Op, Value>(log: WriteLog<Op, Value>, page: StorePage<Op
   log.baseTime = Math.max(log.baseTime, page.time);
   for (const conflict of page.lost ?? []) {
     // Otherwise this replica has judged the conflict by itself, and may have dropped it since.
-    const isNew = !writesOf(conflict).every(({ origin, acceptTime }) => seen.covers(origin, acceptTime));
+    const isNew = !writesOf(conflict).every((stamp) => seen.includes(stamp));
     if (isNew || log.get({ key: conflict.key, ...conflict.lost.stamp }) !== undefined) ledger.add(conflict);
   }
   let changed = 0;
@@ -106,7 +107,7 @@ function joinEntry<Op, Value>(
   let other = log.withSummary(entry, compacted);
   for (const write of [...storage.history(key)]) {
     if (isRetryOf(entry, write, rules)) log.drop(write);
-    if (isBlind(write.operation) || !compacted.covers(write.origin, write.acceptTime)) continue;
+    if (isBlind(write.operation) || !compacted.includes(write)) continue;
     if (isIncluded(other, write, rules)) continue;
     // The peer has compacted this operation, and it had no effect.
     other = withKnowledge(other, { summary: withShare(summaryOf(other, rules), write, 0) });
@@ -116,15 +117,15 @@ function joinEntry<Op, Value>(
   const { base, loser = null, isInexact = false } = own === null ? { base: other } : join(own, other, rules);
   if (loser !== null && isInexact) ledger.lost(loser, loser === own ? other : (own ?? other), 'overwritten');
   else if (loser !== null && !isDelete(loser.operation)) {
-    if (!(loser === own ? theirs : seen).covers(loser.origin, loser.acceptTime)) ledger.overwritten(loser, base);
+    if (!(loser === own ? theirs : seen).includes(loser)) ledger.overwritten(loser, base);
   }
   if (base === own) return false;
   log.setBase(key, base);
   for (const write of storage.history(key)) {
-    if (theirs.covers(write.origin, write.acceptTime) && log.order(write, base) <= 0) continue;
+    if (theirs.includes(write) && log.order(write, base) <= 0) continue;
     // A conflict that the log shows must outlast the loser's removal from it.
-    const isShown = (write.over !== undefined || log.areMembersCurrent()) && log.get(base) !== undefined;
-    ledger.arrived(write, base, { isClaimed: true, isKnown: seen.covers(base.origin, base.acceptTime) && !isShown });
+    const isShown = (write.over !== undefined || log.options.areMembersCurrent()) && log.get(base) !== undefined;
+    ledger.arrived(write, base, { isClaimed: true, isKnown: seen.includes(base) && !isShown });
   }
   return true;
 }
@@ -149,12 +150,40 @@ export function dropForgotten<Op, Value>(log: WriteLog<Op, Value>, page: StorePa
     const [own, entry] = [storage.base(key), entries.get(key)];
     if (own === null || own.acceptTime > latest || rules.machine.isDelete(own.operation)) continue;
     if (entry !== undefined && summaryOf(entry, rules).anchor !== null) continue;
-    if (!stampsOf(own).every(({ origin, acceptTime }) => vector.covers(origin, acceptTime))) continue;
+    if (!stampsOf(own).every((stamp) => vector.includes(stamp))) continue;
     log.setBase(key, null);
     isAny = true;
   }
   if (upTo === null) archive.forgotten.merge(forgotten);
   return isAny;
+}
+
+/** Drops the writes that `snapshot` covers, since the bases that were joined include them. */
+export function dropCompacted<Op, Value>(log: WriteLog<Op, Value>, snapshot: VersionVector): void {
+  const keys = new Set<string>();
+  for (const [origin, time] of snapshot.entries()) {
+    for (const { key } of iterable(log.storage.run(origin, 0, time))) keys.add(key);
+  }
+  for (const key of keys) {
+    const stored = log.storage.base(key);
+    // The peer sends nothing for a delete whose tombstone it has dropped.
+    const isNeeded = (write: Write<Op>, at: number): boolean =>
+      log.rules.machine.isDelete(write.operation) &&
+      stored !== null &&
+      log.order(stored, write) < 0 &&
+      log.histories.takesEffect(key, at);
+    const isKept = log.storage.history(key).map((it, at) => !snapshot.includes(it) || isNeeded(it, at));
+    for (let end = isKept.lastIndexOf(false) + 1; end > 0; end = isKept.lastIndexOf(false, end - 1) + 1) {
+      const start = isKept.lastIndexOf(true, end - 1) + 1;
+      log.remove(key, start, end - start);
+      if (start === 0) break;
+      end = start;
+    }
+    const base = log.storage.base(key);
+    if (base !== null && log.rules.machine.isDelete(base.operation)) log.setBase(key, base);
+  }
+  log.baseVector.merge(snapshot);
+  log.truncated();
 }
 
 /** How long folding stays paused after the last request for a part of the base store, in milliseconds. */

@@ -98,7 +98,7 @@ export class Comparisons<Op, Value> {
       if (isCut) return false;
       [keys, last] = [keys + 1, key];
       const folded = log.readEntry(key, entry, log.seen);
-      isKnown &&= folded?.kind !== 'unknown' && entry.history.every((it) => held.covers(it.origin, it.acceptTime));
+      isKnown &&= folded?.kind !== 'unknown' && entry.history.every((it) => held.includes(it));
       if (folded?.kind !== 'value' || isOver(folded, asOf)) return true;
       bytes += machine.sizeOfValue(folded.value);
       digest.text(key);

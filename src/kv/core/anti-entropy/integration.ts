@@ -1,10 +1,7 @@
-import type { Origin, ReplicaId } from '../../../base/ids.js';
+import type { ReplicaId } from '../../../base/ids.js';
 import { ARCHIVE_KEYS, ORIGINS_MAX } from '../../../base/limits.js';
 import { type Refused, refused } from '../../../base/outcome.js';
-import type { AcceptClock } from '../clock.js';
-import { INHERITED_HORIZON, type Retention } from '../compaction/retention.js';
-import type { WriteLog } from '../log/write-log.js';
-import type { Membership } from '../membership/membership.js';
+import { INHERITED_HORIZON } from '../compaction/retention.js';
 import { dropWrites } from '../membership/restamp.js';
 import {
   ASK_AGAIN,
@@ -17,39 +14,20 @@ import {
   type StoreCursor,
   type StorePage,
 } from '../messages/messages.js';
-import type { AwaitedStore, StoreProgress } from '../ports.js';
+import type { CoreParts } from '../parts.js';
+import type { AwaitedStore, CompactionState, StoreProgress } from '../ports.js';
 import { checkBatch, firstAhead } from '../refusals.js';
 import type { VersionVector } from '../version-vector.js';
 import type { Write } from '../write.js';
-import { dropForgotten, joinPage } from './base-transfer.js';
-import type { Comparisons } from './comparison.js';
-import type { Transfers } from './transfers.js';
-import { admitted, type ReplicaLimits, type Trust } from './trust.js';
-
-export interface IntegrationParts<Op, Value> {
-  readonly self: Origin;
-  readonly log: WriteLog<Op, Value>;
-  readonly members: Membership;
-  readonly transfers: Transfers;
-  readonly retention: Retention;
-  readonly comparisons: Comparisons<Op, Value>;
-  readonly clock: AcceptClock;
-  readonly pages: StoreProgress | null;
-  readonly awaited: AwaitedStore | null;
-  readonly snapshot: VersionVector | null;
-  readonly corrections: readonly Correction[];
-  /** Saves the state that is kept beside the writes. */
-  readonly save: () => void;
-  /** Null: every replica is trusted in all it says. */
-  readonly trust: Trust<Op> | null;
-}
+import { dropCompacted, dropForgotten, joinPage } from './base-transfer.js';
+import { admitted, type ReplicaLimits } from './trust.js';
 
 /** Nothing more is taken from the peer for the moment. */
 const NOTHING_MORE: Integrated = { kind: 'integrated', more: false, fresh: false };
 
 /** The requester's side of a pull. It applies the batches that peers answer. */
 export class Integration<Op, Value> {
-  readonly #parts: IntegrationParts<Op, Value>;
+  readonly #parts: CoreParts<Op, Value>;
   /** The position in the pages of a peer's base store; null unless they are being joined. */
   pages: StoreProgress | null;
   /** The peer that sends these pages; null if there is none, or the peer was lost. */
@@ -60,12 +38,12 @@ export class Integration<Op, Value> {
   snapshot: VersionVector | null;
   corrections: readonly Correction[];
 
-  constructor(parts: IntegrationParts<Op, Value>) {
+  constructor(parts: CoreParts<Op, Value>, stored: CompactionState | undefined) {
     this.#parts = parts;
-    this.pages = parts.pages;
-    this.awaited = parts.awaited;
-    this.snapshot = parts.snapshot;
-    this.corrections = parts.corrections;
+    this.pages = stored?.pages ?? null;
+    this.awaited = stored?.awaited ?? null;
+    this.snapshot = stored?.snapshot ?? null;
+    this.corrections = stored?.corrections ?? [];
   }
 
   get store(): StoreCursor | null {
@@ -173,7 +151,7 @@ export class Integration<Op, Value> {
       const compacted = Math.max(this.#parts.log.baseVector.get(origin), this.awaited?.vector.get(origin) ?? 0);
       seen.lower(origin, Math.min(Math.max(after, compacted), seen.get(origin)));
     }
-    return { ...batch, seen, writes: batch.writes.filter(({ origin, acceptTime }) => seen.covers(origin, acceptTime)) };
+    return { ...batch, seen, writes: batch.writes.filter((stamp) => seen.includes(stamp)) };
   }
 
   /** Takes the writes that a limited peer may bring. */
@@ -207,7 +185,7 @@ export class Integration<Op, Value> {
       unnamed: members.isMixed ? batch.seen : null,
       paged: this.awaited?.vector,
     });
-    const first = taken.find(({ origin, acceptTime }) => !log.seen.covers(origin, acceptTime));
+    const first = taken.find((stamp) => !log.seen.includes(stamp));
     const isMarked = first !== undefined && retention.arrived(first.acceptTime, now);
     if (ahead === null && !batch.more) return this.#finish(peer, batch, isMarked);
     const received = base.clone();
@@ -238,7 +216,7 @@ export class Integration<Op, Value> {
     const { snapshot } = this;
     if (snapshot === null) return log.claim(target);
     const claimed = snapshot.meet(log.seen.join(target));
-    if (!log.baseVector.dominates(claimed)) log.dropCompacted(claimed);
+    if (!log.baseVector.dominates(claimed)) dropCompacted(log, claimed);
     if (claimed.dominates(snapshot)) this.snapshot = null;
     const fresh = log.claim(target);
     save();

@@ -1,17 +1,66 @@
 import { assert } from '../../../base/outcome.js';
 import type { Summary } from '../../../base/summary-codec.js';
+import { RunMerge } from '../anti-entropy/batch.js';
 import { Effects, KeyFold, type KeyRules, startAt, startOf } from '../log/key-history.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { VersionVector } from '../version-vector.js';
-import { stampOf, type Write, withKnowledge } from '../write.js';
+import { marked, stampOf, type Write, withKnowledge } from '../write.js';
 import { commutes, isIncluded, NO_WRITES, REPEATS_MAX, summaryOf, totalOf, withWrite } from './summary.js';
+
+/**
+ * Compacts claimed writes up to the accept time `upTo`, about `writesMax` at most, into the base store. It stops
+ * before a write that `waits`, or whose result cannot be told for want of a merge procedure. True if more is left.
+ */
+export function foldLog<Op, Value>(
+  log: WriteLog<Op, Value>,
+  upTo: number,
+  writesMax: number,
+  waits: (write: Write<Op>) => boolean,
+): boolean {
+  const merge = new RunMerge<Op>(log.order);
+  for (const origin of log.storage.origins()) {
+    merge.add(log.storage.run(origin, log.emptyUpTo, Math.min(upTo, log.seen.get(origin))));
+  }
+  const due: Write<Op>[] = [];
+  let more = false;
+  for (let write = merge.peek(); write !== undefined; merge.advance(), write = merge.peek()) {
+    // Writes of one accept time are compacted together.
+    more = due.length >= writesMax && write.acceptTime !== due.at(-1)?.acceptTime;
+    if (!more && !log.lacking.note(write.operation) && !waits(write)) due.push(write);
+    else {
+      upTo = write.acceptTime - 1;
+      while ((due.at(-1)?.acceptTime ?? 0) > upTo) due.pop();
+      break;
+    }
+  }
+  const compacted = log.baseVector.clone();
+  const isClaimed = (write: Write<Op>): boolean => log.seen.includes(write);
+  const fold = (rules: KeyRules<Op, Value>): void => {
+    for (const key of new Set(due.map((write) => write.key))) foldKey(log, key, upTo, rules, compacted);
+  };
+  if (log.dependencies === null) fold(log.rules);
+  else log.dependencies.fold(due, log.hasBeyond(log.seen) ? isClaimed : null, fold);
+  if (due.length > 0) log.truncated();
+  const expired: Write<Op>[] = [];
+  for (const base of log.archive.expiring(upTo)) if (expired.push(base) >= writesMax) break;
+  const operation = log.rules.machine.total(undefined, null);
+  for (const base of expired) log.setBase(base.key, marked({ ...base, operation }, false, false));
+  if (due.length + expired.length > 0) log.baseTime = Math.max(log.baseTime, upTo);
+  return more || expired.length >= writesMax;
+}
+
+/** True if a base has expired by the accept time `upTo`. */
+export function hasExpired<Op, Value>(log: WriteLog<Op, Value>, upTo: number): boolean {
+  const [first] = log.archive.expiring(upTo);
+  return first !== undefined;
+}
 
 /**
  * Compacts the claimed writes on `key` up to the accept time `upTo`. They leave the log, and one write that stands for
  * them becomes the key's base. `rules` know what the operations read under other keys before any write was compacted,
  * and `compacted` is the base vector at that time.
  */
-export function foldKey<Op, Value>(
+function foldKey<Op, Value>(
   log: WriteLog<Op, Value>,
   key: string,
   upTo: number,
@@ -20,7 +69,7 @@ export function foldKey<Op, Value>(
 ): void {
   const { machine } = rules;
   const history = log.storage.history(key);
-  const claimed = history.filter(({ origin, acceptTime }) => log.seen.covers(origin, acceptTime));
+  const claimed = history.filter((stamp) => log.seen.includes(stamp));
   const due = claimed.filter(({ acceptTime }) => acceptTime <= upTo);
   const [only] = due;
   if (only === undefined) return;

@@ -1,14 +1,25 @@
+import type { Archive } from '../conflicts/archive.js';
 import { conflictOf, losersOf } from '../conflicts/losers.js';
 import { nameOf } from '../fates.js';
-import { isOver, knows, startOf } from '../log/key-history.js';
-import type { WriteLog } from '../log/write-log.js';
+import type { CoreLimits } from '../limits.js';
+import { isOver, type KeyRules, knows, startOf } from '../log/key-history.js';
 import type { Conflict } from '../messages/conflict.js';
+import type { ReplicaStorage } from '../ports.js';
 import { VersionVector } from '../version-vector.js';
 import { type AcceptStamp, hasSameStamp, nameStamp, nameWrite, type Write } from '../write.js';
 import { anchored, commutes, isIncluded, join, summaryOf } from './summary.js';
 
 /** How many writes after the compacted ones are searched for a patch that overwrites one of these. */
 const PATCHES_AHEAD = 256;
+
+/** The part of the write log that the ledger uses. */
+interface LedgerLog<Op, Value> {
+  readonly storage: Pick<ReplicaStorage<Op>, 'history'>;
+  readonly rules: KeyRules<Op, Value>;
+  readonly limits: CoreLimits;
+  readonly archive: Archive<Op>;
+  readonly replaced: VersionVector;
+}
 
 interface Entry<Op> {
   readonly conflict: Conflict<Op>;
@@ -32,7 +43,7 @@ type Label<Op> = [at: number, conflict: Omit<Conflict<Op>, 'operation'>];
  * base. Each stays until it is dismissed, is too old, or is the oldest of too many.
  */
 export class Ledger<Op, Value> {
-  readonly #log: WriteLog<Op, Value>;
+  readonly #log: LedgerLog<Op, Value>;
   readonly #uptime: () => number;
   /** By the name of the losing write, the oldest first. Read on first use. */
   #loaded: Map<string, Entry<Op>> | null = null;
@@ -40,7 +51,7 @@ export class Ledger<Op, Value> {
   /** The number of conflicts that were dropped for lack of room since the start. */
   evicted = 0;
 
-  constructor(log: WriteLog<Op, Value>, uptime: () => number) {
+  constructor(log: LedgerLog<Op, Value>, uptime: () => number) {
     this.#log = log;
     this.#uptime = uptime;
   }
@@ -86,7 +97,8 @@ export class Ledger<Op, Value> {
 
   /** Records the losers among the first `count` writes of `history`, which are about to be compacted. */
   compacting(base: Write<Op> | null, history: readonly Write<Op>[], count: number): void {
-    const { rules, order, replaced } = this.#log;
+    const { rules, replaced } = this.#log;
+    const { order } = rules;
     const { isBlind, isPatch, dismissed } = rules.machine;
     const last = history[count - 1] as Write<Op>;
     if (history.length === 1 && isBlind(last.operation)) return;
@@ -106,8 +118,8 @@ export class Ledger<Op, Value> {
 
   /** Records what a write loses, or causes to lose, by arriving where `base` is. */
   arrived(write: Write<Op>, base: Write<Op>, { isClaimed, isKnown }: Arrival): void {
-    const { rules, order, storage } = this.#log;
-    const { machine } = rules;
+    const { rules, storage } = this.#log;
+    const { machine, order } = rules;
     const isBlind = machine.isBlind(write.operation);
     if (order(write, base) > 0) {
       if (!isBlind || isKnown || knows(write, base) || machine.isDelete(base.operation)) return;

@@ -92,12 +92,12 @@ export class Conflicts<Op, Value> {
     const begun = after === null ? null : this.#part(prefix, told, target, BEGUN_TIMES_MAX);
     if (begun?.isAll === false) return this.#nextFrom(prefix, { ...from, after: null }, conflictsMax);
     const { keys, end } = begun ?? this.#part(prefix, told, log.seen);
-    const known = log.rulesUnder((write) => isCovered(told, write));
-    const claimed = log.rulesUnder((write) => isCovered(log.seen, write));
+    const known = log.rulesUnder((write) => told.includes(write));
+    const claimed = log.rulesUnder((write) => log.seen.includes(write));
     // A winner that came in a page is never claimed if its transfer was cut and its replica lost.
     const isTold = (vector: VersionVector, { lost, winner }: Conflict<Op>): boolean =>
-      isCovered(vector, lost.stamp) &&
-      (winner === null || isCovered(vector, winner.stamp) || !isCovered(log.seen, winner.stamp));
+      vector.includes(lost.stamp) &&
+      (winner === null || vector.includes(winner.stamp) || !log.seen.includes(winner.stamp));
     const losses = [...keys]
       .flatMap(([key, range]) => this.#lossesOn(key, range, from, end, { known, claimed }))
       .filter(({ key, lost }) => log.ledger.find(key, lost.stamp) === undefined)
@@ -162,14 +162,14 @@ export class Conflicts<Op, Value> {
     const { log, saysOver } = this.#parts;
     const { seen, order, replaced } = log;
     const { base, writes, isSure } = this.#windowOf(key, range, told);
-    const history = writes.filter((write) => isCovered(seen, write));
-    const known = history.filter((write) => isCovered(told, write));
+    const history = writes.filter((write) => seen.includes(write));
+    const known = history.filter((write) => told.includes(write));
     const hadLost = new Map<Write<Op>, string>();
     for (const { write, winner } of losersOf(base, known, rules.known, isSure)) hadLost.set(write, wordsOf(winner));
     const losses: Conflict<Op>[] = [];
     for (const loser of losersOf(base, history, rules.claimed, isSure)) {
       const { write, winner } = loser;
-      const isReached = isCovered(end, write) && (winner === null || isCovered(end, winner.stamp));
+      const isReached = end.includes(write) && (winner === null || end.includes(winner.stamp));
       if (!isReached || hadLost.get(write) === wordsOf(winner)) continue;
       if (winner !== null && this.#hadLostBefore(write, winner, from)) continue;
       losses.push(conflictOf(loser, base, history, { order, replaced, told, saysOver }));
@@ -202,8 +202,8 @@ export class Conflicts<Op, Value> {
     const name = nameStamp(write);
     const first = this.#firstWinners.get(name);
     if (first !== undefined) {
-      const wasAtEnd = told.dominates(target) && !isCovered(told, winner.stamp);
-      return wasAtEnd && isCovered(told, write) && isCovered(told, first);
+      const wasAtEnd = told.dominates(target) && !told.includes(winner.stamp);
+      return wasAtEnd && told.includes(write) && told.includes(first);
     }
     this.#firstWinners.set(name, winner.stamp);
     if (this.#firstWinners.size > LOSERS_KEPT_MAX) {
@@ -222,10 +222,6 @@ interface LossRules<Op, Value> {
 
 function wordsOf(winner: WriteName | null): string {
   return winner === null ? '' : nameStamp(winner.stamp);
-}
-
-export function isCovered(vector: VersionVector, { origin, acceptTime }: AcceptStamp): boolean {
-  return vector.covers(origin, acceptTime);
 }
 
 /** The cursor of a client that was told of all that `told` covers. */

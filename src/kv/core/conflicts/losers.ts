@@ -5,7 +5,6 @@ import type { Concurrent, Conflict, LossRule } from '../messages/conflict.js';
 import type { Fate, WriteName } from '../messages/history.js';
 import type { VersionVector } from '../version-vector.js';
 import { hasSameStamp, type StampOrder, saysMore, type Write } from '../write.js';
-import { isCovered } from './conflicts.js';
 
 /** A patch is compared with this many concurrent patches of each origin. */
 const PATCHES_MAX = 64;
@@ -44,12 +43,12 @@ function areConcurrent<Op>(lost: Write<Op>, winner: Write<Op>, rule: LossRule, e
   const { order, replaced, told, saysOver } = evidence;
   const [earlier, later] = order(lost, winner) < 0 ? [lost, winner] : [winner, lost];
   if (later.resubmitted === true) return 'unknown';
-  if (earlier.resubmitted === true || replaced.covers(earlier.origin, earlier.acceptTime)) return 'unknown';
+  if (earlier.resubmitted === true || replaced.includes(earlier)) return 'unknown';
   if (rule === 'overwritten' && (saysMore(winner) || saysOver?.(winner.origin) !== false)) return 'yes';
   if (earlier.origin === later.origin) return 'no';
   // A replica that knew the earlier write would have given the later one a higher accept time.
   if (earlier.acceptTime === later.acceptTime) return 'yes';
-  return isCovered(told, later) && !isCovered(told, earlier) ? 'yes' : 'unknown';
+  return told.includes(later) && !told.includes(earlier) ? 'yes' : 'unknown';
 }
 
 interface Loser<Op> {

@@ -369,7 +369,7 @@ export function replacedSince<Op, Value>(
   if (readings !== undefined) return { places: [], unclaimed: null };
   const [only] = history;
   if (only === undefined || history.length === 1) {
-    const isNew = only !== undefined && only.acceptTime >= from && !seen.covers(only.origin, only.acceptTime);
+    const isNew = only !== undefined && only.acceptTime >= from && !seen.includes(only);
     return { places: [], unclaimed: isNew ? only.acceptTime : null };
   }
   const reaches = new Map<ClientId, { late: number; early: number }>();
@@ -378,7 +378,7 @@ export function replacedSince<Op, Value>(
   for (let at = history.length - 1; at >= 0; at--) {
     const write = history[at] as Write<Op>;
     const isLate = write.acceptTime >= from;
-    const isClaimed = (): boolean => seen.covers(write.origin, write.acceptTime);
+    const isClaimed = (): boolean => seen.includes(write);
     if (isLate && !isClaimed()) unclaimed = write.acceptTime;
     if ((!isLate && reaches.size === 0) || write.acceptTime < since) break;
     if (!machine.isBlind(write.operation)) {
@@ -414,7 +414,7 @@ function isReplaced<Op, Value>(
   for (let at = after; at < history.length; at++) {
     const later = history[at] as Write<Op>;
     if (!machine.isBlind(later.operation)) return false;
-    if (replaces(later, write) && seen.covers(later.origin, later.acceptTime)) return true;
+    if (replaces(later, write) && seen.includes(later)) return true;
   }
   return false;
 }
@@ -503,7 +503,7 @@ export function knowledgeOf<Op, Value>(
   let at = history.length - 1;
   for (; at >= 0; at--) {
     const write = history[at] as Write<Op>;
-    if (write.replaced === true || !seen.covers(write.origin, write.acceptTime)) continue;
+    if (write.replaced === true || !seen.includes(write)) continue;
     const isBlind = machine.isBlind(write.operation);
     const isFar = isPatch && history.length - at > PATCH_LOOKS_BACK;
     if (!isBlind) last.raise(write.origin, write.acceptTime);
@@ -524,7 +524,7 @@ export function knowledgeOf<Op, Value>(
   for (const stamp of inherited) {
     const there = history[positionOf(history, stamp, order)];
     const isHere = (there !== undefined && hasSameStamp(there, stamp)) || stamp.acceptTime <= (base?.acceptTime ?? 0);
-    const isNamed = (over?.acceptTime ?? 0) < stamp.acceptTime && last.covers(stamp.origin, stamp.acceptTime);
+    const isNamed = (over?.acceptTime ?? 0) < stamp.acceptTime && last.includes(stamp);
     if (isHere && !isNamed && overToo.length < last.size + INHERITED_MAX) overToo.push(stamp);
   }
   // A patch always has `after`, which tells it from one of an earlier edition.

@@ -3,10 +3,9 @@ import { ORIGINS_MAX, TIME_MAX } from '../../../base/limits.js';
 import { assert } from '../../../base/outcome.js';
 import type { StateMachine } from '../../../base/state-machine.js';
 import { type BatchLimits, cutBatch, RunMerge } from '../anti-entropy/batch.js';
-import { foldKey } from '../compaction/folding.js';
 import { Ledger } from '../compaction/ledger.js';
 import { isRetryOf, summaryOf, totalOf } from '../compaction/summary.js';
-import { Archive, iterable } from '../conflicts/archive.js';
+import { Archive } from '../conflicts/archive.js';
 import { CORE_LIMITS, type CoreLimits } from '../limits.js';
 import type { KeyEntry, ReplicaStorage } from '../ports.js';
 import { VersionVector } from '../version-vector.js';
@@ -59,20 +58,25 @@ interface Receipt {
 }
 
 interface WriteLogOptions {
-  /** True if no write leaves the log before it is folded, so that operations may read other keys. Default: false. */
-  readonly isWhole?: boolean;
-  /** Returns true if no member runs edition 1, which neither names overwritten writes nor drops values. Default: true. */
-  readonly areMembersCurrent?: () => boolean;
-  /** Returns false while no write may leave the log before it is folded. Default: true. */
-  readonly prunes?: () => boolean;
-  /**
-   * Called before the writes or the base of a key change, with the write that comes to the key; null if several come,
-   * or some go.
-   */
-  readonly beforeChange?: (key: string, write: AcceptStamp | null) => void;
-  /** Returns the time for which the replica has run, in milliseconds. Default: 0. */
-  readonly uptime?: () => number;
+  /** True to keep every write until it is compacted, so that operations may read other keys. */
+  readonly isWhole: boolean;
+  /** True if no member runs edition 1, which neither names overwritten writes nor drops values. */
+  readonly areMembersCurrent: () => boolean;
+  /** False while pruning is forbidden. */
+  readonly prunes: () => boolean;
+  /** Called before a key changes, with the arriving write; null for any other change. */
+  readonly beforeChange: (key: string, write: AcceptStamp | null) => void;
+  /** The replica's total uptime in milliseconds. */
+  readonly uptime: () => number;
 }
+
+const DEFAULTS: WriteLogOptions = {
+  isWhole: false,
+  areMembersCurrent: () => true,
+  prunes: () => true,
+  beforeChange: () => undefined,
+  uptime: () => 0,
+};
 
 /**
  * The writes that a replica holds, and the vector that says which of them it may claim. They are a log, and the base
@@ -89,12 +93,10 @@ export class WriteLog<Op, Value> {
   /** The histories of the keys, with an index of those that are long. */
   readonly histories: LongHistories<Op, Value>;
   /** Null if operations read only the key that they change. */
-  readonly #dependencies: Dependencies<Op, Value> | null;
+  readonly dependencies: Dependencies<Op, Value> | null;
   readonly archive: Archive<Op>;
   readonly ledger: Ledger<Op, Value>;
-  readonly areMembersCurrent: () => boolean;
-  readonly #prunes: () => boolean;
-  readonly #beforeChange: (key: string, write: AcceptStamp | null) => void;
+  readonly options: WriteLogOptions;
   /**
    * Keys on which a received write may replace others once it is claimed, or be replaced, with the accept time of the
    * first such write. Bounded: a forgotten key costs space until it is folded, and nothing else.
@@ -107,7 +109,7 @@ export class WriteLog<Op, Value> {
    * run may be left.
    */
   readonly #reached = new Map<Origin, number>();
-  readonly #lacking: Lacking<Op, Value>;
+  readonly lacking: Lacking<Op, Value>;
   /** No write in the log has a lower accept time; null if that has to be looked up. */
   #oldest: number | null = null;
   /** No base has a higher accept time. */
@@ -120,28 +122,17 @@ export class WriteLog<Op, Value> {
   /** For each origin, the highest accept time that is folded into the base store. */
   readonly baseVector: VersionVector;
 
-  constructor(
-    storage: ReplicaStorage<Op>,
-    rules: KeyRules<Op, Value>,
-    {
-      isWhole = false,
-      areMembersCurrent = () => true,
-      prunes = () => true,
-      beforeChange = () => undefined,
-      uptime = () => 0,
-    }: WriteLogOptions = {},
-  ) {
+  constructor(storage: ReplicaStorage<Op>, rules: KeyRules<Op, Value>, options: Partial<WriteLogOptions> = {}) {
     const { order } = rules;
-    this.areMembersCurrent = areMembersCurrent;
-    this.#prunes = prunes;
-    this.#beforeChange = beforeChange;
+    this.options = { ...DEFAULTS, ...options };
+    const { isWhole, uptime } = this.options;
     this.storage = storage;
     this.#kept = storage;
     this.order = order;
-    this.#dependencies = isWhole ? new Dependencies({ storage, order, rules, long: () => this.histories }) : null;
-    this.rules = this.#dependencies?.rules ?? rules;
+    this.dependencies = isWhole ? new Dependencies({ storage, order, rules, long: () => this.histories }) : null;
+    this.rules = this.dependencies?.rules ?? rules;
     this.limits = rules.limits ?? CORE_LIMITS;
-    this.#lacking = new Lacking(rules.machine);
+    this.lacking = new Lacking(rules.machine);
     this.histories = new LongHistories(storage, this.rules);
     this.seen = storage.loadSeen().clone();
     const state = storage.loadState();
@@ -184,7 +175,7 @@ export class WriteLog<Op, Value> {
   /** Does the same as `readTogether`, for a caller that has the key's entry. */
   readEntry(key: string, entry: KeyEntry<Op>, seen: VersionVector): ValueUnder<Op, Value> {
     const { base, history } = entry;
-    const isShown = (write: Write<Op>): boolean => write.part !== true || seen.covers(write.origin, write.acceptTime);
+    const isShown = (write: Write<Op>): boolean => write.part !== true || seen.includes(write);
     if (history.every(isShown) && !(this.readsOthers(key) && this.hasBeyond(seen)))
       return this.#noted(key, this.histories.readEntry(key, entry));
     return foldHistory(base, history.filter(isShown), this.rulesUnder(isShown));
@@ -192,13 +183,13 @@ export class WriteLog<Op, Value> {
 
   /** Takes note of what is missing if the value cannot be told. Writes of an earlier run are first looked at here. */
   #noted(key: string, value: ValueUnder<Op, Value>): ValueUnder<Op, Value> {
-    if (value?.kind === 'unknown') for (const { operation } of this.storage.history(key)) this.#lacking.note(operation);
+    if (value?.kind === 'unknown') for (const { operation } of this.storage.history(key)) this.lacking.note(operation);
     return value;
   }
 
   /** True if some write on the key reads other keys. */
   readsOthers(key: string): boolean {
-    return this.#dependencies?.isOn(key) === true;
+    return this.dependencies?.isOn(key) === true;
   }
 
   /** True if there are writes here that `vector` does not cover, of each origin up to the accept time `upTo`. */
@@ -215,54 +206,46 @@ export class WriteLog<Op, Value> {
    * writes make of other keys.
    */
   dependentsOf(key: string, write: AcceptStamp | null): readonly Write<Op>[] {
-    return this.#dependencies?.dependentsOf(key, write) ?? [];
+    return this.dependencies?.dependentsOf(key, write) ?? [];
   }
 
   /** The rules as they are if the log holds only the writes for which `isThere` is true. */
   rulesUnder(isThere: (write: Write<Op>) => boolean): KeyRules<Op, Value> {
-    return this.#dependencies?.under(isThere) ?? this.rules;
+    return this.dependencies?.under(isThere) ?? this.rules;
   }
 
   insert(write: Write<Op>, position: number): void {
-    this.#beforeChange(write.key, write);
+    this.options.beforeChange(write.key, write);
     this.#kept.insert(write, position);
     this.#inserted(write, position);
   }
 
   #inserted(write: Write<Op>, position: number): void {
     if (write.acceptTime < (this.#oldest ?? 0)) this.#oldest = write.acceptTime;
-    this.#lacking.note(write.operation);
+    this.lacking.note(write.operation);
     this.histories.inserted(write, position);
-    this.#dependencies?.inserted(write);
+    this.dependencies?.inserted(write);
   }
 
   remove(key: string, position: number, count = 1): void {
     const writes = this.storage.history(key).slice(position, position + count);
     assert(writes.length === count, 'only what is there is removed');
-    this.#beforeChange(key, null);
+    this.options.beforeChange(key, null);
     this.#kept.remove(key, position, count);
     for (const write of writes) {
       this.histories.removed(write, position);
-      this.#dependencies?.removed(write);
+      this.dependencies?.removed(write);
     }
-  }
-
-  /**
-   * The merge procedures that operations of the log need and this replica lacks, by name, ascending. It knows the
-   * operations that were looked at since the start.
-   */
-  lacks(): readonly string[] {
-    return this.#lacking.names();
   }
 
   /** Makes the first write on the key its base. */
   settle(key: string): void {
     const write = this.storage.history(key)[0];
     assert(write !== undefined, 'only what is there is folded');
-    this.#beforeChange(key, null);
+    this.options.beforeChange(key, null);
     this.#kept.settle(key, true);
     this.histories.removed(write, 0);
-    this.#dependencies?.removed(write);
+    this.dependencies?.removed(write);
     this.#based(key);
   }
 
@@ -272,7 +255,7 @@ export class WriteLog<Op, Value> {
     const isArchived = isTombstone && this.storage.history(key).length === 0;
     if (isArchived) this.archive.bury(base.summary === undefined ? marked(base, false, false) : base);
     if (isArchived && this.storage.base(key) === null) return;
-    this.#beforeChange(key, null);
+    this.options.beforeChange(key, null);
     this.#kept.setBase(key, isArchived ? null : base);
     this.#based(key);
   }
@@ -285,7 +268,7 @@ export class WriteLog<Op, Value> {
 
   #based(key: string): void {
     this.histories.based(key);
-    this.#dependencies?.based(key);
+    this.dependencies?.based(key);
   }
 
   raiseSeen(origin: Origin, acceptTime: number): void {
@@ -344,7 +327,7 @@ export class WriteLog<Op, Value> {
    * from the end of a long history is added to `late` instead.
    */
   #insertReceived(received: Write<Op>, receipt: Receipt, late: Map<string, Late<Op>>): void {
-    if ((receipt.isRepair === true ? this.baseVector : this.seen).covers(received.origin, received.acceptTime)) return;
+    if ((receipt.isRepair === true ? this.baseVector : this.seen).includes(received)) return;
     const write = this.storage.history(received.key).length > 0 ? this.#withValue(received) : received;
     const history = this.storage.history(write.key);
     if (history.length > 0) this.#noteReceived(write.key, write.acceptTime);
@@ -356,7 +339,7 @@ export class WriteLog<Op, Value> {
       if (there.replaced === true && write.replaced !== true) this.#exchange(write, position);
       return;
     }
-    if (this.#prunes() && isPrunedOnArrival(history, position, write, this.seen, this.rules)) return;
+    if (this.options.prunes() && isPrunedOnArrival(history, position, write, this.seen, this.rules)) return;
     if (this.#isTaken(write) || (this.baseTime > 0 && !this.#meetsBase(write, receipt))) return;
     const others = late.size === 0 ? undefined : late.get(write.key);
     if (others === undefined && history.length - position < this.limits.lateWritesMin)
@@ -379,8 +362,8 @@ export class WriteLog<Op, Value> {
       this.#kept.setBase(key, base);
       this.#based(key);
     }
-    const hasBase = (vector?: VersionVector | null): boolean => vector?.covers(base.origin, base.acceptTime) === true;
-    const isClaimed = hasBase(this.seen) || (hasBase(paged) && paged?.covers(write.origin, write.acceptTime) === false);
+    const hasBase = (vector?: VersionVector | null): boolean => vector?.includes(base) === true;
+    const isClaimed = hasBase(this.seen) || (hasBase(paged) && paged?.includes(write) === false);
     this.ledger.arrived(write, base, { isClaimed, isKnown: hasBase(unnamed) });
     return true;
   }
@@ -400,8 +383,7 @@ export class WriteLog<Op, Value> {
       return copy === undefined ? write : this.#refilled(write, copy.operation);
     }
     for (const name of writes) {
-      if (name.replaced !== true || name.resubmitted === true || this.seen.covers(name.origin, name.acceptTime))
-        continue;
+      if (name.replaced !== true || name.resubmitted === true || this.seen.includes(name)) continue;
       this.#exchange(this.#refilled(name, operation), positionOf(this.storage.history(key), name, this.order));
     }
     return write;
@@ -415,7 +397,7 @@ export class WriteLog<Op, Value> {
     const late = new Map<string, Late<Op>>();
     for (const write of received) this.#insertReceived(write, receipt, late);
     for (const [key, { writes, positions }] of late) {
-      this.#beforeChange(key, null);
+      this.options.beforeChange(key, null);
       this.#kept.insertAll(key, writes, positions);
       for (const [i, write] of writes.entries()) this.#inserted(write, positions[i] as number);
     }
@@ -496,77 +478,14 @@ export class WriteLog<Op, Value> {
     return count;
   }
 
-  /**
-   * Compacts claimed writes up to the accept time `upTo`, about `writesMax` at most, into the base store. It stops
-   * before a write that `waits`, or whose result cannot be told for want of a merge procedure. True if more is left.
-   */
-  fold(upTo: number, writesMax: number, waits: (write: Write<Op>) => boolean): boolean {
-    const merge = new RunMerge<Op>(this.order);
-    for (const origin of this.storage.origins()) {
-      merge.add(this.storage.run(origin, this.emptyUpTo, Math.min(upTo, this.seen.get(origin))));
-    }
-    const due: Write<Op>[] = [];
-    let more = false;
-    for (let write = merge.peek(); write !== undefined; merge.advance(), write = merge.peek()) {
-      // Writes of one accept time are compacted together.
-      more = due.length >= writesMax && write.acceptTime !== due.at(-1)?.acceptTime;
-      if (!more && !this.#lacking.note(write.operation) && !waits(write)) due.push(write);
-      else {
-        upTo = write.acceptTime - 1;
-        while ((due.at(-1)?.acceptTime ?? 0) > upTo) due.pop();
-        break;
-      }
-    }
-    const compacted = this.baseVector.clone();
-    const isClaimed = (write: Write<Op>): boolean => this.seen.covers(write.origin, write.acceptTime);
-    const fold = (rules: KeyRules<Op, Value>): void => {
-      for (const key of new Set(due.map((write) => write.key))) foldKey(this, key, upTo, rules, compacted);
-    };
-    if (this.#dependencies === null) fold(this.rules);
-    else this.#dependencies.fold(due, this.hasBeyond(this.seen) ? isClaimed : null, fold);
-    if (due.length > 0) this.#oldest = null;
-    const expired: Write<Op>[] = [];
-    for (const base of this.archive.expiring(upTo)) if (expired.push(base) >= writesMax) break;
-    const operation = this.rules.machine.total(undefined, null);
-    for (const base of expired) this.setBase(base.key, marked({ ...base, operation }, false, false));
-    if (due.length + expired.length > 0) this.baseTime = Math.max(this.baseTime, upTo);
-    return more || expired.length >= writesMax;
-  }
-
-  /** True if something in the base store has expired by the accept time `upTo`. */
-  hasExpired(upTo: number): boolean {
-    const [first] = this.archive.expiring(upTo);
-    return first !== undefined;
-  }
-
-  /** Drops the writes that `snapshot` covers, since the bases that were joined include them. */
-  dropCompacted(snapshot: VersionVector): void {
-    const keys = new Set<string>();
-    for (const [origin, time] of snapshot.entries()) {
-      for (const { key } of iterable(this.storage.run(origin, 0, time))) keys.add(key);
-    }
-    for (const key of keys) {
-      const stored = this.storage.base(key);
-      // The peer sends nothing for a delete whose tombstone it has dropped.
-      const isNeeded = (write: Write<Op>, at: number): boolean =>
-        this.rules.machine.isDelete(write.operation) &&
-        stored !== null &&
-        this.order(stored, write) < 0 &&
-        this.histories.takesEffect(key, at);
-      const isKept = this.storage
-        .history(key)
-        .map((it, at) => !snapshot.covers(it.origin, it.acceptTime) || isNeeded(it, at));
-      for (let end = isKept.lastIndexOf(false) + 1; end > 0; end = isKept.lastIndexOf(false, end - 1) + 1) {
-        const start = isKept.lastIndexOf(true, end - 1) + 1;
-        this.remove(key, start, end - start);
-        if (start === 0) break;
-        end = start;
-      }
-      const base = this.storage.base(key);
-      if (base !== null && this.rules.machine.isDelete(base.operation)) this.setBase(key, base);
-    }
-    this.baseVector.merge(snapshot);
+  /** Notes that compaction has removed the oldest writes. */
+  truncated(): void {
     this.#oldest = null;
+  }
+
+  /** The first write of `origin` after the accept time `after`. */
+  first(origin: Origin, after: number): Write<Op> | undefined {
+    return this.storage.run(origin, after, Number.POSITIVE_INFINITY).next().value;
   }
 
   /** Removes a write from the log. True if it was there. */
@@ -620,7 +539,7 @@ export class WriteLog<Op, Value> {
    * claimed yet are left for later. Nothing before the accept time `since` can be replaced.
    */
   #pruneKey(key: string, from: number, since = 0): void {
-    if (!this.histories.mayHaveBlind(key) || !this.#prunes()) return;
+    if (!this.histories.mayHaveBlind(key) || !this.options.prunes()) return;
     const { places, unclaimed } = replacedSince(this.storage.history(key), from, this.seen, this.rules, since);
     for (const place of places) {
       const write = this.storage.history(key)[place] as Write<Op>;
@@ -636,7 +555,7 @@ export class WriteLog<Op, Value> {
   /** Drops the values that are overwritten for good since writes came to the key that stand at `from` or after. */
   #letGoOfValues(key: string, from: number): void {
     const history = this.storage.history(key);
-    if (history.length < 2 || this.rules.readings !== undefined || !this.areMembersCurrent()) return;
+    if (history.length < 2 || this.rules.readings !== undefined || !this.options.areMembersCurrent()) return;
     for (const place of overwrittenSince(history, from, this.seen, this.rules)) {
       const write = history[place] as Write<Op>;
       this.#exchange({ ...write, operation: this.rules.machine.emptied(write.operation), replaced: true }, place);
@@ -655,9 +574,9 @@ export class WriteLog<Op, Value> {
   }
 
   #pruneBehind(write: Write<Op>): void {
-    assert(this.seen.covers(write.origin, write.acceptTime), 'only what may be claimed replaces older writes');
+    assert(this.seen.includes(write), 'only what may be claimed replaces older writes');
     const isAlone = this.storage.history(write.key).length === 1;
-    if (isAlone || !this.rules.machine.isBlind(write.operation) || !this.#prunes()) return;
+    if (isAlone || !this.rules.machine.isBlind(write.operation) || !this.options.prunes()) return;
     const first = this.histories.firstOf(write);
     if (first !== write.acceptTime) this.#pruneKey(write.key, write.acceptTime, first);
     else this.#letGoOfValues(write.key, write.acceptTime);

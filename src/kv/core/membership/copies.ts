@@ -59,6 +59,8 @@ export class CopyDetector {
 const CLAIMS_MAX = 65_536;
 /** The number of its starts that a replica remembers while its writes reach no peer. */
 const GAPS_MAX = 64;
+/** The minimum interval between two updates of the stored `delivered`. */
+const DELIVERED_KEPT_MS = 10_000;
 
 /** The last stamp before a start, and the first one after it. The replica gave none between. */
 export type Gap = readonly [last: number, next: number];
@@ -87,6 +89,11 @@ export class OwnStamps {
   /** The last stamp that the replica can share with a copy, since a copy begins with a start. */
   forkedAt: number;
   #hasHeard = false;
+  #hasWritten = false;
+  /** The highest accept time up to which a peer has compacted; null before the first exchange. */
+  #compactedElsewhere: number | null = null;
+  /** The value of `delivered` that was stored last, and the wall clock at that time. */
+  #stored = { delivered: 0, at: Number.NEGATIVE_INFINITY };
 
   constructor(parts: OwnStampsParts) {
     this.#parts = parts;
@@ -101,10 +108,32 @@ export class OwnStamps {
     return open?.[0] ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Notes the first stamp since the start. */
-  began(acceptTime: number): void {
+  /** The accept time after which writes move to a new origin after a fork. Compacted ones would count twice. */
+  get ownAfter(): number {
+    return Math.max(this.delivered, Math.min(this.forkedAt, this.#compactedElsewhere ?? Number.POSITIVE_INFINITY));
+  }
+
+  noteCompacted(acceptTime: number): void {
+    this.#compactedElsewhere = Math.max(this.#compactedElsewhere ?? 0, acceptTime);
+  }
+
+  /**
+   * True if `delivered` should be stored now. A new write may prune the last delivered one, and after a restart nothing
+   * else would show that the peer's claim came from this replica.
+   */
+  takeStoreTurn(now: number): boolean {
+    const isDue = this.delivered !== this.#stored.delivered && now >= this.#stored.at + DELIVERED_KEPT_MS;
+    if (isDue) this.#stored = { delivered: this.delivered, at: now };
+    return isDue;
+  }
+
+  /** Records a new stamp. True if it is the first since the start, which must be stored. */
+  issued(acceptTime: number): boolean {
+    if (this.#hasWritten) return false;
+    this.#hasWritten = true;
     const open = this.gaps.filter(([, next]) => next > this.delivered);
     this.gaps = [...open, [this.#parts.begun, acceptTime] as const].slice(-GAPS_MAX);
+    return true;
   }
 
   /** Notes that a peer may come to claim the replica's writes up to `acceptTime`. */

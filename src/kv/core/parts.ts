@@ -1,0 +1,25 @@
+import type { Origin } from '../../base/ids.js';
+import type { Comparisons } from './anti-entropy/comparison.js';
+import type { Transfers } from './anti-entropy/transfers.js';
+import type { Trust } from './anti-entropy/trust.js';
+import type { AcceptClock } from './clock.js';
+import type { Retention } from './compaction/retention.js';
+import type { WriteLog } from './log/write-log.js';
+import type { OwnStamps } from './membership/copies.js';
+import type { Membership } from './membership/membership.js';
+
+/** The state of a replica that its components share. */
+export interface CoreParts<Op, Value> {
+  readonly self: Origin;
+  readonly log: WriteLog<Op, Value>;
+  readonly clock: AcceptClock;
+  readonly members: Membership;
+  readonly stamps: OwnStamps;
+  readonly transfers: Transfers;
+  readonly retention: Retention;
+  readonly comparisons: Comparisons<Op, Value>;
+  /** Null if every replica is fully trusted. */
+  readonly trust: Trust<Op> | null;
+  /** Stores the replica's metadata. */
+  readonly save: () => void;
+}

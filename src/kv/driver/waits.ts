@@ -1,0 +1,190 @@
+import { BaristaError } from '../../base/errors.js';
+import type { Cancel, Timers } from '../../base/time.js';
+import type { Awaited } from '../core/anti-entropy/surveyor.js';
+import type { WriteState, WriteStateRequest } from '../core/messages/read.js';
+import { VersionVector } from '../core/version-vector.js';
+
+interface WaitSettings {
+  /** The number of calls that wait at a time. */
+  readonly waitsMax: number;
+  /** The longest time that a call waits, whatever it asks for. */
+  readonly waitMsMax: number;
+}
+
+/** The current value that a caller waits for, and whether it is enough. */
+interface Look<T> {
+  readonly value: T;
+  readonly isEnough: boolean;
+}
+
+interface Wait {
+  /** Answers if the value is enough, or if this is the `last` look. True if it answered. */
+  look(last: boolean): boolean;
+  readonly cancel: Cancel;
+}
+
+/** The delay before neighbours are asked again, in milliseconds. It doubles each time, up to the maximum. */
+const ASK_MS = 4;
+/** The longest delay. */
+const ASK_MS_MAX = 1_024;
+
+/**
+ * Holds callers that wait for the replica to receive something, or to learn that others hold it. Each is answered when
+ * that is so, or with the current state when its budget is spent.
+ */
+export class Waits {
+  readonly #timers: Timers;
+  readonly #waitsMax: number;
+  readonly #waitMsMax: number;
+  readonly #ask: () => void;
+  readonly #waiting = new Set<Wait>();
+  readonly #lookSoon: CoalescedTask;
+  #asking: { readonly delayMs: number; readonly cancel: Cancel } | null = null;
+
+  /** `ask` asks the neighbours what they hold. It is called at growing intervals while a caller waits. */
+  constructor(timers: Timers, settings: WaitSettings, ask: () => void) {
+    this.#timers = timers;
+    this.#waitsMax = settings.waitsMax;
+    this.#waitMsMax = settings.waitMsMax;
+    this.#ask = ask;
+    this.#lookSoon = new CoalescedTask(timers, () => {
+      for (const wait of [...this.#waiting]) wait.look(false);
+    });
+  }
+
+  get size(): number {
+    return this.#waiting.size;
+  }
+
+  /** Waits until the value is enough, and calls `done` once. Returns an error if too many calls wait already. */
+  wait<T>(budgetMs: number, look: () => Look<T>, done: (value: T) => void): BaristaError | null {
+    const now = look();
+    if (now.isEnough || budgetMs === 0) {
+      done(now.value);
+      return null;
+    }
+    if (this.#waiting.size >= this.#waitsMax) {
+      return new BaristaError('ERR_OVERLOADED', `${this.#waitsMax} calls already wait for what is to come`);
+    }
+    const wait: Wait = {
+      look: (last) => {
+        const { value, isEnough } = look();
+        if (!isEnough && !last) return false;
+        this.#waiting.delete(wait);
+        wait.cancel();
+        done(value);
+        return true;
+      },
+      cancel: this.#timers.after(Math.min(budgetMs, this.#waitMsMax), () => wait.look(true)),
+    };
+    this.#waiting.add(wait);
+    this.#askAgain(ASK_MS);
+    return null;
+  }
+
+  /** Checks the waiting calls soon, because something may have arrived. */
+  changed(): void {
+    if (this.#waiting.size > 0) this.#lookSoon.ask();
+  }
+
+  /** Answers all waiting calls with the current state, and cancels every timer. */
+  close(): void {
+    this.#asking?.cancel();
+    this.#asking = null;
+    for (const wait of [...this.#waiting]) wait.look(true);
+  }
+
+  #askAgain(delayMs: number): void {
+    if (this.#asking !== null && this.#asking.delayMs <= delayMs) return;
+    this.#asking?.cancel();
+    const ask = (): void => {
+      this.#asking = null;
+      if (this.#waiting.size === 0) return;
+      this.#ask();
+      this.#askAgain(Math.min(2 * delayMs, ASK_MS_MAX));
+    };
+    this.#asking = { delayMs, cancel: this.#timers.after(delayMs, ask) };
+  }
+}
+
+/** Runs a task soon. Requests that arrive before it runs share one run. */
+export class CoalescedTask {
+  readonly #timers: Timers;
+  readonly #run: () => void;
+  #isDue = false;
+
+  constructor(timers: Timers, run: () => void) {
+    this.#timers = timers;
+    this.#run = run;
+  }
+
+  ask(): void {
+    if (this.#isDue) return;
+    this.#isDue = true;
+    this.#timers.soon(() => {
+      this.#isDue = false;
+      this.#run();
+    });
+  }
+}
+
+/**
+ * The number of rounds in which only neighbours are asked, if there are enough of them to hold the write. Later rounds
+ * begin surveys of other replicas.
+ */
+const ROUNDS_OF_NEIGHBOURS = 4;
+/**
+ * The number of rounds before the members are asked for stability reports too. Replicas that do not know surveys
+ * forward those requests.
+ */
+const ROUNDS_OF_SURVEYS = 8;
+
+interface AwaitedState {
+  readonly request: WriteStateRequest;
+  readonly look: () => Look<WriteState>;
+  /** The number of times that others were asked since the wait began. */
+  rounds: number;
+}
+
+/** The writes whose state callers wait for. */
+export class AwaitedStates {
+  readonly #waiting = new Set<AwaitedState>();
+
+  get size(): number {
+    return this.#waiting.size;
+  }
+
+  /** Adds a waiting call. The returned function removes it. */
+  add(request: WriteStateRequest, look: () => Look<WriteState>): () => void {
+    const waiting = { request, look, rounds: 0 };
+    this.#waiting.add(waiting);
+    return () => this.#waiting.delete(waiting);
+  }
+
+  /** Counts one more round of questions. True if this round should ask the members for stability reports. */
+  nextRound(): boolean {
+    let attest = false;
+    for (const waiting of this.#waiting) {
+      waiting.rounds += 1;
+      attest ||= waiting.rounds > ROUNDS_OF_SURVEYS;
+    }
+    return attest;
+  }
+
+  /**
+   * The awaited writes for which replicas beyond the neighbours must be asked; null if there are none. `neighbours` is
+   * the number of neighbours, and `seen` the vector of this replica.
+   */
+  beyond(neighbours: number, seen: VersionVector): Awaited | null {
+    const writes = new VersionVector();
+    const stable = new VersionVector();
+    for (const { request, look, rounds } of this.#waiting) {
+      const { stamp, holders } = request;
+      const isNear = !request.stable && holders <= 1 + neighbours && rounds <= ROUNDS_OF_NEIGHBOURS;
+      if (isNear || !seen.includes(stamp) || look().isEnough) continue;
+      writes.raise(stamp.origin, stamp.acceptTime);
+      if (request.stable) stable.raise(stamp.origin, stamp.acceptTime);
+    }
+    return writes.size === 0 ? null : { writes, stable: stable.size === 0 ? null : stable };
+  }
+}

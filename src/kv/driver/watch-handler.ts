@@ -1,0 +1,252 @@
+import { BaristaError } from '../../base/errors.js';
+import type { ClientId } from '../../base/ids.js';
+import { type Done, fail, outcomeOf, type Refused } from '../../base/outcome.js';
+import type { Cancel, Clock, Timers } from '../../base/time.js';
+import type { WatchCursor, WatchReply, WatchRequest } from '../core/messages/watch.js';
+import type { Replica } from '../core/replica.js';
+import type { KvOperation } from '../machine/kv.js';
+import type { FlushGate } from './loop/flush-gate.js';
+import type { DriverSettings } from './settings.js';
+import { CoalescedTask } from './waits.js';
+
+export type Core = Replica<KvOperation, Uint8Array>;
+
+type Reply = WatchReply<Uint8Array> | Refused;
+type Answer = Done<WatchReply<Uint8Array>>;
+
+/** A watch that has received all there is, and waits for more. */
+interface HeldWatch {
+  /** The request without its session needs, which are met. */
+  readonly request: WatchRequest;
+  /** The position of the watch when it asked. */
+  readonly begun: WatchCursor;
+  readonly done: Answer;
+  readonly cancel: Cancel;
+  /**
+   * The position of the watch, if something may have arrived for it since. Null if nothing has: then its position is
+   * that of the replica, and the watch costs nothing while other keys change.
+   */
+  from: WatchCursor | null;
+}
+
+interface WatchHandlerParts {
+  readonly timers: Timers;
+  readonly clock: Clock;
+  readonly gate: FlushGate;
+  /** The error while nothing can be read; null if reads are possible. */
+  readonly outage: () => BaristaError | null;
+  readonly settings: Pick<DriverSettings, 'watchesMax' | 'waitMsMax'>;
+}
+
+/**
+ * Answers watches: at once if there are changes, else when one arrives or the budget is spent. A change finds the
+ * waiting watches by the prefixes of its key, and only those are checked.
+ */
+export class WatchHandler {
+  readonly #parts: WatchHandlerParts;
+  #core: Core;
+  readonly #waiting = new Set<HeldWatch>();
+  readonly #named = new Map<ClientId, HeldWatch>();
+  /** The watches for which something may have arrived. */
+  readonly #due = new Set<HeldWatch>();
+  /** The other watches, by prefix. */
+  readonly #idle = new Map<string, Set<HeldWatch>>();
+  /** The number of these prefixes of each length. */
+  readonly #lengths = new Map<number, number>();
+  readonly #lookSoon: CoalescedTask;
+
+  constructor(core: Core, parts: WatchHandlerParts) {
+    this.#parts = parts;
+    this.#core = core;
+    this.#lookSoon = new CoalescedTask(parts.timers, () => this.#look());
+    this.open(core);
+  }
+
+  /**
+   * Continues with another core. It may hold less than the one before, so each watch returns to the position at which
+   * it asked.
+   */
+  open(core: Core): void {
+    this.#core = core;
+    core.reader.observe((key) => this.#changing(key));
+    this.#idle.clear();
+    this.#lengths.clear();
+    for (const wait of this.#waiting) this.#wake(wait, wait.begun);
+    this.changed();
+  }
+
+  watch(request: WatchRequest, done: Answer): void {
+    const { outage, gate, settings } = this.#parts;
+    const earlier = request.name === null ? undefined : this.#named.get(request.name);
+    if (earlier !== undefined) this.#end(earlier);
+    const refusal = outage() ?? gate.overload();
+    if (refusal !== null) return done(fail(refusal));
+    const { from } = request;
+    const reply = this.#core.reader.watch(request, this.#parts.clock.now());
+    if (request.budgetMs === 0 || from.kind !== 'cursor' || !isAtEnd(reply)) return this.#answer(done, reply);
+    if (this.#waiting.size >= settings.watchesMax) {
+      return done(fail(new BaristaError('ERR_OVERLOADED', `${settings.watchesMax} watches already wait`)));
+    }
+    this.#wait({ ...request, needs: null }, this.#core.reader.watches.narrowed(from.cursor), done);
+  }
+
+  get size(): number {
+    return this.#waiting.size;
+  }
+
+  /** Checks the watches soon, because there may be changes to report. */
+  changed(): void {
+    if (this.#due.size > 0) this.#lookSoon.ask();
+  }
+
+  /** Answers all waiting watches with the current state, and cancels every timer. */
+  close(): void {
+    for (const wait of [...this.#waiting]) this.#end(wait);
+  }
+
+  #wait(request: WatchRequest, begun: WatchCursor, done: Answer): void {
+    const { timers, settings } = this.#parts;
+    const { name, budgetMs } = request;
+    const wait: HeldWatch = {
+      request,
+      begun,
+      done,
+      cancel: timers.after(Math.min(budgetMs, settings.waitMsMax), () => this.#end(wait)),
+      from: null,
+    };
+    this.#waiting.add(wait);
+    if (name !== null) this.#named.set(name, wait);
+    // Writes of a transfer in progress are reported once the replica claims them.
+    if (this.#core.reader.watches.hasUnclaimed) this.#wake(wait, begun);
+    else this.#rest(wait);
+  }
+
+  #wake(wait: HeldWatch, from: WatchCursor): void {
+    wait.from = from;
+    this.#due.add(wait);
+  }
+
+  /** Marks a watch as up to date. */
+  #rest(wait: HeldWatch): void {
+    const { prefix } = wait.request;
+    wait.from = null;
+    this.#due.delete(wait);
+    const waits = this.#idle.get(prefix);
+    if (waits !== undefined) waits.add(wait);
+    else {
+      this.#idle.set(prefix, new Set([wait]));
+      this.#lengths.set(prefix.length, (this.#lengths.get(prefix.length) ?? 0) + 1);
+    }
+  }
+
+  #forgetIdle(prefix: string): void {
+    if (!this.#idle.delete(prefix)) return;
+    const left = (this.#lengths.get(prefix.length) ?? 1) - 1;
+    if (left === 0) this.#lengths.delete(prefix.length);
+    else this.#lengths.set(prefix.length, left);
+  }
+
+  /** Wakes the watches of a key that is about to change. Their position is the current one of the replica. */
+  #changing(key: string): void {
+    let standing: WatchCursor | null = null;
+    for (const length of this.#lengths.keys()) {
+      if (length > key.length) continue;
+      const prefix = key.slice(0, length);
+      const waits = this.#idle.get(prefix);
+      if (waits === undefined) continue;
+      standing ??= this.#core.reader.watches.standing;
+      for (const wait of waits) this.#wake(wait, standing);
+      this.#forgetIdle(prefix);
+    }
+  }
+
+  #look(): void {
+    if (this.#parts.outage() !== null) return;
+    const cuts = new Cuts(this.#core, this.#parts.clock.now());
+    const { hasUnclaimed } = this.#core.reader.watches;
+    for (const wait of [...this.#due]) {
+      const { reply, isShared } = this.#reply(wait, cuts);
+      if (!isAtEnd(reply)) this.#release(wait, reply, isShared);
+      else if (hasUnclaimed) wait.from = reply.cursor;
+      else this.#rest(wait);
+    }
+  }
+
+  /** Answers a watch with the current state. */
+  #end(wait: HeldWatch): void {
+    const { reply } = this.#reply(wait, new Cuts(this.#core, this.#parts.clock.now()));
+    this.#release(wait, reply);
+  }
+
+  #reply({ from, request }: HeldWatch, cuts: Cuts): Cut {
+    if (from !== null && this.#parts.outage() === null) return cuts.next(request, from);
+    return { reply: this.#core.reader.watches.upToDate(), isShared: false };
+  }
+
+  #release(wait: HeldWatch, reply: Reply, isShared = false): void {
+    const { prefix, name } = wait.request;
+    wait.cancel();
+    this.#waiting.delete(wait);
+    this.#due.delete(wait);
+    const idle = this.#idle.get(prefix);
+    if (idle?.delete(wait) === true && idle.size === 0) this.#forgetIdle(prefix);
+    if (name !== null && this.#named.get(name) === wait) this.#named.delete(name);
+    this.#answer(wait.done, reply, isShared);
+  }
+
+  /** `isShared` is true if another answer holds the same memory. */
+  #answer(done: Answer, reply: Reply, isShared = false): void {
+    const outage = this.#parts.outage();
+    if (outage !== null) return done(fail(outage));
+    // Writes of other replicas are durable there, so the answer waits for own writes only.
+    this.#parts.gate.answer(
+      done,
+      outcomeOf<WatchReply<Uint8Array>>(reply),
+      'own writes',
+      isShared ? 0 : bytesOfReply(reply),
+    );
+  }
+}
+
+interface Cut {
+  readonly reply: Reply;
+  /** True if another watch gets the same reply. */
+  readonly isShared: boolean;
+}
+
+/** Replies from one state of the replica. Watches at the same position that ask for the same share a reply. */
+class Cuts {
+  readonly #core: Core;
+  readonly #now: number;
+  /** The last reply for each prefix. */
+  readonly #made = new Map<string, { readonly of: WatchCursor; readonly changesMax: number; readonly reply: Reply }>();
+
+  constructor(core: Core, now: number) {
+    this.#core = core;
+    this.#now = now;
+  }
+
+  next(request: WatchRequest, of: WatchCursor): Cut {
+    const { prefix, changesMax } = request;
+    const made = this.#made.get(prefix);
+    if (made?.changesMax === changesMax && isAlike(made.of, of)) return { reply: made.reply, isShared: true };
+    const reply = this.#core.reader.watch({ ...request, from: { kind: 'cursor', cursor: of } }, this.#now);
+    this.#made.set(prefix, { of, changesMax, reply });
+    return { reply, isShared: false };
+  }
+}
+
+function isAlike(a: WatchCursor, b: WatchCursor): boolean {
+  if (a === b) return true;
+  return a.store === null && b.store === null && a.told.equals(b.told) && a.target.equals(b.target);
+}
+
+/** True if the reply has no changes and nothing is left. */
+function isAtEnd(reply: Reply): reply is Extract<Reply, { kind: 'changes' }> {
+  return reply.kind === 'changes' && reply.changes.length === 0 && !reply.more;
+}
+
+function bytesOfReply(reply: Reply): number {
+  if (reply.kind !== 'changes') return 0;
+  return reply.changes.reduce((sum, { value, lost }) => sum + (value?.length ?? 0) + (lost?.length ?? 0), 0);
+}

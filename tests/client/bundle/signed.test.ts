@@ -1,7 +1,7 @@
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, describe, expect, test } from 'vitest';
+import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { promised, succeed } from '../../../src/base/outcome.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { exportBundleTo, importBundleFrom } from '../../../src/client/bundle/file.js';
@@ -119,30 +119,25 @@ describe('a signed bundle', () => {
       await promised((done) => exportBundleTo(path, other.driver.bundles, new VersionVector(), done));
       return blocksOf(readFileSync(path));
     })();
+    // The end block stays readable, but names another origin.
+    const otherEnd = Buffer.from(blocks.at(-1)[1]);
+    otherEnd[otherEnd.lastIndexOf('a')] = 'b'.charCodeAt(0);
+    expect(otherEnd.equals(blocks.at(-1)[1])).toBe(false);
+    // Rebuilding the unchanged blocks keeps the signature valid.
+    writeFileSync(path, bundleOf(blocks));
+    expect((await imported()).offers).toHaveLength(1);
     const cases = [
       // The writes of another, under this signature.
       [[...forged.slice(0, -1), signature, forged.at(-1)], 'is not what replica a signed'],
       // Another end, which claims other writes.
-      [[...blocks.slice(0, -2), signature, ['end', Buffer.concat([blocks.at(-1)[1]])]], null],
+      [[...blocks.slice(0, -2), signature, ['end', otherEnd]], 'is not what replica a signed'],
       [[head, first, signature, ...rest.slice(0, -2), blocks.at(-1)], 'a part stands behind the signature'],
       [blocks.filter((block) => block !== signature), 'the bundle is not signed'],
     ];
     for (const [changed, message] of cases) {
       writeFileSync(path, bundleOf(changed));
-      if (message === null) expect((await imported()).offers).toHaveLength(1);
-      else await refused(message);
+      await refused(message);
     }
-  });
-
-  test('is refused if its last block has changed', async () => {
-    const blocks = blocksOf(await exported());
-    const [kind, end] = blocks.at(-1);
-    const at = end.lastIndexOf('a');
-    // An end that can be read and is another: the name of an origin in it.
-    const changed = Buffer.from(end);
-    changed[at] = 'b'.charCodeAt(0);
-    writeFileSync(path, bundleOf([...blocks.slice(0, -1), [kind, changed]]));
-    await refused('is not what replica a signed');
   });
 
   test.each([
@@ -154,10 +149,12 @@ describe('a signed bundle', () => {
   });
 
   test('is refused when the certificate has ended, or has yet to begin', async () => {
-    const brief = authority.options('replica', 'a', Date.now() + 2_000);
+    vi.useFakeTimers({ toFake: ['Date'] });
+    onTestFinished(() => vi.useRealTimers());
+    const brief = authority.options('replica', 'a', Date.now() + DAY_MS);
     await exported(brief);
     expect((await imported()).offers).toHaveLength(1);
-    await new Promise((resolve) => setTimeout(resolve, 3_100));
+    vi.setSystemTime(Date.now() + 2 * DAY_MS);
     await refused('ended on');
     expect(() => loadSigner(brief, Date.now())).toThrow('nobody takes a signature of replica a');
     expect(() => loadSigner(authority.options('replica', 'a'), Date.now() - 3 * DAY_MS)).toThrow('is not valid before');

@@ -3,7 +3,7 @@ import { type ClientHttp2Session, connect, constants } from 'node:http2';
 import { type Address, nameAddress, readAddress } from '../../base/address.js';
 import { messageOf } from '../../base/errors.js';
 import { SLOWEST_BYTES_PER_MS, STALL_MS_MAX } from '../../net/limits.js';
-import { decodeMessage, endWhenSilent, framed, GrpcError, MessageSplitter, SESSION_MEMORY_MB, STATUS } from './grpc.js';
+import { decodeMessage, endWhenSilent, framed, GrpcError, messageSplitter, SESSION_MEMORY_MB, STATUS } from './grpc.js';
 import { type Content, decode, encode } from './protobuf.js';
 import { COMMAND_REQUEST, COMMAND_RESPONSE, RAFT } from './schema.js';
 
@@ -91,7 +91,7 @@ export class ResqliteClient {
     const message = framed(encode(COMMAND_REQUEST, request));
     stream.end(message);
     const lookNoLonger = endWhenSilent(session, STALL_MS_MAX + message.length / SLOWEST_BYTES_PER_MS);
-    const splitter = new MessageSplitter(ANSWER_BYTES_MAX);
+    const splitter = messageSplitter(ANSWER_BYTES_MAX);
     let answer: Content | null = null;
     try {
       for await (const chunk of stream) {

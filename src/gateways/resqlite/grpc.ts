@@ -1,4 +1,5 @@
 import type { Http2Session } from 'node:http2';
+import { PrefixSplitter } from '../../net/prefix-splitter.js';
 
 /* The parts of gRPC over HTTP/2 that server and client share. */
 
@@ -81,43 +82,12 @@ export function framed(message: Uint8Array): Buffer {
   return Buffer.concat([prefix, message]);
 }
 
-/** Cuts the data of a stream into its messages. Throws a GrpcError for one that is too large or compressed. */
-export class MessageSplitter {
-  readonly #bytesMax: number;
-  #chunks: Buffer[] = [];
-  #heldBytes = 0;
-
-  constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax;
-  }
-
-  get heldBytes(): number {
-    return this.#heldBytes;
-  }
-
-  *split(chunk: Buffer): Generator<Buffer> {
-    this.#chunks.push(chunk);
-    this.#heldBytes += chunk.length;
-    while (this.#heldBytes >= PREFIX_BYTES) {
-      const length = this.#lengthOfNext();
-      if (this.#heldBytes < PREFIX_BYTES + length) return;
-      const held = this.#chunks.length === 1 ? (this.#chunks[0] as Buffer) : Buffer.concat(this.#chunks);
-      const rest = held.subarray(PREFIX_BYTES + length);
-      this.#chunks = rest.length === 0 ? [] : [rest];
-      this.#heldBytes = rest.length;
-      yield held.subarray(PREFIX_BYTES, PREFIX_BYTES + length);
-    }
-  }
-
-  #lengthOfNext(): number {
-    // The prefix may have come in pieces.
-    while ((this.#chunks[0] as Buffer).length < PREFIX_BYTES) {
-      this.#chunks.splice(0, 2, Buffer.concat(this.#chunks.slice(0, 2)));
-    }
-    const [first] = this.#chunks as [Buffer];
-    if (first[0] !== 0) throw new GrpcError(STATUS.unimplemented, 'compressed messages are not supported');
-    const length = first.readUInt32BE(1);
-    if (length <= this.#bytesMax) return length;
-    throw new GrpcError(STATUS.resourceExhausted, `a message has ${length} bytes, where ${this.#bytesMax} are allowed`);
-  }
+/** Returns a splitter for the data of a stream. It throws a GrpcError for a message that is too large or compressed. */
+export function messageSplitter(bytesMax: number): PrefixSplitter {
+  return new PrefixSplitter(PREFIX_BYTES, (prefix) => {
+    if (prefix[0] !== 0) throw new GrpcError(STATUS.unimplemented, 'compressed messages are not supported');
+    const length = prefix.readUInt32BE(1);
+    if (length <= bytesMax) return length;
+    throw new GrpcError(STATUS.resourceExhausted, `a message has ${length} bytes, where ${bytesMax} are allowed`);
+  });
 }

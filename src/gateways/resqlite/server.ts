@@ -7,7 +7,7 @@ import { ConnectionTable, type TableEntry } from '../../net/connection-table.js'
 import { HELD_BYTES_MAX, IDLE_MS_MIN, STALL_MS_MAX } from '../../net/limits.js';
 import { listenAt } from '../../net/listen.js';
 import { seldom } from '../../net/throttled-log.js';
-import { encodeMessage, endWhenSilent, framed, GrpcError, MessageSplitter, SESSION_MEMORY_MB, STATUS } from './grpc.js';
+import { encodeMessage, endWhenSilent, framed, GrpcError, messageSplitter, SESSION_MEMORY_MB, STATUS } from './grpc.js';
 
 /** The connections at a time. Beyond it, the one that was idle longest makes room. */
 const CONNECTIONS_MAX = 1_000;
@@ -135,7 +135,7 @@ class Connection implements TableEntry {
   async #answer(stream: ServerHttp2Stream, path: string, gone: AbortSignal): Promise<void> {
     const method = this.#served.methods.get(path);
     if (method === undefined) throw new GrpcError(STATUS.unimplemented, `this server has no method ${path}`);
-    const splitter = new MessageSplitter(this.#messageBytesMax);
+    const splitter = messageSplitter(this.#messageBytesMax);
     for await (const chunk of stream.iterator({ destroyOnReturn: false })) {
       for (const message of splitter.split(chunk as Buffer)) {
         // The time limit is for the client. An answer may take longer.

@@ -6,7 +6,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
 import { decodeAnswer, encodeParameters } from '../../../src/group/machine/sql-values.js';
 import { Database } from '../../../src/group/sqlite/process/database.js';
-import { decodeOrders, encodeOrders, Frames } from '../../../src/group/sqlite/process/messages.js';
+import { decodeOrders, encodeOrders, frameSplitter } from '../../../src/group/sqlite/process/messages.js';
 import { carryOut } from '../../../src/group/sqlite/process/orders.js';
 
 /* The orders of a member, as the process of its database carries them out. */
@@ -87,9 +87,9 @@ test('orders arrive as they were sent, in few frames, however the stream is cut'
   const put = { kind: 'put', id: 2, isFirst: true, isLast: false, changes: new Uint8Array(5_000_000) };
   const orders = [{ ...run('select "é"'), pieces: '/a' }, put, put, { kind: 'checkpoint', id: 3, index: 7 }, run('x')];
   const stream = Buffer.concat(encodeOrders(orders));
-  const frames = new Frames();
+  const frames = frameSplitter();
   const arrived = [];
-  for (let at = 0; at < stream.length; at += 65_537) arrived.push(...frames.add(stream.subarray(at, at + 65_537)));
+  for (let at = 0; at < stream.length; at += 65_537) arrived.push(...frames.split(stream.subarray(at, at + 65_537)));
   const told = (order) => ({ ...order, changes: order.changes?.length });
   expect(arrived.map((frame) => decodeOrders(frame).map(told))).toEqual(
     [orders.slice(0, 3), orders.slice(3)].map((some) => some.map(told)),

@@ -1,4 +1,5 @@
 import { ByteReader, ByteWriter } from '../../../base/byte-codec.js';
+import { PrefixSplitter } from '../../../net/prefix-splitter.js';
 import { readList } from '../../machine/group-codec.js';
 import type { SqlSessionCall } from '../../machine/sql-values.js';
 
@@ -230,28 +231,7 @@ function framed(write: (writer: ByteWriter) => void): Uint8Array {
   return bytes;
 }
 
-/** Cuts a stream into the messages of its frames. */
-export class Frames {
-  #parts: Buffer[] = [];
-  #length = 0;
-
-  add(data: Buffer): readonly Buffer[] {
-    this.#parts.push(data);
-    this.#length += data.length;
-    const messages: Buffer[] = [];
-    for (let needed = this.#needed(); needed !== null && this.#length >= needed; needed = this.#needed()) {
-      const all = this.#parts.length === 1 ? (this.#parts[0] as Buffer) : Buffer.concat(this.#parts);
-      messages.push(all.subarray(4, needed));
-      this.#parts = all.length === needed ? [] : [all.subarray(needed)];
-      this.#length -= needed;
-    }
-    return messages;
-  }
-
-  /** The bytes of the next frame; null if its length is not there yet. */
-  #needed(): number | null {
-    if (this.#length < 4) return null;
-    if ((this.#parts[0] as Buffer).length < 4) this.#parts = [Buffer.concat(this.#parts)];
-    return 4 + (this.#parts[0] as Buffer).readUInt32LE(0);
-  }
+/** Returns a splitter for a stream of framed messages. */
+export function frameSplitter(): PrefixSplitter {
+  return new PrefixSplitter(4, (prefix) => prefix.readUInt32LE(0));
 }

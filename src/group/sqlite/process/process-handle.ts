@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { DISK_FAILS, DISK_STATUS } from './disk-fault.js';
-import { decodeReport, encodeOrders, Frames, type Order, type Report } from './messages.js';
+import { decodeReport, encodeOrders, frameSplitter, type Order, type Report } from './messages.js';
 
 /** The program of the process. It stands beside the built form of this file. */
 const PROGRAM = new URL('./sql-process.js', import.meta.url);
@@ -64,10 +64,10 @@ export class SqlProcess implements RunningDatabase {
 
 /** Returns a function that takes the output of a process, and hands on the reports in it. */
 export function reportsTo(onReport: ProcessEvents['onReport']): (data: Buffer) => void {
-  const frames = new Frames();
+  const frames = frameSplitter();
   const changes: Uint8Array[] = [];
   return (data) => {
-    for (const message of frames.add(data)) {
+    for (const message of frames.split(data)) {
       const part = decodeReport(message);
       changes.push(...part.changes);
       if (part.isWhole) onReport({ ...part, changes: changes.splice(0) });

@@ -4,7 +4,7 @@ import { Worker } from 'node:worker_threads';
 import { Database } from './database.js';
 import { DatabaseReader, READER_OPENED } from './database-reader.js';
 import { DISK_STATUS, isOfDisk } from './disk-fault.js';
-import { decodeOrders, encodeReport, Frames, type Order, type Report } from './messages.js';
+import { decodeOrders, encodeReport, frameSplitter, type Order, type Report } from './messages.js';
 import { carryOut, openedReport } from './orders.js';
 
 /*
@@ -40,7 +40,7 @@ function report(done: Report): void {
 
 /** Carries out together what has arrived while the orders before it were carried out. */
 function takeOrders(work: (orders: readonly Order[]) => void): void {
-  const frames = new Frames();
+  const frames = frameSplitter();
   let waiting: Order[] = [];
   const workNow = (): void => {
     const orders = waiting;
@@ -48,7 +48,7 @@ function takeOrders(work: (orders: readonly Order[]) => void): void {
     work(orders);
   };
   process.stdin.on('data', (data: Buffer) => {
-    for (const frame of frames.add(data)) {
+    for (const frame of frames.split(data)) {
       if (waiting.length === 0) setImmediate(workNow);
       waiting = waiting.concat(decodeOrders(frame));
     }

@@ -11,7 +11,7 @@ import {
   decodeOrders,
   encodeOrders,
   encodeReport,
-  Frames,
+  frameSplitter,
   type Order,
   type Report,
 } from '../../../group/sqlite/process/messages.js';
@@ -42,7 +42,7 @@ export interface SimulatedProcessParts {
 export class SimulatedProcess implements RunningDatabase {
   readonly #parts: SimulatedProcessParts;
   readonly #take: (data: Buffer) => void;
-  readonly #orders = new Frames();
+  readonly #orders = frameSplitter();
   #open: Database | DatabaseReader | null = null;
   #waiting: Order[] = [];
   #isOver = false;
@@ -57,7 +57,7 @@ export class SimulatedProcess implements RunningDatabase {
 
   send(order: Order): void {
     const isFirst = this.#waiting.length === 0;
-    for (const message of this.#orders.add(Buffer.concat(encodeOrders([order]))))
+    for (const message of this.#orders.split(Buffer.concat(encodeOrders([order]))))
       this.#waiting.push(...decodeOrders(message));
     if (isFirst && this.#open !== null) this.#later(() => this.#work());
   }

@@ -1,4 +1,4 @@
-import type { ErrorCode } from '../errors.js';
+import type { BaristaError, ErrorCode } from '../errors.js';
 
 /* The classification of error codes that every retry decision uses. */
 
@@ -60,4 +60,9 @@ export function isLeaderUnavailable(code: ErrorCode): boolean {
 /** True if a request to a group may still commit: it may be in flight, also from a follower to the leader. */
 export function mayStillCommit(code: ErrorCode): boolean {
   return isLeaderUnavailable(code) || code === 'ERR_OUTCOME';
+}
+
+/** True if a replica refused a request to a group because it is not a member. Waiting does not change that. */
+export function isFromNonMember({ code, reason }: BaristaError): boolean {
+  return code === 'ERR_GROUP' && reason !== 'not-bootstrapped';
 }

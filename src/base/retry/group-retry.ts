@@ -1,7 +1,7 @@
 import { BaristaError, type ErrorCode, isUnsent } from '../errors.js';
 import { type Outcome, succeed } from '../outcome.js';
 import type { CallTime } from './failover.js';
-import { mayStillCommit } from './failures.js';
+import { isFromNonMember, mayStillCommit } from './failures.js';
 import type { Pin } from './routing.js';
 
 /** Milliseconds that a member may take in the first round. Each later round doubles it. */
@@ -153,8 +153,4 @@ export class GroupRetry<Request extends object, Reply> {
     // This attempt has not started, but an earlier, unanswered one may still execute.
     return { kind: 'fail', error: new BaristaError('ERR_OUTCOME', error.message, { cause: error }), afterMs };
   }
-}
-
-function isFromNonMember({ code, reason }: BaristaError): boolean {
-  return code === 'ERR_GROUP' && reason !== 'not-bootstrapped';
 }

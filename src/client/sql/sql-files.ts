@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { BaristaError, type ErrorCode, messageOf } from '../../base/errors.js';
 import { fileError, newFileError, systemCodeOf } from '../../base/file-error.js';
 import { type Done, succeed } from '../../base/outcome.js';
+import { isFromNonMember } from '../../base/retry/failures.js';
 import type { SqlCopyPiece } from '../../group/host/calls.js';
 import type { Deadline } from '../session/arguments.js';
 import type { Pin, Route } from '../session/route.js';
@@ -32,7 +33,7 @@ export async function copyDatabase(route: Route, database: string, path: string,
       throw isAbsent ? noDatabase(database) : newFileError('ERR_OUTPUT', thrown, path);
     });
     if (refusal === null) return;
-    if ((refusal.code === 'ERR_GROUP' && refusal.reason !== 'not-bootstrapped') || tries === TRIES_MAX) throw refusal;
+    if (isFromNonMember(refusal) || tries === TRIES_MAX) throw refusal;
     await deadline.run<void>('backup', (done) => setTimeout(done, PAUSE_MS, succeed(undefined)));
   }
 }

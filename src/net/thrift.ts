@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { isWellFormed, utf8Length } from '../base/byte-codec.js';
 import { BaristaError } from '../base/errors.js';
+import { bytesMinOf, STOP, WireType } from '../base/thrift-types.js';
 import { malformed } from './field-error.js';
 import { LIST_SIZE_MAX, SKIP_DEPTH_MAX } from './limits.js';
 import type { OriginTable } from './origin-table.js';
@@ -9,24 +10,6 @@ import type { OriginTable } from './origin-table.js';
  * Thrift's binary protocol, as doc/specs/thrift-binary-protocol.md of Apache Thrift has it: its numbers, the header of a
  * message, and the reader and the writer of values.
  */
-
-export const STOP = 0;
-
-/** The types of values on the wire. A binary is a string, an enum is an i32, and a union is a struct. */
-export const WireType = {
-  bool: 2,
-  byte: 3,
-  double: 4,
-  i16: 6,
-  i32: 8,
-  i64: 10,
-  string: 11,
-  struct: 12,
-  map: 13,
-  set: 14,
-  list: 15,
-  uuid: 16,
-} as const;
 
 export const MessageType = { call: 1, reply: 2, exception: 3, oneway: 4 } as const;
 
@@ -56,16 +39,6 @@ export const ExceptionType = {
   internalError: 6,
   protocolError: 7,
 } as const;
-
-/**
- * The least size of a value of this wire type; 0 if there is no such type. It serves to check the length of a list
- * before it is read.
- */
-export function bytesMinOf(type: number): number {
-  return BYTES_MIN[type] ?? 0;
-}
-
-const BYTES_MIN: readonly number[] = [0, 0, 1, 1, 8, 0, 2, 0, 4, 0, 8, 4, 1, 6, 5, 5, 16];
 
 /** A limit above the length of every method's name. */
 const NAME_BYTES_MAX = 256;

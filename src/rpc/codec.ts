@@ -1,6 +1,7 @@
 import { assert } from '../base/outcome.js';
+import { STOP, WireType } from '../base/thrift-types.js';
 import { located, malformed } from '../net/field-error.js';
-import { type BinaryReader, type BinaryWriter, STOP, WireType } from '../net/thrift.js';
+import type { BinaryReader, BinaryWriter } from '../net/thrift.js';
 
 /** Encodes one type of value. In both directions it throws a FieldError for anything that is not such a value. */
 export interface Codec<T> {
@@ -119,6 +120,48 @@ export function structOf<T>(name: string): StructBuilder<T, []> {
   return new StructBuilder(name, []);
 }
 
+/**
+ * Describes a struct that has one field for each property of T, in the order of barista.thrift. Properties are accessed
+ * by computed keys, which is slower than `structOf`: use that for puts, gets, pulls and the elements of long lists.
+ */
+export function recordOf<T>(name: string, properties: Properties<T, keyof T>): Codec<T> {
+  return structOf<T>(name).buildWith(properties, () => ({}) as Omit<T, keyof T>);
+}
+
+/** A field that maps to one property. On the wire side null means unset; a decoded undefined omits the property. */
+interface Property<Decoded, Encoded = Decoded> {
+  readonly id: number;
+  /** The name in barista.thrift; undefined if it is that of the property. */
+  readonly name: string | undefined;
+  readonly required: boolean;
+  readonly codec: Codec<unknown>;
+  readonly toWire: (value: Encoded) => unknown;
+  readonly fromWire: (field: never) => Decoded;
+}
+
+type Properties<T, Key extends keyof T> = { readonly [K in Key]-?: Property<T[K]> };
+
+export function required<V>(id: number, codec: Codec<V>, name?: string): Property<V> {
+  return { id, name, required: true, codec, toWire: (value) => value, fromWire: (field) => field };
+}
+
+/** An optional field whose property is null if it is unset. */
+export function nullable<V>(id: number, codec: Codec<V>, name?: string): Property<V | null> {
+  return { id, name, required: false, codec, toWire: (value) => value, fromWire: (field) => field };
+}
+
+/** An optional field whose property is absent if it is unset. */
+export function optional<V>(id: number, codec: Codec<V>, name?: string): Property<V | undefined> {
+  const fromWire = (field: V | null): V | undefined => field ?? undefined;
+  return { id, name, required: false, codec, toWire: (value) => value ?? null, fromWire };
+}
+
+/** An optional boolean that is sent, and present after decoding, only if it is true. */
+export function flag(id: number, name?: string): Property<true | undefined, boolean | undefined> {
+  const fromWire = (field: boolean | null): true | undefined => field || undefined;
+  return { id, name, required: false, codec: bool, toWire: (value) => value || null, fromWire };
+}
+
 class StructBuilder<T, Values extends readonly unknown[]> {
   readonly #name: string;
   readonly #fields: readonly Field<T>[];
@@ -144,6 +187,27 @@ class StructBuilder<T, Values extends readonly unknown[]> {
 
   build(make: (...values: Values) => T): Codec<T> {
     return struct(this.#name, this.#fields, make as (...values: readonly unknown[]) => T);
+  }
+
+  /**
+   * Like `build`, but appends `properties` as further fields. `make` returns a new object without them, to which they are
+   * then assigned.
+   */
+  buildWith<Key extends keyof T>(properties: Properties<T, Key>, make: (...values: Values) => Omit<T, Key>): Codec<T> {
+    const entries = Object.entries(properties) as [keyof T & string, Property<unknown>][];
+    const appended = entries.map(([key, { id, name = key, required, codec, toWire }]): Field<T> => {
+      return { id, name, required, codec, get: (value) => toWire(value[key]) };
+    });
+    const first = this.#fields.length;
+    return struct(this.#name, [...this.#fields, ...appended], (...values) => {
+      const value = make(...(values as Values)) as Record<keyof T, unknown>;
+      for (let i = 0; i < entries.length; i++) {
+        const entry = entries[i] as (typeof entries)[number];
+        const decoded = entry[1].fromWire(values[first + i] as never);
+        if (decoded !== undefined) value[entry[0]] = decoded;
+      }
+      return value as T;
+    });
   }
 
   #with<Next extends readonly unknown[]>(field: Field<T>): StructBuilder<T, Next> {

@@ -3,11 +3,11 @@ import { hasControlCharacter } from '../base/checks.js';
 import { type ErrorCode, isErrorCode } from '../base/errors.js';
 import { type ClientId, incarnationOf, type Origin, originOf, type ReplicaId, replicaIdOf } from '../base/ids.js';
 import { ARCHIVE_KEYS, DEFAULT_LIMITS } from '../base/limits.js';
+import { WireType } from '../base/thrift-types.js';
 import { VersionVector } from '../kv/core/version-vector.js';
 import type { AcceptStamp } from '../kv/core/write.js';
 import { FieldError, malformed } from '../net/field-error.js';
 import { LIST_SIZE_MAX } from '../net/limits.js';
-import { WireType } from '../net/thrift.js';
 import { type Codec, list, mapped, recurring, structOf } from './codec.js';
 import { tabular } from './table-codec.js';
 

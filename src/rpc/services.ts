@@ -32,7 +32,7 @@ import type { KvOperation } from '../kv/machine/kv.js';
 import { checkParts } from '../kv/machine/kv-batch.js';
 import { FieldError, malformed } from '../net/field-error.js';
 import { ACCEPTS_DELTAS, IS_QUICK, MessageType, messageHead, TELLS_ARRIVAL } from '../net/thrift.js';
-import { bool, type Codec, list, mapped, structOf, unionOf } from './codec.js';
+import { bool, type Codec, list, mapped, nullable, optional, recordOf, required, structOf, unionOf } from './codec.js';
 import { failure } from './failure-codec.js';
 import { backupChunk, backupRequest } from './group/backup-codec.js';
 import {
@@ -236,28 +236,28 @@ export const getReply: Codec<GetReply> = unionOf<GetReply>('GetReply')
   .arm(3, 'missing', missingReply, (reply) => reply.kind === 'missing')
   .build();
 
-export const holdsRequest: Codec<HoldsRequest> = structOf<HoldsRequest>('HoldsRequest')
-  .required(1, 'needs', versionVector, (request) => request.needs)
-  .required(2, 'budgetMs', milliseconds, (request) => request.budgetMs)
-  .build((needs, budgetMs) => ({ needs, budgetMs }));
+export const holdsRequest: Codec<HoldsRequest> = recordOf<HoldsRequest>('HoldsRequest', {
+  needs: required(1, versionVector),
+  budgetMs: required(2, milliseconds),
+});
 
 export const holdsReply: Codec<HoldsReply> = structOf<HoldsReply>('HoldsReply')
   .optional(1, 'missing', versionVector, (reply) => reply.missing)
   .optional(2, 'now', time, (reply) => reply.now ?? null)
   .build((missing, now) => (now === null ? { missing } : { missing, now }));
 
-export const writeStateRequest: Codec<WriteStateRequest> = structOf<WriteStateRequest>('WriteStateRequest')
-  .required(1, 'stamp', acceptStamp, (request) => request.stamp)
-  .required(2, 'holders', count, (request) => request.holders)
-  .required(3, 'stable', bool, (request) => request.stable)
-  .required(4, 'budgetMs', milliseconds, (request) => request.budgetMs)
-  .build((stamp, holders, stable, budgetMs) => ({ stamp, holders, stable, budgetMs }));
+export const writeStateRequest: Codec<WriteStateRequest> = recordOf<WriteStateRequest>('WriteStateRequest', {
+  stamp: required(1, acceptStamp),
+  holders: required(2, count),
+  stable: required(3, bool),
+  budgetMs: required(4, milliseconds),
+});
 
-export const writeStateReply: Codec<WriteState> = structOf<WriteState>('WriteStateReply')
-  .required(1, 'holders', list(origin), (state) => state.holders)
-  .required(2, 'waitsFor', list(origin), (state) => state.waitsFor)
-  .required(3, 'stable', bool, (state) => state.stable)
-  .build((holders, waitsFor, stable) => ({ holders, waitsFor, stable }));
+export const writeStateReply: Codec<WriteState> = recordOf<WriteState>('WriteStateReply', {
+  holders: required(1, list(origin)),
+  waitsFor: required(2, list(origin)),
+  stable: required(3, bool),
+});
 
 /* The messages of service KeyValue that read several keys. */
 
@@ -340,27 +340,24 @@ const scanEntry: Codec<Entry> = structOf<Entry>('ScanEntry')
 
 type Page = Extract<ScanReply<Uint8Array>, { kind: 'page' }>;
 
-const scanPage: Codec<Page> = structOf<Page>('ScanPage')
-  .required(1, 'entries', list(scanEntry), (page) => page.entries)
-  .optional(2, 'upTo', key, (page) => page.upTo)
-  .optional(3, 'snapshot', time, (page) => page.snapshot)
-  .optional(4, 'expired', time, (page) => page.expired ?? null)
-  .build((entries, upTo, snapshot, expired) => ({
-    kind: 'page',
-    entries,
-    upTo,
-    snapshot,
-    ...(expired === null ? {} : { expired }),
-  }));
+const scanPage: Codec<Page> = structOf<Page>('ScanPage').buildWith(
+  {
+    entries: required(1, list(scanEntry)),
+    upTo: nullable(2, key),
+    snapshot: nullable(3, time),
+    expired: optional(4, time),
+  },
+  () => ({ kind: 'page' }),
+);
 
 export const scanReply: Codec<ScanReply<Uint8Array>> = unionOf<Page | Missing>('ScanReply')
   .arm(1, 'page', scanPage, (reply) => reply.kind === 'page')
   .arm(2, 'missing', missingReply, (reply) => reply.kind === 'missing')
   .build();
 
-export const authenticateRequest: Codec<AuthenticateRequest> = structOf<AuthenticateRequest>('AuthenticateRequest')
-  .required(1, 'token', token, (request) => request.token)
-  .build((given) => ({ token: given }));
+export const authenticateRequest: Codec<AuthenticateRequest> = recordOf<AuthenticateRequest>('AuthenticateRequest', {
+  token: required(1, token),
+});
 
 export const authenticateReply: Codec<AuthenticateReply> = structOf<AuthenticateReply>('AuthenticateReply')
   .required(1, 'user', clusterName, ({ user }) => user.name)

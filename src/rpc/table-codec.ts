@@ -1,9 +1,9 @@
 import type { Origin } from '../base/ids.js';
 import { ORIGINS_MAX } from '../base/limits.js';
+import { WireType } from '../base/thrift-types.js';
 import { malformed } from '../net/field-error.js';
 import { DELTA_ROWS_MIN, DELTA_TABLES_MAX } from '../net/limits.js';
 import { isCell, type OriginTable, type TableKind } from '../net/origin-table.js';
-import { WireType } from '../net/thrift.js';
 import type { Codec } from './codec.js';
 
 /** Converts a list with one element per origin to a table, and back. */

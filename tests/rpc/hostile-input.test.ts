@@ -1,7 +1,8 @@
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { Address } from '../../src/base/address.js';
-import { MessageType, WireType } from '../../src/net/thrift.js';
+import { WireType } from '../../src/base/thrift-types.js';
+import { MessageType } from '../../src/net/thrift.js';
 import { METHODS } from '../../src/rpc/services.js';
 import { CALLS } from './method-cases.js';
 import { RawClient, readReply } from './raw-client.js';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { WireType } from '../../src/net/thrift.js';
+import { WireType } from '../../src/base/thrift-types.js';
 import { type Codec, recurring, structOf } from '../../src/rpc/codec.js';
 import { decode, encode } from './wire.js';
 

@@ -136,27 +136,13 @@ export class BundlePeer implements PeerConnection<KvOperation> {
     more: boolean,
   ): Batch {
     const { head, end } = this.#bundle;
-    const { standing, horizon, corrections } = end;
+    // `shared` holds the fields that a batch takes from the end block unchanged.
+    const { entries, replaced, ...shared } = end;
     const given = store?.entries.length ?? writes.length;
-    const left = more && request.resume === null ? Math.max(end.entries - given, 0) : null;
+    const left = more && request.resume === null ? Math.max(entries - given, 0) : null;
     const report = request.report ? end.report : null;
-    const seen = end.seen.clone();
-    const edition = end.edition === undefined ? {} : { edition: end.edition };
-    const batch = {
-      from: head.from,
-      resumed,
-      writes,
-      seen,
-      more,
-      standing,
-      store,
-      left,
-      report,
-      horizon,
-      corrections,
-      ...edition,
-    };
-    return end.replaced === undefined ? batch : { ...batch, replaced: end.replaced.clone() };
+    const batch = { ...shared, from: head.from, resumed, writes, seen: end.seen.clone(), more, store, left, report };
+    return replaced === undefined ? batch : { ...batch, replaced: replaced.clone() };
   }
 
   #pass({ writes, store }: Part, place: Place): void {

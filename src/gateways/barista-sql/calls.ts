@@ -1,3 +1,4 @@
+import { STOP, WireType } from '../../base/thrift-types.js';
 import { malformed } from '../../net/field-error.js';
 import {
   BinaryReader,
@@ -6,8 +7,6 @@ import {
   MessageHeader,
   MessageType,
   messageHead,
-  STOP,
-  WireType,
 } from '../../net/thrift.js';
 import type { DatabaseError } from './database-error.js';
 

@@ -1,6 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { STOP, WireType } from '../../base/thrift-types.js';
 import { malformed } from '../../net/field-error.js';
-import { BinaryReader, BinaryWriter, STOP, VERSION_1, WireType } from '../../net/thrift.js';
+import { BinaryReader, BinaryWriter, VERSION_1 } from '../../net/thrift.js';
 import type { Head } from './calls.js';
 
 /*

@@ -1,7 +1,7 @@
+import { bytesMinOf, STOP, WireType } from '../../base/thrift-types.js';
 import type { CallSplitter } from '../../net/call-listener.js';
 import { malformed } from '../../net/field-error.js';
 import { SKIP_DEPTH_MAX } from '../../net/limits.js';
-import { bytesMinOf, STOP, WireType } from '../../net/thrift.js';
 
 /** The longest message to this service, in bytes. In a frame, the first byte of a longer one would not be 0. */
 export const MESSAGE_BYTES_MAX = 16 * 1024 * 1024 - 1;

@@ -1,4 +1,5 @@
-import { ThriftReader, ThriftType, ThriftWriter } from './thrift-bytes.js';
+import { WireType } from '../../base/thrift-types.js';
+import { ThriftReader, ThriftWriter } from './thrift-bytes.js';
 
 /*
  * The values of SQL as they go over the wire: in the structs SqlParameter and SqlAnswer of barista.thrift. The database
@@ -81,14 +82,14 @@ export function encodeParameters(params: SqlParams): Uint8Array {
   const writer = WRITER.begin();
   const names = Array.isArray(params) ? [] : Object.keys(params);
   const values: readonly SqlValue[] = Object.values(params);
-  writer.list(ThriftType.struct, values.length);
+  writer.list(WireType.struct, values.length);
   for (let i = 0; i < values.length; i++) {
     const name = names[i];
     if (name !== undefined) {
-      writer.field(ThriftType.string, 1);
+      writer.field(WireType.string, 1);
       writer.text(name);
     }
-    writer.field(ThriftType.struct, 2);
+    writer.field(WireType.struct, 2);
     // A number is a real for SQLite, as node:sqlite has it. A column for integers stores an integer all the same.
     writeValue(writer, values[i] as SqlValue);
     writer.stop();
@@ -141,31 +142,31 @@ export function encodeAnswer(
   bytesMax: number,
 ): Uint8Array | null {
   const writer = WRITER.begin();
-  writer.field(ThriftType.list, 1);
-  writer.list(ThriftType.struct, columns.length);
+  writer.field(WireType.list, 1);
+  writer.list(WireType.struct, columns.length);
   for (const { name, type } of columns) {
-    writer.field(ThriftType.string, 1);
+    writer.field(WireType.string, 1);
     writer.text(name);
     if (type !== null) {
-      writer.field(ThriftType.string, 2);
+      writer.field(WireType.string, 2);
       writer.text(type);
     }
     writer.stop();
   }
-  writer.field(ThriftType.list, 2);
-  const place = writer.list(ThriftType.list, 0);
+  writer.field(WireType.list, 2);
+  const place = writer.list(WireType.list, 0);
   let count = 0;
   for (const row of rows) {
-    writer.list(ThriftType.struct, row.length);
+    writer.list(WireType.struct, row.length);
     for (const value of row) writeValue(writer, value);
     count += 1;
     if (writer.length > bytesMax) return null;
   }
   writer.setCount(place, count);
   const { changes, lastInsertRowid } = counts();
-  writer.field(ThriftType.i64, 3);
+  writer.field(WireType.i64, 3);
   writer.i64(BigInt(changes));
-  writer.field(ThriftType.i64, 4);
+  writer.field(WireType.i64, 4);
   writer.i64(BigInt(lastInsertRowid));
   writer.stop();
   return writer.take();
@@ -200,21 +201,21 @@ export const NO_ANSWER = encodeAnswer([], [], () => NO_COUNTS, 1024) as Uint8Arr
 export function encodeFailure({ message, errcode, errstr, offset }: SqlFailure): Uint8Array {
   const writer = WRITER.begin();
   for (const id of [1, 2]) {
-    writer.field(ThriftType.list, id);
-    writer.list(ThriftType.struct, 0);
+    writer.field(WireType.list, id);
+    writer.list(WireType.struct, 0);
   }
   for (const id of [3, 4]) {
-    writer.field(ThriftType.i64, id);
+    writer.field(WireType.i64, id);
     writer.i64(0n);
   }
-  writer.field(ThriftType.struct, 5);
-  writer.field(ThriftType.string, 1);
+  writer.field(WireType.struct, 5);
+  writer.field(WireType.string, 1);
   writer.text(message);
-  writer.field(ThriftType.i32, 2);
+  writer.field(WireType.i32, 2);
   writer.i32(errcode);
-  writer.field(ThriftType.string, 3);
+  writer.field(WireType.string, 3);
   writer.text(errstr);
-  writer.field(ThriftType.i32, 4);
+  writer.field(WireType.i32, 4);
   writer.i32(offset);
   writer.stop();
   writer.stop();
@@ -224,10 +225,10 @@ export function encodeFailure({ message, errcode, errstr, offset }: SqlFailure):
 /** Adds the state of a session to an answer; null says that the session is gone. */
 export function withSessionState(answer: Uint8Array, state: SqlSessionState | null): Uint8Array {
   const writer = WRITER.begin();
-  writer.field(ThriftType.struct, 6);
-  writer.field(ThriftType.i32, 1);
+  writer.field(WireType.struct, 6);
+  writer.field(WireType.i32, 1);
   writer.i32(state === null ? SESSION_STATES.lost : state.hasState ? SESSION_STATES.stateful : SESSION_STATES.plain);
-  writer.field(ThriftType.i64, 2);
+  writer.field(WireType.i64, 2);
   writer.i64(state?.lastInsertRowid ?? 0n);
   writer.stop();
   writer.stop();
@@ -255,7 +256,7 @@ function readSessionState(reader: ThriftReader): SqlSessionState | null {
 /** The code of SQLite with which a statement has failed; 0 if it has not. */
 export function errcodeOf(answer: Uint8Array): number {
   // A failure stands where an answer without columns and rows ends.
-  const mayFail = answer[COLUMNS_AT] === 0 && answer[NO_ANSWER.length - 1] === ThriftType.struct;
+  const mayFail = answer[COLUMNS_AT] === 0 && answer[NO_ANSWER.length - 1] === WireType.struct;
   return mayFail ? (decodeAnswer(answer, Number).failure?.errcode ?? 0) : 0;
 }
 
@@ -306,16 +307,16 @@ function* slicesOf(reader: ThriftReader, integer: (value: number | bigint) => Sq
 
 function writeValue(writer: ThriftWriter, value: SqlValue): void {
   if (typeof value === 'bigint') {
-    writer.field(ThriftType.i64, 1);
+    writer.field(WireType.i64, 1);
     writer.i64(value);
   } else if (typeof value === 'number') {
-    writer.field(ThriftType.double, 2);
+    writer.field(WireType.double, 2);
     writer.double(value);
   } else if (typeof value === 'string') {
-    writer.field(ThriftType.string, 3);
+    writer.field(WireType.string, 3);
     writer.text(value);
   } else if (value !== null) {
-    writer.field(ThriftType.string, 4);
+    writer.field(WireType.string, 4);
     writer.bytes(value);
   }
   writer.stop();

@@ -1,10 +1,13 @@
 import { anyTextOf, bytesOf } from '../../base/byte-codec.js';
+import { bytesMinOf, STOP, WireType } from '../../base/thrift-types.js';
 
-/* Thrift's binary protocol, for data that a member passes on without looking into it. `src/rpc` has that for messages. */
+/*
+ * Thrift's binary protocol for SQL values. It is separate from net/thrift.ts, which uses Node's Buffer, and its rules
+ * differ: here integers have all 64 bits, and invalid UTF-8 is replaced instead of rejected.
+ */
 
-export const ThriftType = { i32: 8, double: 4, i64: 10, string: 11, struct: 12, list: 15 } as const;
-
-const STOP = 0;
+/** The fixed-size types that take fewer than 8 bytes. */
+const SHORT_TYPES: readonly number[] = [WireType.bool, WireType.byte, WireType.i16, WireType.i32];
 const BYTES_MIN = 4 * 1024;
 /** The size up to which memory is kept for what is written next. */
 const BYTES_KEPT_MAX = 1024 * 1024;
@@ -191,12 +194,12 @@ export class ThriftReader {
   }
 
   #skip(type: number): void {
-    if (type === ThriftType.string) this.#take(this.i32());
-    else if (type === ThriftType.struct) this.fields(() => false);
-    else if (type === ThriftType.list) {
+    if (type === WireType.string) this.#take(this.i32());
+    else if (type === WireType.struct) this.fields(() => false);
+    else if (type === WireType.list) {
       const element = this.#byte();
       for (let left = this.i32(); left > 0; left--) this.#skip(element);
-    } else this.#take(type === ThriftType.i32 ? 4 : type === 2 || type === 3 ? 1 : type === 6 ? 2 : 8);
+    } else this.#take(SHORT_TYPES.includes(type) ? bytesMinOf(type) : 8);
   }
 
   #byte(): number {

@@ -24,7 +24,19 @@ import type { Changed, NodeChange, NodeFault } from '../../group/machine/nodes.j
 import type { Part } from '../../group/raft/entry.js';
 import type { OrderName } from '../../group/raft/order.js';
 import { malformed } from '../../net/field-error.js';
-import { bool, type Codec, enumeration, list, mapped, structOf, unionOf } from '../codec.js';
+import {
+  bool,
+  type Codec,
+  enumeration,
+  list,
+  mapped,
+  nullable,
+  optional,
+  recordOf,
+  required,
+  structOf,
+  unionOf,
+} from '../codec.js';
 import {
   bytes,
   clientId,
@@ -169,10 +181,10 @@ export interface SessionClient {
   readonly budgetMs: number;
 }
 
-export const sessionClient: Codec<SessionClient> = structOf<SessionClient>('SessionClient')
-  .required(1, 'client', clientId as Codec<string>, (request) => request.client)
-  .required(2, 'budgetMs', milliseconds, (request) => request.budgetMs)
-  .build((client, budgetMs) => ({ client, budgetMs }));
+export const sessionClient: Codec<SessionClient> = recordOf<SessionClient>('SessionClient', {
+  client: required(1, clientId as Codec<string>),
+  budgetMs: required(2, milliseconds),
+});
 
 export const endSession: Codec<AgreeOn<'end'>> = mapped(
   sessionClient,
@@ -192,11 +204,14 @@ const changedNode: Codec<ChangedNode> = structOf<ChangedNode>('ChangedNode')
 
 type Fault = Extract<Changed, { kind: 'fault' }>;
 
-const faultyChange: Codec<Fault> = structOf<Fault>('FaultyChange')
-  .required(1, 'fault', fault, (result) => result.fault)
-  .required(2, 'at', count, (result) => result.at)
-  .required(3, 'version', time, (result) => result.version)
-  .build((fault, at, version) => ({ kind: 'fault', fault, at, version }));
+const faultyChange: Codec<Fault> = structOf<Fault>('FaultyChange').buildWith(
+  {
+    fault: required(1, fault),
+    at: required(2, count),
+    version: required(3, time),
+  },
+  () => ({ kind: 'fault' }),
+);
 
 export const changeReply: Codec<Answer> = structOf<Answer>('ChangeReply')
   .required(1, 'index', time, (answer) => answer.index)
@@ -264,27 +279,20 @@ export const nodeReply: Codec<NodeReply> = structOf<NodeReply>('NodeReply')
     ...(nodes === null ? {} : { nodes }),
   }));
 
-export const watchNodesRequest: Codec<WatchNodesRequest> = structOf<WatchNodesRequest>('WatchNodesRequest')
-  .required(1, 'space', space, (request) => request.space)
-  .required(2, 'path', keyPrefix, (request) => request.path)
-  .required(3, 'deep', bool, (request) => request.isDeep)
-  .required(4, 'after', time, (request) => request.after)
-  .required(5, 'budgetMs', milliseconds, (request) => request.budgetMs)
-  .optional(6, 'skip', count, (request) => request.skip ?? null)
-  .build((space, path, isDeep, after, budgetMs, skip) => ({
-    space,
-    path,
-    isDeep,
-    after,
-    budgetMs,
-    ...(skip === null ? {} : { skip }),
-  }));
+export const watchNodesRequest: Codec<WatchNodesRequest> = recordOf<WatchNodesRequest>('WatchNodesRequest', {
+  space: required(1, space),
+  path: required(2, keyPrefix),
+  isDeep: required(3, bool, 'deep'),
+  after: required(4, time),
+  budgetMs: required(5, milliseconds),
+  skip: optional(6, count),
+});
 
-const nodeEvent: Codec<ToldEvent> = structOf<ToldEvent>('NodeEvent')
-  .required(1, 'path', key, (event) => event.path)
-  .required(2, 'version', time, (event) => event.version)
-  .required(3, 'index', time, (event) => event.index)
-  .build((path, version, index) => ({ path, version, index }));
+const nodeEvent: Codec<ToldEvent> = recordOf<ToldEvent>('NodeEvent', {
+  path: required(1, key),
+  version: required(2, time),
+  index: required(3, time),
+});
 
 export const watchNodesReply: Codec<Events> = structOf<Events>('WatchNodesReply')
   .required(1, 'events', list(nodeEvent), (reply) => (reply.kind === 'events' ? reply.events : []))
@@ -303,87 +311,41 @@ const groupMember: Codec<GroupMember> = structOf<GroupMember>('GroupMember')
   .required(5, 'port', port, (member) => member.address.port)
   .build((number, part, replica, host, port) => ({ number, part, replica, address: { host, port } }));
 
-const memberProgress: Codec<MemberProgress> = structOf<MemberProgress>('MemberProgress')
-  .required(1, 'number', time, (progress) => progress.number)
-  .required(2, 'index', time, (progress) => progress.index)
-  .optional(3, 'silentMs', milliseconds, (progress) => progress.silentMs ?? null)
-  .build((number, index, silentMs) => ({ number, index, ...(silentMs === null ? {} : { silentMs }) }));
+const memberProgress: Codec<MemberProgress> = recordOf<MemberProgress>('MemberProgress', {
+  number: required(1, time),
+  index: required(2, time),
+  silentMs: optional(3, milliseconds),
+});
 
-const dormantState: Codec<DormantState> = structOf<DormantState>('DormantState')
-  .required(1, 'id', clusterName, (state) => state.id)
-  .required(2, 'number', time, (state) => state.number)
-  .required(3, 'isBackup', bool, (state) => state.isBackup)
-  .required(4, 'members', list(groupMember), (state) => state.members)
-  .required(5, 'last', time, (state) => state.last)
-  .required(6, 'lastEpoch', time, (state) => state.lastEpoch)
-  .required(7, 'epoch', time, (state) => state.epoch)
-  .build((id, number, isBackup, members, last, lastEpoch, epoch) => ({
-    id,
-    number,
-    isBackup,
-    members,
-    last,
-    lastEpoch,
-    epoch,
-  }));
+const dormantState: Codec<DormantState> = recordOf<DormantState>('DormantState', {
+  id: required(1, clusterName),
+  number: required(2, time),
+  isBackup: required(3, bool),
+  members: required(4, list(groupMember)),
+  last: required(5, time),
+  lastEpoch: required(6, time),
+  epoch: required(7, time),
+});
 
-export const groupState: Codec<GroupStatus> = structOf<GroupStatus>('GroupState')
-  .required(1, 'group', clusterName, (state) => state.group)
-  .optional(2, 'id', clusterName, (state) => state.id)
-  .optional(3, 'number', time, (state) => state.number)
-  .optional(4, 'leader', time, (state) => state.leader)
-  .required(5, 'members', list(groupMember), (state) => state.members)
-  .required(6, 'applied', time, (state) => state.applied)
-  .required(7, 'progress', list(memberProgress), (state) => state.progress)
-  .optional(8, 'last', time, (state) => state.last ?? null)
-  .optional(9, 'fault', errorCodeText, (state) => state.fault ?? null)
-  .optional(10, 'flushMs', milliseconds, (state) => state.flushMs ?? null)
-  .optional(11, 'postgres', postgresState, (state) => state.postgres ?? null)
-  .optional(12, 'lastEpoch', time, (state) => state.lastEpoch ?? null)
-  .optional(13, 'copying', list(clusterName), (state) => state.copying ?? null)
-  .optional(14, 'order', order, (state) => state.order ?? null)
-  .optional(15, 'version', count, (state) => state.version ?? null)
-  .optional(16, 'requiredVersion', count, (state) => state.requiredVersion ?? null)
-  .optional(17, 'dormant', dormantState, (state) => state.dormant ?? null)
-  .build(
-    (
-      group,
-      id,
-      number,
-      leader,
-      members,
-      applied,
-      progress,
-      last,
-      fault,
-      flushMs,
-      postgres,
-      lastEpoch,
-      copying,
-      order,
-      version,
-      requiredVersion,
-      dormant,
-    ) => ({
-      group,
-      id,
-      number,
-      leader,
-      members,
-      applied,
-      progress,
-      ...(last === null ? {} : { last }),
-      ...(fault === null ? {} : { fault }),
-      ...(flushMs === null ? {} : { flushMs }),
-      ...(postgres === null ? {} : { postgres }),
-      ...(lastEpoch === null ? {} : { lastEpoch }),
-      ...(copying === null ? {} : { copying }),
-      ...(order === null ? {} : { order }),
-      ...(version === null ? {} : { version }),
-      ...(requiredVersion === null ? {} : { requiredVersion }),
-      ...(dormant === null ? {} : { dormant }),
-    }),
-  );
+export const groupState: Codec<GroupStatus> = recordOf<GroupStatus>('GroupState', {
+  group: required(1, clusterName),
+  id: nullable(2, clusterName),
+  number: nullable(3, time),
+  leader: nullable(4, time),
+  members: required(5, list(groupMember)),
+  applied: required(6, time),
+  progress: required(7, list(memberProgress)),
+  last: optional(8, time),
+  fault: optional(9, errorCodeText),
+  flushMs: optional(10, milliseconds),
+  postgres: optional(11, postgresState),
+  lastEpoch: optional(12, time),
+  copying: optional(13, list(clusterName)),
+  order: optional(14, order),
+  version: optional(15, count),
+  requiredVersion: optional(16, count),
+  dormant: optional(17, dormantState),
+});
 
 export const foundRequest: Codec<FoundRequest> = structOf<FoundRequest>('FoundRequest')
   .required(1, 'group', clusterName, (request) => request.group)
@@ -401,18 +363,18 @@ export const handOverRequest: Codec<number> = structOf<number>('HandOverRequest'
   .required(1, 'number', time, (number) => number)
   .build((number) => number);
 
-export const rescueRequest: Codec<RescueRequest> = structOf<RescueRequest>('RescueRequest')
-  .required(1, 'id', clusterName, (request) => request.id)
-  .required(2, 'newId', clusterName, (request) => request.newId)
-  .build((id, newId) => ({ id, newId }));
+export const rescueRequest: Codec<RescueRequest> = recordOf<RescueRequest>('RescueRequest', {
+  id: required(1, clusterName),
+  newId: required(2, clusterName),
+});
 
-export const resumeRequest: Codec<ResumeRequest> = structOf<ResumeRequest>('ResumeRequest')
-  .required(1, 'id', clusterName, (request) => request.id)
-  .required(2, 'newId', clusterName, (request) => request.newId)
-  .required(3, 'epoch', time, (request) => request.epoch)
-  .required(4, 'members', list(groupMember), (request) => request.members)
-  .required(5, 'index', time, (request) => request.index)
-  .build((id, newId, epoch, members, index) => ({ id, newId, epoch, members, index }));
+export const resumeRequest: Codec<ResumeRequest> = recordOf<ResumeRequest>('ResumeRequest', {
+  id: required(1, clusterName),
+  newId: required(2, clusterName),
+  epoch: required(3, time),
+  members: required(4, list(groupMember)),
+  index: required(5, time),
+});
 
 export const leaveRequest: Codec<string> = structOf<string>('LeaveRequest')
   .required(1, 'id', clusterName, (id) => id)

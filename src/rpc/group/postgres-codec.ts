@@ -2,7 +2,7 @@ import type { PostgresCommand } from '../../group/host/postgres-command.js';
 import type { MemberState } from '../../group/postgres/failover/ports.js';
 import type { Position } from '../../group/postgres/failover/timeline.js';
 import { malformed } from '../../net/field-error.js';
-import { bool, type Codec, enumeration, list, structOf } from '../codec.js';
+import { bool, type Codec, enumeration, list, recordOf, required, structOf } from '../codec.js';
 import { count, key, message, port, time } from '../schema.js';
 
 const postgresRole: Codec<MemberState['role']> = enumeration<MemberState['role']>('PostgresRole', {
@@ -12,10 +12,10 @@ const postgresRole: Codec<MemberState['role']> = enumeration<MemberState['role']
   prepares: ['PREPARES', 4],
 });
 
-const walPosition: Codec<Position> = structOf<Position>('WalPosition')
-  .required(1, 'timeline', time, (position) => position.timeline)
-  .required(2, 'lsn', time, (position) => position.lsn)
-  .build((timeline, lsn) => ({ timeline, lsn }));
+const walPosition: Codec<Position> = recordOf<Position>('WalPosition', {
+  timeline: required(1, time),
+  lsn: required(2, time),
+});
 
 export const postgresState: Codec<MemberState> = structOf<MemberState>('PostgresState')
   .required(1, 'port', port, (state) => state.port)

@@ -1,3 +1,4 @@
+import { WireType } from '../../base/thrift-types.js';
 import type {
   SqlCopyPiece,
   SqlCopyRequest,
@@ -8,8 +9,7 @@ import type {
 } from '../../group/host/calls.js';
 import type { SqlSessionCall } from '../../group/machine/sql-values.js';
 import { malformed } from '../../net/field-error.js';
-import { WireType } from '../../net/thrift.js';
-import { bool, type Codec, enumeration, list, type Shape, structOf } from '../codec.js';
+import { bool, type Codec, enumeration, list, recordOf, required, type Shape, structOf } from '../codec.js';
 import { bytes, clientId, key, keyPrefix, milliseconds, replicaId, time } from '../schema.js';
 
 /*
@@ -194,28 +194,28 @@ export const sqlReply: Codec<SqlReply> = structOf<SqlReply>('SqlReply')
     return leader === null ? reply : { leader, ...reply };
   });
 
-export const sqlCopyRequest: Codec<SqlCopyRequest> = structOf<SqlCopyRequest>('SqlCopyRequest')
-  .required(1, 'database', key, (request) => request.database)
-  .required(2, 'copy', time, (request) => request.copy)
-  .required(3, 'offset', time, (request) => request.offset)
-  .build((database, copy, offset) => ({ database, copy, offset }));
+export const sqlCopyRequest: Codec<SqlCopyRequest> = recordOf<SqlCopyRequest>('SqlCopyRequest', {
+  database: required(1, key),
+  copy: required(2, time),
+  offset: required(3, time),
+});
 
-export const sqlCopyPiece: Codec<SqlCopyPiece> = structOf<SqlCopyPiece>('SqlCopyPiece')
-  .required(1, 'copy', time, (piece) => piece.copy)
-  .required(2, 'index', time, (piece) => piece.index)
-  .required(3, 'length', time, (piece) => piece.length)
-  .required(4, 'bytes', bytes, (piece) => piece.bytes)
-  .build((copy, index, length, bytes) => ({ copy, index, length, bytes }));
+export const sqlCopyPiece: Codec<SqlCopyPiece> = recordOf<SqlCopyPiece>('SqlCopyPiece', {
+  copy: required(1, time),
+  index: required(2, time),
+  length: required(3, time),
+  bytes: required(4, bytes),
+});
 
-export const sqlDatabasesRequest: Codec<SqlDatabasesRequest> = structOf<SqlDatabasesRequest>('SqlDatabasesRequest')
-  .required(1, 'prefix', keyPrefix, (request) => request.prefix)
-  .required(2, 'budgetMs', milliseconds, (request) => request.budgetMs)
-  .build((prefix, budgetMs) => ({ prefix, budgetMs }));
+export const sqlDatabasesRequest: Codec<SqlDatabasesRequest> = recordOf<SqlDatabasesRequest>('SqlDatabasesRequest', {
+  prefix: required(1, keyPrefix),
+  budgetMs: required(2, milliseconds),
+});
 
-const sqlDatabaseState: Codec<SqlDatabaseState> = structOf<SqlDatabaseState>('SqlDatabaseState')
-  .required(1, 'name', key, (state) => state.name)
-  .required(2, 'bytes', time, (state) => state.bytes)
-  .build((name, bytes) => ({ name, bytes }));
+const sqlDatabaseState: Codec<SqlDatabaseState> = recordOf<SqlDatabaseState>('SqlDatabaseState', {
+  name: required(1, key),
+  bytes: required(2, time),
+});
 
 export const sqlDatabases: Codec<readonly SqlDatabaseState[]> = structOf<readonly SqlDatabaseState[]>('SqlDatabases')
   .required(1, 'databases', list(sqlDatabaseState), (databases) => databases)

@@ -20,7 +20,18 @@ import type { Drift } from '../../kv/core/messages/messages.js';
 import { marked, type Write } from '../../kv/core/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { malformed } from '../../net/field-error.js';
-import { bool, type Codec, enumeration, list, structOf } from '../codec.js';
+import {
+  bool,
+  type Codec,
+  enumeration,
+  flag,
+  list,
+  nullable,
+  optional,
+  recordOf,
+  required,
+  structOf,
+} from '../codec.js';
 import {
   acceptStamp,
   clientId,
@@ -67,18 +78,18 @@ export const linkRequest: Codec<LinkRequest> = structOf<LinkRequest>('LinkReques
     ...(by === null ? {} : { by }),
   }));
 
-export const unlinkRequest: Codec<UnlinkRequest> = structOf<UnlinkRequest>('UnlinkRequest')
-  .required(1, 'peer', replicaId, (request) => request.peer)
-  .build((peer) => ({ peer }));
+export const unlinkRequest: Codec<UnlinkRequest> = recordOf<UnlinkRequest>('UnlinkRequest', {
+  peer: required(1, replicaId),
+});
 
-export const retireRequest: Codec<RetireRequest> = structOf<RetireRequest>('RetireRequest')
-  .required(1, 'id', replicaId, (request) => request.id)
-  .build((id) => ({ id }));
+export const retireRequest: Codec<RetireRequest> = recordOf<RetireRequest>('RetireRequest', {
+  id: required(1, replicaId),
+});
 
-const drift: Codec<Drift> = structOf<Drift>('Drift')
-  .required(1, 'origin', origin, (drift) => drift.origin)
-  .required(2, 'aheadMs', time, (drift) => drift.aheadMs)
-  .build((origin, aheadMs) => ({ origin, aheadMs }));
+const drift: Codec<Drift> = recordOf<Drift>('Drift', {
+  origin: required(1, origin),
+  aheadMs: required(2, time),
+});
 
 const progress: Codec<Progress> = structOf<Progress>('Progress')
   .required(1, 'done', time, (progress) => progress.done)
@@ -116,27 +127,9 @@ export const statusReply: Codec<Status> = structOf<Status>('StatusReply')
   .optional(10, 'lacks', list(procedureName), ({ lacks }) => (lacks.length === 0 ? null : lacks))
   .optional(11, 'unmet', list(peerName), ({ unmet }) => (unmet.length === 0 ? null : unmet))
   .optional(12, 'notices', list(message), ({ notices = [] }) => (notices.length === 0 ? null : notices))
-  .optional(13, 'open', bool, ({ open }) => open ?? null)
-  .optional(14, 'certificatesEnd', time, ({ certificatesEnd }) => certificatesEnd ?? null)
-  .optional(15, 'horizon', horizon, (status) => status.horizon ?? null)
-  .build(
-    (
-      origin,
-      terms,
-      seen,
-      writes,
-      base,
-      stable,
-      waitsFor,
-      retired,
-      links,
-      lacks,
-      unmet,
-      notices,
-      open,
-      end,
-      horizon,
-    ) => ({
+  .buildWith(
+    { open: flag(13), certificatesEnd: optional(14, time), horizon: optional(15, horizon) },
+    (origin, terms, seen, writes, base, stable, waitsFor, retired, links, lacks, unmet, notices) => ({
       origin,
       terms,
       seen,
@@ -149,17 +142,14 @@ export const statusReply: Codec<Status> = structOf<Status>('StatusReply')
       links,
       lacks: lacks ?? [],
       ...(notices === null ? {} : { notices }),
-      ...(open === true ? { open } : {}),
-      ...(end === null ? {} : { certificatesEnd: end }),
-      ...(horizon === null ? {} : { horizon }),
     }),
   );
 
-export const stabilizeRequest: Codec<StabilizeRequest> = structOf<StabilizeRequest>('StabilizeRequest')
-  .optional(1, 'peers', list(replicaId), (request) => request.peers)
-  .required(2, 'budgetMs', milliseconds, (request) => request.budgetMs)
-  .required(3, 'compact', bool, (request) => request.compact)
-  .build((peers, budgetMs, compact) => ({ peers, budgetMs, compact }));
+export const stabilizeRequest: Codec<StabilizeRequest> = recordOf<StabilizeRequest>('StabilizeRequest', {
+  peers: nullable(1, list(replicaId)),
+  budgetMs: required(2, milliseconds),
+  compact: required(3, bool),
+});
 
 const pullOutcome: Codec<PullOutcome> = structOf<PullOutcome>('PullOutcome')
   .required(1, 'peer', replicaId, (outcome) => outcome.peer)
@@ -172,15 +162,15 @@ const pullOutcome: Codec<PullOutcome> = structOf<PullOutcome>('PullOutcome')
     error: code === null ? null : { code, message: message ?? '' },
   }));
 
-export const stabilizeReply: Codec<StabilizeReply> = structOf<StabilizeReply>('StabilizeReply')
-  .required(1, 'outcomes', list(pullOutcome), (reply) => reply.outcomes)
-  .required(2, 'seen', versionVector, (reply) => reply.seen)
-  .build((outcomes, seen) => ({ outcomes, seen }));
+export const stabilizeReply: Codec<StabilizeReply> = recordOf<StabilizeReply>('StabilizeReply', {
+  outcomes: required(1, list(pullOutcome)),
+  seen: required(2, versionVector),
+});
 
-export const storeRequest: Codec<StoreRequest> = structOf<StoreRequest>('StoreRequest')
-  .optional(1, 'after', key, (request) => request.after)
-  .required(2, 'entriesMax', elementsMax, (request) => request.entriesMax)
-  .build((after, entriesMax) => ({ after, entriesMax }));
+export const storeRequest: Codec<StoreRequest> = recordOf<StoreRequest>('StoreRequest', {
+  after: nullable(1, key),
+  entriesMax: required(2, elementsMax),
+});
 
 type StoreEntry = StoreReply<Uint8Array>['entries'][number];
 
@@ -189,15 +179,15 @@ const storeEntry: Codec<StoreEntry> = structOf<StoreEntry>('StoreEntry')
   .required(2, 'value', value, (entry) => entry.value)
   .build((key, value) => ({ key, value }));
 
-export const storeReply: Codec<StoreReply<Uint8Array>> = structOf<StoreReply<Uint8Array>>('StoreReply')
-  .required(1, 'entries', list(storeEntry), (reply) => reply.entries)
-  .required(2, 'more', bool, (reply) => reply.more)
-  .build((entries, more) => ({ entries, more }));
+export const storeReply: Codec<StoreReply<Uint8Array>> = recordOf<StoreReply<Uint8Array>>('StoreReply', {
+  entries: required(1, list(storeEntry)),
+  more: required(2, bool),
+});
 
-export const logRequest: Codec<LogRequest> = structOf<LogRequest>('LogRequest')
-  .optional(1, 'after', acceptStamp, (request) => request.after)
-  .required(2, 'writesMax', elementsMax, (request) => request.writesMax)
-  .build((after, writesMax) => ({ after, writesMax }));
+export const logRequest: Codec<LogRequest> = recordOf<LogRequest>('LogRequest', {
+  after: nullable(1, acceptStamp),
+  writesMax: required(2, elementsMax),
+});
 
 const logEntry: Codec<Write<KvOperation>> = structOf<Write<KvOperation>>('LogEntry')
   .required(1, 'stamp', acceptStamp, (write) => write)
@@ -217,10 +207,10 @@ const logEntry: Codec<Write<KvOperation>> = structOf<Write<KvOperation>>('LogEnt
     return replaced === true ? { ...write, replaced } : write;
   });
 
-export const logReply: Codec<LogReply<KvOperation>> = structOf<LogReply<KvOperation>>('LogReply')
-  .required(1, 'entries', list(logEntry), (reply) => reply.entries)
-  .required(2, 'more', bool, (reply) => reply.more)
-  .build((entries, more) => ({ entries, more }));
+export const logReply: Codec<LogReply<KvOperation>> = recordOf<LogReply<KvOperation>>('LogReply', {
+  entries: required(1, list(logEntry)),
+  more: required(2, bool),
+});
 
 /* The messages that compare replicas. */
 
@@ -238,20 +228,20 @@ export const digestRequest: Codec<DigestRequest> = structOf<DigestRequest>('Dige
 
 type Only = NonNullable<RangeDigest['only']>;
 
-const storedKey: Codec<Only> = structOf<Only>('StoredKey')
-  .optional(1, 'stamp', acceptStamp, (only) => only.stamp)
-  .required(2, 'writes', versionVector, (only) => only.writes)
-  .build((stamp, writes) => ({ stamp, writes }));
+const storedKey: Codec<Only> = recordOf<Only>('StoredKey', {
+  stamp: nullable(1, acceptStamp),
+  writes: required(2, versionVector),
+});
 
-const rangeDigest: Codec<RangeDigest> = structOf<RangeDigest>('RangeDigest')
-  .optional(1, 'last', key, (range) => range.end)
-  .required(2, 'keys', time, (range) => range.keys)
-  .required(3, 'digest', time, (range) => range.digest)
-  .optional(4, 'only', storedKey, (range) => range.only ?? null)
-  .build((end, keys, digest, only) => ({ end, keys, digest, ...(only === null ? {} : { only }) }));
+const rangeDigest: Codec<RangeDigest> = recordOf<RangeDigest>('RangeDigest', {
+  end: nullable(1, key, 'last'),
+  keys: required(2, time),
+  digest: required(3, time),
+  only: optional(4, storedKey),
+});
 
-export const digestReply: Codec<DigestReply> = structOf<DigestReply>('DigestReply')
-  .required(1, 'ranges', list(rangeDigest), (reply) => reply.ranges)
-  .required(2, 'seen', versionVector, (reply) => reply.seen)
-  .required(3, 'asOf', time, (reply) => reply.asOf)
-  .build((ranges, seen, asOf) => ({ ranges, seen, asOf }));
+export const digestReply: Codec<DigestReply> = recordOf<DigestReply>('DigestReply', {
+  ranges: required(1, list(rangeDigest)),
+  seen: required(2, versionVector),
+  asOf: required(3, time),
+});

@@ -15,7 +15,7 @@ import type { KvOperation } from '../../kv/machine/kv.js';
 import { FieldError, malformed } from '../../net/field-error.js';
 import { FRAME_BYTES_MAX } from '../../net/limits.js';
 import { BinaryReader, BinaryWriter } from '../../net/thrift.js';
-import { bool, type Codec, list, structOf } from '../codec.js';
+import { bool, type Codec, list, nullable, optional, recordOf, required, structOf } from '../codec.js';
 import { failure } from '../failure-codec.js';
 import { value as binary, bytes, bytesMax, count, elementsMax, key, origin, time, versionVector } from '../schema.js';
 import { packedWrites } from './packed-writes-codec.js';
@@ -44,10 +44,10 @@ export const exportRequest: Codec<ExportRequest> = structOf<ExportRequest>('Expo
   .optional(6, 'inflates', inflates, () => true)
   .build((since, resume, store, writesMax, bytesMax) => ({ since, resume, store, writesMax, bytesMax }));
 
-export const exportReply: Codec<ExportReply<KvOperation>> = structOf<ExportReply<KvOperation>>('ExportReply')
-  .required(1, 'terms', clusterTerms, (reply) => reply.terms)
-  .required(2, 'batch', pullBatch, (reply) => reply.batch)
-  .build((terms, batch) => ({ terms, batch }));
+export const exportReply: Codec<ExportReply<KvOperation>> = recordOf<ExportReply<KvOperation>>('ExportReply', {
+  terms: required(1, clusterTerms),
+  batch: required(2, pullBatch),
+});
 
 export const importRequest: Codec<BundleOffer> = structOf<BundleOffer>('ImportRequest')
   .required(1, 'terms', clusterTerms, (offer) => offer.terms)
@@ -67,60 +67,46 @@ export const importBatch: Codec<ImportBatch<KvOperation>> = structOf<ImportBatch
     return { number, batch: succeed(batch) };
   });
 
-export const importReply: Codec<ImportReply> = structOf<ImportReply>('ImportReply')
-  .required(1, 'number', time, (reply) => reply.number)
-  .optional(2, 'request', pullRequest, (reply) => reply.request)
-  .build((number, request) => ({ number, request }));
+export const importReply: Codec<ImportReply> = recordOf<ImportReply>('ImportReply', {
+  number: required(1, time),
+  request: nullable(2, pullRequest),
+});
 
-export const bundleHead: Codec<BundleHead> = structOf<BundleHead>('BundleHead')
-  .required(1, 'terms', clusterTerms, (head) => head.terms)
-  .required(2, 'sender', origin, (head) => head.from)
-  .required(3, 'since', versionVector, (head) => head.since)
-  .build((terms, from, since) => ({ terms, from, since }));
+export const bundleHead: Codec<BundleHead> = recordOf<BundleHead>('BundleHead', {
+  terms: required(1, clusterTerms),
+  from: required(2, origin, 'sender'),
+  since: required(3, versionVector),
+});
 
-const bundleSignature: Codec<BundleSignature> = structOf<BundleSignature>('BundleSignature')
-  .required(1, 'certificates', list(binary), (signature) => signature.certificates)
-  .required(2, 'signature', binary, (signature) => signature.signature)
-  .build((certificates, signature) => ({ certificates, signature }));
+const bundleSignature: Codec<BundleSignature> = recordOf<BundleSignature>('BundleSignature', {
+  certificates: required(1, list(binary)),
+  signature: required(2, binary),
+});
 
-const sectionChunk: Codec<SectionChunk> = structOf<SectionChunk>('SectionChunk')
-  .required(1, 'name', key, (chunk) => chunk.name)
-  .required(2, 'length', time, (chunk) => chunk.length)
-  .required(3, 'offset', time, (chunk) => chunk.offset)
-  .required(4, 'bytes', bytes, (chunk) => chunk.bytes)
-  .build((name, length, offset, bytes) => ({ name, length, offset, bytes }));
+const sectionChunk: Codec<SectionChunk> = recordOf<SectionChunk>('SectionChunk', {
+  name: required(1, key),
+  length: required(2, time),
+  offset: required(3, time),
+  bytes: required(4, bytes),
+});
 
-export const bundlePart: Codec<BundlePart<KvOperation>> = structOf<BundlePart<KvOperation>>('BundlePart')
-  .required(1, 'writes', packedWrites, (part) => part.writes)
-  .optional(2, 'store', storePage, (part) => part.store)
-  .optional(3, 'signature', bundleSignature, (part) => part.signature ?? null)
-  .optional(4, 'chunk', sectionChunk, (part) => part.chunk ?? null)
-  .build((writes, store, signature, chunk) => ({
-    writes,
-    store,
-    ...(signature === null ? {} : { signature }),
-    ...(chunk === null ? {} : { chunk }),
-  }));
+export const bundlePart: Codec<BundlePart<KvOperation>> = recordOf<BundlePart<KvOperation>>('BundlePart', {
+  writes: required(1, packedWrites),
+  store: nullable(2, storePage),
+  signature: optional(3, bundleSignature),
+  chunk: optional(4, sectionChunk),
+});
 
-export const bundleEnd: Codec<BundleEnd> = structOf<BundleEnd>('BundleEnd')
-  .required(1, 'seen', versionVector, (end) => end.seen)
-  .required(2, 'standing', standing, (end) => end.standing)
-  .required(3, 'report', report, (end) => end.report)
-  .required(4, 'entries', time, (end) => end.entries)
-  .optional(5, 'replaced', versionVector, (end) => end.replaced ?? null)
-  .optional(6, 'edition', count, (end) => end.edition ?? null)
-  .optional(7, 'horizon', horizon, (end) => end.horizon ?? null)
-  .optional(8, 'corrections', corrections, (end) => end.corrections ?? null)
-  .build((seen, standing, report, entries, replaced, edition, horizon, corrections) => ({
-    horizon: horizon ?? undefined,
-    corrections: corrections ?? undefined,
-    seen,
-    standing,
-    report,
-    entries,
-    ...(replaced === null ? {} : { replaced }),
-    ...(edition === null ? {} : { edition }),
-  }));
+export const bundleEnd: Codec<BundleEnd> = recordOf<BundleEnd>('BundleEnd', {
+  seen: required(1, versionVector),
+  standing: required(2, standing),
+  report: required(3, report),
+  entries: required(4, time),
+  replaced: optional(5, versionVector),
+  edition: optional(6, count),
+  horizon: optional(7, horizon),
+  corrections: optional(8, corrections),
+});
 
 const NO_HEAD = new Uint8Array(0);
 /** The size of the length and the sequence id of a message without a head. */

@@ -8,7 +8,18 @@ import type {
   LossRule,
 } from '../../kv/core/messages/conflict.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
-import { bool, type Codec, enumeration, list, mapped, structOf, unionOf } from '../codec.js';
+import {
+  bool,
+  type Codec,
+  enumeration,
+  list,
+  mapped,
+  nullable,
+  recordOf,
+  required,
+  structOf,
+  unionOf,
+} from '../codec.js';
 import { acceptStamp, elementsMax, key, type Missing, missingReply, versionVector } from '../schema.js';
 import { writeName } from './history-codec.js';
 import { operation } from './operation-codec.js';
@@ -16,11 +27,11 @@ import { fromNow, fromStamp } from './watch-codec.js';
 
 /* The messages of KeyValue:conflicts. */
 
-const conflictCursor: Codec<ConflictCursor> = structOf<ConflictCursor>('ConflictCursor')
-  .required(1, 'told', versionVector, (cursor) => cursor.told)
-  .required(2, 'target', versionVector, (cursor) => cursor.target)
-  .optional(3, 'after', acceptStamp, (cursor) => cursor.after)
-  .build((told, target, after) => ({ told, target, after }));
+const conflictCursor: Codec<ConflictCursor> = recordOf<ConflictCursor>('ConflictCursor', {
+  told: required(1, versionVector),
+  target: required(2, versionVector),
+  after: nullable(3, acceptStamp),
+});
 
 type From<Kind extends ConflictsFrom['kind']> = Extract<ConflictsFrom, { kind: Kind }>;
 
@@ -71,11 +82,14 @@ export const conflict: Codec<Conflict<KvOperation>> = structOf<Conflict<KvOperat
 
 type Told = Extract<ConflictsReply<KvOperation>, { kind: 'conflicts' }>;
 
-const conflicts: Codec<Told> = structOf<Told>('Conflicts')
-  .required(1, 'conflicts', list(conflict), (reply) => reply.conflicts)
-  .required(2, 'cursor', conflictCursor, (reply) => reply.cursor)
-  .required(3, 'more', bool, (reply) => reply.more)
-  .build((conflicts, cursor, more) => ({ kind: 'conflicts', conflicts, cursor, more }));
+const conflicts: Codec<Told> = structOf<Told>('Conflicts').buildWith(
+  {
+    conflicts: required(1, list(conflict)),
+    cursor: required(2, conflictCursor),
+    more: required(3, bool),
+  },
+  () => ({ kind: 'conflicts' }),
+);
 
 export const conflictsReply: Codec<ConflictsReply<KvOperation>> = unionOf<Told | Missing>('ConflictsReply')
   .arm(1, 'conflicts', conflicts, (reply) => reply.kind === 'conflicts')

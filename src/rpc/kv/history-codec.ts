@@ -9,7 +9,7 @@ import type {
   WriteName,
 } from '../../kv/core/messages/history.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
-import { bool, type Codec, enumeration, list, structOf, unionOf } from '../codec.js';
+import { bool, type Codec, enumeration, list, nullable, recordOf, required, structOf, unionOf } from '../codec.js';
 import {
   acceptStamp,
   clientId,
@@ -24,18 +24,18 @@ import { operation } from './operation-codec.js';
 
 /* The messages of KeyValue:history. */
 
-export const historyRequest: Codec<HistoryRequest> = structOf<HistoryRequest>('HistoryRequest')
-  .required(1, 'key', key, (request) => request.key)
-  .optional(2, 'after', acceptStamp, (request) => request.after)
-  .optional(3, 'only', acceptStamp, (request) => request.only)
-  .required(4, 'writesMax', elementsMax, (request) => request.writesMax)
-  .optional(5, 'needs', versionVector, (request) => request.needs)
-  .build((key, after, only, writesMax, needs) => ({ key, after, only, writesMax, needs }));
+export const historyRequest: Codec<HistoryRequest> = recordOf<HistoryRequest>('HistoryRequest', {
+  key: required(1, key),
+  after: nullable(2, acceptStamp),
+  only: nullable(3, acceptStamp),
+  writesMax: required(4, elementsMax),
+  needs: nullable(5, versionVector),
+});
 
-export const writeName: Codec<WriteName> = structOf<WriteName>('WriteName')
-  .required(1, 'stamp', acceptStamp, (name) => name.stamp)
-  .required(2, 'client', clientId, (name) => name.client)
-  .build((stamp, client) => ({ stamp, client }));
+export const writeName: Codec<WriteName> = recordOf<WriteName>('WriteName', {
+  stamp: required(1, acceptStamp),
+  client: required(2, clientId),
+});
 
 const noEffectRule: Codec<NoEffect> = enumeration<NoEffect>('NoEffectRule', {
   repeat: ['REPEAT', 1],
@@ -49,18 +49,27 @@ type Of<Kind extends Fate['kind']> = Extract<Fate, { kind: Kind }>;
 
 const stands: Codec<Of<'stands'>> = structOf<Of<'stands'>>('Stands').build(() => ({ kind: 'stands' }));
 
-const overwritten: Codec<Of<'overwritten'>> = structOf<Of<'overwritten'>>('Overwritten')
-  .required(1, 'by', writeName, (fate) => fate.by)
-  .build((by) => ({ kind: 'overwritten', by }));
+const overwritten: Codec<Of<'overwritten'>> = structOf<Of<'overwritten'>>('Overwritten').buildWith(
+  {
+    by: required(1, writeName),
+  },
+  () => ({ kind: 'overwritten' }),
+);
 
-const noEffect: Codec<Of<'no-effect'>> = structOf<Of<'no-effect'>>('NoEffect')
-  .required(1, 'rule', noEffectRule, (fate) => fate.rule)
-  .optional(2, 'by', writeName, (fate) => fate.by)
-  .build((rule, by) => ({ kind: 'no-effect', rule, by }));
+const noEffect: Codec<Of<'no-effect'>> = structOf<Of<'no-effect'>>('NoEffect').buildWith(
+  {
+    rule: required(1, noEffectRule),
+    by: nullable(2, writeName),
+  },
+  () => ({ kind: 'no-effect' }),
+);
 
-const unknownFate: Codec<Of<'unknown'>> = structOf<Of<'unknown'>>('UnknownFate')
-  .required(1, 'lacks', procedureName, (fate) => fate.lacks)
-  .build((lacks) => ({ kind: 'unknown', lacks }));
+const unknownFate: Codec<Of<'unknown'>> = structOf<Of<'unknown'>>('UnknownFate').buildWith(
+  {
+    lacks: required(1, procedureName),
+  },
+  () => ({ kind: 'unknown' }),
+);
 
 const expired: Codec<Of<'expired'>> = structOf<Of<'expired'>>('Expired').build(() => ({ kind: 'expired' }));
 
@@ -92,20 +101,23 @@ const pastWrite: Codec<PastWrite<KvOperation>> = structOf<PastWrite<KvOperation>
     return { ...write, ...(replaced === true ? { replaced } : {}), ...(late === true ? { late } : {}) };
   });
 
-const pastBase: Codec<PastBase<KvOperation>> = structOf<PastBase<KvOperation>>('PastBase')
-  .required(1, 'stamp', acceptStamp, (base) => base.stamp)
-  .required(2, 'client', clientId, (base) => base.client)
-  .required(3, 'operation', operation, (base) => base.operation)
-  .required(4, 'fate', fate, (base) => base.fate)
-  .build((stamp, client, operation, fate) => ({ stamp, client, operation, fate }));
+const pastBase: Codec<PastBase<KvOperation>> = recordOf<PastBase<KvOperation>>('PastBase', {
+  stamp: required(1, acceptStamp),
+  client: required(2, clientId),
+  operation: required(3, operation),
+  fate: required(4, fate),
+});
 
 type Page = Extract<HistoryReply<KvOperation>, { kind: 'history' }>;
 
-const historyPage: Codec<Page> = structOf<Page>('HistoryPage')
-  .optional(1, 'base', pastBase, (page) => page.base)
-  .required(2, 'writes', list(pastWrite), (page) => page.writes)
-  .required(3, 'more', bool, (page) => page.more)
-  .build((base, writes, more) => ({ kind: 'history', base, writes, more }));
+const historyPage: Codec<Page> = structOf<Page>('HistoryPage').buildWith(
+  {
+    base: nullable(1, pastBase),
+    writes: required(2, list(pastWrite)),
+    more: required(3, bool),
+  },
+  () => ({ kind: 'history' }),
+);
 
 export const historyReply: Codec<HistoryReply<KvOperation>> = unionOf<Page | Missing>('HistoryReply')
   .arm(1, 'page', historyPage, (it) => it.kind === 'history')

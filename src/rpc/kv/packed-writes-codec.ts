@@ -1,7 +1,7 @@
+import { WireType } from '../../base/thrift-types.js';
 import type { Write } from '../../kv/core/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { deflated, inflated } from '../../net/compression.js';
-import { WireType } from '../../net/thrift.js';
 import { type Codec, enumeration, structOf } from '../codec.js';
 import { asSent, packKnowledge, packSummaries, withPackedKnowledge, withPackedSummaries } from './packed-knowledge.js';
 import { readPackedWrites } from './packed-reader.js';

@@ -22,7 +22,7 @@ import type { TieBreak } from '../../kv/core/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { malformed } from '../../net/field-error.js';
 import { COLUMNS } from '../../net/origin-table.js';
-import { bool, type Codec, enumeration, list, structOf } from '../codec.js';
+import { bool, type Codec, enumeration, flag, list, optional, structOf } from '../codec.js';
 import {
   bytesMax,
   clusterName,
@@ -262,52 +262,20 @@ export const pullBatch: Codec<PullBatch<KvOperation>> = structOf<PullBatch<KvOpe
   .optional(7, 'store', storePage, (batch) => batch.store)
   .optional(8, 'left', time, (batch) => batch.left)
   .optional(9, 'report', report, (batch) => batch.report)
-  .optional(10, 'replaced', versionVector, (batch) => batch.replaced ?? null)
-  .optional(11, 'edition', count, ({ edition }) => edition ?? null)
-  .optional(12, 'number', time, ({ number }) => number ?? null)
-  .optional(13, 'follows', time, ({ follows }) => follows ?? null)
-  .optional(14, 'horizon', horizon, (batch) => batch.horizon ?? null)
-  .optional(15, 'corrections', corrections, (batch) => batch.corrections ?? null)
-  .optional(16, 'isAhead', bool, ({ isAhead }) => isAhead ?? null)
-  .optional(17, 'comparison', comparison, (batch) => batch.comparison ?? null)
-  .build(
-    (
-      from,
-      resumed,
-      writes,
-      seen,
-      more,
-      standing,
-      store,
-      left,
-      report,
-      replaced,
-      edition,
-      number,
-      follows,
-      horizon,
-      corrections,
-      isAhead,
-      comparison,
-    ) => ({
-      from,
-      resumed,
-      writes,
-      seen,
-      more,
-      standing,
-      store,
-      left,
-      report,
-      horizon: horizon ?? undefined,
-      corrections: corrections ?? undefined,
-      isAhead: isAhead || undefined,
-      comparison: comparison ?? undefined,
-      ...(replaced === null ? {} : { replaced }),
-      ...(edition === null ? {} : { edition }),
-      ...(number === null ? {} : { number }),
-      ...(follows === null ? {} : { follows }),
-    }),
+  .buildWith(
+    {
+      replaced: optional(10, versionVector),
+      edition: optional(11, count),
+      number: optional(12, time),
+      follows: optional(13, time),
+      horizon: optional(14, horizon),
+      corrections: optional(15, corrections),
+      isAhead: flag(16),
+      comparison: optional(17, comparison),
+    },
+    (from, resumed, writes, seen, more, standing, store, left, report) => {
+      return { from, resumed, writes, seen, more, standing, store, left, report };
+    },
   );
 
 const survey: Codec<Survey> = structOf<Survey>('Survey')

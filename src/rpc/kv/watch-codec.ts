@@ -1,6 +1,6 @@
 import type { Change, WatchCursor, WatchFrom, WatchReply, WatchRequest } from '../../kv/core/messages/watch.js';
 import { malformed } from '../../net/field-error.js';
-import { bool, type Codec, list, mapped, structOf, unionOf } from '../codec.js';
+import { bool, type Codec, list, mapped, required, structOf, unionOf } from '../codec.js';
 import {
   acceptStamp,
   clientId,
@@ -90,11 +90,14 @@ const watchChange: Codec<Change<Uint8Array>> = structOf<Change<Uint8Array>>('Wat
 
 type Changes = Extract<WatchReply<Uint8Array>, { kind: 'changes' }>;
 
-const watchChanges: Codec<Changes> = structOf<Changes>('WatchChanges')
-  .required(1, 'changes', list(watchChange), (reply) => reply.changes)
-  .required(2, 'cursor', watchCursor, (reply) => reply.cursor)
-  .required(3, 'more', bool, (reply) => reply.more)
-  .build((changes, cursor, more) => ({ kind: 'changes', changes, cursor, more }));
+const watchChanges: Codec<Changes> = structOf<Changes>('WatchChanges').buildWith(
+  {
+    changes: required(1, list(watchChange)),
+    cursor: required(2, watchCursor),
+    more: required(3, bool),
+  },
+  () => ({ kind: 'changes' }),
+);
 
 export const watchReply: Codec<WatchReply<Uint8Array>> = unionOf<Changes | Missing>('WatchReply')
   .arm(1, 'changes', watchChanges, (reply) => reply.kind === 'changes')

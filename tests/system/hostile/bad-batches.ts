@@ -1,6 +1,7 @@
 import { deflateRawSync } from 'node:zlib';
+import { WireType } from '../../../src/base/thrift-types.js';
 import { FRAME_BYTES_MAX } from '../../../src/net/limits.js';
-import { MessageType, WireType } from '../../../src/net/thrift.js';
+import { MessageType } from '../../../src/net/thrift.js';
 import { difference, number, string } from '../../rpc/packed.js';
 import { bytesOf, frame, message } from '../../rpc/wire.js';
 import { batch, NO_WRITES, type PackedWrite, packed, packedWrites, page, standing, timeIn } from './batches.js';

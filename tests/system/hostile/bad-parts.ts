@@ -1,4 +1,4 @@
-import { WireType } from '../../../src/net/thrift.js';
+import { WireType } from '../../../src/base/thrift-types.js';
 import { type BadInput, badInput, refusedWith } from './bad-input.js';
 import { callWith, i64, list, struct, text, type Value } from './values.js';
 

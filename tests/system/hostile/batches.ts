@@ -1,5 +1,5 @@
 import { hashText } from '../../../src/base/hash.js';
-import { WireType } from '../../../src/net/thrift.js';
+import { WireType } from '../../../src/base/thrift-types.js';
 import { difference, number, string } from '../../rpc/packed.js';
 import { TARGET } from './target.js';
 import { bool, entry, type Fields, i32, i64, list, origin, struct, text, type Value, vector } from './values.js';

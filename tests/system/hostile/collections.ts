@@ -1,5 +1,5 @@
+import { WireType } from '../../../src/base/thrift-types.js';
 import { DEFAULT_SETTINGS } from '../../../src/kv/driver/settings.js';
-import { WireType } from '../../../src/net/thrift.js';
 import { bytesOf } from '../../rpc/wire.js';
 import { answered, type BadInput, badInput, refusedWith } from './bad-input.js';
 import {

@@ -1,4 +1,4 @@
-import { WireType } from '../../../src/net/thrift.js';
+import { WireType } from '../../../src/base/thrift-types.js';
 import type { FieldShape, Shape } from '../../../src/rpc/codec.js';
 import { bytesOf } from '../../rpc/wire.js';
 import { answered, type BadInput, badInput, type Expected, refusedWith } from './bad-input.js';

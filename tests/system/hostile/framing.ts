@@ -1,5 +1,6 @@
+import { WireType } from '../../../src/base/thrift-types.js';
 import { FRAME_BYTES_MAX } from '../../../src/net/limits.js';
-import { MessageType, WireType } from '../../../src/net/thrift.js';
+import { MessageType } from '../../../src/net/thrift.js';
 import { bytesOf, frame, message } from '../../rpc/wire.js';
 import { answered, type BadInput, badInput, endedWith, refusedWith, UNANSWERED } from './bad-input.js';
 import {

@@ -1,4 +1,4 @@
-import { WireType } from '../../../src/net/thrift.js';
+import { WireType } from '../../../src/base/thrift-types.js';
 import type { Shape } from '../../../src/rpc/codec.js';
 import { METHODS } from '../../../src/rpc/services.js';
 import { bytesOf, frame, message } from '../../rpc/wire.js';

@@ -42,9 +42,8 @@ import type { WatchReply, WatchRequest } from './messages/watch.js';
 type Call<Request, Reply> = readonly [Request, Reply];
 
 /**
- * Every call that a replica answers, with its request and its reply. To add one, add a line here and in `HAS_REQUEST`,
- * its codecs in src/rpc/services.ts, and a method of the driver. Every connection then has it: over the wire, within a
- * process and in simulations.
+ * The request and reply of every call that a replica serves. A new call needs a line here and in `HAS_REQUEST`, codecs
+ * in src/rpc/services.ts, and a driver method. Every kind of connection then supports it.
  */
 interface Calls<Op, Value> {
   readonly write: Call<Submission<Op>, WriteReply>;
@@ -67,11 +66,11 @@ interface Calls<Op, Value> {
   readonly log: Call<LogRequest, LogReply<Op>>;
   readonly retire: Call<RetireRequest, void>;
   readonly digest: Call<DigestRequest, DigestReply>;
-  /** Returns the next part of a bundle. The replica keeps nothing for the one after it. */
+  /** Returns the next part of a bundle. The call is stateless. */
   readonly exportBatch: Call<ExportRequest, ExportReply<Op>>;
-  /** Begins to pull the writes that a bundle offers. The reply has the replica's first request. */
+  /** Starts to pull the writes that a bundle offers. The reply is the replica's first request. */
   readonly beginImport: Call<BundleOffer, ImportReply>;
-  /** Brings the answer to the replica's last request. The reply has the next one. */
+  /** Answers the replica's last request. The reply is its next one. */
   readonly importBatch: Call<ImportBatch<Op>, ImportReply>;
   readonly shutdown: Call<undefined, void>;
 }
@@ -110,7 +109,7 @@ const HAS_REQUEST: Readonly<Record<CallName, boolean>> = {
 
 export const CALL_NAMES = Object.keys(HAS_REQUEST) as readonly CallName[];
 
-/** The methods that answer these calls. Each calls `done` exactly once. `principal` makes the call; absent: anybody. */
+/** The server side of these calls. Each method calls `done` exactly once. `principal` defaults to anybody. */
 export type Answering<Op, Value, Names extends CallName = CallName> = {
   [Name in Names]: RequestOf<Op, Value, Name> extends undefined
     ? (done: Done<ReplyOf<Op, Value, Name>>, principal?: Principal) => void
@@ -118,8 +117,8 @@ export type Answering<Op, Value, Names extends CallName = CallName> = {
 };
 
 /**
- * The methods that send these calls to a replica. Each calls `done` exactly once, within `timeoutMs`: with the reply,
- * with ERR_CONN, ERR_TIMEOUT or ERR_CLOSED, or with the coded error that the replica answered.
+ * The client side of these calls. Each method calls `done` exactly once, within `timeoutMs`: with the reply, the
+ * replica's error, ERR_CONN, ERR_TIMEOUT or ERR_CLOSED.
  */
 export type Asking<Op, Value, Names extends CallName = CallName> = {
   [Name in Names]: RequestOf<Op, Value, Name> extends undefined
@@ -127,10 +126,7 @@ export type Asking<Op, Value, Names extends CallName = CallName> = {
     : (request: RequestOf<Op, Value, Name>, timeoutMs: number, done: Done<ReplyOf<Op, Value, Name>>) => void;
 };
 
-/**
- * Has `service` answer the call `name`, which `principal` makes. The request and the reply are those of that call. Every
- * call over a network comes through here.
- */
+/** Dispatches a call to `service`. Every network call passes through here. */
 export function answerCall(
   service: Readonly<Record<CallName, unknown>>,
   name: CallName,
@@ -143,7 +139,7 @@ export function answerCall(
   else answer.call(service, done, principal);
 }
 
-/** Returns the service with some of its answers replaced. */
+/** Returns the service with some methods replaced. */
 export function withAnswers<Op, Value>(
   service: Answering<Op, Value>,
   replaced: Partial<Answering<Op, Value>>,
@@ -153,7 +149,6 @@ export function withAnswers<Op, Value>(
 }
 
 abstract class AbstractCaller {
-  /** Sends the call `name`. The request and the reply are those of that call. */
   abstract call(name: CallName, request: unknown, timeoutMs: number, done: Done<never>): void;
 }
 
@@ -168,7 +163,7 @@ for (const name of CALL_NAMES) {
   Object.defineProperty(AbstractCaller.prototype, name, { value, configurable: true, writable: true });
 }
 
-/** The base class of connections. It has a method for each call, and each of them calls `call`. */
+/** The base class of connections. It has a method for each call, which delegates to `call`. */
 export const Caller = AbstractCaller as unknown as abstract new <Op, Value>() => Asking<Op, Value>;
 
 /** A client's request to write one operation, or a batch of them. */
@@ -182,12 +177,12 @@ export function partsOf<Op>(request: Submission<Op>): readonly BatchPart<Op>[] {
   return isBatch(request) ? request.parts : [request];
 }
 
-/** Says who makes the calls of a connection. */
+/** Identifies the user of a connection. */
 export interface AuthenticateRequest {
   readonly token: string;
 }
 
 export interface AuthenticateReply {
-  /** The user whose token it is. All further calls of the connection are those of this user. */
+  /** The owner of the token, on whose behalf all further calls of the connection are made. */
   readonly user: Extract<Principal, { kind: 'user' }>;
 }

@@ -1,6 +1,6 @@
 import { TIME_MAX, TTL_MS_MAX } from '../../base/limits.js';
 
-/** `logical` is a counter; `hybrid` a hybrid logical clock, so that "last writer" means what people expect. */
+/** `logical` is a Lamport clock. `hybrid` is a hybrid logical clock, so that last-write-wins follows real time. */
 export type ClockKind = 'logical' | 'hybrid';
 
 /**
@@ -9,94 +9,70 @@ export type ClockKind = 'logical' | 'hybrid';
 export const HYBRID_TICKS_PER_MS = 2048;
 
 /**
- * The rate of a hybrid clock that is ahead of the wall clock, by no more than other replicas accept. It runs on, so
- * that values expire in time, but slower, so that the wall clock catches up. The clocks of others may drive it on.
+ * The rate of a clock that is ahead of the wall clock within the drift limit: values still expire, and it slews back.
  */
 const NEAR_RATE = 15 / 16;
-/** The rate of a hybrid clock that is further ahead. Other replicas wait until it is back within what they accept. */
+/** The rate of a clock beyond the drift limit. Peers defer its writes until it is within the limit again. */
 const FAR_RATE = 1 / 16;
-/**
- * How long a clock that is further ahead first runs on at full speed, in milliseconds. So a value that was about to
- * expire when the wall clock was set back still does.
- */
+/** A clock beyond the drift limit first keeps full speed for this long, so that imminent expiries still happen. */
 const STEADY_MS = 60_000;
-/** A clock that is ahead by this many milliseconds more than others accept is corrected, and not waited for. */
+/** A clock that exceeds the drift limit by this much is corrected instead of awaited. */
 export const WRONG_MS = 15 * 60_000;
 
-/**
- * Converts milliseconds to a difference of accept times. A logical clock knows no time: a millisecond is one accept
- * time.
- */
+/** Converts milliseconds to a difference of accept times. A logical clock counts one per millisecond. */
 export function acceptTimeSpan(kind: ClockKind, ms: number): number {
   return kind === 'hybrid' ? ms * HYBRID_TICKS_PER_MS : ms;
 }
 
 /**
- * Gives accept times, strictly increasing (Lamport 1978; the hybrid form is Kulkarni et al., OPODIS 2014). The clock
- * passes every accept time that it observes, so what a replica has seen stands before what it writes. Its owner
- * observes nothing beyond `limit`, or one wrong wall clock would drag every clock along.
+ * Issues strictly increasing accept times (Lamport 1978; hybrid form: Kulkarni et al., OPODIS 2014). The caller must
+ * not observe times beyond `limit`, or one wrong wall clock would drag every clock along.
  */
 export class AcceptClock {
   #latest = 0;
   readonly kind: ClockKind;
   readonly #maxDriftMs: number | null;
-  /**
-   * Returns the milliseconds of a clock that nobody sets. If null, this clock stands still while it is ahead of the
-   * wall clock.
-   */
+  /** A monotonic clock in milliseconds. Without one, this clock stops while it is ahead of the wall clock. */
   readonly #steady: (() => number) | null;
   /** The reading of `#steady` when `#latest` was reached. */
   #reachedAt = 0;
-  /**
-   * While this clock is further ahead than others accept, the time up to which it runs at full speed, in milliseconds.
-   * Else 0.
-   */
+  /** The end of the full-speed phase beyond the drift limit, in milliseconds; 0 within the limit. */
   #steadyUntil = 0;
 
-  /**
-   * `maxDriftMs` is how many milliseconds an accept time of another replica may be ahead of the wall clock; null for
-   * any number.
-   */
+  /** `maxDriftMs` is how far a peer's accept time may be ahead of the wall clock; null for no limit. */
   constructor(kind: ClockKind, maxDriftMs: number | null, steady: (() => number) | null = null) {
     this.kind = kind;
     this.#steady = kind === 'hybrid' ? steady : null;
     this.#maxDriftMs = kind === 'hybrid' ? maxDriftMs : null;
   }
 
-  /** The highest accept time that was given or observed. All that are given later are above it. */
+  /** The highest accept time issued or observed. */
   get latest(): number {
     return this.#latest;
   }
 
-  /**
-   * The accept time that this clock shows while the wall clock shows `now`. Values that expire by then are gone. A
-   * logical clock does not read `now`.
-   */
+  /** The current accept time, against which values expire. A logical clock ignores `now`. */
   reading(now: number): number {
     const wall = this.kind === 'hybrid' ? Math.min(Math.floor(now) * HYBRID_TICKS_PER_MS, TIME_MAX - 1) : 0;
     return Math.max(this.#latest, this.#isAhead(now) ? toTicks(this.#shown(now)) : wall);
   }
 
-  /**
-   * The accept time that this clock will show `ms` milliseconds after it gave `acceptTime`, at `now`, if no other clock
-   * drives it on.
-   */
+  /** The expected reading `ms` milliseconds after this clock issued `acceptTime` at `now`. */
   after(acceptTime: number, ms: number, now: number): number {
     if (!this.#isAhead(now)) return Math.min(acceptTime + acceptTimeSpan(this.kind, ms), TIME_MAX);
     const wall = Math.floor(now);
     return toTicks(this.#goOn(acceptTime / HYBRID_TICKS_PER_MS, wall, { wall: wall + ms }).time);
   }
 
-  /** The wall clock's time, as an accept time, when this clock will show `acceptTime`. */
+  /** The wall clock time, as an accept time, at which this clock will read `acceptTime`. */
   wallAt(acceptTime: number, now: number): number {
     if (!this.#isAhead(now)) return acceptTime;
     return toTicks(this.#goOn(this.#shown(now), Math.floor(now), { time: acceptTime / HYBRID_TICKS_PER_MS }).wall);
   }
 
   /**
-   * The highest accept time to take from others while the wall clock shows `now`. A logical clock has no limit. If this
-   * clock is wrong, the wall clock may be the one at fault, and the limit is beyond this clock by eight times
-   * the error, or ten years at most.
+   * The highest accept time to accept from peers. If this clock looks wrong, the wall clock may be at fault, so the
+   * limit is then ahead of this clock by eight times the error, and at most ten years.
    */
   limit(now: number): number {
     if (!this.isWrong(this.#latest, now)) return this.wallLimit(now);
@@ -115,7 +91,7 @@ export class AcceptClock {
     return acceptTime - WRONG_MS * HYBRID_TICKS_PER_MS > this.wallLimit(now);
   }
 
-  /** Turns the clock back. Only a new origin may use it afterwards. */
+  /** Sets the clock back. Only a new origin may use it afterwards. */
   reset(acceptTime: number): void {
     this.#reach(acceptTime);
   }
@@ -135,10 +111,7 @@ export class AcceptClock {
     this.observe(this.reading(now));
   }
 
-  /**
-   * Gives the next accept time, above everything given or observed so far and above `after`; null once the largest
-   * exact integer is reached. `now` is the wall clock in milliseconds, which a logical clock does not read.
-   */
+  /** Issues the next accept time, above `latest` and `after`; null once the largest safe integer is reached. */
   next(after: number, now: number): number | null {
     let time = Math.max(this.#latest, after) + 1;
     if (this.kind === 'hybrid') time = Math.max(time, Math.floor(now) * HYBRID_TICKS_PER_MS, this.reading(now));
@@ -152,10 +125,7 @@ export class AcceptClock {
     if (this.#steady !== null) this.#reachedAt = this.#steady();
   }
 
-  /**
-   * True if this clock runs on ahead of the wall clock. The lead counts as of when it reached `#latest`, by the wall
-   * clock as it is set now.
-   */
+  /** True if this clock was ahead of the wall clock, as that is set now, when it reached `#latest`. */
   #isAhead(now: number): boolean {
     if (this.#steady === null) return false;
     const latest = this.#latest / HYBRID_TICKS_PER_MS;
@@ -172,16 +142,13 @@ export class AcceptClock {
     return Math.max((this.#steady?.() ?? 0) - this.#reachedAt, 0);
   }
 
-  /** The time that this clock shows while it is ahead, in milliseconds. */
+  /** This clock's reading while it is ahead, in milliseconds. */
   #shown(now: number): number {
     const wall = Math.floor(now);
     return this.#goOn(this.#latest / HYBRID_TICKS_PER_MS, wall - this.#passed, { wall }).time;
   }
 
-  /**
-   * Runs this clock on from `time` and the wall clock from `wall`, until one of them shows its `end`. All are in
-   * milliseconds.
-   */
+  /** Projects this clock from `time` and the wall clock from `wall` until one reaches `end`, in milliseconds. */
   #goOn(
     time: number,
     wall: number,

@@ -15,10 +15,7 @@ export interface KeyFates {
   readonly writes: readonly Fate[];
 }
 
-/**
- * Returns the outcome of each write on a key by the accept time `asOf`, in one pass. It agrees with `foldHistory`, and
- * says why. By default `asOf` is the accept time of the last write. `isSure` says that every write takes effect.
- */
+/** Explains `foldHistory`: the outcome of each write on a key as of `asOf`. `isSure`: every write takes effect. */
 export function fatesOf<Op, Value>(
   base: Write<Op> | null,
   history: readonly Write<Op>[],
@@ -27,14 +24,14 @@ export function fatesOf<Op, Value>(
   isSure = false,
 ): KeyFates {
   const { machine, order } = rules;
-  /** The base, joined with the late puts and deletes so far. */
+  /** The base, merged with the late puts and deletes so far. */
   let compacted = base;
   const effects = isSure ? null : new Effects(history, rules);
-  /** True after a blind write whose value was dropped: it is not known what the next operations found. */
+  /** True after a blind write whose value was dropped, so that the input of later operations is unknown. */
   let isGone = false;
   const folding = machine.begin(undefined);
   if (base !== null) folding.apply(base.operation, base.acceptTime);
-  /** The write that left the value as it is. */
+  /** The last write that changed the value. */
   let last = base;
   let ofBase = base === null ? null : STANDS;
   const fates: Fate[] = [];
@@ -59,7 +56,7 @@ export function fatesOf<Op, Value>(
       effective.set(write.client, own);
     }
     if (write.replaced === true && write.resubmitted === true) {
-      // The write that overwrote it stands before this copy, which was resubmitted.
+      // The write that overwrote it precedes this resubmitted copy.
       fates.push({ kind: 'no-effect', rule: 'outdated', by: last === null ? null : nameOf(last) });
       continue;
     }
@@ -109,7 +106,7 @@ export function isBeneath<Op, Value>(base: Write<Op>, write: Write<Op>, rules: K
   return rules.machine.isBlind(write.operation) ? rules.order(write, base) <= 0 : isIncluded(base, write, rules);
 }
 
-/** Says why a write takes no effect. `own` has the writes of its client that take effect before it. */
+/** Explains why a write takes no effect. `own` are the earlier effective writes of its client. */
 function whyYielded<Op, Value>(
   write: Write<Op>,
   own: readonly Write<Op>[],

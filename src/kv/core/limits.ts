@@ -1,35 +1,32 @@
-/**
- * Sizes and counts at which the core does something else, or does it in parts. A simulation reaches all of that code
- * with small ones.
- */
+/** Thresholds and step sizes of the core. Simulations lower them to reach every code path. */
 export interface CoreLimits {
   /** The longest log, in writes, of a replica that has met no other, or that waits for most of the members. */
   readonly aloneWritesMax: number;
-  /** Values up to this many bytes stay until they are folded, even if a write that knew them has overwritten them. */
+  /** Overwritten values up to this size stay in the log until compaction. */
   readonly keptBytesMax: number;
-  /** About how many writes one step of `compact` folds. */
+  /** The approximate number of writes that one step of `compact` compacts. */
   readonly foldWrites: number;
   /** The number of keys that one step prunes. */
   readonly pruneKeys: number;
-  /** The most keys that wait to be pruned. Others cost space until they are folded. */
+  /** The maximum number of keys that wait to be pruned. Others only cost space until compaction. */
   readonly pruningKeysMax: number;
-  /** A write came late if it stands at least this far from the end of its key's history. */
+  /** A write is late if it sorts at least this far from the end of its key's history. */
   readonly lateWritesMin: number;
-  /** A history with this many writes is long. To fold a shorter one whole costs less than to keep anything of it. */
+  /** A history of this length is indexed. Replaying a shorter one costs less than caching it. */
   readonly longWritesMin: number;
   /** The distance in writes between the last mark of a long history and the one before it. Earlier gaps double. */
   readonly markGap: number;
-  /** If a client has more client times than this on one key, nobody searches for its first write there. */
+  /** Above this many client times of one client on a key, its first write there is not searched for. */
   readonly clientTimesMax: number;
-  /** About how many bytes the indexes of long histories may take. The one that was used least recently goes first. */
+  /** The approximate size of the LRU cache of long histories. */
   readonly longBytesMax: number;
-  /** The most keys whose value is kept, where several writes have a part in it. */
+  /** The maximum number of cached values that depend on several writes. */
   readonly foldedKeysMax: number;
-  /** About how many bytes all remembered readings of other keys may take. */
+  /** The approximate size of the cache of reads of other keys. */
   readonly readingsBytesMax: number;
-  /** The most keys that a responder looks at for one page of its base store, whether or not they have a base. */
+  /** The maximum number of keys examined for one snapshot page. */
   readonly basePageKeysMax: number;
-  /** The most entries in such a page, whatever the requester asks for. */
+  /** The maximum number of entries in a snapshot page, regardless of the request. */
   readonly basePageEntriesMax: number;
   /** The most tombstones that are kept after compaction. The oldest are dropped first. */
   readonly tombstonesMax: number;
@@ -39,13 +36,13 @@ export interface CoreLimits {
   readonly conflictMsMax: number;
   /** The number of keys that one pull compares. */
   readonly compareKeys: number;
-  /** The most entries in a page of a scan, whatever the client asks for. */
+  /** The maximum number of entries in a page of a scan, regardless of the request. */
   readonly scanEntriesMax: number;
-  /** The most keys that a page of a scan looks at. */
+  /** The maximum number of keys examined for one page of a scan. */
   readonly scanKeysMax: number;
 }
 
-/** The limits of a replica that is given no others. */
+/** The default limits. */
 export const CORE_LIMITS: CoreLimits = {
   aloneWritesMax: 65_536,
   keptBytesMax: 256,

@@ -8,20 +8,20 @@ import type { VersionVector } from '../version-vector.js';
 import { type AcceptStamp, type Write, withKnowledge } from '../write.js';
 import type { BatchLimits } from './batch.js';
 
-/** The most bytes in a page, whatever the requester asks for. Its conflicts may take as many again. */
+/** The maximum size of a page, and separately of its conflicts. */
 const PAGE_BYTES_MAX = 4 * 1024 * 1024;
 
 export interface PageRequest extends BatchLimits {
   readonly after: string | null;
-  /** The page ends with this key at the latest; null: with the last key there is. */
+  /** The last key that the page may include; null for no bound. */
   readonly upTo: string | null;
   /** False for a requester of an earlier edition, which has no use for tombstones and conflicts. */
   readonly hasArchive: boolean;
-  /** True if the requester has compacted this write. Bases that rest on such writes alone are left out. */
+  /** True if the requester has compacted this write. Bases that include only such writes are omitted. */
   readonly hasCompacted: (stamp: AcceptStamp) => boolean;
 }
 
-/** Cuts the next page of the base store. It may have no entries though keys are left. */
+/** Builds the next page of the snapshot. It may be empty even though keys remain. */
 export function cutPage<Op, Value>(log: WriteLog<Op, Value>, request: PageRequest): StorePage<Op> {
   const { after, hasArchive, hasCompacted } = request;
   const { archive, limits } = log;
@@ -79,14 +79,14 @@ function writesOf<Op>({ lost, winner }: Conflict<Op>): readonly AcceptStamp[] {
 }
 
 /**
- * Joins a page of a peer's base store with the bases here. That only adds to what the replica knows, so a transfer may
- * end after any page. `theirs` is the vector that the peer claims. Returns the number of keys that changed.
+ * Merges a page of a peer's snapshot into the local bases, and returns the number of changed keys. A merge only adds
+ * information, so a transfer may stop after any page. `theirs` is the peer's vector.
  */
 export function joinPage<Op, Value>(log: WriteLog<Op, Value>, page: StorePage<Op>, theirs: VersionVector): number {
   const { seen, ledger } = log;
   log.baseTime = Math.max(log.baseTime, page.time);
   for (const conflict of page.lost ?? []) {
-    // Otherwise this replica has judged the conflict by itself, and may have dropped it since.
+    // Otherwise this replica has detected the conflict itself, and may have dropped it since.
     const isNew = !writesOf(conflict).every((stamp) => seen.includes(stamp));
     if (isNew || log.get({ key: conflict.key, ...conflict.lost.stamp }) !== undefined) ledger.add(conflict);
   }
@@ -131,8 +131,8 @@ function joinEntry<Op, Value>(
 }
 
 /**
- * Drops the bases in the range of a page that the peer has deleted, if this replica has missed deletes whose tombstones
- * are gone. The peer has compacted all that such a base rests on, and has no anchor for its key. True if there were any.
+ * Deletes the bases in a page's range that the peer has deleted without keeping a tombstone: the peer has compacted
+ * every write of such a base, and has no anchor for its key. True if there were any.
  */
 export function dropForgotten<Op, Value>(log: WriteLog<Op, Value>, page: StorePage<Op>): boolean {
   const { archive, rules, storage } = log;
@@ -158,7 +158,7 @@ export function dropForgotten<Op, Value>(log: WriteLog<Op, Value>, page: StorePa
   return isAny;
 }
 
-/** Drops the writes that `snapshot` covers, since the bases that were joined include them. */
+/** Drops the writes that `snapshot` covers, because the merged bases include them. */
 export function dropCompacted<Op, Value>(log: WriteLog<Op, Value>, snapshot: VersionVector): void {
   const keys = new Set<string>();
   for (const [origin, time] of snapshot.entries()) {
@@ -186,18 +186,17 @@ export function dropCompacted<Op, Value>(log: WriteLog<Op, Value>, snapshot: Ver
   log.truncated();
 }
 
-/** How long folding stays paused after the last request for a part of the base store, in milliseconds. */
+/** How long compaction stays paused after the last request for a snapshot page. */
 const PIN_MS = 60_000;
 
-/** The longest pause, in milliseconds. */
 const PIN_MS_MAX = 60 * 60_000;
 
-/** Pauses folding while a peer copies the base store, or a watch reads it. `now` is the wall clock in milliseconds. */
+/** Pauses compaction while a peer or a watch reads the snapshot. */
 export class BasePin {
-  /** The end and the beginning of the pause; null if there is none. */
+  /** The pause, by the wall clock; null if there is none. */
   #pinned: { until: number; readonly since: number } | null = null;
 
-  /** Begins or prolongs the pause, since a part was asked for. */
+  /** Starts or extends the pause. */
   renew(now: number): void {
     this.#pinned = { until: now + PIN_MS, since: this.#pinned?.since ?? now };
   }

@@ -7,14 +7,13 @@ export interface BatchLimits {
   readonly bytesMax: number;
 }
 
-/** The most writes and bytes that a responder sends in one batch, whatever the requester asks for. */
+/** The limits of a batch, regardless of the request. */
 const BATCH_WRITES_MAX = 16_384;
 const BATCH_BYTES_MAX = 4 * 1024 * 1024;
 
 /**
- * Cuts the next writes that `seen` covers and `base` does not, in stamp order. It merges the runs of the origins and
- * enters each by search, so the cost is in proportion to what the requester misses. The batch has at least one write if
- * any is left. Writes with one stamp stay together, since a requester that has one of them is taken to have them all.
+ * Returns the next writes that `seen` covers and `base` does not, in stamp order, and at least one if any remain. The
+ * cost is proportional to the missing writes. Writes with one stamp stay together: a vector covers all or none.
  */
 export function cutBatch<Op>(
   storage: ReplicaStorage<Op>,
@@ -45,7 +44,7 @@ export function cutBatch<Op>(
   }
 }
 
-/** The first `writesMax` of `writes`, which are in stamp order, and the further ones with the stamp of the last. */
+/** The first `writesMax` of the sorted writes, plus any that share the stamp of the last. */
 export function firstWhole<W extends AcceptStamp>(writes: readonly W[], writesMax: number): readonly W[] {
   let end = Math.min(writesMax, writes.length);
   while (end > 0 && end < writes.length && hasSameStamp(writes[end - 1] as W, writes[end] as W)) end += 1;
@@ -57,10 +56,7 @@ interface Head<Op> {
   readonly rest: Iterator<Write<Op>>;
 }
 
-/**
- * Merges sorted runs into one order, with a binary heap of their first writes. Writes with one stamp belong to one run,
- * and come one after the other.
- */
+/** A k-way merge of sorted runs. Writes with the same stamp belong to one run and stay adjacent. */
 export class RunMerge<Op> {
   readonly #heap: Head<Op>[] = [];
   readonly #order: StampOrder;
@@ -76,7 +72,6 @@ export class RunMerge<Op> {
     this.#siftUp(this.#heap.length - 1);
   }
 
-  /** The next write; undefined if none is left. */
   peek(): Write<Op> | undefined {
     return this.#heap[0]?.write;
   }

@@ -6,14 +6,14 @@ import type { CompareRequest, Comparison } from '../messages/messages.js';
 import type { VersionVector } from '../version-vector.js';
 import { cutPage, joinPage } from './base-transfer.js';
 
-/** A range ends after about this many bytes of values. A repair brings no writes of the log if they take more. */
+/** The approximate size of a range's values, and the limit for the log writes in a repair. */
 const RANGE_BYTES_MAX = 2 * 1024 * 1024;
-/** A replica computes digests of this many keys per millisecond at most, however many peers ask. */
+/** The rate limit for digests, across all peers. */
 const KEYS_PER_MS = 32;
 const BURST_MS = 250;
 
 interface Range {
-  /** The last key that was looked at; null if that was the last one there is. */
+  /** The last key of the range; null if no key follows. */
   readonly upTo: string | null;
   readonly keys: number;
   /** Null if the range cannot be compared at present. */
@@ -21,14 +21,13 @@ interface Range {
 }
 
 /**
- * Compares this replica with its peers, one range of keys with each pull that asks for it. A range that differs is
- * halved down to one key, whose base and writes are then joined with the peer's. So a repair never deletes what a peer
- * merely lacks.
+ * Background repair: compares one range of keys with each pull that asks for it. A differing range is bisected down to
+ * one key, whose base and writes are merged with the peer's. So a repair never deletes what a peer merely lacks.
  */
 export class Comparisons<Op, Value> {
   readonly #log: WriteLog<Op, Value>;
   readonly #next = new Map<ReplicaId, CompareRequest>();
-  /** The wall clock by which the digests so far are paid for, in milliseconds. */
+  /** The wall clock time at which the rate limit has recovered. */
   #freeAt = 0;
   /** The number of ranges that were found equal, and of keys that were repaired, since the start. */
   readonly counts = { equal: 0, repaired: 0 };
@@ -63,7 +62,7 @@ export class Comparisons<Op, Value> {
     return { upTo, digest, asOf, page, writes: fits ? [...writes] : [] };
   }
 
-  /** Takes the answer of a peer that claims `theirs`, all of which is claimed here. True if a key was repaired. */
+  /** Processes the reply of a peer whose vector `theirs` this replica dominates. True if a key was repaired. */
   take(peer: ReplicaId, asked: CompareRequest, answer: Comparison<Op>, theirs: VersionVector): boolean {
     const log = this.#log;
     const { compareKeys: most } = log.limits;
@@ -86,7 +85,7 @@ export class Comparisons<Op, Value> {
     return repaired > 0;
   }
 
-  /** The digest of the values after `after`. There is none if a write that `held` does not cover has a part in one. */
+  /** The digest of the values after `after`; null if one of them depends on a write that `held` does not cover. */
   #digest(after: string | null, end: string | null, keysMax: number, asOf: number, held: VersionVector): Range {
     const log = this.#log;
     const { machine } = log.rules;

@@ -22,15 +22,14 @@ import type { Write } from '../write.js';
 import { dropCompacted, dropForgotten, joinPage } from './base-transfer.js';
 import { admitted, type ReplicaLimits } from './trust.js';
 
-/** Nothing more is taken from the peer for the moment. */
 const NOTHING_MORE: Integrated = { kind: 'integrated', more: false, fresh: false };
 
-/** The requester's side of a pull. It applies the batches that peers answer. */
+/** The requester's side of a pull: validates and applies the batches that peers send. */
 export class Integration<Op, Value> {
   readonly #parts: CoreParts<Op, Value>;
-  /** The position in the pages of a peer's base store; null unless they are being joined. */
+  /** The position in a peer's snapshot; null unless a snapshot transfer is in progress. */
   pages: StoreProgress | null;
-  /** The peer that sends these pages; null if there is none, or the peer was lost. */
+  /** The peer that sends the snapshot; null if there is none, or the transfer was interrupted. */
   #pagesPeer: ReplicaId | null = null;
   /** Set from the first page until the writes in the pages are claimed. */
   awaited: AwaitedStore | null;
@@ -54,7 +53,7 @@ export class Integration<Op, Value> {
     return this.#pagesPeer !== null;
   }
 
-  /** True while the replica lacks too much to serve sessions: it is new, or has dropped keys and awaits the log. */
+  /** True while the replica cannot serve sessions: it is new, or has dropped keys and awaits the log. */
   get isBehind(): boolean {
     return this.awaited?.isBehind === true;
   }
@@ -64,7 +63,7 @@ export class Integration<Op, Value> {
     return [...log.seen.entries()].every(([origin, time]) => time === 0 || origin === self);
   }
 
-  /** The state beside the other parts, as text. Objects with equal texts answer every further step alike. */
+  /** See `Replica.fingerprint`. */
   fingerprint(): string {
     const { time, after, vector, target } = this.pages ?? {};
     const { from, isBehind, vector: awaited } = this.awaited ?? {};
@@ -100,7 +99,7 @@ export class Integration<Op, Value> {
     clock.observe(batch.seen.highestTime(limit));
     const { floor } = batch.standing;
     if (floor > members.attested && floor <= limit && !batch.seen.has(self)) {
-      // A peer of an earlier edition admits this replica once it stamps nothing up to the floor any more.
+      // A peer of an earlier edition admits this replica once it promises to issue no stamps up to the floor.
       clock.observe(floor);
       members.promise(clock.latest);
       save();
@@ -126,7 +125,7 @@ export class Integration<Op, Value> {
     return successor === null ? null : refused('ERR_IDENTITY', `${from} answers, but ${successor} is known`);
   }
 
-  /** Drops the writes that their replica has stamped again. True if there was a new correction. */
+  /** Drops the writes that their replica has restamped. True if there was a new correction. */
   #correct(corrections: readonly Correction[], limits: ReplicaLimits | null): boolean {
     const { log, self, transfers, save } = this.#parts;
     const fresh = corrections.filter(({ origin, after }) => {
@@ -141,20 +140,20 @@ export class Integration<Op, Value> {
     return true;
   }
 
-  /** Leaves out what a peer that has not heard of a correction still has of the first stamps. */
+  /** Filters out the wrong stamps that a peer sends before it has received the correction. */
   #withoutCorrected(batch: PullBatch<Op>): PullBatch<Op> {
     const stale = this.corrections.filter(({ origin, after }) => batch.seen.get(origin) > after);
     if (stale.length === 0) return batch;
     const seen = batch.seen.clone();
     for (const { origin, after } of stale) {
-      // What a base includes must be claimed, or this replica would never serve a pull again.
+      // The writes in a base must be claimed, or this replica would never serve a pull again.
       const compacted = Math.max(this.#parts.log.baseVector.get(origin), this.awaited?.vector.get(origin) ?? 0);
       seen.lower(origin, Math.min(Math.max(after, compacted), seen.get(origin)));
     }
     return { ...batch, seen, writes: batch.writes.filter((stamp) => seen.includes(stamp)) };
   }
 
-  /** Takes the writes that a limited peer may bring. */
+  /** Applies the writes that a restricted peer may relay. */
   #takeWithin(
     limits: ReplicaLimits,
     peer: ReplicaId,
@@ -162,7 +161,7 @@ export class Integration<Op, Value> {
     base: VersionVector,
     now: number,
   ): Integrated | DeferredPull | Refused {
-    // Others must bring what the cluster has compacted.
+    // Only unrestricted peers may send a snapshot.
     if (whole.store !== null) return NOTHING_MORE;
     const { batch, passedOn, denied } = admitted(whole, limits);
     const looked = base.clone();
@@ -190,7 +189,7 @@ export class Integration<Op, Value> {
     if (ahead === null && !batch.more) return this.#finish(peer, batch, isMarked);
     const received = base.clone();
     received.raiseTo(taken);
-    // Nobody compacts these writes while their replica may still bring the rest.
+    // As a member, the origin holds back the compaction of these writes until it has sent the rest.
     if (first !== undefined) for (const [origin] of received.entries()) if (batch.seen.has(origin)) log.letIn(origin);
     transfers.advance(peer, { received, target: batch.seen }, ahead !== null);
     save();
@@ -198,7 +197,7 @@ export class Integration<Op, Value> {
     return { kind: 'deferred', origin: ahead.origin, aheadMs: clock.aheadMs(ahead.acceptTime, now) };
   }
 
-  /** Leaves out the writes that no replica may hold. All leave out the same ones, so they may be claimed all the same. */
+  /** Omits the writes that no replica may hold. Every replica omits the same ones, so they can still be claimed. */
   #thatMayStand<W extends Pick<Write<Op>, 'key' | 'operation'>>(writes: readonly W[]): readonly W[] {
     const { trust } = this.#parts;
     const mayStand = ({ key, operation }: W): boolean =>
@@ -223,14 +222,14 @@ export class Integration<Op, Value> {
     return fresh;
   }
 
-  /** Ends a transfer of which nothing is left: this replica may claim what the peer claims. */
+  /** Completes a transfer, and claims the peer's vector. */
   #finish(peer: ReplicaId, batch: PullBatch<Op>, isMarked: boolean): Integrated {
     const { log, transfers, members, retention, save } = this.#parts;
     const { report, replaced, edition = 1 } = batch;
     const before = [transfers.latest, this.pages, this.awaited];
     let isChanged = isMarked || (replaced !== undefined && !log.replaced.dominates(replaced));
     if (replaced !== undefined) log.replaced.merge(replaced);
-    // A new replica does not wait for the source of its first pages once another peer has given it all it has.
+    // A new replica stops waiting for the source of its snapshot once it has synced with another peer.
     if (this.isBehind && !this.isJoining && this.#isNew) this.awaited &&= { ...this.awaited, isBehind: false };
     const fresh = this.claim(batch.seen);
     transfers.finish(peer, log.seen);
@@ -239,7 +238,7 @@ export class Integration<Op, Value> {
     const horizon = batch.horizon ?? (edition < 3 ? INHERITED_HORIZON : undefined);
     if (horizon !== undefined) isChanged = retention.adopt(horizon) || isChanged;
     const { awaited } = this;
-    // The source has nothing more to bring, or is gone.
+    // The source has nothing more to send, or has ended.
     const isOver =
       awaited !== null && !this.isJoining && (awaited.from === batch.from || members.hasEnded(awaited.from));
     if (awaited !== null && (isOver || log.seen.dominates(awaited.vector))) this.awaited = null;
@@ -255,10 +254,10 @@ export class Integration<Op, Value> {
     now: number,
   ): Integrated | DeferredPull {
     const { log, clock, transfers, save } = this.#parts;
-    // The pages of one peer are taken at a time.
+    // Only one snapshot transfer runs at a time.
     if (this.#pagesPeer !== null && this.#pagesPeer !== peer) return NOTHING_MORE;
     if (page.time > clock.limit(now)) return { kind: 'deferred', origin: from, aheadMs: clock.aheadMs(page.time, now) };
-    // Another transfer brought these writes after the page was requested.
+    // Another transfer delivered these writes after the page was requested.
     if (log.seen.dominates(page.vector)) return ASK_AGAIN;
     const earlier = page.after === null ? null : this.pages;
     // An earlier page may lack a write that was pruned, so the peer must have the one that replaced it.
@@ -271,7 +270,7 @@ export class Integration<Op, Value> {
     joinPage(log, this.#allowedOf(page), target);
     if (target.has(from)) log.letIn(from);
     this.awaited = { from, vector: page.vector.join(this.awaited?.vector), isBehind };
-    // The peer may have compacted more since the first page, which the keys of that page lack.
+    // The peer may have compacted more since the first page, which does not reflect that.
     const vector = (earlier ?? page).vector.meet(page.vector);
     this.pages = page.upTo === null ? null : { time: page.time, after: page.upTo, vector, target };
     this.#pagesPeer = page.upTo === null ? null : peer;

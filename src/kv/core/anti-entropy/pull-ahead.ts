@@ -1,9 +1,8 @@
 import type { PullBatch, PullRequest, Resume, StoreCursor } from '../messages/messages.js';
 
 /**
- * Returns the request that follows `batch`, the answer to `request`, if all of the batch is taken; null if that cannot
- * be told. It claims no more than `request` did. So it may leave before the batch is taken or durable, and the peer
- * works on the next one meanwhile. The answer is of use if this request `standsFor` the one that is made then.
+ * Predicts the request that follows `batch`; null if that is impossible. It claims no more than `request`, so it may be
+ * sent before the batch is durable. Its reply is usable if it `standsFor` the actual next request.
  */
 export function pullAhead<Op>(request: PullRequest, batch: PullBatch<Op>): PullRequest | null {
   const { more, store, resumed, writes, seen } = batch;
@@ -20,7 +19,7 @@ export function pullAhead<Op>(request: PullRequest, batch: PullBatch<Op>): PullR
   return { ...request, resume: { received, target: seen } };
 }
 
-/** True if the answer to `ahead` may be taken as an answer to `next`: `ahead` claims nothing that `next` does not. */
+/** True if the reply to `ahead` also answers `next`: `ahead` claims nothing that `next` does not. */
 export function standsFor(ahead: PullRequest, next: PullRequest): boolean {
   return (
     next.seen.dominates(ahead.seen) &&

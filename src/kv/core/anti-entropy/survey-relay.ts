@@ -3,47 +3,43 @@ import { ORIGINS_MAX } from '../../../base/limits.js';
 import type { Standpoint, Survey, SurveyAnswer, SurveyNews } from '../messages/survey.js';
 import { VersionVector } from '../version-vector.js';
 
-/** How long a survey is passed on and answered, in milliseconds. An asker that still waits begins another. */
+/** The lifetime of a survey. An initiator that still waits starts another. */
 export const SURVEY_MS = 10_000;
-/** How long a neighbour may take to answer by itself, in milliseconds. */
+/** How long a neighbour may take to answer before this replica answers for it. */
 const SILENT_MS = 500;
-/** The most surveys that a replica takes part in at a time. Beyond this the oldest is dropped. */
+/** The maximum number of concurrent surveys. The oldest is evicted first. */
 const SURVEYS_MAX = 256;
-/** The most origins that all surveys and their answers may name together. */
+/** The maximum number of origins in all surveys and answers together. */
 const WEIGHT_MAX = 16 * ORIGINS_MAX;
-/** The most origins in one message. They fit into a frame beside its other fields. */
+/** The maximum number of origins in one message, so that it fits into a frame. */
 const MESSAGE_WEIGHT_MAX = 2 * ORIGINS_MAX;
 
 interface Noted<T> {
   readonly item: T;
-  /** Grows with every item. A neighbour was told all items up to some number. */
+  /** The item's sequence number. */
   readonly number: number;
 }
 
-/** The destinations of answers: `homes` are the neighbours to tell, and `mine` answers this replica's own surveys. */
+/** The destinations of answers: the neighbours in `homes`, and this replica for those in `mine`. */
 interface Taken {
   readonly homes: ReadonlySet<ReplicaId>;
   readonly mine: readonly SurveyAnswer[];
 }
 
 interface Open extends Noted<Survey> {
-  /** The neighbour that asked first, which the answers go to; null if this replica asks. */
+  /** The neighbour that asked first, and receives the answers; null if this replica is the initiator. */
   readonly home: ReplicaId | null;
-  /** The neighbours that need not be asked, since others have passed them the survey. */
+  /** The neighbours that have received the survey from other replicas. */
   readonly asked: Set<ReplicaId>;
   readonly since: number;
   readonly answers: Map<Origin, Noted<SurveyAnswer>>;
   weight: number;
 }
 
-/**
- * Passes surveys from neighbour to neighbour, and the answers back. An answer goes home on the way on which the survey
- * came first, so the ways are a tree. Every replica passes a survey on once, and each replica on the way home passes an
- * answer on once.
- */
+/** Floods surveys (replication probes), and routes the answers back along the resulting spanning tree. */
 export class SurveyRelay {
   readonly #open = new Map<number, Open>();
-  /** For each neighbour, the number up to which it was told. */
+  /** For each neighbour, the sequence number of the last item sent. */
   readonly #told = new Map<ReplicaId, number>();
   #number = 0;
   #weight = 0;
@@ -52,15 +48,12 @@ export class SurveyRelay {
     return this.#open.size;
   }
 
-  /** Begins a survey of this replica. */
+  /** Starts a survey at this replica. */
   begin(survey: Survey, now: number): void {
     this.#add(survey, null, [], now);
   }
 
-  /**
-   * Takes the surveys and answers that a neighbour passes on. The neighbour asks those of `told` itself. `all` is true
-   * if any neighbour may have to be told.
-   */
+  /** Processes a neighbour's message. It asks those in `told` itself. `all`: every neighbour may need a notice. */
   heard(
     from: ReplicaId,
     { asked: surveys, answers }: SurveyNews,
@@ -79,9 +72,8 @@ export class SurveyRelay {
   }
 
   /**
-   * Returns the answers that this replica can give beyond its earlier ones. It also answers for neighbours that it
-   * asked and that have long been silent, by the vectors that they have shown: a neighbour of an earlier version never
-   * answers itself. The caller gives the answers to `take` once they are durable.
+   * Returns this replica's new answers, which the caller passes to `take` once they are durable. A neighbour of an
+   * earlier version never answers, so this replica answers for silent neighbours from their last vectors.
    */
   answers(
     { origin, seen, knowsAll }: Standpoint,
@@ -104,7 +96,7 @@ export class SurveyRelay {
     return answers;
   }
 
-  /** Takes answers, and says where they go. */
+  /** Stores answers, and returns their destinations. */
   take(answers: readonly SurveyAnswer[]): Taken {
     const homes = new Set<ReplicaId>();
     const mine: SurveyAnswer[] = [];
@@ -117,10 +109,7 @@ export class SurveyRelay {
     return { homes, mine };
   }
 
-  /**
-   * Returns the next message to a neighbour about surveys; null if there is none. It counts as told unless `forget` is
-   * called. `more` is true if there is more to tell.
-   */
+  /** The next message for a neighbour; null if there is none. It counts as delivered unless `forget` is called. */
   next(peer: ReplicaId): (SurveyNews & { readonly more: boolean }) | null {
     const told = this.#told.get(peer) ?? 0;
     if (told === this.#number) return null;
@@ -147,7 +136,7 @@ export class SurveyRelay {
     return due.length === 0 ? null : { asked: surveys, answers, more };
   }
 
-  /** Notes that the neighbour may not have heard what it was told. It is told everything again. */
+  /** Marks everything that was sent to the neighbour for retransmission. */
   forget(peer: ReplicaId): void {
     this.#told.delete(peer);
   }
@@ -159,7 +148,7 @@ export class SurveyRelay {
     this.#weigh(weight);
   }
 
-  /** Stores an answer. True if it says more than was known of its member. */
+  /** Stores an answer. True if it contains new information. */
   #note(open: Open, answer: SurveyAnswer): boolean {
     const last = open.answers.get(answer.member)?.item;
     const isNew =
@@ -187,7 +176,7 @@ export class SurveyRelay {
   }
 }
 
-/** The answer of a member that holds `seen`, if it says more than the member's last one; else none. */
+/** The answer of a member that holds `seen`, if it adds to the member's last answer. */
 function answerOf({ item, answers }: Open, member: Origin, seen: VersionVector, knowsAll: boolean): SurveyAnswer[] {
   const last = answers.get(member)?.item;
   const { id: survey, writes, whole } = item;

@@ -6,30 +6,23 @@ import type { Standpoint, Survey, SurveyAnswer } from '../messages/survey.js';
 import { VersionVector } from '../version-vector.js';
 import { SURVEY_MS } from './survey-relay.js';
 
-/** The least time between two surveys, in milliseconds. Callers that begin to wait meanwhile share the next one. */
+/** The minimum interval between surveys. Callers that arrive meanwhile share the next one. */
 const APART_MS = 10;
-/**
- * How long the answers to a survey are waited for before it is repeated, in milliseconds. The time doubles with each
- * repetition.
- */
+/** The initial timeout after which a survey is repeated. It doubles each time, up to the maximum. */
 const AGAIN_MS = 2_000;
-/** The longest such time, in milliseconds. */
 const AGAIN_MS_MAX = 8_000;
-/** The most surveys of its own that a replica takes answers to. */
+/** The maximum number of this replica's surveys in flight. */
 const UNDER_WAY_MAX = 16;
 
-/** The writes that somebody waits for. */
+/** The writes that callers wait for. */
 export interface Awaited {
-  /** All of these writes: for each origin, the last one. */
+  /** The last awaited write of each origin. */
   readonly writes: VersionVector;
-  /** The writes among them that are to be stable; null if there are none. */
+  /** Those that must become stable; null if there are none. */
   readonly stable: VersionVector | null;
 }
 
-/**
- * The writes that `members` held together when the clocks of all of them had passed `time`. Every write of theirs up to
- * there is in `seen`.
- */
+/** The union of the members' writes once all their clocks had passed `time`. `seen` covers every write up to then. */
 export interface Collected {
   readonly members: ReadonlySet<Origin>;
   readonly time: number;
@@ -39,26 +32,25 @@ export interface Collected {
 interface UnderWay {
   readonly survey: Survey;
   readonly since: number;
-  /** The accept time that the asker's clock had passed when the survey began. */
+  /** The initiator's clock when the survey started. */
   readonly time: number;
-  /** The collection from before that this survey asks about; null if there was none. */
+  /** The earlier collection that this survey confirms; null if there was none. */
   readonly collected: Collected | null;
-  /** The members that hold the whole. */
+  /** The members that hold all of `whole`. */
   readonly answered: Set<Origin>;
-  /** The writes that these members hold together. */
+  /** The union of these members' writes. */
   readonly seen: VersionVector;
-  /** One of the members that have yet to answer; null if none is known. */
+  /** One member that has not answered; null if none is known. */
   waitsFor: Origin | null;
 }
 
 /**
- * Finds out, by surveys, which writes other replicas hold. A write is stable once every member also holds all that
- * stands before it. That takes two surveys, or one if nobody had anything new. The first collects what the members hold
- * when their clocks have passed the write. The second asks whether every one of them holds all that.
+ * Uses surveys to learn which writes other replicas hold. A write is stable once every member also holds all earlier
+ * writes. One survey collects the members' writes, and a second, if needed, confirms that every member has them.
  */
 export class Surveyor {
   readonly #underWay = new Map<number, UnderWay>();
-  /** For each member, the writes that it has said it holds. */
+  /** The writes that each member has reported. */
   readonly #holders = new Map<Origin, VersionVector>();
   #weight = 0;
   #everywhere: Collected | null = null;
@@ -67,19 +59,16 @@ export class Surveyor {
   #againMs = AGAIN_MS;
   #named = 0;
 
-  /** The writes that others are known to hold. */
   get holders(): ReadonlyMap<Origin, VersionVector> {
     return this.#holders;
   }
 
-  /** The last collection that every other member holds whole; null if there is none. */
+  /** The last collection that every other member holds in full; null if there is none. */
   get everywhere(): Collected | null {
     return this.#everywhere;
   }
 
-  /**
-   * Returns the survey to begin at this time; null if those under way will tell, or the last one has only just begun.
-   */
+  /** The survey to start now; null if those in flight suffice, or the last one is too recent. */
   next(awaited: Awaited, self: Standpoint, now: number): Survey | null {
     const last = this.#last;
     const age = last === null || now < last.since ? Number.POSITIVE_INFINITY : now - last.since;
@@ -89,7 +78,6 @@ export class Surveyor {
     return this.#begin(awaited, self, now);
   }
 
-  /** Takes an answer to a survey of this replica. */
   take({ survey: id, member, holds, beyond }: SurveyAnswer, self: Standpoint): void {
     const asked = this.#underWay.get(id);
     if (asked === undefined) return;
@@ -105,7 +93,7 @@ export class Surveyor {
     if (asked.waitsFor === null) this.#conclude(asked, whole, new Set(members));
   }
 
-  /** Ends a survey, since all other members hold the `whole`. */
+  /** Completes a survey, because all other members hold `whole`. */
   #conclude({ survey, time, seen, collected }: UnderWay, whole: VersionVector, members: ReadonlySet<Origin>): void {
     this.#underWay.delete(survey.id);
     if (whole.dominates(seen)) this.#everywhere = newer(this.#everywhere, { members, time, seen });
@@ -117,7 +105,7 @@ export class Surveyor {
     }
   }
 
-  /** True if the answers to `last` will tell whether the awaited writes have arrived. */
+  /** True if the survey `last` covers the awaited writes. */
   #asks({ survey: { id, writes, whole } }: UnderWay, awaited: Awaited): boolean {
     if (!writes.dominates(awaited.writes)) return false;
     if (awaited.stable === null) return true;
@@ -142,7 +130,7 @@ export class Surveyor {
   #note(member: Origin, holds: VersionVector): void {
     const known = this.#holders.get(member) ?? new VersionVector();
     this.#weight += known.sizeWith(holds) - known.size;
-    // If somebody waits for a forgotten answer, it is asked for again.
+    // A forgotten answer is requested again if a caller waits for it.
     if (this.#weight > 16 * ORIGINS_MAX) {
       this.#holders.clear();
       this.#weight = holds.size;

@@ -2,7 +2,7 @@ import type { Origin, ReplicaId } from '../../../base/ids.js';
 import type { Resume } from '../messages/messages.js';
 import type { VersionVector } from '../version-vector.js';
 
-/** Where a transfer stands after a reply. */
+/** The state of a transfer after a reply. */
 export interface Progress {
   /** Every write up to here is held, or was replaced by one that is held or still to come under `target`. */
   readonly received: VersionVector;
@@ -17,23 +17,17 @@ interface Transfer extends Omit<Progress, 'target'> {
   readonly waits: boolean;
 }
 
-/**
- * Knows where each pull of this replica stands. A transfer is tied to the vector of its last reply: it goes on with any
- * peer whose `seen` dominates that target. The peer decides that, since only it knows its vector.
- */
+/** Tracks the progress of pulls. Any peer whose `seen` dominates a transfer's target can resume that transfer. */
 export class Transfers {
   readonly #active = new Map<ReplicaId, Transfer>();
-  /** The last transfer that was cut. The next peer goes on with it. */
+  /** The last interrupted transfer, which the next peer resumes. */
   #interrupted: Progress | null;
-  /** The transfer that moved last. After a restart the replica goes on with it. */
+  /** The transfer that advanced last, which resumes after a restart. */
   #latest: Progress | null;
   readonly #isLimited: (peer: ReplicaId) => boolean;
   readonly #save: () => void;
 
-  /**
-   * `resume` is the transfer that was under way when the replica last ran; null if there was none. No peer goes on with
-   * the transfer of a limited one, which brings only a part of what the peer holds. `save` stores `latest`.
-   */
+  /** `save` stores `latest`. Transfers from restricted peers are partial, so no other peer resumes them. */
   constructor(resume: Progress | null, isLimited: (peer: ReplicaId) => boolean, save: () => void) {
     this.#save = save;
     this.#interrupted = resume;
@@ -45,13 +39,13 @@ export class Transfers {
     return this.#latest;
   }
 
-  /** How far each transfer has come that is under way, or was cut. */
+  /** The progress of each active or interrupted transfer. */
   get received(): readonly VersionVector[] {
     const active = [...this.#active.values()].map(({ received }) => received);
     return [...active, ...[this.#interrupted, this.#latest].flatMap((cut) => cut?.received ?? [])];
   }
 
-  /** The place from which the next request to `peer` resumes; null if it starts from `seen`. */
+  /** The position from which the next request to `peer` resumes; null to start from `seen`. */
   resume(peer: ReplicaId, seen: VersionVector): Resume | null {
     const active = this.#active.get(peer);
     const from = active ?? this.#interrupted;
@@ -66,18 +60,18 @@ export class Transfers {
     return { received, target: from.target };
   }
 
-  /** Notes that a batch was taken. `waits` says that the peer's next write cannot be taken yet. */
+  /** Records an applied batch. `waits` is true if the peer's next write was deferred. */
   advance(peer: ReplicaId, progress: Progress, waits: boolean): void {
     this.#active.set(peer, { ...progress, waits });
     if (!waits && !this.#isLimited(peer)) this.#latest = progress;
   }
 
-  /** True if a transfer that is under way has yet to bring writes of the origin, or the claim to them. */
+  /** True if an active transfer will still deliver, or claim, writes of the origin. */
   isBringing(origin: Origin, seen: VersionVector): boolean {
     return [...this.#active.values()].some(({ target }) => (target?.get(origin) ?? 0) > seen.get(origin));
   }
 
-  /** True if a request went out to the peer, and no transfer was forgotten since. */
+  /** True if a request was sent to the peer since the last `reset`. */
   isUnderWay(peer: ReplicaId): boolean {
     return this.#active.has(peer);
   }
@@ -86,20 +80,16 @@ export class Transfers {
     return this.#active.get(peer)?.waits === true;
   }
 
-  /** Ends the transfer: the last reply left nothing, and `seen` dominates its target. */
+  /** Completes the transfer. `seen` must dominate its target. */
   finish(peer: ReplicaId, seen: VersionVector): void {
     this.#active.delete(peer);
     if (this.#interrupted !== null && seen.dominates(this.#interrupted.target)) this.#interrupted = null;
     if (this.#latest !== null && seen.dominates(this.#latest.target)) this.#latest = null;
   }
 
-  /**
-   * The state as text. Objects with equal texts answer every further step alike. `restarts` adds what only a restart
-   * reads.
-   */
+  /** See `Replica.fingerprint`. */
   fingerprint(seen: VersionVector, restarts: boolean): string {
-    // A transfer that goes on adds `seen` to `received`, so that is done here as well. Without a target nobody reads
-    // `received`.
+    // Normalize as `resume` does: it adds `seen` to `received`, and ignores `received` without a target.
     const place = (it: Omit<Transfer, 'waits'> | null): string => {
       if (it?.target == null) return 'none';
       const received = it.received.clone();
@@ -111,7 +101,7 @@ export class Transfers {
     return `${active.sort()} cut ${place(this.#interrupted)} latest ${place(latest)}`;
   }
 
-  /** Forgets where all transfers stand, also for a restart, since some of what they brought is gone. */
+  /** Discards all progress, also the stored one, because some received writes were removed. */
   reset(): void {
     this.#active.clear();
     this.#interrupted = null;
@@ -120,10 +110,7 @@ export class Transfers {
     this.#save();
   }
 
-  /**
-   * Notes that the peer did not answer, or that its answer cannot be used. A transfer that waits stays with its peer:
-   * others lack the write that it waits for, and so could not go on with it.
-   */
+  /** Records a failed pull. A deferred transfer stays with its peer, since other peers lack the deferred write. */
   interrupt(peer: ReplicaId): void {
     const transfer = this.#active.get(peer);
     if (transfer?.waits === true) return;

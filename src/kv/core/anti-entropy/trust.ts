@@ -5,47 +5,42 @@ import { VersionVector } from '../version-vector.js';
 import { hasSameStamp, type Write } from '../write.js';
 
 /*
- * A replica may have limits: keys under which alone it may write. Others then take from it only its own writes there,
- * and those of replicas beneath it. They believe nothing that it says of the rest, which comes from others as well.
- *
- * So that its own writes can be claimed without the rest, a limited replica prunes nothing before it is folded. Else a
- * write of its own might be missing because of one that it cannot bring.
+ * A restricted replica may write only under certain keys. Its peers accept only its own writes there and those of its
+ * downstream replicas, and ignore its claims about other origins. It never prunes, because one of its own writes could
+ * otherwise be missing in favour of a write that it may not relay.
  */
 
-/** The limits of one replica. */
+/** The restrictions of one replica. */
 export interface ReplicaLimits {
-  /** True if the replica may write nothing any more. Then nothing is exchanged with it. */
+  /** True if the replica's permissions were revoked. Nothing is exchanged with it. */
   readonly isRevoked: boolean;
-  /** True if the replica may bring writes on the key. */
   mayWrite(key: string): boolean;
-  /** True for a write that must not be taken from this replica, although it may bring writes on the key. */
+  /** True for a write that must be rejected from this replica, even on a permitted key. */
   isForged?(key: string, operation: unknown): boolean;
-  /** True if the replica's word counts for what `origin` wrote: the replica itself, or one beneath it. */
+  /** True if the replica is trusted for `origin`: itself, or a downstream replica. */
   speaksFor(origin: Origin): boolean;
 }
 
-/** Says how far other replicas are trusted. Without it every replica of the cluster is trusted in all it says. */
+/** The trust policy. Without one, every replica of the cluster is fully trusted. */
 export interface Trust<Op> {
-  /** The limits of another replica; null if this one trusts it in all it says. */
+  /** The restrictions of another replica; null if it is fully trusted. */
   limitsOf(replica: ReplicaId): ReplicaLimits | null;
-  /** The limits of this replica itself; null if it has none. */
+  /** The restrictions of this replica; null if it has none. */
   own(): ReplicaLimits | null;
-  /** Says why this replica must not accept the operation from a client; null if it may. */
+  /** The reason to refuse a client's operation; null if it is permitted. */
   refusalOf(key: string, operation: Op): string | null;
-  /**
-   * False if no replica may hold such a write. This depends on the write alone, so all replicas leave out the same ones.
-   */
+  /** False if no replica may hold this write. It depends only on the write, so all replicas agree. */
   mayStand(key: string, operation: Op): boolean;
-  /** Notes that the writes under a key are about to change. */
+  /** Called before the writes on a key change. */
   changing(key: string): void;
 }
 
-/** The part of a limited peer's batch that may be taken. */
+/** The acceptable part of a restricted peer's batch. */
 export interface Admitted<Op> {
   readonly batch: PullBatch<Op>;
-  /** The writes that the peer only passes on. They are left out. */
+  /** The omitted writes of origins that the peer is not trusted for. */
   readonly passedOn: readonly Write<Op>[];
-  /** The first write that the peer has no right to. The batch is cut before it. Null if there is none. */
+  /** The first forbidden write, before which the batch is truncated; null if there is none. */
   readonly denied: Write<Op> | null;
 }
 
@@ -67,14 +62,14 @@ export function admitted<Op>(batch: PullBatch<Op>, limits: ReplicaLimits): Admit
   return { batch: part, passedOn: writes.slice(0, end).filter((write) => !isSpokenFor(write)), denied };
 }
 
-/** Has a pull from a limited peer bring only writes that it may bring: as if all others that are known were here. */
+/** Limits a pull from a restricted peer to its trusted origins, by marking all others as received. */
 export function askWithin(seen: VersionVector, resume: Resume | null, limits: ReplicaLimits): Resume {
   const received = (resume?.received ?? seen).clone();
   for (const [origin] of seen.entries()) if (!limits.speaksFor(origin)) received.raise(origin, TIME_MAX);
   return { received, target: resume?.target ?? new VersionVector() };
 }
 
-/** The entries of the vector that the word of a limited replica counts for. */
+/** Keeps the origins for which the restricted peer is trusted. */
 export function partOf(vector: VersionVector, limits: ReplicaLimits): VersionVector {
   return new VersionVector([...vector.entries()].filter(([origin]) => limits.speaksFor(origin)));
 }
@@ -86,7 +81,7 @@ function reportOf({ attestations, retired }: Report, limits: ReplicaLimits): Rep
   };
 }
 
-/** The part of a limited replica's news that its word counts for. */
+/** Keeps the part of an update notice for which the restricted peer is trusted. */
 export function newsWithin(news: News, limits: ReplicaLimits): News {
   const { terms, from, to, fresh, surveys } = news;
   const heard = { terms, from, to, fresh: partOf(fresh, limits) };

@@ -2,10 +2,7 @@ import { type Done, type Outcome, succeed } from '../../../base/outcome.js';
 import type { BundleOffer, ImportReply } from '../messages/bundle.js';
 import type { ImportConnection, PeerConnection } from '../ports.js';
 
-/**
- * Has a replica pull the offered writes through calls that this side makes. The replica's requests come in its replies,
- * and `way` answers them. Calls `done` when the replica has taken all of them. `timeoutMs` is for each call.
- */
+/** A reverse pull: the remote replica returns its requests in replies, and `way` answers them. */
 export function turnedPull<Op>(
   connection: Omit<ImportConnection<Op>, 'close'>,
   offer: BundleOffer,

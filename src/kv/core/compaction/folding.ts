@@ -8,8 +8,8 @@ import { marked, stampOf, type Write, withKnowledge } from '../write.js';
 import { commutes, isIncluded, NO_WRITES, REPEATS_MAX, summaryOf, totalOf, withWrite } from './summary.js';
 
 /**
- * Compacts claimed writes up to the accept time `upTo`, about `writesMax` at most, into the base store. It stops
- * before a write that `waits`, or whose result cannot be told for want of a merge procedure. True if more is left.
+ * Compacts about `writesMax` claimed writes up to the accept time `upTo`. It stops before a write that `waits` or needs
+ * a missing merge procedure. True if more remain.
  */
 export function foldLog<Op, Value>(
   log: WriteLog<Op, Value>,
@@ -56,9 +56,8 @@ export function hasExpired<Op, Value>(log: WriteLog<Op, Value>, upTo: number): b
 }
 
 /**
- * Compacts the claimed writes on `key` up to the accept time `upTo`. They leave the log, and one write that stands for
- * them becomes the key's base. `rules` know what the operations read under other keys before any write was compacted,
- * and `compacted` is the base vector at that time.
+ * Replaces the claimed writes on `key` up to `upTo` by one base. `rules` supply what the operations read under other
+ * keys before this compaction, and `compacted` is the base vector at that time.
  */
 function foldKey<Op, Value>(
   log: WriteLog<Op, Value>,
@@ -106,7 +105,7 @@ function foldKey<Op, Value>(
     log.setBase(key, base);
 }
 
-/** Applies operations that read their key to `start`, and returns the base that stands for the result. */
+/** Applies operations that read their key to `start`, and returns the resulting base. */
 function comeTo<Op, Value>(
   start: Write<Op> | null,
   writes: readonly Write<Op>[],
@@ -121,7 +120,7 @@ function comeTo<Op, Value>(
   for (const write of writes) {
     if (isIncluded(start, write, rules)) continue;
     const { expires } = fold;
-    // The end of a time to live acts as a delete.
+    // An expiry acts as a delete.
     if (expires !== null && expires <= write.acceptTime) {
       summary = { ...NO_WRITES, anchor: { origin: (start ?? write).origin, acceptTime: expires - 1 } };
     }

@@ -28,7 +28,7 @@ interface Entry<Op> {
   readonly label: string;
 }
 
-/** The circumstances in which a write meets a base. */
+/** The circumstances in which a write arrives on a key that has a base. */
 interface Arrival {
   /** True if some replica has claimed the base without the write. Then the writer of the base had not seen the write. */
   readonly isClaimed: boolean;
@@ -38,14 +38,11 @@ interface Arrival {
 
 type Label<Op> = [at: number, conflict: Omit<Conflict<Op>, 'operation'>];
 
-/**
- * Keeps the conflicts that the log cannot show: those whose losing write is compacted, and those between a write and a
- * base. Each stays until it is dismissed, is too old, or is the oldest of too many.
- */
+/** Stores the conflicts that the log cannot show, because one of their writes is compacted. */
 export class Ledger<Op, Value> {
   readonly #log: LedgerLog<Op, Value>;
   readonly #uptime: () => number;
-  /** By the name of the losing write, the oldest first. Read on first use. */
+  /** By the name of the losing write, oldest first. Loaded on first use. */
   #loaded: Map<string, Entry<Op>> | null = null;
   #bytes = 0;
   /** The number of conflicts that were dropped for lack of room since the start. */
@@ -74,7 +71,7 @@ export class Ledger<Op, Value> {
     const { key, lost } = rest;
     const known = this.find(key, lost.stamp);
     const { isTotal, equal } = this.#log.rules.machine;
-    // A total has the stamp of its last write, and stands for more.
+    // A total has the stamp of its last write, but includes earlier ones too.
     if (known !== undefined && (!isTotal(operation) || equal(operation, known.operation))) return;
     if (known !== undefined && (isShifted || isTotal(known.operation)) && lost.stamp.acceptTime > 1) {
       // Two totals may end with the same write, and each may hold operations that the other lacks.
@@ -116,7 +113,7 @@ export class Ledger<Op, Value> {
     }
   }
 
-  /** Records what a write loses, or causes to lose, by arriving where `base` is. */
+  /** Records the conflicts between an arriving write and the base of its key. */
   arrived(write: Write<Op>, base: Write<Op>, { isClaimed, isKnown }: Arrival): void {
     const { rules, storage } = this.#log;
     const { machine, order } = rules;

@@ -10,7 +10,7 @@ interface Mark {
 /** The number of intervals into which a period is divided. A write is retained for up to one interval longer. */
 const INTERVALS = 16;
 
-/** The horizon of a cluster that an earlier edition founded. It prevails over the default of a new replica. */
+/** The horizon of a cluster that an earlier edition created. It overrides the default of a new replica. */
 export const INHERITED_HORIZON: Horizon = { ms: null, setAt: 1 };
 
 export interface RetentionState {
@@ -21,8 +21,8 @@ export interface RetentionState {
 }
 
 /**
- * Knows when writes arrived, since every retention period counts from then. The horizon is measured in uptime, so
- * neither a wall clock that jumps nor a machine that was switched off gives up on the other members.
+ * Tracks when writes arrived, since every retention period starts then. The horizon is measured in uptime, so neither a
+ * clock jump nor downtime shortens the wait for other members.
  */
 export class Retention {
   horizon: Horizon;
@@ -31,10 +31,10 @@ export class Retention {
   readonly #recent: Mark[];
   readonly #waiting: Mark[];
   #uptime: number;
-  /** The steady clock when `#uptime` was reached. */
+  /** The monotonic clock when `#uptime` was reached. */
   #at: number | null = null;
 
-  /** `retainedMs` is how long a write stays in the log at least. */
+  /** `retainedMs` is the minimum time that a write stays in the log. */
   constructor(retainedMs: number, stored: RetentionState | null, isUpgraded: boolean) {
     this.#retainedMs = retainedMs;
     this.horizon = stored?.horizon ?? (isUpgraded ? INHERITED_HORIZON : { ms: DEFAULT_HORIZON_MS, setAt: 0 });
@@ -48,18 +48,18 @@ export class Retention {
     return { horizon: this.horizon, uptime: this.#uptime, recent, waiting };
   }
 
-  /** The time for which the replica has run, over all its starts, in milliseconds. */
+  /** The replica's total uptime across restarts, in milliseconds. */
   get uptime(): number {
     return this.#uptime;
   }
 
-  /** Counts the time since the last call. `steady` is the reading of a clock that nobody sets. */
+  /** Adds the time since the last call. `steady` is the reading of a monotonic clock. */
   advance(steady: number): void {
     this.#uptime += Math.max(0, Math.floor(steady) - (this.#at ?? steady));
     this.#at = Math.floor(steady);
   }
 
-  /** Takes over a horizon if it was set later. True if it was. */
+  /** Adopts a horizon if it was set later. True if it was. */
   adopt(horizon: Horizon): boolean {
     const length = ({ ms }: Horizon): number => ms ?? Number.MAX_SAFE_INTEGER;
     const isLater = (horizon.setAt - this.horizon.setAt || length(horizon) - length(this.horizon)) > 0;

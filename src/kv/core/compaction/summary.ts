@@ -5,9 +5,8 @@ import type { VersionVector } from '../version-vector.js';
 import { type AcceptStamp, hasSameStamp, type StampOrder, stampOf, type Write, withKnowledge } from '../write.js';
 
 /*
- * A base says which writes it includes, so two bases of one key can be joined, and a write can arrive after later ones
- * were compacted. The result of a join includes all that either side did. Of two bases that include the same, every
- * replica picks the same one. So replicas that keep joining their bases converge.
+ * A base records which writes it includes, so two bases of a key can be merged, and a write can arrive after later ones
+ * were compacted. The merge is deterministic and includes both sides, so replicas converge.
  */
 
 interface Rules<Op, Value> {
@@ -25,10 +24,7 @@ export const NO_WRITES: Summary = {
   legacy: 0,
 };
 
-/**
- * The summary of a base. A put or a delete is its own anchor. A total of an earlier edition has none: it includes the
- * writes up to its stamp that `compacted` covers.
- */
+/** A put or delete is its own anchor. A total of an earlier edition includes the writes that `compacted` covers. */
 export function summaryOf<Op, Value>(
   base: Write<Op>,
   { machine }: Rules<Op, Value>,
@@ -74,7 +70,7 @@ function shareOf({ shares }: Pick<Summary, 'shares'>, origin: string): Share | u
   return shares.find((share) => share.origin === origin);
 }
 
-/** True if the operation has the same effect wherever it stands among the summarized ones. */
+/** True if the operation commutes with all summarized ones. */
 export function commutes<Op, Value>(
   { kind, isSeeded }: Summary,
   operation: Op,
@@ -102,7 +98,7 @@ export function isRetryOf<Op>(base: Write<Op>, write: Write<Op>, rules: { readon
   return !hasSameStamp(base, write) && Math.abs(base.acceptTime - write.acceptTime) < rules.retryWindow;
 }
 
-/** The stamps of the last writes that a base rests on, one for each origin. */
+/** The stamps of the last writes in a base, one for each origin. */
 export function stampsOf<Op>(base: Write<Op>): readonly AcceptStamp[] {
   const { anchor, shares, legacy } = base.summary ?? NO_WRITES;
   return [base, ...(anchor === null ? [] : [anchor]), ...shares.filter(({ acceptTime }) => acceptTime > legacy)];
@@ -116,7 +112,7 @@ export interface Joined<Op> {
   readonly isInexact: boolean;
 }
 
-/** Joins two bases of one key. The result is one of them if that includes the other. */
+/** Merges two bases of one key. If one includes the other, it is the result. */
 export function join<Op, Value>(a: Write<Op>, b: Write<Op>, rules: Rules<Op, Value>): Joined<Op> {
   const { order } = rules;
   const [x, y] = [a, b].map((base) => sideOf(base, rules)) as [Side<Op, Value>, Side<Op, Value>];
@@ -158,7 +154,7 @@ export function join<Op, Value>(a: Write<Op>, b: Write<Op>, rules: Rules<Op, Val
 /** The most retries that a base remembers. */
 export const REPEATS_MAX = 16;
 
-/** Makes a base that stands for several writes, under the stamp and name of the last. */
+/** Builds a base that summarizes several writes, under the stamp and name of the last. */
 export function totalOf<Op>(last: Write<Op>, operation: Op, summary: Summary, part: true | undefined): Write<Op> {
   const { origin, acceptTime, client, clientTime, key } = last;
   const total = { origin, acceptTime, client, clientTime, key, operation, summary };
@@ -189,7 +185,7 @@ function sideOf<Op, Value>(base: Write<Op>, rules: Rules<Op, Value>): Side<Op, V
   };
 }
 
-/** Orders sides alike on every replica: by anchor, then exact before inexact, then by the earlier first operation. */
+/** A deterministic order: by anchor, then exact before inexact, then by the earlier first operation. */
 function rank<Op, Value>(x: Side<Op, Value>, y: Side<Op, Value>, { order }: Rules<Op, Value>): number {
   const [a, b] = [x.summary, y.summary];
   const firstOf = ({ shares }: Summary): AcceptStamp | undefined =>
@@ -210,14 +206,14 @@ function isSameAnchor<Op, Value>({ summary: a }: Side<Op, Value>, { summary: b }
   return a.anchor === null || b.anchor === null ? a.anchor === b.anchor : hasSameStamp(a.anchor, b.anchor);
 }
 
-/** The shares of `other` that reach further than those of `start`, in an order that is the same on every replica. */
+/** The shares of `other` that extend beyond those of `start`, in a deterministic order. */
 function furtherThan<Op, Value>(start: Side<Op, Value>, other: Side<Op, Value>): readonly Share[] {
   return other.summary.shares
     .filter(({ origin, acceptTime }) => acceptTime > (shareOf(start.summary, origin)?.acceptTime ?? 0))
     .sort((a, b) => compareOrigins(a.origin, b.origin));
 }
 
-/** Adds the operations that only `other` has to the value of `start`; null if their effect cannot be told apart. */
+/** Adds the operations that only `other` has to the value of `start`; null if their effect cannot be isolated. */
 function add<Op, Value>(
   start: Side<Op, Value>,
   other: Side<Op, Value>,
@@ -238,7 +234,7 @@ function add<Op, Value>(
   let amount = 0;
   for (const { origin, first, sum } of further) {
     const own = shareOf(ours, origin);
-    // Both sums must begin at one point, or the other must have all that counts.
+    // Both sums must start at the same write, or the other must include every relevant one.
     const isAligned = first === 0 ? ours.legacy === theirs.legacy && (own?.first ?? 0) === 0 : first === own?.first;
     const isApart = first > (own?.acceptTime ?? ours.anchor?.acceptTime ?? 0) && first > ours.legacy;
     if (!isAligned && !isApart && !(first > 0 && own?.first !== 0 && isLive({ origin, acceptTime: first })))

@@ -8,16 +8,13 @@ const TOMBSTONES = `${ARCHIVE_KEYS}t`;
 const CONFLICTS = `${ARCHIVE_KEYS}c`;
 const ARCHIVE_END = `${ARCHIVE_KEYS}z`;
 
-/**
- * Keeps the tombstones and conflicts that have left the log. They are bases under keys that no client can name, so
- * scans do not pass over them.
- */
+/** Stores compacted tombstones and conflicts as bases under reserved keys, which scans skip. */
 export class Archive<Op> {
   readonly #storage: ReplicaStorage<Op>;
   tombstones: number;
   /** Covers every delete whose tombstone was dropped. */
   readonly forgotten: VersionVector;
-  /** The pass that drops old tombstones: its position, the accept time up to which it drops, and the oldest it kept. */
+  /** The current sweep: its position, the accept time up to which it drops, and the oldest tombstone it kept. */
   #sweep = { after: null as string | null, upTo: 0, oldest: Number.POSITIVE_INFINITY };
 
   constructor(storage: ReplicaStorage<Op>, tombstones: number, forgotten: VersionVector) {
@@ -42,10 +39,7 @@ export class Archive<Op> {
     return this.#under(TOMBSTONES, after);
   }
 
-  /**
-   * Looks at `count` tombstones while there are more than `max`, and drops those in the oldest quarter of the time up
-   * to `latest`. True if there is more to do.
-   */
+  /** Above `max` tombstones, examines `count` and drops those in the oldest quarter of time. True if more remain. */
   sweep(max: number, count: number, latest: number): boolean {
     const sweep = this.#sweep;
     if (this.tombstones <= max && sweep.after === null) return false;
@@ -67,7 +61,7 @@ export class Archive<Op> {
     return this.tombstones > max && sweep.oldest <= latest;
   }
 
-  /** The writes that lost, each with the text that it was stored under. */
+  /** The losing writes, each with its label. */
   conflicts(): readonly (readonly [label: string, write: Write<Op>])[] {
     return Array.from(this.#under(CONFLICTS, null), (label) => [
       label,

@@ -10,18 +10,12 @@ import { VersionVector } from '../version-vector.js';
 import { type AcceptStamp, hasSameStamp, nameStamp, type Write } from '../write.js';
 import { conflictOf, losersOf } from './losers.js';
 
-/** The most conflicts in one reply, whatever the request allows. */
+/** The limits of one reply, regardless of the request. */
 const CONFLICTS_MAX = 4_096;
-/** A reply that has this many bytes takes no more conflicts. */
 const BYTES_MAX = 1024 * 1024;
-/**
- * The most writes that one reply looks at, on any key. The other writes in the histories of their keys do not count.
- */
+/** The maximum number of writes that one reply examines, not counting the histories of their keys. */
 const LOOKED_AT_MAX = 4_096;
-/**
- * How many times `LOOKED_AT_MAX` a reply looks at to finish a part that an earlier reply began. If that is not enough,
- * it begins the part anew.
- */
+/** The multiple of that maximum allowed for finishing an earlier reply's part. Beyond it, the part restarts. */
 const BEGUN_TIMES_MAX = 4;
 /** The number of losing writes whose first winner is remembered. */
 const LOSERS_KEPT_MAX = 16_384;
@@ -42,7 +36,7 @@ interface Range {
   readonly last: AcceptStamp;
 }
 
-/** The claimed writes that one reply speaks of: `end` covers them, and earlier replies did not speak of them. */
+/** The claimed writes that one reply reports on: those that `end` covers and earlier replies did not. */
 interface Part {
   /** For each key, the first and the last stamp of these writes, and of the writes whose results they may change. */
   readonly keys: ReadonlyMap<string, Range>;
@@ -52,17 +46,14 @@ interface Part {
 }
 
 /**
- * Reports which writes lost, and to which. Each reply speaks of the next claimed writes in stamp order. For each of
- * their keys, it reports the writes that lost to them, and those of them that lost to writes of earlier replies. So
- * each pair of writes is reported once, whichever of the two came later. The ledger adds the conflicts that have left the
- * log. The replica keeps nothing about the client.
+ * Lists conflicts without per-client state. Each reply covers the next claimed writes in stamp order, and reports a
+ * pair of writes once, when the second of them is covered. The ledger adds the conflicts that have left the log.
  */
 export class Conflicts<Op, Value> {
   readonly #parts: ConflictsParts<Op, Value>;
   /**
-   * By the stamp of a losing write, the first winner that was found. It keeps the loss from being reported again with
-   * another winner. That would happen when the winner's client overwrites it and it is pruned, or when a new write
-   * comes to stand between. The map is bounded: a forgotten loss is reported again.
+   * The first known winner of each losing write, so that a loss is not reported again when its winner is pruned or
+   * another write intervenes. The map is bounded, and an evicted loss may be reported again.
    */
   readonly #firstWinners = new Map<string, AcceptStamp>();
 
@@ -70,7 +61,7 @@ export class Conflicts<Op, Value> {
     this.#parts = parts;
   }
 
-  /** Returns the next conflicts; ERR_BEHIND while this replica takes over writes that it missed. */
+  /** Returns the next conflicts, or ERR_BEHIND while this replica is catching up. */
   next({ prefix, from, conflictsMax }: ConflictsRequest): Reply<Op> {
     const { log, walk, isBehind } = this.#parts;
     if (isBehind()) return refused('ERR_BEHIND', 'the replica is itself taking over what it missed');
@@ -88,13 +79,13 @@ export class Conflicts<Op, Value> {
   #nextFrom(prefix: string, from: ConflictCursor, conflictsMax: number): Reply<Op> {
     const { log } = this.#parts;
     const { told, target, after } = from;
-    // The part that an earlier reply began may have grown, but no replica begins one as large as this.
+    // An unfinished part may have grown, but no replica starts one this large.
     const begun = after === null ? null : this.#part(prefix, told, target, BEGUN_TIMES_MAX);
     if (begun?.isAll === false) return this.#nextFrom(prefix, { ...from, after: null }, conflictsMax);
     const { keys, end } = begun ?? this.#part(prefix, told, log.seen);
     const known = log.rulesUnder((write) => told.includes(write));
     const claimed = log.rulesUnder((write) => log.seen.includes(write));
-    // A winner that came in a page is never claimed if its transfer was cut and its replica lost.
+    // A winner from a snapshot page is never claimed if its transfer was interrupted and its replica lost.
     const isTold = (vector: VersionVector, { lost, winner }: Conflict<Op>): boolean =>
       vector.includes(lost.stamp) &&
       (winner === null || vector.includes(winner.stamp) || !log.seen.includes(winner.stamp));
@@ -118,10 +109,7 @@ export class Conflicts<Op, Value> {
     return replyOf(conflicts, { told: end, target: log.seen.clone(), after: null }, !end.dominates(log.seen));
   }
 
-  /**
-   * Takes the first writes that `upTo` covers and `told` does not: as many as one reply may look at, or `times` as
-   * many.
-   */
+  /** The first writes that `upTo` covers and `told` does not, up to `times` the limit of a reply. */
   #part(prefix: string, told: VersionVector, upTo: VersionVector, times = 1): Part {
     const { log, walk } = this.#parts;
     const keys = new Map<string, Range>();
@@ -130,7 +118,7 @@ export class Conflicts<Op, Value> {
     let looked = 0;
     for (let write = merge.peek(); write !== undefined; merge.advance(), write = merge.peek()) {
       if (looked >= times * LOOKED_AT_MAX) return { keys, end, isAll: false };
-      // Writes that read this key may have lost since this write came.
+      // Writes that read this key may have lost because of this write.
       const changed = [write, ...log.dependentsOf(write.key, write)].filter(({ key }) => key.startsWith(prefix));
       looked += 1;
       end.raise(write.origin, write.acceptTime);
@@ -147,9 +135,7 @@ export class Conflicts<Op, Value> {
   }
 
   /**
-   * The writes on the key that have lost, judged by all claimed writes, and that this part must report. `end` covers
-   * such a write and its winner. Either `told` does not cover them both, or by the writes that `told` covers the one
-   * had not lost to the other: a third write came between.
+   * The losses on the key that this part must report: `end` covers loser and winner, and the pair is new since `told`.
    */
   #lossesOn(
     key: string,
@@ -195,8 +181,8 @@ export class Conflicts<Op, Value> {
   }
 
   /**
-   * True if this client was already told that the write lost to another winner. That is known only for clients that
-   * were up to date at the time: a client that came later was not told of writes that had been pruned by then.
+   * True if this client already received the loss with another winner. That is known only for clients that were up to
+   * date at the time, since later ones never saw the pruned writes.
    */
   #hadLostBefore(write: Write<Op>, winner: WriteName, { told, target }: ConflictCursor): boolean {
     const name = nameStamp(write);
@@ -214,7 +200,7 @@ export class Conflicts<Op, Value> {
   }
 }
 
-/** The rules by the writes that were told before, and by all claimed writes. */
+/** The rules restricted to the writes reported before, and to all claimed writes. */
 interface LossRules<Op, Value> {
   readonly known: KeyRules<Op, Value>;
   readonly claimed: KeyRules<Op, Value>;
@@ -224,7 +210,7 @@ function wordsOf(winner: WriteName | null): string {
   return winner === null ? '' : nameStamp(winner.stamp);
 }
 
-/** The cursor of a client that was told of all that `told` covers. */
+/** The cursor of a client that has received everything that `told` covers. */
 function standing(told: VersionVector): ConflictCursor {
   return { told: told.clone(), target: told.clone(), after: null };
 }

@@ -29,15 +29,9 @@ export function conflictOf<Op>(
 }
 
 /**
- * Says whether two writes were made without knowledge of each other.
- *
- * A blind winner names the writes that it overwrote, unless a replica of edition 1 accepted it. A loser that it does
- * not name is concurrent.
- *
- * In other cases the client's vector may tell. A claimed vector that covers a write dominates the vector that its
- * accepter claimed at the time, since vectors are only handed on whole. So if the client was told of the later write
- * and not of the earlier one, the accepter of the later one did not claim the earlier one. A replica that accepted
- * both knew the first. A resubmitted write was known elsewhere before, so nothing can be said of it.
+ * Determines whether two writes are concurrent. A blind winner names the writes that it overwrote (except in edition
+ * 1), so an unnamed loser is concurrent. Otherwise the client's vector may decide: vectors are only replicated whole,
+ * so if one covers the later write but not the earlier, the later write's origin had not claimed the earlier.
  */
 function areConcurrent<Op>(lost: Write<Op>, winner: Write<Op>, rule: LossRule, evidence: Evidence): Concurrent {
   const { order, replaced, told, saysOver } = evidence;
@@ -58,9 +52,8 @@ interface Loser<Op> {
 }
 
 /**
- * Returns the writes of a key that have lost. A write that its own client overwrote has not lost, nor has one that the
- * overwriting replica held. A write without effect has lost only if it does not apply: otherwise its operation takes
- * effect elsewhere, or is not needed.
+ * Returns the losing writes of a key. A write has not lost if its own client overwrote it, or the overwriting replica
+ * held it. A write without effect has lost only if it was inapplicable.
  */
 export function losersOf<Op, Value>(
   base: Write<Op> | null,

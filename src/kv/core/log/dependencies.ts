@@ -25,17 +25,14 @@ interface DependenciesParts<Op, Value> {
   readonly long: () => LongHistories<Op, Value>;
 }
 
-/**
- * Keeps results right where operations read other keys: a write on one key may change the results of writes on others.
- * The index of these writes is in memory, and is built by one pass over the log when that is opened.
- */
+/** Invalidates the results of operations that read other keys. The index is in memory, and is rebuilt on opening. */
 export class Dependencies<Op, Value> {
   /** The rules of the log, with `readings` set. */
   readonly rules: KeyRules<Op, Value>;
   readonly #parts: DependenciesParts<Op, Value>;
   readonly #readers: DependencyIndex<Op>;
   readonly #readings: Readings<Op, Value>;
-  /** True while writes are folded. That moves writes into bases, and changes no result. */
+  /** True during compaction, which changes no result. */
   #isFolding = false;
 
   constructor(parts: DependenciesParts<Op, Value>) {
@@ -83,13 +80,10 @@ export class Dependencies<Op, Value> {
     return this.#readers.isOn(key);
   }
 
-  /**
-   * The writes whose results may change when `write` is inserted or removed on this key; with null, when anything on
-   * the key changes.
-   */
+  /** The writes whose results may change when `write` is inserted or removed; with null, on any change of the key. */
   dependentsOf(key: string, write: AcceptStamp | null): readonly Write<Op>[] {
     if (this.#isFolding) return [];
-    // A resubmitted write also cancels the effect of copies that stand before it.
+    // A resubmitted write also cancels the effect of earlier copies.
     const isResubmitted = write !== null && 'resubmitted' in write && write.resubmitted === true;
     return this.#readers.dependents(key, isResubmitted ? null : write);
   }
@@ -107,8 +101,8 @@ export class Dependencies<Op, Value> {
   }
 
   /**
-   * Has `fold` fold the writes that are `due`. Its rules know what each of them read before any of them was folded.
-   * Only claimed writes count for that, as on every replica; `isClaimed` is null if all writes here are claimed.
+   * Runs `fold` with rules that remember what each `due` write read before the compaction. Only claimed writes count
+   * for that, as on every replica. `isClaimed` is null if all writes are claimed.
    */
   fold(
     due: readonly Write<Op>[],
@@ -177,21 +171,17 @@ class DependencyIndex<Op> {
     return this.#on.get(key)?.slice(0) ?? [];
   }
 
-  /**
-   * The writes whose results may change when a write with the stamp comes to the key or leaves it; with null, when
-   * anything on the key changes. They stand after the stamp and read the key, or read a key that such a write changes.
-   * Each is returned once, in no order.
-   */
+  /** The later writes that read the key, directly or transitively, each once and unordered. Null: from the start. */
   dependents(key: string, after: AcceptStamp | null): readonly Write<Op>[] {
     const found = new Map<string, Write<Op>>();
-    /** By key, the position from which on its readers were visited. */
+    /** By key, the position from which its readers were visited. */
     const from = new Map<string, number>();
     const left: { readonly key: string; readonly after: AcceptStamp | null }[] = [{ key, after }];
     for (let next = left.pop(); next !== undefined; next = left.pop()) {
       const readers = this.#of.get(next.key);
       if (readers === undefined) continue;
       const end = from.get(next.key) ?? readers.length;
-      // The parts of a batch read what stands before the batch.
+      // The parts of a batch read the state before the batch.
       const start = next.after === null ? 0 : readers.countUpTo(next.after);
       if (start >= end) continue;
       from.set(next.key, start);
@@ -219,10 +209,7 @@ class DependencyIndex<Op> {
   }
 }
 
-/**
- * Writes in the total order, several of one batch among them. New ones mostly come last, and the first ones leave:
- * neither moves the others.
- */
+/** A sorted queue of writes, with cheap insertion at the end and removal from the front. */
 class Line<Op> {
   readonly #order: StampOrder;
   readonly #writes: Write<Op>[] = [];
@@ -266,19 +253,16 @@ class Line<Op> {
   }
 }
 
-/** About how many bytes a reading takes beside its value. */
+/** The estimated overhead of a cached read, in bytes. */
 const READING_BYTES = 200;
 
 /** Gives access to the keys that operations read. */
 interface ReadingSource<Op, Value> extends Pick<ReplicaStorage<Op>, 'history' | 'base'> {
-  /** The value of the key before the write at position `end`. If this is absent, the history is folded. */
+  /** The value of the key before the write at position `end`. Without it, the history is replayed. */
   readonly before?: (key: string, end: number) => ValueUnder<Op, Value>;
 }
 
-/**
- * Looks up what operations find under other keys. It remembers that as long as no write comes to stand before them that
- * changes it.
- */
+/** Caches what operations read under other keys, until an earlier write changes it. */
 class Readings<Op, Value> {
   /** The rules of the log, with these readings. */
   readonly rules: KeyRules<Op, Value>;
@@ -287,7 +271,7 @@ class Readings<Op, Value> {
   readonly #known = new Map<string, readonly KeyReading<Value>[]>();
   /** By key, the writes on it whose readings are not known. It has only keys that were asked for. */
   readonly #unknown = new Map<string, Map<string, Write<Op>>>();
-  /** Writes whose readings need a merge procedure that was missing. It may have come since. */
+  /** Writes whose reads needed a missing merge procedure, which may have been added since. */
   #lacking: Write<Op>[] = [];
   #bytes = 0;
   #isAsked = false;
@@ -307,8 +291,7 @@ class Readings<Op, Value> {
     const isFirst = !this.#isAsked;
     this.#isAsked = true;
     try {
-      // Each of these writes rests only on earlier ones, whose readings are known by then. So however long the chain
-      // is, no look-up runs within another.
+      // Each of these writes depends only on earlier ones, which are resolved by then, so lookups never nest.
       for (const due of this.#due(write)) this.#remember(due, this.#read(due));
     } finally {
       if (isFirst) this.#isAsked = false;
@@ -316,7 +299,7 @@ class Readings<Op, Value> {
     return this.#known.get(name) ?? [];
   }
 
-  /** Forgets what the operation found, since that may have changed. */
+  /** Invalidates the cached reads of the operation. */
   forget(write: Write<Op>): void {
     const name = nameWrite(write);
     const known = this.#known.get(name);
@@ -326,7 +309,6 @@ class Readings<Op, Value> {
     this.#unknown.get(write.key)?.set(name, write);
   }
 
-  /** Takes note of a new write. */
   added(write: Write<Op>): void {
     this.#unknown.get(write.key)?.set(nameWrite(write), write);
   }
@@ -347,7 +329,7 @@ class Readings<Op, Value> {
     this.#bytes = 0;
   }
 
-  /** The write, and the earlier writes that it rests on whose readings are not known; ascending. */
+  /** The write and its unresolved dependencies, ascending. */
   #due(write: Write<Op>): readonly Write<Op>[] {
     const { order, readsOf } = this.#readers;
     const due = [write];

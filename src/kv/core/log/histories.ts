@@ -5,16 +5,13 @@ import { positionOf } from './key-history.js';
 import { windowOf } from './key-window.js';
 import type { WriteLog } from './write-log.js';
 
-/** The most writes on one page, whatever the request allows. */
+/** The limits of one page, regardless of the request. */
 const WRITES_MAX = 4_096;
-/** A page that has this many bytes takes no more writes. */
 const BYTES_MAX = 1024 * 1024;
 
 type Page<Op> = Extract<HistoryReply<Op>, { kind: 'history' }>;
 
-/**
- * Returns a page of the writes on a key that this replica still holds, each with its outcome by the accept time `asOf`.
- */
+/** Returns a page of the retained writes on a key, each with its outcome as of `asOf`. */
 export function historyPage<Op, Value>(
   log: WriteLog<Op, Value>,
   { key, after, only, writesMax }: Omit<HistoryRequest, 'needs'>,
@@ -50,7 +47,7 @@ export function historyPage<Op, Value>(
     const { client, operation, resubmitted, replaced } = write;
     const stamp = stampOf(write);
     const past = { stamp, client, operation, fate, stage: stageOf(stamp), resubmitted: resubmitted === true };
-    // Clients would take what is left of the operation for a value.
+    // Clients would mistake the emptied operation for a value.
     writes.push(replaced === true ? { ...past, operation: rules.machine.total(undefined, null), replaced } : past);
   }
   const more = only === null && from + writes.length < history.length;

@@ -17,51 +17,40 @@ import {
 } from '../write.js';
 
 /*
- * A key's history is its live writes in the log, ascending in the total order. Before them stands the key's base: the
- * result of the writes that were folded and left the log. The store is the fold of each key's base and history. So all
- * that a late write can change is found here, and its cost is in proportion to the live writes on its key.
- *
- * A write may also arrive after later ones were folded. It is then applied to the base, unless the base includes it.
+ * A key's history is its writes in the log, in stamp order. Its base is the result of its compacted writes, and its
+ * value is the fold of the history over the base. So a late write costs time proportional to its key's history. A write
+ * that arrives after later ones were compacted is applied to the base, unless the base includes it.
  */
 
-/** The rules by which the writes on a key are folded. */
+/** The rules for evaluating the writes on a key. */
 export interface KeyRules<Op, Value> {
   readonly machine: StateMachine<Op, Value>;
   readonly order: StampOrder;
-  /** A retry takes no effect if it stands less than this after the first copy, as a difference of accept times. */
+  /** A retry takes no effect within this difference of accept times after the first copy. */
   readonly retryWindow: number;
-  /**
-   * Looks up what operations find under other keys. Set if operations may read other keys. Then no write is dropped
-   * before it is folded, since an operation that reads what stood there may still come.
-   */
+  /** Set if operations may read other keys. Then nothing is pruned, since a late operation may read any value. */
   readonly readings?: { of(write: Write<Op>): readonly KeyReading<Value>[] };
   /** Absent: `CORE_LIMITS`. */
   readonly limits?: CoreLimits;
 }
 
-/** True if the write sets the value of its key, whatever that was: it is blind, and its value was not dropped. */
+/** True if the write replaces the value of its key: it is blind, and its value was not dropped. */
 export function setsValue<Op, Value>(write: Write<Op>, { machine }: Pick<KeyRules<Op, Value>, 'machine'>): boolean {
   return write.replaced !== true && machine.isBlind(write.operation);
 }
 
-/** The position where `stamp` stands, or would stand, in `history`. */
+/** The position of `stamp` in `history`, or its insertion point. */
 export function positionOf<Op>(history: readonly Write<Op>[], stamp: AcceptStamp, order: StampOrder): number {
   return countBefore(history.length, (at) => order(history[at] as AcceptStamp, stamp) < 0);
 }
 
 /**
- * True if `later` takes no effect because of `earlier`, an effective write of the same client on the same key before
- * it.
+ * True if `later` takes no effect because of `earlier`, an effective write of the same client on the same key.
  *
- * A retry that two replicas accepted has one (client, clientTime) under two stamps, and takes effect at the lower one.
- * That first copy may have been pruned, but only behind a later blind write of the same client on the same key. So a
- * blind write also yields to such a later write. Then a replica that has seen the first copy agrees with one that never
- * will.
- *
- * A resubmitted write does not yield to the original copy. If it is blind, applying it twice is harmless. If it reads
- * its key it must apply once, so it yields to an earlier resubmitted copy.
- *
- * All this holds only within the retry window. So replicas may forget older writes, and still agree.
+ * A retry that two replicas accepted takes effect at the lower stamp. That copy may have been pruned by a later blind
+ * write of the client, so a blind write also yields to such a write. A resubmitted write does not yield to the
+ * original, but one that reads its key yields to an earlier resubmitted copy. These rules apply only within the retry
+ * window, so replicas can forget older writes and still converge.
  */
 export function yieldsTo<Op, Value>(later: Write<Op>, earlier: Write<Op>, rules: KeyRules<Op, Value>): boolean {
   if (later.acceptTime - earlier.acceptTime >= rules.retryWindow) return false;
@@ -73,11 +62,8 @@ export function yieldsTo<Op, Value>(later: Write<Op>, earlier: Write<Op>, rules:
 }
 
 /**
- * Decides which of some writes on one key take effect.
- *
- * An operation may have been resubmitted within the retry window after its original copy. Some replicas have the
- * original, some only its name, and others never will. So no write yields to it, and it takes effect only if it sets a
- * value, which sessions may need until the writes that overwrite it are here.
+ * Decides which writes on one key take effect. An original that was resubmitted within the retry window is missing on
+ * some replicas. So no write yields to it, and it takes effect only if it sets a value, which sessions may need.
  */
 export class Effects<Op, Value> {
   readonly #rules: KeyRules<Op, Value>;
@@ -86,7 +72,7 @@ export class Effects<Op, Value> {
   /** By client, its writes so far that others may yield to, and the highest of their client times. */
   readonly #clients = new Map<ClientId, { highest: number; readonly effective: Write<Op>[] }>();
 
-  /** `history` has all the writes that may bear on the result, in order. */
+  /** `history` contains all writes that may affect the result, in order. */
   constructor(history: readonly Write<Op>[], rules: KeyRules<Op, Value>) {
     this.#rules = rules;
     for (const write of history) {
@@ -110,7 +96,7 @@ export class Effects<Op, Value> {
     return true;
   }
 
-  /** True if the write yields to one of those that were taken, which stand before it. */
+  /** True if the write yields to one of the earlier writes passed to `take`. */
   yields(write: Write<Op>): boolean {
     const client = this.#clients.get(write.client);
     // A write with a later client time than theirs yields to none of them.
@@ -155,7 +141,7 @@ export interface Folded<Op, Value> {
   readonly last: Write<Op>;
   /** The key is absent from this accept time on; null if the value stays. */
   readonly expires: number | null;
-  /** For each origin, the last write that the value rests on; null if that is `last` alone. */
+  /** For each origin, the last write that the value depends on; null if that is only `last`. */
   readonly basis: VersionVector | null;
 }
 
@@ -164,13 +150,13 @@ export function isOver({ expires }: Pick<Folded<never, unknown>, 'expires'>, asO
   return expires !== null && expires <= asOf;
 }
 
-/** A value that this replica cannot tell, since it lacks the merge procedure that `lacks` names. */
+/** A value that this replica cannot compute, because it lacks the merge procedure `lacks`. */
 interface Unknown {
   readonly kind: 'unknown';
   readonly lacks: string;
 }
 
-/** Says in an error message why the value under a key cannot be told. */
+/** The error message for a value that cannot be computed. */
 export function lackingIs(key: string, { lacks }: Unknown): string {
   return `what is under ${JSON.stringify(key)} rests on the merge procedure ${lacks}, which this replica has not`;
 }
@@ -179,9 +165,8 @@ export function lackingIs(key: string, { lacks }: Unknown): string {
 export type ValueUnder<Op, Value> = Folded<Op, Value> | Unknown | null;
 
 /**
- * Returns the key's value, until it expires; null if the key is absent. The fold starts at the last blind write that
- * takes effect. With `end` the result is the value before the write at that position. The writes after `end` still help
- * to decide which of the others take effect.
+ * Computes the key's value, ignoring expiry, from the last effective blind write up to position `end`. Writes after
+ * `end` still help to decide which of the others take effect.
  */
 export function foldHistory<Op, Value>(
   base: Write<Op> | null,
@@ -209,7 +194,7 @@ export function foldHistory<Op, Value>(
   return fold.folded();
 }
 
-/** The write that a fold starts with: the last blind write if that stands after the base, else the two joined. */
+/** The write that a fold starts with: the last blind write if it follows the base, else the two merged. */
 export function startAt<Op, Value>(
   base: Write<Op> | null,
   blind: Write<Op> | undefined,
@@ -220,7 +205,7 @@ export function startAt<Op, Value>(
   return base === null || rules.order(write, base) > 0 ? write : join(base, write, rules).base;
 }
 
-/** Returns the value of the one write on a key that counts: most keys have one. */
+/** The fast path for a key with one effective write. */
 function foldAlone<Op, Value>(write: Write<Op>, { machine }: KeyRules<Op, Value>): ValueUnder<Op, Value> {
   const folding = machine.begin(undefined);
   folding.apply(write.operation, write.acceptTime);
@@ -248,9 +233,9 @@ export interface FoldPoint<Op, Value> {
   readonly expires: number | null;
   /** The last write that changed the value; null before the first. */
   readonly last: Write<Op> | null;
-  /** For each origin, the last write that the value rests on. */
+  /** For each origin, the last write that the value depends on. */
   readonly basis: VersionVector;
-  /** True if the value rests on more than `last`. */
+  /** True if the value depends on more than `last`. */
   readonly isMixed: boolean;
 }
 
@@ -307,7 +292,7 @@ export class KeyFold<Op, Value> {
     return this.#folding.expires;
   }
 
-  /** The merge procedure that the fold would need to go on; null if it can. */
+  /** The missing merge procedure that blocks the fold; null if there is none. */
   get lacks(): string | null {
     return this.#folding.lacks;
   }
@@ -322,31 +307,20 @@ export class KeyFold<Op, Value> {
 }
 
 /*
- * A blind write replaces the blind writes of its client before it on its key that have earlier client times. If it was
- * resubmitted, it also replaces its original copies. It replaces nothing across an operation that reads the key. A
- * `total` stays: copies of the operation that it is named after, which is not blind, must find it to yield to it.
- * `seen` must cover the write that replaces: a vector must never cover a write that is absent while the one that
- * replaced it is absent too.
- *
- * The parts of a batch leave together, when each of them is replaced. Until then a replaced part stays beside the
- * others. So a transfer that is cut brings all parts of a batch, or none.
- *
- * Where operations may read other keys (`KeyRules.readings`), nothing is replaced before it is folded: an operation
- * that reads what stood there may still come.
+ * Pruning. A blind write replaces its client's earlier blind writes on the key (and, if resubmitted, its original
+ * copies), but not across an operation that reads the key. A `total` stays, so that retries can yield to it. `seen`
+ * must cover the replacing write, so that a vector never covers a write that is absent along with its replacement. The
+ * parts of a batch are pruned together, so that an interrupted transfer delivers all or none.
  */
 
-/**
- * True if the blind write `later`, which stands after `write`, is a later operation of its client, or the same one
- * resubmitted.
- */
+/** True if the blind write `later` is a later operation of the same client, or a resubmitted copy. */
 function replaces<Op>(later: Write<Op>, write: Write<Op>): boolean {
   return later.client === write.client && write.clientTime < reachOf(later);
 }
 
 /**
- * The client time below which a blind write replaces the earlier blind writes of its client. A name that was
- * resubmitted replaces none: the write that overwrote it may stand before it, and the key would lose the value that
- * others show.
+ * The client time below which a blind write replaces its client's earlier ones. A resubmitted write without a value
+ * replaces none, because the write that overwrote it may precede it.
  */
 function reachOf<Op>({ clientTime, resubmitted, replaced }: Write<Op>): number {
   if (resubmitted === true && replaced === true) return 0;
@@ -354,10 +328,9 @@ function reachOf<Op>({ clientTime, resubmitted, replaced }: Write<Op>): number {
 }
 
 /**
- * Finds the writes on a key that are replaced since writes came that stand at or after the accept time `from`. `places`
- * has their positions, descending. `unclaimed` is the accept time of the first new write that `seen` does not cover;
- * null if it covers them all. A part that was replaced before is not found again: it waits for the others of its batch.
- * Nothing before the accept time `since` is looked at.
+ * Finds the writes, from the accept time `since` on, that are replaced by new writes at or after `from`. `places` are
+ * their positions, descending. `unclaimed` is the accept time of the first new write that `seen` does not cover. A
+ * batch part that was replaced earlier is not returned again.
  */
 export function replacedSince<Op, Value>(
   history: readonly Write<Op>[],
@@ -400,9 +373,7 @@ export function replacedSince<Op, Value>(
   return { places, unclaimed };
 }
 
-/**
- * True if `write`, which stands before the position `after`, is replaced by a write from there on that `seen` covers.
- */
+/** True if `write` is replaced by a write at or after the position `after` that `seen` covers. */
 function isReplaced<Op, Value>(
   write: Write<Op>,
   history: readonly Write<Op>[],
@@ -419,10 +390,7 @@ function isReplaced<Op, Value>(
   return false;
 }
 
-/**
- * True if `write`, which would stand at `position`, need not be kept. A part of a batch is kept, since other parts are
- * still to come.
- */
+/** True if `write` need not be inserted. A batch part is always kept, since other parts may follow. */
 export function isPrunedOnArrival<Op, Value>(
   history: readonly Write<Op>[],
   position: number,
@@ -433,9 +401,7 @@ export function isPrunedOnArrival<Op, Value>(
   return write.part !== true && isReplaced(write, history, position, seen, rules);
 }
 
-/**
- * The parts that are here of the batch with this stamp, if writes that `seen` covers replace each of them; else none.
- */
+/** The local parts of the batch with this stamp if each is replaced by a claimed write; else none. */
 export function replacedBatch<Op, Value>(
   { origin, acceptTime }: AcceptStamp,
   storage: Pick<ReplicaStorage<Op>, 'run' | 'history'>,
@@ -458,34 +424,23 @@ export function replacedBatch<Op, Value>(
 }
 
 /*
- * A blind write takes the values from the writes that it overwrites, whoever wrote them, if its replica had them. Only
- * their names stay, so that retries of them still yield. Two things must hold of an overwritten write w:
- *
- * - It never shows again, whatever comes late. A later blind write w' says in `after` that it stands behind w wherever
- *   it is accepted, as does every later operation of its client. So if w' yields to another copy, or to a later
- *   operation of its client, that one stands behind w as well. `seen` covers w', so a replica that is sent the name of
- *   w is sent w' before it claims w.
- * - A blind write behind it was written over it. If the replica that overwrote w had not seen it, there is a conflict,
- *   and w keeps its value to be put back.
+ * Dropping values. An overwritten write w keeps only its name, for retries to yield to, when two conditions hold:
+ * - It can never become visible again. A later claimed blind write promises, in `after`, that it and every later
+ *   operation of its client follow w wherever they are accepted. A replica receives that write before it claims w.
+ * - A later blind write was made with knowledge of w. Otherwise w is a conflict, and must stay restorable.
  */
 
-/**
- * The search for values to drop also passes writes that are older than the new ones. It ends after this many in a row
- * that have no such value.
- */
+/** The search for values to drop ends after this many consecutive older writes without such a value. */
 const LIGHT_MAX = 32;
 /** The search also ends at an older write that is this far from the end of the history. */
 const LOOKED_AT_MAX = 1_024;
 
-/** A patch takes all writes for seen that stand further back than this. */
+/** A patch treats all writes further back than this as seen. */
 const PATCH_LOOKS_BACK = 1_024;
 /** The most overwritten writes that a write names for the earlier writes of its client. */
 const INHERITED_MAX = 32;
 
-/**
- * Returns the fields in which a new blind write, or patch, speaks of others on its key. `seen` covers the writes that
- * its replica claims, and `takesEffect` tells which of them take effect. `after` is that of the request.
- */
+/** Computes the causal metadata of a new blind write or patch, from the claimed writes that take effect. */
 export function knowledgeOf<Op, Value>(
   { base, history }: KeyEntry<Op>,
   seen: VersionVector,
@@ -527,7 +482,7 @@ export function knowledgeOf<Op, Value>(
     const isNamed = (over?.acceptTime ?? 0) < stamp.acceptTime && last.includes(stamp);
     if (isHere && !isNamed && overToo.length < last.size + INHERITED_MAX) overToo.push(stamp);
   }
-  // A patch always has `after`, which tells it from one of an earlier edition.
+  // A patch always has `after`, which distinguishes it from one of an earlier edition.
   const known = isPatch ? Math.max(after, 1) : history.length === 0 ? 0 : after;
   return {
     ...(known > 0 ? { after: known } : {}),
@@ -551,10 +506,7 @@ function inheritedFrom<Op, Value>(
   return [];
 }
 
-/**
- * True if nothing else says that the write before this position was overwritten knowingly. The replica that accepted the
- * client's next write may have compacted this one, and then passes nothing on.
- */
+/** True if only this write records that its predecessor was overwritten knowingly. It must then not be pruned. */
 export function isOnlyWitness<Op>(history: readonly Write<Op>[], position: number): boolean {
   const { over, overToo = [] } = history[position] as Write<Op>;
   const names = (write: Write<Op>, stamp: AcceptStamp): boolean =>
@@ -571,17 +523,14 @@ export function knows<Op>({ origin, over, overToo = [] }: Write<Op>, other: Acce
   return overToo.some((stamp) => stamp.origin === other.origin && stamp.acceptTime >= other.acceptTime);
 }
 
-/**
- * Finds the writes of a key's history that a later one overwrote with knowledge of them. It looks at them from the last
- * to the first.
- */
+/** Scans a key's history backwards for the writes that a later one overwrote knowingly. */
 export class SeenWrites {
-  /** The later blind writes that may have been written over writes still to come. */
+  /** The later blind writes that may have overwritten writes not yet scanned. */
   #open: Write<never>[] = [];
   /** The writes that were overwritten by pruned ones. */
   readonly #inherited: AcceptStamp[] = [];
 
-  /** Takes the next write towards the start of the history. True if a blind write behind it was written over it. */
+  /** Processes the next earlier write. True if a later blind write overwrote it knowingly. */
   take<Op>(write: Write<Op>, isBlind: boolean): boolean {
     const { acceptTime } = write;
     let isSeen = this.#inherited.some(
@@ -613,10 +562,7 @@ export class SeenWrites {
   }
 }
 
-/**
- * The positions of the writes in a key's history whose values can be dropped, since writes came that stand at or after
- * the accept time `from`; descending.
- */
+/** The positions, descending, of the writes whose values can be dropped because of new writes at or after `from`. */
 export function overwrittenSince<Op, Value>(
   history: readonly Write<Op>[],
   from: number,
@@ -641,14 +587,14 @@ export function overwrittenSince<Op, Value>(
     light = isHeavy ? 0 : light + Number(isOld);
     const isSeen = seenWrites.take(write, isBlind);
     if (isSeen && isHeavy && acceptTime <= behind && !machine.isTotal(operation)) places.push(at);
-    // A resubmitted name may stand behind the write that overwrote it, so it does not count.
+    // A resubmitted write without a value may follow the write that overwrote it, so it does not count.
     if (isBlind && !(write.replaced === true && write.resubmitted === true))
       behind = Math.max(behind, write.after ?? 0);
   }
   return places;
 }
 
-/** True if the operation reads other keys, and this replica does not keep what stood under them. */
+/** True if the operation reads other keys, and this replica prunes their history. */
 export function isOutOfReach<Op, Value>(operation: Op, { machine, readings }: KeyRules<Op, Value>): boolean {
   return readings === undefined && machine.reads(operation).length > 0;
 }
@@ -675,14 +621,12 @@ export function isEmpty({ base, history }: KeyEntry<unknown>): boolean {
 }
 
 /*
- * Operations may read other keys than the one that they change (Terry et al., SOSP 1995, section 4.2: a dependency
- * check is a query). An operation finds there the result of the writes that stand before it. So a late write changes
- * not only the value of its own key. It may also change the results of later writes that read that key, and of writes
- * that read those. These are found here, and no others are run again.
+ * Operations may read other keys (Terry et al., SOSP 1995, section 4.2), and see the result of all earlier writes
+ * there. So a late write may change the results of later writes on other keys. Only those are executed again.
  */
 
-/** The value that an operation finds under another key, and the writes that it rests on. */
+/** The value that an operation reads under another key, and the writes that it depends on. */
 export interface KeyReading<Value> extends Reading<Value> {
-  /** For each origin, the last write that the value rests on; null if the key is absent. */
+  /** For each origin, the last write that the value depends on; null if the key is absent. */
   readonly basis: VersionVector | null;
 }

@@ -7,22 +7,20 @@ const LONG_MIN = 512;
 /** How many writes before and after the requested ones are searched for the bounds of a window. */
 const BESIDE_MAX = 4_096;
 
-/** A part of a key's history that is enough to tell the outcomes of some writes in it. */
+/** A part of a key's history that suffices to compute the outcomes of some writes in it. */
 export interface KeyWindow<Op> {
   /** A write that sets the value before the window; null if there is none, or it makes no difference. */
   readonly base: Write<Op> | null;
   readonly writes: readonly Write<Op>[];
   /** The position of the first of these writes in the history. */
   readonly start: number;
-  /** True if each of these writes takes effect, whichever others are there. */
+  /** True if each of these writes takes effect, regardless of other writes. */
   readonly isSure: boolean;
 }
 
 /**
- * Returns the part of the history that decides the outcomes of the writes from position `from` on, before `to`. It
- * reaches from the last blind write before them to the first one after them, so the cost is in proportion to what is
- * asked for. If the history is short, or no such part is enough, it is the whole history. `isOpen` says that only the
- * value before these writes matters, and not how it came to be. `isEnd` says that nothing after them matters.
+ * The part of the history that decides the outcomes of the writes in `[from, to)`: between the surrounding blind writes
+ * if possible, else all of it. `isOpen`: only the preceding value matters. `isEnd`: no later write matters.
  */
 export function windowOf<Op, Value>(
   log: WriteLog<Op, Value>,
@@ -62,7 +60,7 @@ export function windowOf<Op, Value>(
   return { base, writes, start, isSure: true };
 }
 
-/** Returns a write that sets the value; undefined if this replica cannot tell the value. */
+/** Returns a write that sets the value; undefined if this replica cannot compute the value. */
 function baseOf<Op, Value>(log: WriteLog<Op, Value>, value: ValueUnder<Op, Value>): Write<Op> | null | undefined {
   if (value === null) return null;
   if (value.kind === 'unknown') return undefined;

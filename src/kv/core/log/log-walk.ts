@@ -7,25 +7,18 @@ import type { WriteLog } from './write-log.js';
 
 const LOST = refused('ERR_FOLDED', 'what was told is lost with the replica that told it, or has a new stamp');
 
-/**
- * Goes through the claimed writes for a client that asks again and again, from a cursor that the client keeps. It says
- * whether this replica can go on from the cursor, and finds the writes beyond it. The replica keeps nothing about the
- * client.
- */
+/** Iterates over the claimed writes from a cursor that the client holds, without per-client state. */
 export class LogWalk<Op, Value> {
   readonly #log: WriteLog<Op, Value>;
   readonly #isGone: (origin: Origin) => boolean;
 
-  /**
-   * `isGone` is true if no member known here will claim more of the origin: it has ended, and every member was heard
-   * from since.
-   */
+  /** `isGone` is true if the origin has ended and every member has reported since, so no more writes will come. */
   constructor(log: WriteLog<Op, Value>, isGone: (origin: Origin) => boolean) {
     this.#log = log;
     this.#isGone = isGone;
   }
 
-  /** Says why this replica cannot go on for a client that was told of all that `target` covers; null if it can. */
+  /** The reason why this replica cannot resume from the vector `target`; null if it can. */
   lacking(target: VersionVector): { readonly kind: 'missing'; readonly missing: VersionVector } | Refused | null {
     const missing = this.#log.seen.missing(target);
     if (missing === null) return null;
@@ -52,16 +45,13 @@ export class LogWalk<Op, Value> {
     return merge;
   }
 
-  /** Refuses to go on, since some writes that the client was not told of are in the base store. */
+  /** The refusal for a cursor that precedes compacted writes. */
   folded(what: string): Refused {
     const { baseTime } = this.#log;
     return refused('ERR_FOLDED', `${what} was folded, up to ${baseTime}: what was deleted there has left no trace`);
   }
 
-  /**
-   * True if only replicas that have lost the missing writes ever told of them. The client cannot go on without these
-   * writes: of two groups that meet later, one may have them after all.
-   */
+  /** True if the missing writes are lost with their replicas. The client cannot skip them: they may still turn up. */
   #isInVain(missing: VersionVector): boolean {
     for (const [origin] of missing.entries()) if (!this.#isGone(origin)) return false;
     return true;

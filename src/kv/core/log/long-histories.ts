@@ -16,11 +16,11 @@ import {
   type ValueUnder,
 } from './key-history.js';
 
-/** About how many bytes are kept for each write, and for each mark beside its value. */
+/** The estimated overhead of each write and each mark, in bytes. */
 const WRITE_BYTES = 100;
 const MARK_BYTES = 200;
 
-/** The most bytes of a value that is kept where several writes have a part in it. */
+/** The maximum size of a cached value that depends on several writes. */
 const FOLDED_BYTES_MAX = 4_096;
 
 /** The value before the write at `position`. */
@@ -41,29 +41,24 @@ interface Kept<Op, Value> {
   writes: number;
   /** Ascending by position. */
   marks: Mark<Op, Value>[];
-  /**
-   * The value at the last position that was read, if that was not the end. A caller that goes through the writes which
-   * read this key asks for a later position next.
-   */
+  /** The value at the last position read before the end. Callers usually ask for a later position next. */
   asked: Mark<Op, Value> | null;
   bytes: number;
 }
 
 /**
- * Makes it cheap to read long histories and to recognise retries in them. It keeps the writes by their names, and
- * marks: the values at a few positions, closer together towards the end, where most writes come. So the cost of a read
- * is in proportion to the writes since the last read, or to the distance from the end. The result is always that of
- * folding the whole history. All this is in memory, bounded, and built anew when it is needed.
+ * A bounded in-memory cache for long histories. It indexes writes by name, to recognize retries, and keeps marks: the
+ * values at a few positions, denser towards the end. So a read replays only the writes after the nearest mark.
  */
 export class LongHistories<Op, Value> {
   readonly #storage: Pick<ReplicaStorage<Op>, 'history' | 'base'>;
   readonly #rules: KeyRules<Op, Value>;
   readonly #limits: CoreLimits;
   readonly #longMin: number;
-  /** In the order of their last use. */
+  /** Least recently used first. */
   readonly #kept = new Map<string, Kept<Op, Value>>();
   #bytes = 0;
-  /** The values of histories, long or not, where more than one write counts: keys are read more often than written. */
+  /** Cached values that depend on several writes, since keys are read more often than written. */
   readonly #folded = new Map<string, Folded<Op, Value>>();
 
   constructor(storage: Pick<ReplicaStorage<Op>, 'history' | 'base'>, rules: KeyRules<Op, Value>) {
@@ -84,7 +79,7 @@ export class LongHistories<Op, Value> {
     return this.#read(key, kept, end);
   }
 
-  /** Does the same as `read`, for a caller that has the key's base and history. */
+  /** Like `read`, for a caller that has the key's base and history. */
   readEntry(key: string, { base, history }: KeyEntry<Op>): ValueUnder<Op, Value> {
     if (history.length >= this.#longMin) return this.read(key);
     return this.#cameTo(key) ?? this.#noted(key, foldHistory(base, history, this.#rules));
@@ -95,7 +90,7 @@ export class LongHistories<Op, Value> {
     return this.#folded.size === 0 ? undefined : this.#folded.get(key);
   }
 
-  /** Returns the value of the key, and keeps it if that is worth while. */
+  /** Returns the value of the key, and caches it if that is worthwhile. */
   #noted(key: string, value: ValueUnder<Op, Value>): ValueUnder<Op, Value> {
     if (value?.kind !== 'value' || value.basis === null) return value;
     if (this.#rules.machine.sizeOfValue(value.value) > FOLDED_BYTES_MAX) return value;
@@ -104,10 +99,7 @@ export class LongHistories<Op, Value> {
     return value;
   }
 
-  /**
-   * The client's writes on the key under that client time, in order. `isPast` is true if the client may have writes
-   * there under a later client time.
-   */
+  /** The client's writes on the key with that client time, in order. `isPast`: it may have later ones there. */
   named(
     key: string,
     client: ClientId,
@@ -135,9 +127,8 @@ export class LongHistories<Op, Value> {
   }
 
   /**
-   * Returns a test that tells if a write on the key takes effect whichever others are there. That is so if no other
-   * write has its name and, for a blind write, its client has none under a later client time. The test is false if only
-   * a look at each write could tell.
+   * Returns a cheap test for writes that certainly take effect: no other write has the same name and, for a blind
+   * write, its client has no later one. False means that only a full scan could decide.
    */
   surelyTakesEffect(key: string): (write: Write<Op>) => boolean {
     const kept = this.#of(key);
@@ -149,32 +140,30 @@ export class LongHistories<Op, Value> {
     };
   }
 
-  /** False if no write on the key is blind, as far as that is known without a look at each write. */
+  /** False if the index shows that no write on the key is blind. */
   mayHaveBlind(key: string): boolean {
     return this.#kept.get(key)?.blinds !== 0;
   }
 
-  /** The accept time of the client's first write on the key; 0 if only a look at each write could tell. */
+  /** The accept time of the client's first write on the key; 0 if only a full scan could find it. */
   firstOf({ key, client }: Write<Op>): number {
     const times = this.#kept.get(key)?.names.get(client);
     if (times === undefined || times.size > this.#limits.clientTimesMax) return 0;
     return Math.min(...[...times.values()].flatMap((copies) => copies.map(({ acceptTime }) => acceptTime)));
   }
 
-  /** Notes that the write was inserted at `position`. */
   inserted(write: Write<Op>, position: number): void {
     if (this.#folded.size > 0) this.#folded.delete(write.key);
-    // The look-up takes longer than all else here, and mostly nothing is kept.
+    // The lookup dominates the cost here, and the cache is usually empty.
     if (this.#kept.size === 0) return;
     const kept = this.#kept.get(write.key);
     if (kept === undefined) return;
     this.#name(kept, write, false);
     this.#weigh(kept, WRITE_BYTES);
-    // A resubmitted write also cancels the effect of copies that stand before it.
+    // A resubmitted write also cancels the effect of earlier copies.
     this.#forgetMarks(kept, write.resubmitted === true ? 0 : position);
   }
 
-  /** Notes that the write was removed from `position`. */
   removed(write: Write<Op>, position: number): void {
     this.#folded.delete(write.key);
     const kept = this.#kept.get(write.key);
@@ -198,7 +187,7 @@ export class LongHistories<Op, Value> {
     if (kept !== undefined) this.#forgetMarks(kept, -1);
   }
 
-  /** Notes that the write at `position`, which reads other keys, may have another result. */
+  /** Invalidates the result of the write at `position`, which reads other keys. */
   rerun(key: string, position: number): void {
     this.#folded.delete(key);
     const kept = this.#kept.get(key);
@@ -224,7 +213,7 @@ export class LongHistories<Op, Value> {
     return kept;
   }
 
-  /** Adds the write to the index. `isLast` says that it stands after all writes there. */
+  /** Adds the write to the index. `isLast` is true if it follows all indexed writes. */
   #name(kept: Kept<Op, Value>, write: Write<Op>, isLast: boolean): void {
     const { client, clientTime } = write;
     let times = kept.names.get(client);
@@ -258,7 +247,7 @@ export class LongHistories<Op, Value> {
     for (let at = 0; base !== null && kept.blinds > 0 && at < end; at++) {
       const write = history[at] as Write<Op>;
       if (this.#rules.order(write, base) > 0) break;
-      // A late put or delete is joined with the base, which the marks do not know.
+      // A late put or delete is merged with the base, which the marks do not reflect.
       if (setsValue(write, this.#rules)) return foldHistory(base, history, this.#rules, end);
     }
     if (point === null && base !== null) point = startOf(base, this.#rules);
@@ -315,7 +304,7 @@ export class LongHistories<Op, Value> {
   #mark(kept: Kept<Op, Value>, position: number, point: FoldPoint<Op, Value>): void {
     const after = kept.marks.filter((mark) => mark.position > position);
     const marks = [...kept.marks.filter((mark) => mark.position < position), this.#markAt(position, point), ...after];
-    // The marks stand further apart the further they are from the end.
+    // The gaps between marks grow with the distance from the end.
     const spaced: Mark<Op, Value>[] = [];
     let gap = 0;
     for (const mark of marks.reverse()) {
@@ -364,10 +353,7 @@ export class LongHistories<Op, Value> {
   }
 }
 
-/**
- * The positions for marks between `from` and `length`, the last one first. The last gap is `markGap`, and each is twice
- * as long as the one after it.
- */
+/** The positions of the marks in `[from, length)`, descending. The gaps start at `markGap` and double. */
 function placesOfMarks(from: number, length: number, markGap: number): number[] {
   const places: number[] = [];
   for (let gap = markGap, at = length - gap; at > from; gap *= 2, at -= gap) places.push(at);

@@ -5,9 +5,8 @@ import { stampOf, type Write } from '../write.js';
 import type { WriteLog } from './write-log.js';
 
 /**
- * Answers a request whose client time names an operation that is here already; null if the operation is new. A retry
- * gets the first answer again. Another operation is refused, and so is a blind one that a later operation of its client
- * has overtaken. A batch is a retry if each of its parts is here, or overtaken, and no other part is.
+ * Deduplicates a request by its client time; null if it is new. A retry gets the original reply. A different operation
+ * is refused, as is a blind one that a later operation of its client has overtaken.
  */
 export function answerRetry<Op, Value>(log: WriteLog<Op, Value>, request: Submission<Op>): WriteReply | Refused | null {
   const parts = partsOf(request);
@@ -32,10 +31,7 @@ export function answerRetry<Op, Value>(log: WriteLog<Op, Value>, request: Submis
   return { kind: 'accepted', stamp: stampOf(first) };
 }
 
-/**
- * The client's write on the key with the request's client time. If there is none and the operation is blind, a write
- * with a later client time; null if there is none either.
- */
+/** The client's write on the key with this client time, or for a blind operation a later one; else null. */
 function sameOrLater<Op, Value>(
   log: WriteLog<Op, Value>,
   { client, clientTime }: Submission<Op>,
@@ -51,10 +47,7 @@ function sameOrLater<Op, Value>(
   return log.storage.history(key).find((write) => write.client === client && write.clientTime > clientTime) ?? null;
 }
 
-/**
- * True if `earlier` may be the same operation. A total has the name of the last operation that it stands for, and no
- * longer tells what that was. Nor does a write whose value was dropped.
- */
+/** True if `earlier` may be the same operation. Totals and writes without a value keep only the name. */
 function isSame<Op, Value>(
   log: WriteLog<Op, Value>,
   earlier: Write<Op>,

@@ -34,26 +34,26 @@ import {
 } from './key-history.js';
 import { LongHistories } from './long-histories.js';
 
-/** About how many bytes a write takes in a batch beside its key and operation. */
+/** The estimated overhead of a write in a batch, in bytes. */
 const STAMP_BYTES = 16;
 /** The same for each share of a base. */
 const SHARE_BYTES = 48;
-/** Writes on one key that came late, and the positions where they are inserted one after the other. */
+/** Late writes on one key, and the positions at which they are inserted in turn. */
 interface Late<Op> {
   readonly writes: Write<Op>[];
   readonly positions: number[];
 }
 
-/** A storage as the log shows it: whatever changes writes goes through the log. */
+/** A read-only view of the storage. All changes go through the log. */
 type LogStorage<Op> = Pick<ReplicaStorage<Op>, 'history' | 'base' | 'origins' | 'run' | 'count' | 'size'>;
 
-/** Says how writes were received. */
+/** The circumstances in which writes were received. */
 interface Receipt {
   /** True if the peer found them missing here, although they are claimed. */
   readonly isRepair?: boolean;
   /** The writes that the writer may have overwritten without naming them, since it may run an earlier edition. */
   readonly unnamed?: VersionVector | null;
-  /** The writes that the peers had compacted whose snapshots are merged here, but not claimed yet. */
+  /** Covers the writes in the snapshots that are merged here, but not claimed yet. */
   readonly paged?: VersionVector | undefined;
 }
 
@@ -78,16 +78,13 @@ const DEFAULTS: WriteLogOptions = {
   uptime: () => 0,
 };
 
-/**
- * The writes that a replica holds, and the vector that says which of them it may claim. They are a log, and the base
- * store that older writes were folded into. A late write may stand in the log before writes of the base store.
- */
+/** The writes that a replica holds: a log, a snapshot of compacted writes, and the vector of the claimed ones. */
 export class WriteLog<Op, Value> {
   readonly storage: LogStorage<Op>;
   readonly order: StampOrder;
   readonly rules: KeyRules<Op, Value>;
   readonly limits: CoreLimits;
-  /** The writes that the replica may claim to hold. */
+  /** The version vector: the writes that the replica claims to hold. */
   readonly seen: VersionVector;
   readonly #kept: ReplicaStorage<Op>;
   /** The histories of the keys, with an index of those that are long. */
@@ -97,29 +94,20 @@ export class WriteLog<Op, Value> {
   readonly archive: Archive<Op>;
   readonly ledger: Ledger<Op, Value>;
   readonly options: WriteLogOptions;
-  /**
-   * Keys on which a received write may replace others once it is claimed, or be replaced, with the accept time of the
-   * first such write. Bounded: a forgotten key costs space until it is folded, and nothing else.
-   */
+  /** Keys to prune once their received writes are claimed, with the first accept time. Overflow only costs space. */
   #received = new Map<string, number>();
-  /** The keys that are to be pruned, since writes on them were claimed. */
+  /** The keys to prune, because writes on them were claimed. */
   #pruning = new Map<string, number>();
-  /**
-   * For each origin, the highest accept time that was received from it. An origin is missing if writes of an earlier
-   * run may be left.
-   */
+  /** The highest accept time received from each origin. Absent if writes from before the restart may remain. */
   readonly #reached = new Map<Origin, number>();
   readonly lacking: Lacking<Op, Value>;
   /** No write in the log has a lower accept time; null if that has to be looked up. */
   #oldest: number | null = null;
   /** No base has a higher accept time. */
   baseTime: number;
-  /**
-   * For each origin, the accept time up to which its writes were claimed before some of them were moved to another
-   * origin. A session that needs such a write by its first stamp is still served.
-   */
+  /** Covers the former stamps of moved writes, so that sessions which depend on them are still served. */
   readonly replaced: VersionVector;
-  /** For each origin, the highest accept time that is folded into the base store. */
+  /** For each origin, the highest compacted accept time. */
   readonly baseVector: VersionVector;
 
   constructor(storage: ReplicaStorage<Op>, rules: KeyRules<Op, Value>, options: Partial<WriteLogOptions> = {}) {
@@ -162,17 +150,14 @@ export class WriteLog<Op, Value> {
   }
 
   /**
-   * The value of the key as reads of several keys show it: without the parts of batches that `seen` does not cover.
-   *
-   * All parts of a batch are covered at once. Every covered write is here, or the one that replaced it is. So one part
-   * shows with the others, or with what came after them. For a batch that is not claimed yet this does not hold: writes
-   * that the transfer has yet to bring may have replaced some of its parts.
+   * The value for multi-key reads, without the batch parts that `seen` does not cover. A claimed batch shows all its
+   * parts or their replacements. An unclaimed one may lack parts that writes still in transit have replaced.
    */
   readTogether(key: string, seen: VersionVector): ValueUnder<Op, Value> {
     return this.readEntry(key, { base: this.storage.base(key), history: this.storage.history(key) }, seen);
   }
 
-  /** Does the same as `readTogether`, for a caller that has the key's entry. */
+  /** Like `readTogether`, for a caller that has the key's entry. */
   readEntry(key: string, entry: KeyEntry<Op>, seen: VersionVector): ValueUnder<Op, Value> {
     const { base, history } = entry;
     const isShown = (write: Write<Op>): boolean => write.part !== true || seen.includes(write);
@@ -181,7 +166,7 @@ export class WriteLog<Op, Value> {
     return foldHistory(base, history.filter(isShown), this.rulesUnder(isShown));
   }
 
-  /** Takes note of what is missing if the value cannot be told. Writes of an earlier run are first looked at here. */
+  /** Records missing merge procedures. Writes from before the restart are first examined here. */
   #noted(key: string, value: ValueUnder<Op, Value>): ValueUnder<Op, Value> {
     if (value?.kind === 'unknown') for (const { operation } of this.storage.history(key)) this.lacking.note(operation);
     return value;

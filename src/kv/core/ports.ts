@@ -11,57 +11,37 @@ import type { VersionVector } from './version-vector.js';
 import type { Write } from './write.js';
 
 /**
- * Stores the writes and the state of a replica. Reads are synchronous and see every change made so far. Changes become
- * durable together, in the order made, when a later `flush` answers. A crash takes back every change since the last
- * flush that answered, and never a part of them. Implementations run `runStorageConformance` of tests/kv/storage.
+ * Stores the writes and metadata of a replica. Reads are synchronous and see every earlier change. A crash atomically
+ * rolls back the changes since the last successful `flush`. Implementations run `runStorageConformance`.
  */
 export interface ReplicaStorage<Op> {
-  /**
-   * The live writes on `key`, ascending in the total order; empty if none. Callers neither keep nor change the array.
-   */
+  /** The writes on `key` in the log, in stamp order. Callers must not keep or modify the array. */
   history(key: string): readonly Write<Op>[];
   /** Adds a write at `position` of its key's history. The key must not have a write with its stamp. */
   insert(write: Write<Op>, position: number): void;
-  /**
-   * Adds writes to the history of `key`, which is not empty, as `insert` would one after the other. `positions` ascend.
-   * The cost is in proportion to the history and the writes, not to the history for each write.
-   */
+  /** Like repeated `insert` into a non-empty history, with ascending `positions`, but in linear time. */
   insertAll(key: string, writes: readonly Write<Op>[], positions: readonly number[]): void;
   /** Removes the write at `position` of the history of `key`, or `count` writes from there on. */
   remove(key: string, position: number, count?: number): void;
-  /**
-   * The base of `key`: the write that sets the value to which its folded writes came; null if they leave the key
-   * absent.
-   */
+  /** The result of the compacted writes on `key`, as one write; null if they leave the key absent. */
   base(key: string): Write<Op> | null;
-  /**
-   * Folds the first write of the history of `key`: it leaves the log and replaces the key's base. If `present` is false
-   * the key has no base afterwards.
-   */
+  /** Moves the first write of the history of `key` to its base. If `present` is false, the base is removed. */
   settle(key: string, present: boolean): void;
   /** Replaces the base of `key`; null removes it. */
   setBase(key: string, base: Write<Op> | null): void;
-  /**
-   * The bases that expire up to the accept time `upTo`, the earliest first. They are found by search. The caller
-   * finishes with the iterator before the next change.
-   */
+  /** The bases that expire by `upTo`, earliest first, from an index. Any change invalidates the iterator. */
   expiring(upTo: number): Iterator<Write<Op>>;
   /** The origins that have, or had, writes here. */
   origins(): Iterable<Origin>;
   /**
-   * The live writes of `origin` with an accept time above `after` and at most `upTo`, ascending, and by key where the
-   * accept time is the same. They are found by search, not by a pass. The iterator stays valid while writes are
-   * inserted and removed.
+   * The writes of `origin` in `(after, upTo]`, by accept time and key, from an index. The iterator survives changes.
    */
   run(origin: Origin, after: number, upTo: number): Iterator<Write<Op>>;
-  /** About how many writes `run` would give. */
+  /** The approximate length of that run. */
   count(origin: Origin, after: number, upTo: number): number;
   /** The keys that have a history or a base, ascending by code point. If `after` is given, they begin after it. */
   keys(after?: string): Iterator<string>;
-  /**
-   * Visits the keys that `keys` returns, with what is under them: ascending, or descending if `reverse` is true. It
-   * begins beyond `after` if that is not null, and ends when `visit` returns false. `visit` must not change anything.
-   */
+  /** Visits the keys beyond `after` in either order, until `visit` returns false. `visit` must not change anything. */
   walk(after: string | null, reverse: boolean, visit: Visit<Op>): void;
   /** The number of writes in the log, without the bases. */
   readonly size: number;
@@ -81,17 +61,13 @@ export interface ReplicaStorage<Op> {
 
 /** A storage whose owner, the driver, makes the changes of the core durable. */
 export interface FlushedStorage<Op> extends ReplicaStorage<Op> {
-  /** True if there are changes that no flush has been asked for. */
+  /** True if there are changes for which no flush was requested. */
   readonly dirty: boolean;
-  /**
-   * Makes every change made before the call durable. It may call `done` before it returns. If `isAwaited` is false, it
-   * must not keep the caller from other work while the disk is busy.
-   */
+  /** Makes all earlier changes durable. It may call `done` synchronously, and may block only if `isAwaited`. */
   flush(done: Done<void>, isAwaited?: boolean): void;
   /**
-   * Recovers from a failed flush. It forgets every change since the last flush that answered, and shows the durable
-   * state. The changes of the failed flush stay if they turn out to be durable as a whole. It fails while the state
-   * cannot be read, and the caller tries again.
+   * Returns to the durable state after a failed flush, whose changes stay only if all of them are durable. It fails
+   * while that state is unreadable, and the caller retries.
    */
   recover(done: Done<void>): void;
 }
@@ -102,28 +78,28 @@ export interface KeyEntry<Op> {
   readonly history: readonly Write<Op>[];
 }
 
-/** Receives a key and what is under it. Returns true to receive the next one. */
+/** Receives a key and its entry. Returns true to continue. */
 export type Visit<Op> = (key: string, entry: KeyEntry<Op>) => boolean;
 
-/** The state that a replica stores beside its writes and `seen`. */
+/** The metadata that a replica stores beside its writes and `seen`. */
 export interface ReplicaState {
-  /** Writes up to this accept time are folded into the base store; 0 if none are. */
+  /** Writes up to this accept time are compacted; 0 if none are. */
   readonly baseTime: number;
-  /** For each origin, the highest accept time that is folded into the base store. */
+  /** For each origin, the highest compacted accept time. */
   readonly baseVector: VersionVector;
-  /** For each origin, the accept time up to which its writes were claimed before some of them were moved. */
+  /** Covers the former stamps of moved writes. */
   readonly replaced: VersionVector;
   /** The origins that were retired. */
   readonly retired: readonly Origin[];
-  /** The replica stamps nothing at or below this accept time any more. */
+  /** The replica issues no more stamps at or below this accept time. */
   readonly clock: number;
   /** The accept time up to which its own writes are known to have reached a peer; absent if that was not stored. */
   readonly delivered?: number;
   /** The members that are known to run edition 2 or later; absent: none. */
   readonly current?: readonly Origin[];
-  /** The pull that was cut, or is under way; null if there is none. */
+  /** The active or interrupted pull; null if there is none. */
   readonly resume: Resume | null;
-  /** The position in a peer's base store; null unless its pages are being taken. */
+  /** The position in a peer's snapshot; null unless a snapshot transfer is in progress. */
   readonly store: StoreCursor | null;
   /** Absent in the state of an earlier edition. */
   readonly compaction?: CompactionState;
@@ -163,7 +139,7 @@ export interface AwaitedStore {
 /** The links that a replica remembers. */
 export interface StoredLinks {
   readonly links: readonly { readonly peer: ReplicaId; readonly address: Address; readonly by: LinkAsker }[];
-  /** Peers that an operator cut off. */
+  /** The peers that an operator unlinked. */
   readonly cut: readonly ReplicaId[];
 }
 
@@ -176,17 +152,14 @@ export interface LinkStore {
 
 /** Connects a replica to its peers. */
 export interface PeerDialer<Op> {
-  /** Never fails by itself: if nobody listens at the address, the pulls fail. */
+  /** Never fails. If nothing listens at the address, the pulls fail. */
   dial(peer: ReplicaId, address: Address): LinkConnection<Op>;
 }
 
 /** The connection of a link. It also carries the pushes to a peer that cannot pull. */
 export type LinkConnection<Op> = PeerConnection<Op> & ImportConnection<Op>;
 
-/*
- * The connections by which others reach a replica, each with the calls that it makes. `close` ends the calls that are
- * under way with ERR_CLOSED.
- */
+/* The kinds of connection to a replica. `close` fails the calls in flight with ERR_CLOSED. */
 
 interface Closing {
   close(): void;
@@ -210,27 +183,21 @@ export type AdminConnection<Op, Value> = Asking<
 > &
   Closing;
 
-/** Makes bundles from a replica, and has it take them. */
+/** Exports and imports bundles. */
 export type BundleConnection<Op> = Asking<Op, never, 'exportBatch' | 'beginImport' | 'importBatch'>;
 
-/** Brings a replica's writes to a peer that cannot ask for them. */
+/** Pushes a replica's writes to a peer that cannot pull them. */
 export type ImportConnection<Op> = Asking<Op, never, 'beginImport' | 'importBatch'> & Closing;
 
 /** The calls that a replica answers, however it is reached. */
 export interface ReplicaService<Op, Value> extends Answering<Op, Value> {
-  /**
-   * Notes that part of a large call has arrived. It may be the next part of an import, which takes a while over a slow
-   * link.
-   */
+  /** Signals that part of a large call has arrived, so that a slow import does not time out. */
   arriving(): void;
 }
 
-/** The part of a replica that makes and takes bundles. */
+/** The part of a replica that exports and imports bundles. */
 export interface BundleService<Op> extends Answering<Op, never, 'exportBatch' | 'beginImport' | 'importBatch'> {
   arriving(): void;
-  /**
-   * Pulls the writes that a bundle offers through `way`, which answers as the maker of the bundle would. Calls `done`
-   * when all of them are taken and durable. The caller closes `way`.
-   */
+  /** Pulls a bundle's writes through `way`, and calls `done` once they are durable. The caller closes `way`. */
   pullThrough(offer: BundleOffer, way: PeerConnection<Op>, done: Done<void>): void;
 }

@@ -42,17 +42,14 @@ export interface Heard {
   readonly everywhere: Collected | null;
 }
 
-/**
- * Answers reads from what a replica holds. It changes nothing but the clock, which passes the accept times at which
- * values were seen to have expired.
- */
+/** Serves reads. It changes only the clock, which advances past each observed expiry. `now` is in milliseconds. */
 export class Reader<Op, Value> {
   readonly #parts: ReaderParts<Op, Value>;
   readonly #snapshots: Snapshots<Op, Value>;
   readonly watches: Watches<Op, Value>;
   readonly #conflicts: Conflicts<Op, Value>;
   #observe: (key: string) => void = () => undefined;
-  /** The highest accept time at which a value expired that the present read left out; 0 if there is none. */
+  /** The latest expiry that the current read observed; 0 if there is none. */
   #expired = 0;
   /** The wall clock at the last read, in milliseconds. */
   #now = 0;
@@ -83,20 +80,14 @@ export class Reader<Op, Value> {
     this.#conflicts = new Conflicts({ log, walk, isBehind, saysOver: (origin) => members.isCurrent(origin) });
   }
 
-  /**
-   * The part of a session's needs that the replica does not meet. While it takes over what it missed its claims have
-   * gaps, and it meets none.
-   */
+  /** The session's unmet needs. While the replica is catching up, its claims have gaps and it meets none. */
   missing(needs: VersionVector | null): VersionVector | null {
     const { integration, log } = this.#parts;
     if (needs === null || needs.size === 0) return null;
     return integration.isBehind ? needs : log.missing(needs);
   }
 
-  /**
-   * Answers a client's read. Missing needs come before an absent key. `now`, as everywhere here, is the wall clock in
-   * milliseconds.
-   */
+  /** Serves a client's read. Missing needs take precedence over an absent key. */
   read(request: ReadRequest, now: number): ReadReply<Value> | Refused {
     const missing = this.missing(request.needs);
     if (missing !== null) return { kind: 'missing', missing };
@@ -107,13 +98,11 @@ export class Reader<Op, Value> {
     if (found === null) return missed === null ? { kind: 'absent' } : { kind: 'absent', ...missed };
     if (isRefused(found)) return found;
     const { value, stamp, expires, basis } = found;
-    // Hardly any value has more fields, and it is slow to spread an object behind others.
+    // Most values have no further fields, and spreading an object is slow.
     return expires === undefined && basis === undefined ? { kind: 'found', value, stamp } : { kind: 'found', ...found };
   }
 
-  /**
-   * Reads several keys from one state, with all of a batch or nothing of it. ERR_BEHIND while there is no such state.
-   */
+  /** Reads several keys consistently, with all of a batch or none of it. ERR_BEHIND while that is impossible. */
   readMany(request: ReadManyRequest, now: number): ReadManyReply<Value> | Refused {
     const { keys, needs } = request;
     const missing = this.missing(needs);
@@ -135,7 +124,7 @@ export class Reader<Op, Value> {
     return { kind: 'values', values, ...missed };
   }
 
-  /** Reads a page of a range, likewise from one state. The session's needs are checked when that state is taken. */
+  /** Reads a page of a range from one snapshot. The session's needs are checked when the snapshot is taken. */
   scan(request: ScanRequest, now: number): ScanReply<Value> | Refused {
     if (request.snapshot !== null) return this.#scan(request, now);
     const missing = this.missing(request.needs);
@@ -149,10 +138,7 @@ export class Reader<Op, Value> {
     return reply.kind === 'page' && missed !== null ? { ...reply, ...missed } : reply;
   }
 
-  /**
-   * Begins a read, and returns the accept time that it is as of. A session may know of a later one than the clock
-   * shows.
-   */
+  /** Starts a read, and returns its accept time. A session may know a later one than the clock. */
   #begin({ asOf = 0 }: { readonly asOf?: number }, now: number): number {
     const { clock } = this.#parts;
     const reading = clock.reading(now);
@@ -161,9 +147,7 @@ export class Reader<Op, Value> {
     return Math.max(reading, asOf);
   }
 
-  /**
-   * Ends a read, and returns the highest accept time at which a value expired that it left out; null if there is none.
-   */
+  /** Ends a read, and returns the latest expiry that it observed; null if there is none. */
   #end(): { readonly expired: number } | null {
     const expired = this.#expired;
     this.#expired = 0;
@@ -178,7 +162,7 @@ export class Reader<Op, Value> {
       : this.#foundOf(key, log.readTogether(key, seen), asOf);
   }
 
-  /** True if a page has brought a part of a batch, whose other parts may be still to come. */
+  /** True if a snapshot page has delivered one part of a batch whose other parts may still follow. */
   #isTorn(base: Write<Op> | null, seen: VersionVector): boolean {
     if (base?.part !== true) return false;
     const { integration, members } = this.#parts;
@@ -214,10 +198,7 @@ export class Reader<Op, Value> {
     return missing === null ? this.watches.next(request, now) : { kind: 'missing', missing };
   }
 
-  /**
-   * Notes that the value under `key` is about to change, since `write` comes or goes; with null, since something else
-   * changes there.
-   */
+  /** Called before `key` changes, with the inserted or removed write; null for any other change. */
   changing(key: string, write: AcceptStamp | null): void {
     this.#changing(key);
     for (const dependent of this.#parts.log.dependentsOf(key, write)) this.#changing(dependent.key);
@@ -228,15 +209,12 @@ export class Reader<Op, Value> {
     this.#observe(key);
   }
 
-  /** Has `observer` called with each key whose writes are about to change. */
+  /** Calls `observer` with each key that is about to change. */
   observe(observer: (key: string) => void): void {
     this.#observe = observer;
   }
 
-  /**
-   * Yields the value of every present key, ascending by key, after `after` if it is not null. Throws ERR_PROCEDURE if a
-   * value cannot be told for want of a merge procedure.
-   */
+  /** Yields the present keys after `after`, ascending. Throws ERR_PROCEDURE if a merge procedure is missing. */
   *entries(after: string | null, now: number): Generator<{ readonly key: string; readonly value: Value }> {
     const { log, clock } = this.#parts;
     const asOf = clock.reading(now);
@@ -247,7 +225,7 @@ export class Reader<Op, Value> {
     }
   }
 
-  /** The writes that the replica answers for: those that it claims, and those that it claimed under other stamps. */
+  /** The claimed writes, including the former stamps of moved ones. */
   claims(): VersionVector {
     const { seen, replaced } = this.#parts.log;
     const claims = seen.clone();
@@ -255,10 +233,7 @@ export class Reader<Op, Value> {
     return claims;
   }
 
-  /**
-   * Visits the keys after `after` at which something is stored, ascending, until `visit` returns false. `found` is the
-   * value at the accept time `asOf`; null if the key is absent.
-   */
+  /** Visits the stored keys after `after`, with their values as of `asOf`, until `visit` returns false. */
   walk(
     after: string | null,
     asOf: number,
@@ -275,16 +250,14 @@ export class Reader<Op, Value> {
     });
   }
 
-  /**
-   * Says how far a write has come. The replicas that hold it are known from what the members attest, and from `heard`.
-   */
+  /** The replication state of a write, from the members' attestations and from `heard`. */
   stateOf(stamp: AcceptStamp, heard: Heard): WriteState {
     const { self, log, members, integration, clock } = this.#parts;
     const { origin, acceptTime } = this.#claimedFor(stamp);
     const isHere = !integration.isBehind && log.seen.covers(origin, acceptTime);
     const holders = new Set<Origin>(isHere ? [self] : []);
     for (const [peer, seen] of heard.holders) if (seen.covers(origin, acceptTime)) holders.add(peer);
-    // Attestations speak only of the writes of members.
+    // Attestations cover only the writes of members.
     const isMembers = isHere && members.isMember(origin);
     if (isMembers) for (const member of members.holding(acceptTime)) holders.add(member);
     const view = members.view();
@@ -299,7 +272,7 @@ export class Reader<Op, Value> {
     };
   }
 
-  /** The stamp by which a write is followed. One that this replica has moved counts as held with the last moved write. */
+  /** The stamp under which a write is tracked. A moved write counts as held with the last moved one. */
   #claimedFor(stamp: AcceptStamp): AcceptStamp {
     const { seen, replaced } = this.#parts.log;
     if (seen.includes(stamp) || !replaced.includes(stamp)) return stamp;
@@ -308,7 +281,7 @@ export class Reader<Op, Value> {
     return moved === undefined ? stamp : { origin: moved[0], acceptTime: moved[1] };
   }
 
-  /** True if a survey has shown that every member holds the write, and all that stands before it. */
+  /** True if a survey has shown that every member holds the write and all earlier ones. */
   #isEverywhere({ origin, acceptTime }: AcceptStamp, everywhere: Collected | null): boolean {
     if (everywhere === null || everywhere.time < acceptTime) return false;
     const { log, members } = this.#parts;
@@ -323,8 +296,7 @@ export class Reader<Op, Value> {
     if (folded.kind === 'unknown') return refused('ERR_PROCEDURE', lackingIs(key, folded));
     const { value, last, expires, basis } = folded;
     if (isOver(folded, asOf)) {
-      // A value that was seen to be gone stays so, and stands before all later writes, even if the wall clock goes
-      // back.
+      // An observed expiry is final and precedes all later writes, even if the wall clock is set back.
       const end = expires ?? 0;
       if (end <= this.#limit) this.#parts.clock.observe(end);
       this.#expired = Math.max(this.#expired, end);

@@ -10,10 +10,10 @@ import type { ClusterTerms, News, PullBatch, PullRequest, StorePage } from './me
 import type { VersionVector } from './version-vector.js';
 import { type AcceptStamp, areOneBatch, hasSameStamp, type Write } from './write.js';
 
-/** The most bytes that a write takes beside its key and operation, as `WriteLog.bytesOf` counts them. */
+/** The maximum overhead of a write, as `WriteLog.bytesOf` counts it. */
 const PART_BYTES_MAX = 32;
 
-/** Says why a peer's request, or news, is not answered; null if it may be. */
+/** The reason to refuse a peer's request or notice; null if there is none. */
 export function checkRequest(
   request: PullRequest | News,
   self: Origin,
@@ -39,7 +39,7 @@ export function checkRequest(
   return null;
 }
 
-/** Says why a request, or news, is not meant for this replica; null if it is, whether it is answered or not. */
+/** The reason why a request or notice is not addressed to this replica; null if it is. */
 export function checkAddress(request: PullRequest | News, self: Origin, terms: ClusterTerms): Refused | null {
   const id = replicaIdOf(self);
   const differing = checkTerms(request.terms, terms);
@@ -90,7 +90,7 @@ function checkTerms(theirs: ClusterTerms, ours: ClusterTerms): Refused | null {
   return null;
 }
 
-/** Refuses a vector that has outgrown what a message holds: it could never be told again. */
+/** Refuses a vector that would no longer fit into a message. */
 function checkSize(peer: Origin, size: number): Refused | null {
   if (size <= ORIGINS_MAX) return null;
   return refused('ERR_OVERLOADED', `${peer} knows of ${size} origins, where ${ORIGINS_MAX} are allowed`);
@@ -108,10 +108,7 @@ function checkOwnStamps(peer: Origin, claim: VersionVector, self: Origin, seen: 
   );
 }
 
-/**
- * Says why a batch cannot be used; null if it can. `received` and `seen` rest on the order and the vectors of a batch,
- * so a peer's word is not taken for them.
- */
+/** Validates a batch, since `received` and `seen` depend on its order and vectors. Null if it is valid. */
 export function checkBatch<Op, Value>(
   batch: PullBatch<Op>,
   peer: ReplicaId,
@@ -206,7 +203,7 @@ function checkPage<Op>(page: StorePage<Op>, broken: (what: string) => Refused): 
     const { key, origin, acceptTime } = entry;
     if (previous !== null && compareKeys(previous, key) >= 0) return broken('holds keys that are not in order');
     if (page.upTo !== null && compareKeys(key, page.upTo) > 0) return broken('holds a key beyond its end');
-    // A responder that is joining pages itself has bases beyond its vector. Earlier editions do not answer then.
+    // During its own snapshot transfer, a responder has bases beyond its vector. Earlier editions refuse then.
     const isCovered = page.forgotten !== undefined || page.vector.covers(origin, acceptTime);
     if (!isCovered || stampsOf(entry).some((stamp) => stamp.acceptTime > page.time)) {
       return broken('holds a write that its base store does not cover');
@@ -219,10 +216,7 @@ function checkPage<Op>(page: StorePage<Op>, broken: (what: string) => Refused): 
   return null;
 }
 
-/**
- * The first stamp of a batch that is beyond `limit` and not held here already; null if there is none. If nothing is
- * left after the batch, its vector counts too, since that would be claimed.
- */
+/** The first new stamp beyond `limit`, or null. The vector of a final batch counts too, since it would be claimed. */
 export function firstAhead<Op>(batch: PullBatch<Op>, seen: VersionVector, limit: number): AcceptStamp | null {
   for (const write of batch.writes) {
     if (write.acceptTime > limit && !seen.includes(write)) return write;

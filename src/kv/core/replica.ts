@@ -46,7 +46,7 @@ import { checkAddress, checkRequest } from './refusals.js';
 import type { VersionVector } from './version-vector.js';
 import { type AcceptStamp, stampOrder, type Write } from './write.js';
 
-/** The most uptime that a restart takes back, in milliseconds. */
+/** The most uptime that a restart can lose. */
 const UPTIME_KEPT_MS = 600_000;
 
 export interface ReplicaConfig<Op, Value> {
@@ -54,25 +54,17 @@ export interface ReplicaConfig<Op, Value> {
   readonly terms: ClusterTerms;
   readonly machine: StateMachine<Op, Value>;
   readonly storage: ReplicaStorage<Op>;
-  /**
-   * How many milliseconds an accept time from others may be ahead of this replica's wall clock, with a hybrid clock.
-   * Null, or absent: any number.
-   */
+  /** How far a peer's hybrid accept time may be ahead of the wall clock. Null or absent: no limit. */
   readonly maxDriftMs?: number | null;
-  /**
-   * False in a world where nobody copies the replica's data: then it keeps nothing to notice copies by. Default: true.
-   */
+  /** False to disable copy detection, where the data is never copied. Default: true. */
   readonly hasCopies?: boolean;
-  /**
-   * Returns the milliseconds of a clock that nobody sets. A hybrid clock that is ahead of the wall clock runs on by it;
-   * if this is absent, it stands still meanwhile.
-   */
+  /** A monotonic clock in milliseconds. Without one, a hybrid clock stops while it is ahead of the wall clock. */
   readonly steady?: () => number;
-  /** The number of the replica's process, which grows with each start. */
+  /** The replica's run number, which grows with each start. */
   readonly life?: number;
   /** The peers that the replica is linked with: by id, or by address while the id is not known. */
   readonly peers?: Iterable<string>;
-  /** Says how far other replicas are trusted. Absent: in all they say. */
+  /** The trust policy. Absent: every replica is fully trusted. */
   readonly trust?: Trust<Op> | undefined;
   /** Replaces some of `CORE_LIMITS`. */
   readonly limits?: Partial<CoreLimits>;
@@ -92,11 +84,9 @@ export interface PullLimits {
 }
 
 /**
- * A Bayou replica without I/O. Every method is one step: it takes messages and the wall clock as plain values, and
- * returns a plain value. Its state is in `storage`, the vectors, and the clock.
- *
- * The caller's duty after each step, in this order: flush the storage if it is dirty; then send the step's answer. An
- * answer that leaves before the flush could be taken back by a crash. Steps may go on while a flush is under way.
+ * A Bayou replica without I/O. Each method is one step from plain values to a plain value, and `now` is the wall clock
+ * in milliseconds. After a step, the caller must flush the storage before it sends the result, or a crash could roll
+ * back an acknowledged change. Further steps may run during a flush.
  */
 export class Replica<Op, Value> {
   readonly origin: Origin;
@@ -177,22 +167,22 @@ export class Replica<Op, Value> {
     log.raiseSeen(origin, 0);
   }
 
-  /** The state that its answers to surveys rest on; null while its claims have gaps. */
+  /** The state from which it answers surveys; null while its claims have gaps. */
   get standpoint(): Standpoint | null {
     return this.#integration.isBehind ? null : this.#members.standpoint;
   }
 
-  /** A copy of the vector of the writes that the replica may claim to hold. */
+  /** A copy of the version vector. */
   seen(): VersionVector {
     return this.#log.seen.clone();
   }
 
-  /** Lets in a member that has no writes yet. */
+  /** Adds a member that has no writes yet. */
   meet(member: Origin): void {
     this.#log.letIn(member);
   }
 
-  /** Accepts a client's write, or batch. `now` is the wall clock in milliseconds. */
+  /** Accepts a client's write or batch. */
   accept(request: Submission<Op>, now: number): WriteReply | Refused {
     if (this.#copies.copied !== null && this.#apart === null) return refused('ERR_COPIED', this.#copies.copied);
     const missing = this.reader.missing(request.needs);
@@ -204,7 +194,7 @@ export class Replica<Op, Value> {
 
     let known = request.after;
     const { corrections } = this.#integration;
-    // A session may have been told what this clock shows while it is ahead of the wall clock.
+    // A session may have observed this clock while it is ahead of the wall clock.
     if (known > this.#clock.limit(now) && known > this.#clock.reading(now)) {
       const isCorrected = corrections.some(({ least = 0, upTo }) => least <= known && known <= upTo);
       if (!isCorrected || !this.#clock.isWrong(known, now)) {
@@ -230,14 +220,14 @@ export class Replica<Op, Value> {
     const amongReleased = this.#members.hasEarlier;
     const writes = writesOf(request, stamp, (operation) => machine.accepted(operation, after, amongReleased));
     const isFirst = this.#hasCopies && stamps.issued(acceptTime);
-    // A copy with a logical clock gives the very same accept times, so only those that batches have claimed count then.
+    // A copy with a logical clock issues the same accept times, so only those sent in batches count there.
     if (this.#hasCopies && this.terms.clock === 'hybrid') stamps.claim(acceptTime);
     this.#log.accept(writes, known);
     if (retention.arrived(acceptTime, now) || isFirst) this.#saveState();
     return { kind: 'accepted', stamp };
   }
 
-  /** Says why this replica does not take these operations from a client; null if it does. */
+  /** The reason to refuse these operations of a client; null if there is none. */
   #denied(parts: readonly BatchPart<Op>[]): Refused | null {
     const { rules } = this.#log;
     for (const { key, operation } of parts) {
@@ -255,39 +245,38 @@ export class Replica<Op, Value> {
     return null;
   }
 
-  /** The limits of another replica; null if it is trusted in all it says. */
+  /** The restrictions of another replica; null if it is fully trusted. */
   limitsOf(peer: ReplicaId): ReplicaLimits | null {
     return this.#parts.trust?.limitsOf(peer) ?? null;
   }
 
-  /** Says why nothing is exchanged with the peer: its rights were revoked. Null if they were not. */
+  /** The refusal for a peer whose permissions were revoked; null if they were not. */
   revoked(peer: ReplicaId): Refused | null {
     if (this.limitsOf(peer)?.isRevoked !== true) return null;
     return refused('ERR_DENIED', `the rights of replica ${peer} were revoked`);
   }
 
-  /** The part of a peer's claims that its word counts for. */
+  /** Keeps the origins for which the peer is trusted. */
   trusted(peer: ReplicaId, claims: VersionVector): VersionVector {
     const limits = this.limitsOf(peer);
     return limits === null ? claims : partOf(claims, limits);
   }
 
-  /** The part of a peer's news that its word counts for. */
+  /** Keeps the part of an update notice for which the peer is trusted. */
   trustedNews(news: News): News {
     const limits = this.limitsOf(replicaIdOf(news.from));
     return limits === null ? news : newsWithin(news, limits);
   }
 
-  /** Answers a client's read. Missing needs come before an absent key. `now` is the wall clock in milliseconds. */
   read(request: ReadRequest, now: number): ReadReply<Value> | Refused {
     return this.reader.read(request, now);
   }
 
-  /** Says why a peer's request, or news, is not answered; null if it may be. */
+  /** The reason to refuse a peer's request or notice; null if there is none. */
   refusalOf(request: PullRequest | News): Refused | null {
     const revoked = this.revoked(replicaIdOf(request.from));
     if (revoked !== null) return revoked;
-    // Not ERR_COPIED: a peer that is told so takes itself for a copy.
+    // Not ERR_COPIED, which would make the peer fence itself.
     if (this.#copies.copied !== null)
       return refused('ERR_FORGED_STAMPS', `${this.origin} is refused: ${this.#copies.copied}`);
     const refusal = checkRequest(request, this.origin, this.terms, this.#log.seen, this.#members);
@@ -297,23 +286,18 @@ export class Replica<Op, Value> {
   }
 
   /**
-   * True if a request, or news, is of this cluster and for this replica, whether it is refused or not. Then the later
-   * incarnations of this replica that it names count. Otherwise two replicas that each know a later incarnation of the
-   * other would never answer each other.
+   * True if a request or notice is addressed to this replica. The later incarnations that it names then count even if
+   * it is refused, or two replicas that each know a later incarnation of the other would deadlock.
    */
   isMeant(request: PullRequest | News): boolean {
     return checkAddress(request, this.origin, this.terms) === null;
   }
 
-  /**
-   * Takes note of a later incarnation of this replica's id, if a peer's `vector` has one. The id was then started on
-   * other data meanwhile, or its clock was behind when this incarnation began. This replica must take a later
-   * incarnation still.
-   */
+  /** Records a later incarnation of this replica in a peer's `vector`. This replica must then supersede it. */
   noteSuccessor(vector: VersionVector): void {
     const successor = this.#members.successorIn(vector);
     if (successor !== null) this.#log.letIn(successor);
-    // The replica takes a new incarnation anyway, and may not hear again that others gave stamps under its origin.
+    // The replica takes a new incarnation anyway, and may not learn again that a copy issued stamps.
     if (this.successor !== null && !this.#parts.stamps.heard(vector.get(this.origin))) this.#hasDouble = true;
   }
 
@@ -323,10 +307,7 @@ export class Replica<Op, Value> {
   }
 
   /**
-   * Answers a peer's request for the next batch. The writes and the `seen` that goes with them are cut from one state,
-   * in this step, and nothing is kept for the next one. `now` is the wall clock in milliseconds.
-   *
-   * A requester that lacks part of the base store gets that first, page by page.
+   * Serves the next batch of a pull, statelessly. A requester that lacks compacted writes first gets snapshot pages.
    */
   serve(request: PullRequest, now: number): PullBatch<Op> | Refused {
     const refusal = this.refusalOf(request) ?? this.#copies.check(request, this.#log.seen);
@@ -357,7 +338,7 @@ export class Replica<Op, Value> {
     const isPaged = log.isAheadOf(known);
     const store = isPaged ? this.#page(request, now) : null;
     const { writes, more } = isPaged ? { writes: [], more: true } : log.cut(known, request);
-    // A requester that gets no more than this batch may claim up to any write of it that it keeps.
+    // If the transfer stops here, the requester may claim up to any write of this batch.
     if (more) for (const { origin, acceptTime } of writes) if (origin === this.origin) stamps.claim(acceptTime);
     let left = more && resume === null && !isPaged ? log.countMissing(known) - writes.length : null;
     if (store?.after === null) left = this.#storage.keyCount + this.#storage.size - store.entries.length;
@@ -384,7 +365,7 @@ export class Replica<Op, Value> {
     return batch;
   }
 
-  /** Cuts the next page of the base store. A requester that has missed no forgotten delete gets only what it lacks. */
+  /** Builds the next snapshot page. A requester that has missed no forgotten delete gets only what it lacks. */
   #page(
     { from, seen, store, edition = 1, compacted = 0, writesMax, bytesMax }: PullRequest,
     now: number,
@@ -401,10 +382,7 @@ export class Replica<Op, Value> {
     });
   }
 
-  /**
-   * Returns the next request to a peer. It goes on with the transfer from that peer, or with one that was cut, or
-   * begins one.
-   */
+  /** The next request to a peer. It continues that peer's transfer or an interrupted one, or starts a new one. */
   nextPull(peer: ReplicaId, limits: PullLimits): PullRequest {
     const seen = this.#log.seen.clone();
     const resume = this.#parts.transfers.resume(peer, this.#log.seen);
@@ -434,12 +412,8 @@ export class Replica<Op, Value> {
   }
 
   /**
-   * Takes a peer's batch, the answer to `request`. It is checked whole before any of it is kept. `seen` takes in the
-   * peer's vector with the reply that leaves nothing. Only then may the writes that arrived be claimed, served to
-   * others, or replace older ones.
-   *
-   * A batch with a write too far ahead of the wall clock (`now`, in milliseconds) is taken up to there, as if the peer
-   * had sent no more. So nothing is dropped, and nothing is claimed that was not taken.
+   * Validates and applies the reply to `request`. Received writes are claimed, served to peers and used for pruning
+   * only after the final batch. A write too far ahead of the wall clock truncates the batch, and defers the rest.
    */
   integrate(
     peer: ReplicaId,
@@ -464,7 +438,7 @@ export class Replica<Op, Value> {
       ? this.#undeliverable.firsts
       : []) {
       if (origin === this.origin) return { kind: 'renew', message: `replica ${this.id} has writes beyond its limits` };
-      // Until every member was heard from, another one may still bring what was written by a replica that has ended.
+      // Until every member has reported, another one may still deliver the writes of an ended replica.
       if (this.stable > 0) this.#undeliverable.dropFrom(origin, acceptTime);
     }
     this.#correction.note(batch, now);
@@ -472,20 +446,17 @@ export class Replica<Op, Value> {
     return { kind: 'renew', message: `the clock of replica ${this.id} was far ahead, as replica ${peer} confirms` };
   }
 
-  /** True while the replica locates a difference from the peer, so that the next pull is due at once. */
+  /** True while the replica locates a difference from the peer, so that the next pull is due immediately. */
   isComparing(peer: ReplicaId): boolean {
     return this.#parts.comparisons.isLocating(peer);
   }
 
-  /** True if a peer of an earlier edition has not let this replica in, and would with the next request. */
+  /** True if a peer of an earlier edition has not admitted this replica, but would on the next request. */
   mayEnter(request: PullRequest, { seen, standing: { floor } }: PullBatch<Op>): boolean {
     return request.clock < floor && floor <= this.#members.attested && this.lastOwn === 0 && !seen.has(this.origin);
   }
 
-  /**
-   * Notes what a peer claims of this replica's writes. False if that shows that another process gives stamps under its
-   * origin.
-   */
+  /** Records a peer's claim to this replica's writes. False if it reveals another process under this origin. */
   #hearOwn(peer: Origin, vector: VersionVector, now: number): boolean {
     const isLimited = this.limitsOf(replicaIdOf(peer)) !== null;
     if (!isLimited) this.#undeliverable.note(replicaIdOf(peer), vector);
@@ -501,37 +472,34 @@ export class Replica<Op, Value> {
     return true;
   }
 
-  /** Notes that a peer refuses this replica as a copy. It gives no more stamps. */
+  /** Stops issuing stamps, because a peer refuses this replica as a copy. */
   fence(why: string): void {
     this.#copies.fence(why);
   }
 
-  /** Returns the news for `peer`, which holds `known` or has been told of it; null if there is none. */
+  /** The update notice for `peer`, which already knows of `known`; null if there is nothing new. */
   nextNews(peer: ReplicaId, known: VersionVector): News | null {
     const fresh = known.missing(this.#log.seen);
     return fresh === null ? null : { terms: this.terms, from: this.origin, to: peer, fresh };
   }
 
-  /** The part of a peer's vector that this replica may not claim and could take; null if there is none. */
+  /** The part of a peer's vector that this replica lacks and could accept; null if there is none. */
   missing(theirs: VersionVector, now: number): VersionVector | null {
     return this.#log.seen.missing(theirs, this.#clock.limit(now));
   }
 
-  /** Notes that the pull from `peer` was cut. The next one goes on from there. */
+  /** Records an interrupted pull from `peer`, for the next pull to resume. */
   interrupted(peer: ReplicaId): void {
     this.#parts.transfers.interrupt(peer);
     this.#integration.interrupted(peer);
   }
 
-  /** Drops some of the writes that were replaced by those that a pull brought. True if more are left to drop. */
+  /** Prunes some of the writes that a pull has replaced. True if more remain. */
   prune(): boolean {
     return this.#log.prune();
   }
 
-  /**
-   * Compacts some of the writes that are stable, or have waited for longer than the horizon. It also drops what has
-   * expired. True if more is left to do. `now` is the wall clock in milliseconds.
-   */
+  /** Runs one step of compaction and expiry. True if more work remains. */
   compact(now: number): boolean {
     const { log, retention } = this.#parts;
     retention.advance(this.#steady?.() ?? now);
@@ -547,7 +515,7 @@ export class Replica<Op, Value> {
     return compactDue(this.#parts, this.#integration, holds, now) || isSweeping;
   }
 
-  /** Sets how long writes wait for absent members, for the whole cluster; null: for ever. */
+  /** Sets how long writes wait for absent members, for the whole cluster; null for no limit. */
   setHorizon(ms: number | null, now: number): void {
     const { horizon } = this.#parts.retention;
     if (horizon.setAt > 1 && horizon.ms === ms) return;
@@ -559,10 +527,7 @@ export class Replica<Op, Value> {
     return this.#parts.retention.horizon;
   }
 
-  /**
-   * Takes note that a replica will not return under its present incarnation, so that nobody waits for it any more.
-   * Should it return all the same, it takes another incarnation, and its writes count under their first stamps.
-   */
+  /** Stops waiting for a replica. If it returns, it takes a new incarnation, and its writes keep their stamps. */
   retire(id: ReplicaId): Refused | null {
     if (id === this.id) return refused('ERR_IDENTITY', `replica ${id} cannot retire itself: ask another one`);
     const origin = this.#members.view().find((member) => replicaIdOf(member) === id);
@@ -609,10 +574,7 @@ export class Replica<Op, Value> {
     return this.#log.seen.get(this.origin);
   }
 
-  /**
-   * By how many milliseconds its own last write is ahead of the wall clock, if that is more than others accept; else 0.
-   * The wall clock was set back since.
-   */
+  /** How far its last write is ahead of the wall clock, if that exceeds the drift limit; else 0. */
   lastOwnAheadMs(now: number): number {
     return this.lastOwn > this.#clock.wallLimit(now) ? this.#clock.aheadMs(this.lastOwn, now) : 0;
   }
@@ -641,20 +603,17 @@ export class Replica<Op, Value> {
     return this.reader.entries(after, now);
   }
 
-  /**
-   * Yields the write log in the total order, after `after` if it is not null. That includes writes of a transfer under
-   * way.
-   */
+  /** Yields the log after `after` in stamp order, including the writes of unfinished transfers. */
   log(after: AcceptStamp | null): Generator<Write<Op>> {
     return this.#log.entries(after);
   }
 
-  /** True if there are writes to fold, or there may be expired values to drop, as soon as that is stable. */
+  /** True if there are writes to compact, or expired values to drop, once they are stable. */
   hasToFold(now: number): boolean {
     return this.#storage.size > 0 || hasExpired(this.#log, this.reading(now) - 2 * this.#log.rules.retryWindow);
   }
 
-  /** The accept time that the replica's clock shows. Values that expire by then are gone. */
+  /** The current accept time, against which values expire. */
   reading(now: number): number {
     return this.#clock.reading(now);
   }
@@ -692,25 +651,22 @@ export class Replica<Op, Value> {
     return this.#log.baseTime;
   }
 
-  /** Every member holds every write up to this accept time, as far as this replica knows; 0 if it cannot tell. */
+  /** Every member is known to hold every write up to this accept time; 0 if unknown. */
   get stable(): number {
     return this.#members.stable(this.#clock.latest);
   }
 
-  /** The writes that unfinished transfers have brought, each under the target of its peer. */
+  /** The writes that unfinished transfers have delivered. */
   get received(): readonly VersionVector[] {
     return this.#parts.transfers.received;
   }
 
-  /** True while the replica takes over what it missed. Its claims have gaps, so it meets no session's needs. */
+  /** True while the replica is catching up. Its claims have gaps, so it meets no session's needs. */
   get isBehind(): boolean {
     return this.#integration.isBehind;
   }
 
-  /**
-   * Says why the replica gives no more stamps: it runs on a copy of its data, or on an older state. Null if it gives
-   * them.
-   */
+  /** The reason why the replica is fenced: it runs on copied or rolled-back data. Null if it is not. */
   get copied(): string | null {
     return this.#copies.copied;
   }
@@ -720,15 +676,12 @@ export class Replica<Op, Value> {
     return this.#members.waitsFor();
   }
 
-  /** The merge procedures that operations here need and the replica lacks, by name. Values that rest on them wait. */
+  /** The names of the missing merge procedures that operations in the log need. */
   get lacks(): readonly string[] {
     return this.#log.lacking.names();
   }
 
-  /**
-   * Peers that the replica is linked with and has never heard from, by id or address. It has folded nothing yet, and
-   * does not begin before it hears from them.
-   */
+  /** The linked peers that have never responded, by id or address. The first compaction waits for them. */
   get unmet(): readonly string[] {
     return this.#members.unmet;
   }
@@ -738,12 +691,9 @@ export class Replica<Op, Value> {
   }
 
   /**
-   * All of the replica's state beside its storage, as text. Replicas with equal texts, over equal storages, answer
-   * every further step alike, so an exhaustive search takes them for one. Each part's text must have all that the part
-   * keeps.
-   *
-   * `restarts` adds the state that is read only after a restart. `lives` adds what is known of the processes that
-   * asked. That makes no difference if each further request comes from a newer process than the ones before.
+   * The replica's state outside its storage, as text. The exhaustive search treats replicas with equal texts and
+   * storages as one. `restarts` adds the state that is read only after a restart. `lives` adds the run numbers of
+   * requesters, which matter only if an older process may still send requests.
    */
   fingerprint({ restarts, lives }: { readonly restarts: boolean; readonly lives: boolean }): string {
     return [
@@ -791,10 +741,7 @@ export class Replica<Op, Value> {
   }
 }
 
-/**
- * The writes that the request makes under a stamp, ascending by key. `accepted` returns an operation as the log keeps
- * it.
- */
+/** The writes of a request under one stamp, ascending by key. `accepted` converts an operation for the log. */
 export function writesOf<Op>(
   request: Submission<Op>,
   { origin, acceptTime }: AcceptStamp,

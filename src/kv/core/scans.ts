@@ -8,16 +8,16 @@ import type { VersionVector } from './version-vector.js';
 /** A page that has this many bytes takes no more entries. */
 const PAGE_BYTES_MAX = 1024 * 1024;
 
-/** The most states that are held at a time. Beyond that, the one that was used least recently is dropped. */
+/** The maximum number of open snapshots. The least recently used one is evicted. */
 const SNAPSHOTS_MAX = 64;
-/** How long a state is held if nobody asks for it, in milliseconds. */
+/** How long an unused snapshot stays open. */
 const SNAPSHOT_IDLE_MS = 60_000;
-/** About how many bytes all states may keep of changed keys. Beyond that, states are dropped, too. */
+/** The approximate size of the old values in all snapshots, beyond which snapshots are evicted. */
 const KEPT_BYTES_MAX = 32 * 1024 * 1024;
-/** About how many bytes a kept key takes beside its text and value. */
+/** The estimated overhead of a saved value, in bytes. */
 const KEPT_BYTES_MIN = 128;
 
-/** The value of a key in a held state; null if it was absent, a refusal if the value cannot be told. */
+/** The value of a key in a snapshot: null if it was absent, a refusal if it cannot be computed. */
 type Kept<Value> = Omit<ScanEntry<Value>, 'key'> | Refused | null;
 
 /**

@@ -186,10 +186,7 @@ export class WriteLog<Op, Value> {
     return false;
   }
 
-  /**
-   * The writes whose results may change when `write` comes to its key: they read the key behind it, or read what such
-   * writes make of other keys.
-   */
+  /** The later writes that read the key of `write`, directly or transitively. */
   dependentsOf(key: string, write: AcceptStamp | null): readonly Write<Op>[] {
     return this.dependencies?.dependentsOf(key, write) ?? [];
   }
@@ -234,7 +231,7 @@ export class WriteLog<Op, Value> {
     this.#based(key);
   }
 
-  /** Replaces the base of the key. A tombstone goes to the archive, unless the log has writes that it bears on. */
+  /** Replaces the base of the key. A tombstone goes to the archive, unless the key has writes in the log. */
   setBase(key: string, base: Write<Op> | null): void {
     const isTombstone = base !== null && this.rules.machine.isDelete(base.operation);
     const isArchived = isTombstone && this.storage.history(key).length === 0;
@@ -245,7 +242,7 @@ export class WriteLog<Op, Value> {
     this.#based(key);
   }
 
-  /** Returns the base with a summary if it is a total of an earlier edition, whose base store `compacted` covers. */
+  /** Adds a summary to a total of an earlier edition, whose snapshot `compacted` covers. */
   withSummary(base: Write<Op>, compacted: VersionVector): Write<Op> {
     if (base.summary !== undefined || !this.rules.machine.isTotal(base.operation)) return base;
     return totalOf(base, base.operation, summaryOf(base, this.rules, compacted), base.part);
@@ -275,10 +272,7 @@ export class WriteLog<Op, Value> {
     return missing === null ? null : this.replaced.missing(missing);
   }
 
-  /**
-   * Adds the writes of a client's request, under one stamp of this replica. They stand after the accept time `after`
-   * wherever they are accepted.
-   */
+  /** Appends the writes of a client's request. They follow the accept time `after` wherever they are accepted. */
   accept(writes: readonly Write<Op>[], after: number): void {
     const { isBlind, isPatch } = this.rules.machine;
     for (const write of writes) {
@@ -307,10 +301,7 @@ export class WriteLog<Op, Value> {
     }
   }
 
-  /**
-   * Adds a write that a transfer brought, unless it is here already, or one that replaces it is. A write that stands far
-   * from the end of a long history is added to `late` instead.
-   */
+  /** Inserts a received write, unless it or its replacement is here. One far from the end is queued in `late`. */
   #insertReceived(received: Write<Op>, receipt: Receipt, late: Map<string, Late<Op>>): void {
     if ((receipt.isRepair === true ? this.baseVector : this.seen).includes(received)) return;
     const write = this.storage.history(received.key).length > 0 ? this.#withValue(received) : received;
@@ -319,8 +310,7 @@ export class WriteLog<Op, Value> {
     const position = positionOf(history, write, this.order);
     const there = history[position];
     if (there !== undefined && this.order(there, write) === 0) {
-      // The copy here came without its value, from a replica that had the write which overwrote it. That may never
-      // come.
+      // The local copy arrived without its value, and the write that overwrote it may never arrive.
       if (there.replaced === true && write.replaced !== true) this.#exchange(write, position);
       return;
     }
@@ -354,10 +344,9 @@ export class WriteLog<Op, Value> {
   }
 
   /**
-   * Returns the write with the value of another copy of its operation, if it came without its own. Until the write that
-   * overwrote it comes too, other copies yield to it, and the value must not vanish meanwhile. For the same reason, a
-   * copy that is here without its value gets that of `write`. A resubmitted name gets none, since it may stand behind
-   * the write that overwrote it.
+   * Shares the value between copies of an operation if one arrived without it. Until the overwriting write arrives,
+   * other copies yield to that one, so the value must not vanish. A resubmitted copy gets none: it may follow that
+   * write.
    */
   #withValue(write: Write<Op>): Write<Op> {
     const { key, client, clientTime, operation, replaced, resubmitted } = write;
@@ -374,10 +363,7 @@ export class WriteLog<Op, Value> {
     return write;
   }
 
-  /**
-   * Adds the writes that a transfer brought. Writes that stand far from the end of a long history are inserted at once,
-   * since each by itself would move all that stand behind it.
-   */
+  /** Inserts received writes. Those far from the end of a long history are inserted together, to shift it only once. */
   insertAllReceived(received: readonly Write<Op>[], receipt: Receipt = {}): void {
     const late = new Map<string, Late<Op>>();
     for (const write of received) this.#insertReceived(write, receipt, late);
@@ -389,9 +375,8 @@ export class WriteLog<Op, Value> {
   }
 
   /**
-   * True if the stamp is in use on another key, and not for another part of the same batch: it was given twice, or a
-   * peer lies. The first write stays. A search is needed only where a transfer that was cut comes again, or among
-   * parts.
+   * True if another key uses the stamp outside the same batch: it was issued twice, or the peer is faulty. The first
+   * write stays. Only a repeated transfer, or a batch part, needs the search.
    */
   #isTaken(write: Write<Op>): boolean {
     const { origin, acceptTime } = write;
@@ -403,10 +388,7 @@ export class WriteLog<Op, Value> {
     return there?.acceptTime === acceptTime && !areOneBatch(there, write);
   }
 
-  /**
-   * Claims the writes that a transfer brought, up to `target`. True if the vector covers writes that it did not cover
-   * before.
-   */
+  /** Claims the received writes up to `target`. True if any of them is new. */
   claim(target: VersionVector): boolean {
     let fresh = false;
     for (const [origin, time] of target.entries()) {
@@ -421,10 +403,7 @@ export class WriteLog<Op, Value> {
     return fresh;
   }
 
-  /**
-   * Drops writes that were replaced by newly claimed ones, on some of the keys that have more than one write. True if
-   * keys are left.
-   */
+  /** Prunes some of the keys with newly claimed writes. True if keys remain. */
   prune(): boolean {
     let left = this.limits.pruneKeys;
     for (const [key, from] of this.#pruning) {
@@ -441,14 +420,12 @@ export class WriteLog<Op, Value> {
       this.#received.set(key, from);
   }
 
-  /** True if the base store holds writes that `vector` does not cover. */
+  /** True if the snapshot includes writes that `vector` does not cover. */
   isAheadOf(vector: VersionVector): boolean {
     return !vector.dominates(this.baseVector);
   }
 
-  /**
-   * Cuts the next writes that `seen` covers and `base` does not, in stamp order. There is at least one if any is left.
-   */
+  /** See `cutBatch`. */
   cut(base: VersionVector, limits: BatchLimits): { readonly writes: readonly Write<Op>[]; readonly more: boolean } {
     return cutBatch(this.#kept, this.seen, base, limits, this.order, (write) => this.bytesOf(write));
   }
@@ -498,7 +475,7 @@ export class WriteLog<Op, Value> {
     return STAMP_BYTES + write.key.length + this.rules.machine.sizeOf(write.operation) + shares;
   }
 
-  /** The state beside the storage, as text. Objects with equal texts answer every further step alike. */
+  /** See `Replica.fingerprint`. */
   fingerprint(): string {
     const keys = `${[...this.#received].sort()} pruning ${[...this.#pruning].sort()}`;
     const reached = new VersionVector(this.#reached);
@@ -519,10 +496,7 @@ export class WriteLog<Op, Value> {
     return there !== undefined && this.order(there, write) === 0 ? position : null;
   }
 
-  /**
-   * Drops the writes on the key that are replaced since writes came that stand at `from` or after. Writes that are not
-   * claimed yet are left for later. Nothing before the accept time `since` can be replaced.
-   */
+  /** Prunes the writes, from the accept time `since` on, that claimed writes at or after `from` replace. */
   #pruneKey(key: string, from: number, since = 0): void {
     if (!this.histories.mayHaveBlind(key) || !this.options.prunes()) return;
     const { places, unclaimed } = replacedSince(this.storage.history(key), from, this.seen, this.rules, since);
@@ -537,7 +511,7 @@ export class WriteLog<Op, Value> {
     this.#letGoOfValues(key, from);
   }
 
-  /** Drops the values that are overwritten for good since writes came to the key that stand at `from` or after. */
+  /** Drops the values that writes at or after `from` have permanently overwritten. */
   #letGoOfValues(key: string, from: number): void {
     const history = this.storage.history(key);
     if (history.length < 2 || this.rules.readings !== undefined || !this.options.areMembersCurrent()) return;
@@ -547,7 +521,7 @@ export class WriteLog<Op, Value> {
     }
   }
 
-  /** Returns the write, of which only the name is left, with the value of another copy of its operation. */
+  /** Restores the dropped value of a write from another copy of its operation. */
   #refilled({ replaced: _, ...name }: Write<Op>, copy: Op): Write<Op> {
     return { ...name, operation: this.rules.machine.refilled(name.operation, copy) };
   }
@@ -571,10 +545,7 @@ export class WriteLog<Op, Value> {
 /** The most missing merge procedures that are listed. */
 const LACKING_MAX = 64;
 
-/**
- * Lists the merge procedures that operations of a log need and this replica lacks. It knows the operations that were
- * looked at since the start.
- */
+/** Tracks the missing merge procedures that operations examined since the start need. */
 class Lacking<Op, Value> {
   readonly #machine: StateMachine<Op, Value>;
   /** By the name of a procedure, an operation that needs it. */
@@ -584,14 +555,14 @@ class Lacking<Op, Value> {
     this.#machine = machine;
   }
 
-  /** Takes note of an operation. True if it needs a procedure that is missing. */
+  /** Records an operation. True if it needs a missing procedure. */
   note(operation: Op): boolean {
     const lacks = this.#machine.lacks(operation);
     if (lacks !== null && this.#operations.size < LACKING_MAX) this.#operations.set(lacks, operation);
     return lacks !== null;
   }
 
-  /** The names, ascending, without procedures that this replica has got since. */
+  /** The sorted names of the procedures that are still missing. */
   names(): readonly string[] {
     if (this.#operations.size === 0) return [];
     for (const [name, operation] of this.#operations) {

@@ -11,17 +11,14 @@ interface Life {
 }
 
 /**
- * Notices replicas that run on a copy of a data directory, or on an older state of it. Either two processes take turns
- * under one origin, or one claims less of its own writes than it claimed before.
+ * Detects peers that run on a copied or rolled-back data directory: two processes alternate under one origin, or one
+ * claims fewer of its own writes than before.
  */
 export class CopyDetector {
   readonly #lives = new Map<Origin, Life>();
   #copied: string | null = null;
 
-  /**
-   * Says why this replica must give no more stamps: a peer holds stamps under its origin that it never gave. Null if it
-   * may.
-   */
+  /** The reason why this replica is fenced: a peer holds stamps that it never issued. Null if it is not. */
   get copied(): string | null {
     return this.#copied;
   }
@@ -30,21 +27,20 @@ export class CopyDetector {
     this.#copied ??= why;
   }
 
-  /** The state as text. Objects with equal texts answer every further step alike. */
+  /** See `Replica.fingerprint`. */
   fingerprint(): string {
     const lives = [...this.#lives].map(([origin, { number, claimed }]) => `${origin}:${number}:${claimed}`);
     return `${lives.sort()} ${this.#copied}`;
   }
 
-  /** Says why a peer's request must not be answered; null if it may be. `seen` is this replica's own vector. */
+  /** The reason to refuse a peer's request; null if there is none. `seen` is this replica's vector. */
   check({ from, life, seen: theirs }: PullRequest, seen: VersionVector): Refused | null {
     if (!seen.has(from)) return null;
     const known = this.#lives.get(from);
     if (known !== undefined && life < known.number) {
       return refused('ERR_COPIED', `another process has spoken for ${from} since this one was started`);
     }
-    // Compare with the peer's last claim, not with what is held here. Two requests may leave before a write of the
-    // peer, and the second may arrive after that write came over another connection.
+    // Compare with the peer's last claim, not the local vector: a later write may have overtaken this request.
     const claimed = theirs.get(from);
     if (known?.number === life && claimed < known.claimed) {
       const message = `${from} claims its own writes up to ${claimed}, but claimed them up to ${known.claimed} before`;
@@ -62,23 +58,20 @@ const GAPS_MAX = 64;
 /** The minimum interval between two updates of the stored `delivered`. */
 const DELIVERED_KEPT_MS = 10_000;
 
-/** The last stamp before a start, and the first one after it. The replica gave none between. */
+/** The last stamp before a restart, and the first one after it. The replica issued none in between. */
 export type Gap = readonly [last: number, next: number];
 
 interface OwnStampsParts {
   /** The accept time up to which earlier processes delivered their writes to a peer; null if that was not stored. */
   readonly delivered: number | null;
   readonly gaps: readonly Gap[];
-  /** The last stamp that the replica had given when it was opened. */
+  /** The last stamp that the replica had issued when it was opened. */
   readonly begun: number;
   /** True if the replica has a write of its own at this accept time, or has compacted one. */
   readonly hasWriteAt: (acceptTime: number) => boolean;
 }
 
-/**
- * Knows which stamps of a replica others can have from it. Any other claim of a peer comes from a copy of its data,
- * which gives stamps under the same origin.
- */
+/** Tracks which of this replica's stamps peers may hold. Any other claim comes from a copy of its data. */
 export class OwnStamps {
   readonly #parts: OwnStampsParts;
   /** Ascending. */
@@ -102,7 +95,7 @@ export class OwnStamps {
     this.forkedAt = parts.begun;
   }
 
-  /** The last stamp before the first start since which no peer was heard. The disk may have been reverted to there. */
+  /** The last stamp before the first restart since the last contact with a peer. The disk may be rolled back to it. */
   get uncheckedAfter(): number {
     const open = this.#hasHeard ? undefined : this.gaps.find(([, next]) => next > this.delivered);
     return open?.[0] ?? Number.POSITIVE_INFINITY;
@@ -117,10 +110,7 @@ export class OwnStamps {
     this.#compactedElsewhere = Math.max(this.#compactedElsewhere ?? 0, acceptTime);
   }
 
-  /**
-   * True if `delivered` should be stored now. A new write may prune the last delivered one, and after a restart nothing
-   * else would show that the peer's claim came from this replica.
-   */
+  /** True if `delivered` is due to be stored. After pruning and a restart, nothing else explains a peer's claim. */
   takeStoreTurn(now: number): boolean {
     const isDue = this.delivered !== this.#stored.delivered && now >= this.#stored.at + DELIVERED_KEPT_MS;
     if (isDue) this.#stored = { delivered: this.delivered, at: now };
@@ -145,7 +135,7 @@ export class OwnStamps {
     if (claimed.length > 2 * CLAIMS_MAX) claimed.splice(0, CLAIMS_MAX);
   }
 
-  /** Notes that a peer claims the replica's writes up to `acceptTime`. False if it cannot have that from this replica. */
+  /** Records a peer's claim to this replica's writes up to `acceptTime`. False if this replica never issued it. */
   heard(acceptTime: number): boolean {
     const { hasWriteAt } = this.#parts;
     this.#hasHeard = true;
@@ -160,7 +150,7 @@ export class OwnStamps {
     return (isOwn || isOld) && gap === undefined;
   }
 
-  /** The state as text. Objects with equal texts answer every further step alike. */
+  /** See `Replica.fingerprint`. */
   fingerprint(): string {
     return `${this.#parts.begun} ${this.delivered} ${this.#claimed} ${this.gaps}`;
   }

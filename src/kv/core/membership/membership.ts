@@ -19,17 +19,13 @@ interface MembershipParts {
   readonly seen: VersionVector;
   /** The stored state of an earlier run; null if there was none. */
   readonly kept: Pick<ReplicaState, 'clock' | 'retired' | 'current' | 'compaction'> | null;
-  /**
-   * The peers that this replica waits for though they may be no members yet: by id, or by address if the id is not
-   * known.
-   */
+  /** The linked peers to wait for even if they are not members yet: by id, or by address if the id is unknown. */
   readonly expected: () => Iterable<string>;
 }
 
 /**
- * Knows who the members are, and what they hold. A member is the newest incarnation of a replica id in `seen`, unless
- * it was retired. Attestations are taken over from a peer only together with all that the peer claims. So "the member
- * stamps nothing up to here any more" always also means "and what it stamped up to here is held here".
+ * Tracks the members and what they hold. A member is the newest incarnation of a replica id in `seen`, unless it was
+ * retired. Attestations are adopted only with all of a peer's claims, so every write up to an attested clock is here.
  */
 export class Membership {
   readonly #self: Origin;
@@ -42,12 +38,12 @@ export class Membership {
   /** For each replica id, the newest incarnation that is known. */
   #newest = new Map<ReplicaId, Origin>();
   #viewName = 0;
-  /** The sizes of `seen` and of the retired when the view was last made. Neither ever loses an origin. */
+  /** The sizes of `seen` and `#retired` when the view was built. Both only grow. */
   #madeFromSeen = -1;
   #madeFromRetired = -1;
   /** The last attestation that this replica made. */
   #own: Attestation | null = null;
-  /** The editions that other origins run, as far as this replica has heard since it started. */
+  /** The editions of other origins, as reported since the start. */
   readonly #editions = new Map<Origin, number>();
   /** The other origins that are known to run edition 2 or later, also from before this replica started. */
   readonly #current: Set<Origin>;
@@ -96,12 +92,11 @@ export class Membership {
     return this.#attested;
   }
 
-  /** Promises to stamp nothing at or below `clock` any more. */
+  /** Promises to issue no more stamps at or below `clock`. */
   promise(clock: number): void {
     this.#attested = Math.max(this.#attested, clock);
   }
 
-  /** The state of this replica that its answers to surveys rest on. */
   get standpoint(): Standpoint {
     return { origin: this.#self, seen: this.#seen, retired: this.#retired, knowsAll: this.unmet.length === 0 };
   }
@@ -134,11 +129,10 @@ export class Membership {
   }
 
   /**
-   * The newest incarnation of this replica's own id in the `vector` of a peer; null if this one is as new. The highest
-   * possible incarnation does not count, since none could follow it.
+   * A later incarnation of this replica in a peer's `vector`, or null. The maximum is ignored: none could follow it.
    */
   successorIn(vector: VersionVector): Origin | null {
-    // Every request is searched for one, and hardly any has one.
+    // This runs for every request, and rarely finds one.
     const start = this.#self.slice(0, this.#self.lastIndexOf('#') + 1);
     let newest = this.#self;
     for (const [origin] of vector.entries()) {
@@ -156,12 +150,12 @@ export class Membership {
     return newest === undefined ? 0 : incarnationOf(newest);
   }
 
-  /** True if the origin gives no more stamps: it was retired, or a newer incarnation of its replica id is known. */
+  /** True if the origin issues no more stamps: it was retired, or a newer incarnation is known. */
   hasEnded(origin: Origin): boolean {
     return this.#retired.has(origin) || this.successorOf(origin) !== null;
   }
 
-  /** Notes which edition a replica runs, as it or another one says. True if that must be stored. */
+  /** Records the edition of a replica. True if that must be stored. */
   runs(origin: Origin, edition = 1): boolean {
     if (origin === this.#self || this.#editions.get(origin) === edition || this.#editions.size >= ORIGINS_MAX)
       return false;
@@ -188,7 +182,7 @@ export class Membership {
     return this.#isMixed;
   }
 
-  /** True if most members, this one among them, have attested a clock after the accept time. */
+  /** True if a majority of the members, including this one, has attested a clock after `time`. */
   haveMostPassed(time: number): boolean {
     const present = this.view().filter((it) => it === this.#self || (this.#attestations.get(it)?.clock ?? 0) > time);
     return 2 * present.length > this.view().length + this.unmet.length;
@@ -207,10 +201,7 @@ export class Membership {
     this.#attested = 0;
   }
 
-  /**
-   * The accept time up to which this replica holds every write of every member. Each member has attested,
-   * under the same view, that it stamps nothing up to there any more.
-   */
+  /** The accept time up to which this replica holds every write: the lowest clock attested under the current view. */
   held(clock: number): number {
     if (this.unmet.length > 0) return 0;
     let held = clock;
@@ -230,7 +221,7 @@ export class Membership {
     return this.view().filter((member) => member !== this.#self && (this.#of(member)?.held ?? 0) >= time);
   }
 
-  /** The members that were not heard from since the view last changed; if all were, the members that hold least. */
+  /** The members that have not reported since the view changed; if all have, those that hold least. */
   waitsFor(): readonly Origin[] {
     const others = this.view().filter((member) => member !== this.#self);
     const unheard = others.filter((member) => this.#of(member) === null);
@@ -248,27 +239,22 @@ export class Membership {
     return origin === this.#self || this.#current.has(origin);
   }
 
-  /**
-   * True if every member is known to run edition 2 or later, and this replica has heard of all its peers.
-   */
+  /** True if every member is known to run edition 2 or later, and no linked peer is unknown. */
   get areCurrent(): boolean {
     return this.unmet.length === 0 && this.view().every((member) => this.isCurrent(member));
   }
 
-  /**
-   * Returns the report for a peer. It moves the clock up to the time that it attests, which must be durable before the
-   * report leaves.
-   */
+  /** Builds the report for a peer. It advances the clock, which must be durable before the report is sent. */
   report(clock: AcceptClock, now: number): Report {
     const others = this.view()
       .map((member) => this.#attestations.get(member))
       .filter((attestation) => attestation !== undefined);
-    // A replica that attests nothing keeps the others from folding, and needs to promise nothing.
+    // Without an attestation no other member compacts, so no promise is needed.
     if (this.unmet.length > 0) return { attestations: others, retired: this.retired };
     clock.advance(now);
     const held = this.held(clock.latest);
     const last = this.#own;
-    // Others take the attestation with the higher clock for the newer one, so a changed one needs a higher clock.
+    // Attestations are ordered by clock, so a changed one needs a higher clock.
     if (last === null || ((last.held !== held || last.view !== this.#viewName) && last.clock === clock.latest)) {
       clock.observe(clock.latest + 1);
     }
@@ -284,10 +270,7 @@ export class Membership {
     return { attestations: [own, ...others], retired: this.retired };
   }
 
-  /**
-   * Takes over a peer's report. By then this replica must be able to claim all that the peer claims. True if something
-   * changed that must be stored.
-   */
+  /** Adopts a peer's report, after claiming the peer's vector. True if a change must be stored. */
   adopt(report: Report): boolean {
     let changed = false;
     for (const origin of report.retired) {
@@ -303,7 +286,7 @@ export class Membership {
     return changed;
   }
 
-  /** The state beside the members of `seen`, as text. Objects with equal texts answer every further step alike. */
+  /** See `Replica.fingerprint`. */
   fingerprint(): string {
     const heard = [...this.#attestations.values(), this.#own].map((it) =>
       it === null ? 'none' : `${it.origin}:${it.clock}:${it.held}:${it.view}`,

@@ -7,9 +7,8 @@ import type { WriteLog } from '../log/write-log.js';
 import { type AcceptStamp, marked, type Write, withKnowledge, withOperation } from '../write.js';
 
 /*
- * A write keeps its stamp, except where the stamp itself is wrong: a copy of the replica may have given it too, or it
- * comes from a clock that was far ahead. The replica then moves these writes to an origin that no process runs under.
- * They keep their client and client time, so a replica that has both versions in its log applies one.
+ * A write keeps its stamp unless a copy of the replica may have issued it too, or the clock was far ahead. Such writes
+ * move to a fresh origin. They keep their client and client time, so a replica with both versions applies one.
  */
 
 /** How far a wrong clock is ahead at the accept time `now`, and the conversion of milliseconds to accept time. */
@@ -20,9 +19,8 @@ export interface Shift {
 }
 
 /**
- * Moves the writes of `origin` after the accept time `after` to a new origin, and returns that. `salt` tells this move
- * from one that a copy makes. The writes keep their accept times, unless `shift` gives the amount by which these are
- * ahead.
+ * Moves the writes of `origin` after `after` to a new origin, and returns it. `salt` distinguishes this move from one
+ * by a copy of the replica. Accept times are kept, unless `shift` is given.
  */
 export function moveWrites<Op, Value>(
   log: WriteLog<Op, Value>,

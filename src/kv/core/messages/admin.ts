@@ -10,37 +10,31 @@ export interface LinkRequest {
   readonly address: Address;
   /** The peer's incarnation, null if it is not known. */
   readonly incarnation: number | null;
-  /**
-   * Says whether an operator asks for the link, or the peer, which has its own link already. Absent if the caller does
-   * not say.
-   */
+  /** Who requests the link: an operator, or the peer, which already has its own. Absent if unknown. */
   readonly by?: LinkAsker;
 }
 
 export type LinkAsker = 'operator' | 'peer';
 
-/**
- * Says which of two linked replicas opens the connections if only one can: `out` is this replica, `in` the peer. That
- * one carries the writes of both.
- */
+/** The side that connects, and carries both sides' writes, if only one can: `out` is this replica, `in` the peer. */
 export type OneWay = 'out' | 'in';
 
 export interface UnlinkRequest {
   readonly peer: ReplicaId;
 }
 
-/** Says that a replica will not return under its present incarnation, so that nobody waits for it any more. */
+/** Declares that a replica will not return under its current incarnation, so that compaction stops waiting for it. */
 export interface RetireRequest {
   readonly id: ReplicaId;
 }
 
 /** The progress of a pull. */
 export interface Progress {
-  /** Writes, and keys of a base store, that were taken so far. */
+  /** The number of writes and snapshot entries received so far. */
   readonly done: number;
-  /** About how many writes and keys there are in all. */
+  /** The estimated total of writes and snapshot entries. */
   readonly total: number;
-  /** Writes and keys taken per second since the pull began. */
+  /** The average rate since the pull began. */
   readonly perSecond: number;
 }
 
@@ -49,12 +43,9 @@ export interface LinkStatus {
   readonly address: Address;
   /** The error code of the last pull; null if it succeeded or none was tried. */
   readonly lastError: ErrorCode | null;
-  /**
-   * The accept time ahead of this replica's wall clock that the transfer from the peer waits for; null if it does not
-   * wait.
-   */
+  /** Set while the transfer from the peer waits for a write that is ahead of this replica's wall clock. */
   readonly drift: Drift | null;
-  /** Null unless a pull of more than one batch is under way. */
+  /** Null unless a pull of more than one batch is in progress. */
   readonly progress: Progress | null;
   /** Absent if each side connects to the other, or if that is not known yet. */
   readonly oneWay?: OneWay;
@@ -66,30 +57,24 @@ export interface Status {
   readonly seen: VersionVector;
   /** Live writes in the log. */
   readonly writes: number;
-  /** Writes up to this accept time have left the log for the base store; 0 if none have. */
+  /** Writes up to this accept time are compacted; 0 if none are. */
   readonly base: number;
-  /** Every member holds every write up to this accept time, as far as this replica knows; 0 if it cannot tell. */
+  /** Every member is known to hold every write up to this accept time; 0 if unknown. */
   readonly stable: number;
-  /** The members whose reports keep writes from being stable: those not heard from, or else those that hold least. */
+  /** The members that delay stability: those that have not reported, or else those that hold least. */
   readonly waitsFor: readonly Origin[];
-  /**
-   * Linked peers that the replica has never heard from: by id, or by address if the id is not known. A replica that has
-   * folded nothing yet does not begin to fold before it has heard from them.
-   */
+  /** Linked peers that have never responded, by id or address. The first compaction waits for them. */
   readonly unmet: readonly string[];
   /** The origins that were retired. */
   readonly retired: readonly Origin[];
   readonly links: readonly LinkStatus[];
   /** The merge procedures that writes here need and the replica lacks, as `name@version`. */
   readonly lacks: readonly string[];
-  /**
-   * Texts for the operator: why writes that the replica has accepted do not reach others, or why it soon takes none, and
-   * what to do. Absent: none.
-   */
+  /** Warnings for the operator, with advice: why writes do not replicate, or will soon be refused. */
   readonly notices?: readonly string[];
   /** True if anyone who reaches the replica may read and write: it listens beyond its machine without certificates. */
   readonly open?: true;
-  /** When the first of its certificates ends, in Unix milliseconds. Absent: it has none. */
+  /** When the first of its certificates expires, in Unix milliseconds. Absent if it has none. */
   readonly certificatesEnd?: number;
   /** How long compaction waits for absent members. Absent if the replica runs an earlier version. */
   readonly horizon?: Horizon;
@@ -98,23 +83,23 @@ export interface Status {
 export interface StabilizeRequest {
   /** The neighbours to pull from; null for all that are linked. */
   readonly peers: readonly ReplicaId[] | null;
-  /** The answer comes after about this many milliseconds, finished or not. */
+  /** The reply is sent after about this many milliseconds, even if the pulls are unfinished. */
   readonly budgetMs: number;
-  /** True to ask for the reports of the members, and then to fold what is stable. */
+  /** True to request the members' reports, and then compact the stable writes. */
   readonly compact: boolean;
 }
 
 /** How the pull from one neighbour ended. */
 export interface PullOutcome {
   readonly peer: ReplicaId;
-  /** True if the neighbour had nothing left to give. */
+  /** True if the neighbour had nothing left to send. */
   readonly done: boolean;
   readonly error: { readonly code: ErrorCode; readonly message: string } | null;
 }
 
 export interface StabilizeReply {
   readonly outcomes: readonly PullOutcome[];
-  /** The writes that the replica may claim to hold afterwards. */
+  /** The replica's version vector afterwards. */
   readonly seen: VersionVector;
 }
 
@@ -140,5 +125,5 @@ export interface LogReply<Op> {
   readonly more: boolean;
 }
 
-/** A page of the store or of the log ends at about this size, however many entries the request allows. */
+/** The approximate maximum size of a page of the store or the log. */
 export const PAGE_BYTES_MAX = 1024 * 1024;

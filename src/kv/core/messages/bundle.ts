@@ -15,20 +15,14 @@ import type {
   StorePage,
 } from './messages.js';
 
-/**
- * Stands for the requester of a bundle's writes. It is no replica, so nobody takes it for a member. Its id is empty, so
- * no message from outside can come from it.
- */
+/** The requester of a bundle's writes. It is never a member, and its empty id is invalid on the wire. */
 export const NOBODY: Origin = originOf('' as ReplicaId, 0);
 
 /** Asks for the next part of a bundle. Together the parts are what a replica that holds `since` would get by a pull. */
 export interface ExportRequest {
   /** The writes that a replica must hold to import the bundle. */
   readonly since: VersionVector;
-  /**
-   * How far the export has come: the writes of the parts so far and of `since`, and the `seen` of the last part. Null
-   * at first.
-   */
+  /** The progress of the export; null at first. */
   readonly resume: Resume | null;
   readonly store: StoreCursor | null;
   readonly writesMax: number;
@@ -41,13 +35,13 @@ export interface ExportReply<Op> {
   readonly batch: PullBatch<Op>;
 }
 
-/** Says which replica's writes a bundle brings, and which of them: those that `seen` covers and `since` does not. */
+/** Describes a bundle: the writes of `from` that `seen` covers and `since` does not. */
 export interface BundleOffer {
   readonly terms: ClusterTerms;
   readonly from: Origin;
   readonly since: VersionVector;
   readonly seen: VersionVector;
-  /** True if there is no bundle: `from` brings its writes itself, since this replica cannot ask for them. */
+  /** True if there is no bundle: `from` pushes its writes, because this replica cannot reach it. */
   readonly live?: boolean;
 }
 
@@ -59,9 +53,9 @@ export interface ImportBatch<Op> {
 }
 
 export interface ImportReply {
-  /** Names the import. */
+  /** Identifies the import. */
   readonly number: number;
-  /** The replica's next request to the bundle; null if it has taken all of it. */
+  /** The replica's next request to the bundle; null if the import is complete. */
   readonly request: PullRequest | null;
 }
 
@@ -74,10 +68,7 @@ export interface BundleHead {
   readonly since: VersionVector;
 }
 
-/**
- * A part of a bundle: writes in stamp order that no earlier part has, or a page of the base store. The pages come
- * first.
- */
+/** A part of a bundle: the next writes in stamp order, or a snapshot page. The pages come first. */
 export interface BundlePart<Op> {
   readonly writes: readonly Write<Op>[];
   readonly store: StorePage<Op> | null;
@@ -98,17 +89,17 @@ export interface SectionChunk {
 }
 
 export interface BundleSignature {
-  /** The certificate of the signer, then those between it and the authority, as DER. */
+  /** The signer's certificate, then the intermediate ones, as DER. */
   readonly certificates: readonly Uint8Array[];
   readonly signature: Uint8Array;
 }
 
-/** The last block of a bundle. It has the maker's vector, standing and report as of the last part. */
+/** The last block of a bundle, with the exporter's vector, compaction status and report. */
 export interface BundleEnd {
   readonly seen: VersionVector;
   readonly standing: Standing;
   readonly report: Report;
-  /** The number of writes, and of keys of the base store, in all parts. */
+  /** The number of writes and snapshot entries in all parts. */
   readonly entries: number;
   /** As in a `PullBatch`. */
   readonly replaced?: VersionVector;

@@ -2,29 +2,23 @@ import type { VersionVector } from '../version-vector.js';
 import type { AcceptStamp } from '../write.js';
 import type { WriteName } from './history.js';
 
-/**
- * Says up to where conflicts were reported. The client keeps it, like the cursor of a watch, and a later request goes
- * on from it.
- */
+/** The position in a listing of conflicts. The client holds it, and resumes from it. */
 export interface ConflictCursor {
   /** All conflicts among the writes that this covers were reported. */
   readonly told: VersionVector;
-  /** Only a replica whose `seen` dominates this can go on. */
+  /** Only a replica whose `seen` dominates this can resume. */
   readonly target: VersionVector;
-  /**
-   * Set if some conflicts among the writes that `target` covers were reported too: those whose losing write stands at
-   * or before this stamp.
-   */
+  /** If set, the conflicts within `target` whose losing write is at or before this stamp were reported too. */
   readonly after: AcceptStamp | null;
 }
 
-/** Where a report of conflicts begins, or goes on. */
+/** Where a listing of conflicts starts or resumes. */
 export type ConflictsFrom =
   /** Report all conflicts that are kept. */
   | { readonly kind: 'start' }
   /** Report none of the present conflicts. */
   | { readonly kind: 'now' }
-  /** Report conflicts that come of writes after the stamp, or of writes that are not claimed yet. */
+  /** Report conflicts caused by writes after the stamp, or by writes that are not claimed yet. */
   | { readonly kind: 'stamp'; readonly stamp: AcceptStamp }
   | { readonly kind: 'cursor'; readonly cursor: ConflictCursor };
 
@@ -34,21 +28,17 @@ export interface ConflictsRequest {
   readonly from: ConflictsFrom;
   /** The writes that the replica must hold before it answers; null if none. */
   readonly needs: VersionVector | null;
-  /** The most conflicts to return, from 1. */
+  /** The maximum number of conflicts to return, at least 1. */
   readonly conflictsMax: number;
 }
 
 /**
- * The rule by which a write lost. `overwritten`: a later write of another client took its effect away. `inapplicable`:
- * the operation does not apply to the value that it finds. `late`: it arrived after later writes were compacted, and
- * was applied after them.
+ * Why a write lost. `overwritten`: by a later write of another client. `inapplicable`: the operation does not apply to
+ * the value. `late`: it arrived after later writes were compacted, and was applied after them.
  */
 export type LossRule = 'overwritten' | 'inapplicable' | 'late';
 
-/**
- * Says whether two writes are concurrent: `yes` if the replica that accepted the later one did not hold the other, `no`
- * if it had accepted both, `unknown` if this replica cannot tell.
- */
+/** Whether two writes are concurrent: `yes` if the later one's replica did not hold the earlier one. */
 export type Concurrent = 'yes' | 'no' | 'unknown';
 
 /** A write that lost, and the write that it lost to. */
@@ -65,22 +55,16 @@ export interface Conflict<Op> {
 export type ConflictsReply<Op> =
   | {
       readonly kind: 'conflicts';
-      /**
-       * Ordered by the stamps of the losing writes. May be empty though more are left. Always empty unless the request
-       * went on from a cursor.
-       */
+      /** Ordered by the losing write's stamp. May be empty even if more remain, and is empty without a cursor. */
       readonly conflicts: readonly Conflict<Op>[];
-      /** The next request goes on from here. */
+      /** The cursor for the next request. */
       readonly cursor: ConflictCursor;
       /** True if more may be left. */
       readonly more: boolean;
     }
   | { readonly kind: 'missing'; readonly missing: VersionVector };
 
-/**
- * The cursor after one conflict of a reply, the one whose losing write is `after`. The request was at `before`, and is
- * at `end` after all conflicts of the reply.
- */
+/** The cursor just after the conflict whose losing write is `after`, in a reply from `before` to `end`. */
 export function cursorBehindLoser(before: ConflictCursor, end: ConflictCursor, after: AcceptStamp): ConflictCursor {
   return { told: before.told, target: end.after === null ? end.told : end.target, after };
 }

@@ -9,15 +9,15 @@ export interface HistoryRequest {
   readonly after: AcceptStamp | null;
   /** Return only the write with this stamp; null for all. */
   readonly only: AcceptStamp | null;
-  /** The most writes to return, from 1. */
+  /** The maximum number of writes to return, at least 1. */
   readonly writesMax: number;
   /** The writes that the session needs for the key; null if none. */
   readonly needs: VersionVector | null;
 }
 
 /**
- * How far a write has come. `received`: a transfer that is under way brought it, and it can be read. `accepted`: the
- * replica also gives it to others. `stable`: every member holds it, as far as the replica knows.
+ * The replication stage of a write. `received`: readable, but its transfer is unfinished. `accepted`: also served to
+ * peers. `stable`: known to be held by every member.
  */
 export type Stage = 'received' | 'accepted' | 'stable';
 
@@ -30,18 +30,18 @@ export interface PastWrite<Op> {
   readonly stage: Stage;
   /** True if a replica of an earlier edition resubmitted it. */
   readonly resubmitted: boolean;
-  /** Set if a write that knew this one overwrote it, and its value was dropped: `operation` means nothing. */
+  /** Set if the write was knowingly overwritten and its value dropped. `operation` is then meaningless. */
   readonly replaced?: true;
   /** Set in the answer to `only` if the write is a conflict of the rule `late`. */
   readonly late?: true;
 }
 
-/** The result of the writes on a key that were folded and left the log. */
+/** The result of the compacted writes on a key. */
 export interface PastBase<Op> {
-  /** The stamp and the client of the last write that has a part in the value. */
+  /** The stamp and client of the last write that contributed to the value. */
   readonly stamp: AcceptStamp;
   readonly client: ClientId;
-  /** Sets the value. It is a `total` if several writes have a part in that. */
+  /** Sets the value. It is a `total` if several writes contributed. */
   readonly operation: Op;
   readonly fate: Fate;
 }
@@ -49,10 +49,7 @@ export interface PastBase<Op> {
 export type HistoryReply<Op> =
   | {
       readonly kind: 'history';
-      /**
-       * Null if the key has none, or it was not asked for. The first page has it, and the answer to a request for its
-       * stamp.
-       */
+      /** Set on the first page, and in the reply to a request for its stamp, if the key has a base. */
       readonly base: PastBase<Op> | null;
       /** In the total order. */
       readonly writes: readonly PastWrite<Op>[];
@@ -68,19 +65,18 @@ export interface WriteName {
 }
 
 /**
- * Why a write changed nothing where it stands:
- *
+ * Why a write had no effect:
  * - `repeat`: the operation already took effect under another stamp, `by`;
- * - `outdated`: its client overwrote it with a later operation, `by`, which stands before this retry;
+ * - `outdated`: its client's later operation, `by`, precedes this retry;
  * - `anew`: a replica of an earlier edition resubmitted it, as `by`;
- * - `met`: the set is already as the operation wants it, as `by` left it;
- * - `inapplicable`: it does not apply to the value that `by` left, or its merge procedure leaves that value.
+ * - `met`: the set that `by` left already satisfies the operation;
+ * - `inapplicable`: it does not apply to the value that `by` left, or its merge procedure keeps that value.
  */
 export type NoEffect = 'repeat' | 'outdated' | 'anew' | 'met' | 'inapplicable';
 
 /** The outcome of a write on its key. */
 export type Fate =
-  /** The value of the key rests on it. */
+  /** The value of the key depends on it. */
   | { readonly kind: 'stands' }
   /** It took effect, and was overwritten by `by`, the next blind write that takes effect. */
   | { readonly kind: 'overwritten'; readonly by: WriteName }
@@ -88,5 +84,5 @@ export type Fate =
   | { readonly kind: 'expired' }
   /** It changed nothing. `by` is null only if the key was never written before. */
   | { readonly kind: 'no-effect'; readonly rule: NoEffect; readonly by: WriteName | null }
-  /** This replica cannot tell: the write is, or rests on, a merge whose procedure it lacks. `lacks` names that. */
+  /** Unknown, because the write is or depends on a merge whose procedure, `lacks`, this replica does not have. */
   | { readonly kind: 'unknown'; readonly lacks: string };

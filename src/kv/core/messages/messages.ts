@@ -5,38 +5,30 @@ import type { AcceptStamp, TieBreak, Write } from '../write.js';
 import type { Conflict } from './conflict.js';
 import type { SurveyNews } from './survey.js';
 
-/** The terms that all replicas of a cluster share. Peers with other terms refuse each other. */
+/** The cluster-wide settings. Replicas with different settings refuse each other. */
 export interface ClusterTerms {
   readonly protocol: number;
   readonly cluster: string;
   readonly tieBreak: TieBreak;
   readonly clock: ClockKind;
-  /**
-   * How long after it first sent an operation a client may send it again, and have it take effect once. In
-   * milliseconds; with a logical clock, in accept times. The log keeps writes for twice as long after they are stable.
-   */
+  /** How long retries are deduplicated, in milliseconds (with a logical clock, in accept times). */
   readonly retryWindowMs: number;
   /** Absent: `pruned`. */
   readonly history?: HistoryKind;
 }
 
 /**
- * Says which writes the log keeps. With `whole` every write stays until it is folded, so that operations can read other
- * keys than the one they change. With `pruned` a write leaves once its own client has overwritten it, so that the log
- * stays short while members are away.
+ * Log retention. `whole` keeps every write until compaction, so that operations can read other keys. `pruned` drops a
+ * write once its own client has overwritten it, so that the log stays short while members are away.
  */
 export type HistoryKind = 'pruned' | 'whole';
 
-/**
- * The version of the protocol. It is raised when an older replica could no longer understand the messages of a newer
- * one.
- */
+/** The protocol version. It increases when older replicas can no longer understand the messages. */
 export const PROTOCOL_VERSION = 5;
 
 /**
- * The edition of the software within a protocol version. It is raised when replicas understand something that earlier
- * editions do not, such as an operation, or a write whose value was dropped. A replica sends that only if it knows that
- * the members understand it. Release 0.1.0 is edition 1, and does not name it.
+ * The feature level within a protocol version. A replica uses a new feature only if it knows that all members support
+ * it. Release 0.1.0 is edition 1, and sends no edition.
  */
 export const EDITION = 3;
 
@@ -47,10 +39,7 @@ export interface WriteRequest<Op> {
   readonly operation: Op;
   /** The highest accept time that the client's session has read or written. The new write is stamped after it. */
   readonly after: number;
-  /**
-   * The writes that the replica must hold before it may take this one (writes-follow-reads, monotonic-writes); null if
-   * none.
-   */
+  /** The writes that the replica must already hold (writes-follow-reads, monotonic-writes); null if none. */
   readonly needs: VersionVector | null;
 }
 
@@ -75,10 +64,7 @@ export interface ReadRequest {
   readonly key: string;
   /** The writes that the session needs for this key (read-your-writes, monotonic-reads); null if none. */
   readonly needs: VersionVector | null;
-  /**
-   * Values that expire by this accept time are gone for the session, even where the clock is behind. Absent if the
-   * session was told of no expired value.
-   */
+  /** The latest expiry that the session has observed. Values that expire by then are absent for it. */
   readonly asOf?: number;
 }
 
@@ -88,14 +74,11 @@ export type ReadReply<Value> =
       readonly value: Value;
       /** The stamp of the last write that changed the value. */
       readonly stamp: AcceptStamp;
-      /** The value is gone from this accept time on; absent if it stays. */
+      /** The accept time at which the value expires; absent if it does not. */
       readonly expires?: number;
-      /**
-       * The time that the replica's wall clock will show then, as an accept time. Absent if it is the same, since the
-       * replica's own clock is not ahead.
-       */
+      /** The same moment by the replica's wall clock, as an accept time. Absent unless its clock is ahead. */
       readonly endsAt?: number;
-      /** For each origin, the last write that the value rests on; absent if that is the one of `stamp` alone. */
+      /** For each origin, the last write that the value depends on; absent if that is only `stamp`. */
       readonly basis?: VersionVector;
     }
   /** ERR_KEY. `expired` is the accept time at which the value expired, if that is why the key is absent. */
@@ -110,34 +93,31 @@ export interface Resume {
   readonly target: VersionVector;
 }
 
-/** The position in the transfer of a base store. */
+/** The position in a snapshot transfer. */
 export interface StoreCursor {
-  /** Names the base store: the highest accept time that is folded into it. */
+  /** Identifies the snapshot: its highest compacted accept time. */
   readonly time: number;
-  /** The last key that was taken; null if none was. */
+  /** The last key received; null if there is none. */
   readonly after: string | null;
 }
 
-/** One step of a pull. It has all that the responder needs, so a responder keeps nothing between two steps. */
+/** One step of a pull. It is self-contained, so the responder keeps no state between steps. */
 export interface PullRequest {
   readonly terms: ClusterTerms;
   readonly from: Origin;
-  /** The replica that the requester means to ask. */
+  /** The intended responder. */
   readonly to: ReplicaId;
   readonly seen: VersionVector;
   readonly resume: Resume | null;
-  /** Set while the requester copies a responder's base store. */
+  /** Set during a snapshot transfer. */
   readonly store: StoreCursor | null;
   /** True to ask for a report of what the members attest. */
   readonly report: boolean;
-  /** How many hops further the request for reports is forwarded, since somebody waits for the answer; absent: none. */
+  /** How many more hops the request for reports is forwarded, because a caller waits; absent: none. */
   readonly reportHops?: number | undefined;
-  /** The requester stamps nothing at or below this accept time any more; 0 if it does not say. */
+  /** The requester issues no more stamps at or below this accept time; 0 if unspecified. */
   readonly clock: number;
-  /**
-   * The number of the requester's process, which grows with each start. Two processes that take turns run on copies of
-   * one storage.
-   */
+  /** The requester's run number, which grows with each start. It reveals two processes on copies of one disk. */
   readonly life: number;
   /** Set by earlier editions while they rejoin. It is ignored. */
   readonly outside: boolean;
@@ -145,24 +125,18 @@ export interface PullRequest {
   readonly compacted?: number | undefined;
   /** Asks for a digest with the last batch. */
   readonly compare?: CompareRequest | undefined;
-  /**
-   * The responder stops at the limit that it reaches first. It always sends one write if any is left, and does not
-   * divide a batch.
-   */
+  /** The first limit reached ends the reply. It has at least one write if any remain, and never splits a batch. */
   readonly writesMax: number;
   readonly bytesMax: number;
   /** The requester's edition; absent: 1. */
   readonly edition?: number;
-  /**
-   * True to ask for the batch after the last one that the responder gave, which may still be on its way. All fields but
-   * the limits are as in the request that follows from that batch.
-   */
+  /** True to request the batch after the last one sent. Only the limits of this request are meaningful. */
   readonly ahead?: boolean;
 }
 
 export interface PullBatch<Op> {
   readonly from: Origin;
-  /** True if the batch goes on from `resume.received`; false if it starts from `seen`. */
+  /** True if the batch continues from `resume.received`; false if it starts from `seen`. */
   readonly resumed: boolean;
   /** In stamp order, and the parts of a batch by key. A batch is never divided. */
   readonly writes: readonly Write<Op>[];
@@ -171,20 +145,17 @@ export interface PullBatch<Op> {
   /** True if writes are left after these. */
   readonly more: boolean;
   readonly standing: Standing;
-  /** A page of the base store, if the requester lacks part of that. Then there are no writes, and `more` is true. */
+  /** A snapshot page, if the requester lacks compacted writes. Then there are no writes, and `more` is true. */
   readonly store: StorePage<Op> | null;
-  /** About how many writes, and keys of the base store, are left after this batch; null unless a transfer begins. */
+  /** The estimated number of writes and snapshot entries after this batch; null unless a transfer starts. */
   readonly left: number | null;
-  /** Names the batch. Set if the next one may be asked for before this one has come. */
+  /** Identifies the batch. Set if the next one may be requested before this one arrives. */
   readonly number?: number;
   /** The number of the batch that this one follows. Set if the request had `ahead`. */
   readonly follows?: number;
   /** Set if the request asked for it. */
   readonly report: Report | null;
-  /**
-   * The first stamps of moved writes, which the responder still answers for (`WriteLog.replaced`); absent if there are
-   * none. They go with `seen`.
-   */
+  /** The responder's `WriteLog.replaced`, claimed together with `seen`; absent if it is empty. */
   readonly replaced?: VersionVector;
   /** The responder's edition; absent: 1. */
   readonly edition?: number;
@@ -197,15 +168,15 @@ export interface PullBatch<Op> {
   readonly comparison?: Comparison<Op> | undefined;
 }
 
-/** How long a write waits for absent members before it is compacted. The setting that was made last prevails. */
+/** How long a write waits for absent members before it is compacted. The latest setting wins. */
 export interface Horizon {
-  /** Null: for ever. */
+  /** Null: unlimited. */
   readonly ms: number | null;
   /** The wall clock when it was set, in milliseconds. */
   readonly setAt: number;
 }
 
-/** Says that the accept times of `origin` after `after`, up to `upTo`, were wrong. Its writes there have new stamps. */
+/** Declares the accept times of `origin` in `(after, upTo]` wrong. Those writes have new stamps. */
 export interface Correction {
   readonly origin: Origin;
   readonly after: number;
@@ -223,7 +194,7 @@ export interface CompareRequest {
 export interface Comparison<Op> {
   /** The last key of the range; null if it reaches to the end. */
   readonly upTo: string | null;
-  /** Null if the responder cannot tell a value in the range. */
+  /** Null if the responder cannot compute a value in the range. */
   readonly digest: number | null;
   /** Values that expire by this accept time do not count. */
   readonly asOf: number;
@@ -232,29 +203,29 @@ export interface Comparison<Op> {
   readonly writes?: readonly Write<Op>[] | undefined;
 }
 
-/** The state of compaction at a responder, which replicas of earlier editions need. */
+/** The responder's compaction status, which replicas of earlier editions need. */
 export interface Standing {
-  /** Writes up to this accept time are folded into the responder's base store; 0 if none are. */
+  /** Writes up to this accept time are compacted at the responder; 0 if none are. */
   readonly base: number;
-  /** From an origin it does not know, a responder of an earlier edition takes writes only above this accept time. */
+  /** A responder of an earlier edition accepts writes of an unknown origin only above this accept time. */
   readonly floor: number;
-  /** The responder stamps nothing at or below this accept time any more. */
+  /** The responder issues no more stamps at or below this accept time. */
   readonly clock: number;
-  /** How many members the responder knows, itself among them. */
+  /** The number of members that the responder knows, including itself. */
   readonly members: number;
 }
 
-/** The next keys of a base store. It speaks for every key after `after` up to `upTo`. */
+/** A page of a snapshot. It is authoritative for the keys in `(after, upTo]`. */
 export interface StorePage<Op> {
-  /** Names the base store: the highest accept time that is folded into it. */
+  /** Identifies the snapshot: its highest compacted accept time. */
   readonly time: number;
-  /** For each origin, the highest accept time that is folded into the base store. */
+  /** For each origin, the highest compacted accept time. */
   readonly vector: VersionVector;
   /** The key the page comes after; null if it is the first page. */
   readonly after: string | null;
   /** The bases and tombstones, ascending by key. */
   readonly entries: readonly Write<Op>[];
-  /** The last key the page speaks for; null if it speaks for all that are left. */
+  /** The last key that the page covers; null on the last page. */
   readonly upTo: string | null;
   /** Covers the deletes whose tombstones are gone; absent: `vector`. */
   readonly forgotten?: VersionVector | undefined;
@@ -262,16 +233,16 @@ export interface StorePage<Op> {
   readonly lost?: readonly Conflict<Op>[] | undefined;
 }
 
-/** A member's statement about itself, which others pass on. The one with the higher `clock` is newer. */
+/** A member's statement about itself, which other replicas relay. The one with the higher `clock` is newer. */
 export interface Attestation {
   readonly origin: Origin;
-  /** The member stamps nothing at or below this accept time any more. */
+  /** The member issues no more stamps at or below this accept time. */
   readonly clock: number;
-  /** The member holds every write of every member up to this accept time, and always will; 0 if it cannot tell. */
+  /** The member permanently holds every write of every member up to this accept time; 0 if unknown. */
   readonly held: number;
   /** A hash of the members that it counted. */
   readonly view: number;
-  /** The member's edition. Absent if that is 1, or a replica of edition 1 passed the statement on. */
+  /** The member's edition. Absent if that is 1, or a replica of edition 1 relayed the statement. */
   readonly edition?: number;
 }
 
@@ -282,29 +253,23 @@ export interface Report {
   readonly retired: readonly Origin[];
 }
 
-/**
- * An accept time that keeps a transfer waiting, since it is further ahead of this replica's wall clock than the replica
- * accepts.
- */
+/** A write that is deferred because it is too far ahead of this replica's wall clock. */
 export interface Drift {
-  /** The origin that gave the stamp. */
+  /** The origin of the write. */
   readonly origin: Origin;
   /** How many milliseconds it was ahead at the last pull. */
   readonly aheadMs: number;
 }
 
-/** Tells a neighbour that there is something new to pull. */
+/** An update notice: the sender has new writes to pull. */
 export interface News {
   readonly terms: ClusterTerms;
   readonly from: Origin;
-  /** The replica that the news is meant for. */
+  /** The intended recipient. */
   readonly to: ReplicaId;
   /** The entries of the sender's `seen` that the recipient does not cover, as far as the sender knows. */
   readonly fresh: VersionVector;
-  /**
-   * The other neighbours that the sender notifies of all it holds, so that the recipient need not; absent: none are
-   * named.
-   */
+  /** The other neighbours that the sender notifies itself, so that the recipient need not. */
   readonly told?: readonly ReplicaId[];
   /** The sender's knowledge of surveys that the recipient may lack; absent: none. */
   readonly surveys?: SurveyNews;
@@ -315,22 +280,22 @@ export interface News {
 /** The result of one step of a pull. */
 export interface Integrated {
   readonly kind: 'integrated';
-  /** True if there is a next step to take. */
+  /** True if the pull continues. */
   readonly more: boolean;
   /** True if the replica may now claim writes that it could not before. */
   readonly fresh: boolean;
 }
 
-/** The result of a step that took what it could. The rest waits until the wall clock has caught up. */
+/** The result of a partly applied batch. The rest waits until the wall clock has caught up. */
 export interface DeferredPull extends Drift {
   readonly kind: 'deferred';
 }
 
-/** Says that the replica must take a new incarnation. It keeps all its data. */
+/** The replica must take a new incarnation. It keeps all its data. */
 export interface Renewal {
   readonly kind: 'renew';
   readonly message: string;
 }
 
-/** The requester asks again. It may claim nothing new yet. */
+/** The pull continues, and nothing new is claimed yet. */
 export const ASK_AGAIN: Integrated = { kind: 'integrated', more: true, fresh: false };

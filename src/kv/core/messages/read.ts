@@ -5,7 +5,7 @@ import type { AcceptStamp } from '../write.js';
 /** The most keys that one request may name. */
 export const READ_KEYS_MAX = 1_024;
 
-/** Asks for several keys, all of one state. */
+/** Reads several keys from one consistent state. */
 export interface ReadManyRequest {
   /** At most READ_KEYS_MAX. */
   readonly keys: readonly string[];
@@ -25,10 +25,7 @@ export interface FoundValue<Value> {
 }
 
 export type ReadManyReply<Value> =
-  /**
-   * One value for each key, in the order of the request; null if the key is absent. `expired` is the highest accept
-   * time at which one of them expired.
-   */
+  /** The values in request order, null for absent keys. `expired` is the latest expiry among those. */
   | { readonly kind: 'values'; readonly values: readonly (FoundValue<Value> | null)[]; readonly expired?: number }
   | { readonly kind: 'missing'; readonly missing: VersionVector };
 
@@ -43,17 +40,14 @@ export interface ScanRequest {
   readonly range: KeyRange;
   /** True to begin with the last key. */
   readonly reverse: boolean;
-  /** The last key that the page before spoke for; null for the first page. */
+  /** The last key that the previous page covered; null for the first page. */
   readonly after: string | null;
   readonly entriesMax: number;
-  /** True to have the following pages show the same state as this one. */
+  /** True to serve the following pages from the same snapshot. */
   readonly hold: boolean;
-  /** The number that an earlier page gave its state; null for the present state. */
+  /** The snapshot of an earlier page; null for the current state. */
   readonly snapshot: number | null;
-  /**
-   * The writes that the session needs for the range; null if none. Ignored with a snapshot, which was taken under these
-   * needs.
-   */
+  /** The writes that the session needs for the range; null if none. Ignored with a snapshot. */
   readonly needs: VersionVector | null;
   /** As in a `ReadRequest`. Ignored with a snapshot. */
   readonly asOf?: number;
@@ -66,21 +60,21 @@ export interface ScanEntry<Value> extends FoundValue<Value> {
 export type ScanReply<Value> =
   | {
       readonly kind: 'page';
-      /** In the order that was asked for, all of one state. May be empty though keys are left. */
+      /** In the requested order, from one consistent state. May be empty even though keys remain. */
       readonly entries: readonly ScanEntry<Value>[];
-      /** The last key the page speaks for; null if it speaks for all that are left. */
+      /** The last key that the page covers; null on the last page. */
       readonly upTo: string | null;
-      /** Names the state for the next page; null if it is not held, or no key is left. */
+      /** The snapshot for the next page; null if none is held, or no key remains. */
       readonly snapshot: number | null;
       /** The highest accept time at which a value expired that the page leaves out. */
       readonly expired?: number;
     }
   | { readonly kind: 'missing'; readonly missing: VersionVector };
 
-/** Asks whether a replica holds some writes, and to wait until it does. */
+/** Waits until the replica holds some writes. */
 export interface HoldsRequest {
   readonly needs: VersionVector;
-  /** How many milliseconds the answer may wait for missing writes; 0 to be told at once. */
+  /** How many milliseconds the reply may wait for missing writes; 0 to reply immediately. */
   readonly budgetMs: number;
 }
 
@@ -91,21 +85,18 @@ export interface HoldsReply {
   readonly now?: number;
 }
 
-/** Asks how far a write has come, and to wait until it has come further. */
+/** Waits until a write is sufficiently replicated. */
 export interface WriteStateRequest {
   readonly stamp: AcceptStamp;
   /** Answer once this many replicas are known to hold the write; 0 not to wait for that. */
   readonly holders: number;
   /** Answer once the write is stable. */
   readonly stable: boolean;
-  /** How many milliseconds the answer may wait; 0 to be told at once. */
+  /** How many milliseconds the reply may wait; 0 to reply immediately. */
   readonly budgetMs: number;
 }
 
-/**
- * How far a write has come, as far as the answering replica knows. It learns that from pulls, from surveys, and from
- * the members' reports.
- */
+/** The replication state of a write, as the replica knows it from pulls, surveys and reports. */
 export interface WriteState {
   /** The replicas that hold it on disk, by id. */
   readonly holders: readonly Origin[];

@@ -1,40 +1,33 @@
 import type { Origin } from '../../../base/ids.js';
 import type { VersionVector } from '../version-vector.js';
 
-/** Asks every replica which of some writes it holds, since somebody waits to know. Neighbours pass it on. */
+/** A replication probe: asks every replica which of some writes it holds. Neighbours forward it. */
 export interface Survey {
-  /** Names the survey. */
   readonly id: number;
-  /** The writes that it asks about: for each origin, the last one. */
+  /** The last write of each origin that the survey asks about. */
   readonly writes: VersionVector;
-  /** All writes that the asker holds. Set if somebody waits until a write is stable. */
+  /** The initiator's version vector. Set if a caller waits for a write to become stable. */
   readonly whole?: VersionVector;
 }
 
-/** A replica's answer to a survey. It answers again when it holds more of what is asked. */
+/** A replica's answer to a survey. It answers again when it holds more of the writes. */
 export interface SurveyAnswer {
-  /** The name of the survey. */
+  /** The id of the survey. */
   readonly survey: number;
   /** The replica that answers. */
   readonly member: Origin;
   /** The `writes` that it holds on disk. */
   readonly holds: VersionVector;
-  /**
-   * Set once the replica holds the `whole`. It has the entries of its vector beyond that, and at 0 the members that the
-   * `whole` lacks.
-   */
+  /** Set once the replica holds `whole`: the entries of its vector beyond it, and at 0 the members that it lacks. */
   readonly beyond?: VersionVector;
 }
 
-/** The state of a replica that its answers to surveys rest on. */
+/** The state from which a replica answers surveys. */
 export interface Standpoint {
   readonly origin: Origin;
   readonly seen: VersionVector;
   readonly retired: ReadonlySet<Origin>;
-  /**
-   * False while the replica waits for members that it has never heard from. Then it cannot tell whether all hold a
-   * write.
-   */
+  /** False while a linked peer has never responded, so that the set of members is incomplete. */
   readonly knowsAll: boolean;
 }
 

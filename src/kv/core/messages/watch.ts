@@ -3,29 +3,24 @@ import { VersionVector } from '../version-vector.js';
 import { type AcceptStamp, hasSameStamp } from '../write.js';
 import type { StoreCursor } from './messages.js';
 
-/**
- * The position of a watch. The client keeps it, and it says all that a replica needs to go on. So a cut, a restart or a
- * change to another replica needs no handling of its own.
- */
+/** The position of a watch. It is self-contained, so the client can resume after any failure, at any replica. */
 export interface WatchCursor {
-  /**
-   * For each origin, the accept time up to which the watch was told of its writes, or they were there when it began.
-   */
+  /** Covers the writes that were delivered to the watch, or preceded its start. */
   readonly told: VersionVector;
-  /** The `seen` that `told` was cut from. Only a replica whose `seen` dominates it can go on. */
+  /** The `seen` of the replica that produced `told`. Only a replica whose `seen` dominates it can resume. */
   readonly target: VersionVector;
-  /** Set while a base store is told, key by key. Until that is done `told` covers nothing. */
+  /** Set while the snapshot is being delivered, key by key. Until then `told` covers nothing. */
   readonly store: StoreCursor | null;
 }
 
-/** The position of a watch that was told of nothing. It is told all that is there, and then what comes. */
+/** The position before all data: the watch delivers the existing keys, and then new changes. */
 export const START: WatchCursor = { told: new VersionVector(), target: new VersionVector(), store: null };
 
-/** Where a watch begins, or goes on. */
+/** Where a watch starts or resumes. */
 export type WatchFrom =
-  /** Tell the writes that the replica does not claim yet. */
+  /** Deliver the writes that the replica does not claim yet. */
   | { readonly kind: 'now' }
-  /** Tell the writes after the stamp, and those that the replica does not claim yet, wherever they will stand. */
+  /** Deliver the writes after the stamp, and all that the replica does not claim yet. */
   | { readonly kind: 'stamp'; readonly stamp: AcceptStamp }
   | { readonly kind: 'cursor'; readonly cursor: WatchCursor };
 
@@ -35,37 +30,35 @@ export interface WatchRequest {
   readonly from: WatchFrom;
   /** The writes that the replica must hold before it serves; null if none. */
   readonly needs: VersionVector | null;
-  /** The most changes to return, from 1. A batch is told whole, even if it makes more. */
+  /** The maximum number of changes to return, at least 1. A batch is never split. */
   readonly changesMax: number;
-  /**
-   * How many milliseconds the answer may wait for a change, if the watch goes on from a cursor; 0 to be told at once.
-   */
+  /** How many milliseconds the reply may wait for a change after a cursor; 0 to reply immediately. */
   readonly budgetMs: number;
-  /** Names the watch: its next request ends the one that still waits. Null if none is to be ended. */
+  /** Identifies the watch, so that its next request ends the one that still waits. May be null. */
   readonly name: ClientId | null;
 }
 
-/** A write that takes effect, as a watch is told of it: once. */
+/** An effective write, which a watch delivers once. */
 export interface Change<Value> {
   readonly key: string;
   readonly stamp: AcceptStamp;
   readonly client: ClientId;
-  /** The value under the key by all writes that the replica claims; null if the key is absent. */
+  /** The key's current value; null if it is absent. */
   readonly value: Value | null;
-  /** The value is gone from this accept time on, of which no watch tells; absent if it stays. */
+  /** The accept time at which the value expires, which produces no change; absent if it does not expire. */
   readonly expires?: number;
-  /** For each origin, the last write that the value rests on; absent if that is the one of `standing` alone. */
+  /** For each origin, the last write that the value depends on; absent if that is only `standing`. */
   readonly basis?: VersionVector;
-  /** The write that the value comes from, or that deleted it. This is `stamp` itself if that write stands last. */
+  /** The winning write of the key, which may be a delete. It is `stamp` if this write is the last. */
   readonly standing: AcceptStamp;
-  /** True if the value rests on this write; false if a write after it overwrites it. */
+  /** True if the value depends on this write; false if a later write overwrites it. */
   readonly stands: boolean;
   /**
-   * True if the write stands before one on its key that was told already, or was resubmitted under another stamp. Also
-   * true if it was told already and has been run again, since a write that it reads under another key came late.
+   * True if the write precedes one already delivered for its key, was resubmitted under another stamp, or is delivered
+   * again because a late write changed a key that it reads.
    */
   readonly reordered: boolean;
-  /** The value that the write set, if it does not stand; null if it does, or deleted the key. */
+  /** The value that the write set, if it is overwritten; null otherwise, and for a delete. */
   readonly lost: Value | null;
 }
 
@@ -73,9 +66,8 @@ export type WatchReply<Value> =
   | {
       readonly kind: 'changes';
       /**
-       * In stamp order; those of the base store by key. A change that is told again comes before the write that it
-       * reads. May be empty though more are left. Always empty where a watch begins, and between the base store and the
-       * log.
+       * In stamp order, or key order within the snapshot. A redelivered change precedes the write that it reads. May be
+       * empty even if more remain, and is empty at the start and between the snapshot and the log.
        */
       readonly changes: readonly Change<Value>[];
       /** The position of the watch after these changes. */
@@ -86,9 +78,8 @@ export type WatchReply<Value> =
   | { readonly kind: 'missing'; readonly missing: VersionVector };
 
 /**
- * The position of a watch after one of the changes of a reply. The watch was at `before`, and is at `after` behind all
- * of them. `next` is the change that follows. Between the changes of a batch the watch stays before all of them, since
- * a cursor tells only whole stamps apart.
+ * The cursor just after one change of a reply from `before` to `after`. `next` is the following change. Within a batch
+ * the cursor stays before the batch, since it only distinguishes whole stamps.
  */
 export function cursorBehind<Value>(
   before: WatchCursor,

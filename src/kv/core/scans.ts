@@ -20,16 +20,13 @@ const KEPT_BYTES_MIN = 128;
 /** The value of a key in a snapshot: null if it was absent, a refusal if it cannot be computed. */
 type Kept<Value> = Omit<ScanEntry<Value>, 'key'> | Refused | null;
 
-/**
- * A state that is held for the rest of a scan. It is the present state, but for the keys that have changed since: their
- * old values are kept.
- */
+/** A consistent view for the rest of a scan: the current state, overlaid with the old values of changed keys. */
 interface Snapshot<Value> {
   readonly range: KeyRange;
   readonly reverse: boolean;
-  /** The writes that could be claimed in that state. Parts of other batches are not shown. */
+  /** The version vector when the snapshot was taken. Parts of later batches are hidden. */
   readonly seen: VersionVector;
-  /** The accept time that the state shows. Values that expire by then are gone. */
+  /** The accept time against which values expire. */
   readonly asOf: number;
   /** The scan has passed all keys up to this one. */
   position: string;
@@ -41,29 +38,25 @@ interface Snapshot<Value> {
 type Cut<Value> = Pick<Extract<ScanReply<Value>, { kind: 'page' }>, 'entries' | 'upTo'>;
 
 interface SnapshotParts<Op, Value> {
-  /**
-   * The present value of the key. Parts of batches count only if `seen` covers them. Values that expire by the accept
-   * time `asOf` are gone.
-   */
+  /** The current value of the key as of `asOf`, without the batch parts that `seen` does not cover. */
   readonly read: (key: string, seen: VersionVector, asOf: number) => Kept<Value>;
-  /** The writes that can be claimed at present. */
+  /** The current version vector. */
   readonly seen: () => VersionVector;
   readonly limits: Pick<CoreLimits, 'scanEntriesMax' | 'scanKeysMax'>;
-  /** Does the same as `read`, for a caller that has the key's entry. */
+  /** Like `read`, for a caller that has the key's entry. */
   readonly readEntry: (key: string, entry: KeyEntry<Op>, seen: VersionVector, asOf: number) => Kept<Value>;
   readonly walk: ReplicaStorage<Op>['walk'];
-  /** Returns a number for a new state, which was never given before. */
+  /** Returns a unique id for a new snapshot. */
   readonly name: (now: number) => number;
 }
 
 /**
- * Serves ranges of keys in pages. Each page shows one state; with `hold`, all pages of a scan show the same one. Before
- * a key changes, each scan that has not reached it saves its value. So a scan costs only what changes meanwhile, and
- * nothing else is copied.
+ * Serves key ranges in pages. Each page is consistent, and with `hold` so is the whole scan. Snapshots are
+ * copy-on-write: before a key changes, each scan that has not reached it saves its value.
  */
 export class Snapshots<Op, Value> {
   readonly #parts: SnapshotParts<Op, Value>;
-  /** By number, in the order of their last use. */
+  /** By id, least recently used first. */
   readonly #open = new Map<number, Snapshot<Value>>();
   #bytes = 0;
 
@@ -71,7 +64,7 @@ export class Snapshots<Op, Value> {
     this.#parts = parts;
   }
 
-  /** Notes that the value under `key` is about to change. */
+  /** Called before the value of `key` changes. */
   changing(key: string): void {
     if (this.#open.size === 0) return;
     for (const snapshot of this.#open.values()) {
@@ -85,10 +78,7 @@ export class Snapshots<Op, Value> {
     while (this.#bytes > KEPT_BYTES_MAX) this.#letGoOfOldest();
   }
 
-  /**
-   * Returns the next page, as of the accept time `reading` unless its state is held. ERR_SNAPSHOT if the state that was
-   * asked for is no longer held. `now` is the wall clock in milliseconds.
-   */
+  /** Returns the next page, as of `reading` or its snapshot. ERR_SNAPSHOT if that snapshot is no longer open. */
   scan(request: ScanRequest, reading: number, now: number): ScanReply<Value> | Refused {
     for (const [number, { usedAt }] of this.#open) if (now - usedAt > SNAPSHOT_IDLE_MS) this.#letGo(number);
     const { snapshot: number, hold } = request;
@@ -113,10 +103,7 @@ export class Snapshots<Op, Value> {
     return number;
   }
 
-  /**
-   * Returns the snapshot, and drops what it kept for the pages before this one. Undefined if it is gone, or belongs to
-   * another scan.
-   */
+  /** Returns the snapshot, and frees its values for earlier pages. Undefined if it is closed, or of another scan. */
   #find(number: number, { range, reverse, after }: ScanRequest): Snapshot<Value> | undefined {
     const snapshot = this.#open.get(number);
     if (snapshot === undefined || after === null) return undefined;
@@ -149,7 +136,7 @@ export class Snapshots<Op, Value> {
     );
     const were = [...kept.keys()].filter((key) => isToCome(request, after, key)).sort(compare);
     let at = 0;
-    /** Takes the kept keys that come before `key`; all of them if that is null. */
+    /** Adds the saved keys before `key`; all of them if that is null. */
     const takeKept = (key: string | null): boolean => {
       for (let was = were[at]; was !== undefined && (key === null || compare(was, key) < 0); was = were[++at]) {
         if (!page.hasRoom() || !page.take(was, kept.get(was) ?? null)) return false;
@@ -207,7 +194,7 @@ class Page<Value> {
     return !this.#isCut;
   }
 
-  /** Takes the value of the next key. False if that cannot be told: then the page ends before it. */
+  /** Adds the next key. False if its value cannot be computed, which ends the page before it. */
   take(key: string, found: Kept<Value>): boolean {
     if (found !== null && isRefused(found)) {
       if (this.#looked === 0) this.#refused = found;

@@ -14,12 +14,10 @@ export const GUARANTEES: readonly Guarantee[] = [
 
 export const DEFAULT_GUARANTEES: readonly Guarantee[] = ['read-your-writes', 'monotonic-reads'];
 
-/**
- * How many keys have needs of their own. Beyond that, the needs of the keys that were touched longest ago are merged.
- */
+/** The number of keys whose needs are tracked separately. Those of the least recently used keys are merged. */
 const KEYS_MAX = 1_024;
 
-/** All that a session carries from one request to the next, beside its client id and time. */
+/** The state that a session carries between requests, besides its client id and time. */
 export interface SessionState {
   readonly guarantees: readonly Guarantee[];
   /** The highest accept time that the session has read or written. */
@@ -27,30 +25,27 @@ export interface SessionState {
   readonly writeNeeds: VersionVector;
   /** The needs of every key that `keyNeeds` does not name. */
   readonly otherNeeds: VersionVector;
-  /** In the order of their last use. */
+  /** Least recently used first. */
   readonly keyNeeds: readonly (readonly [key: string, needs: VersionVector])[];
 }
 
 /**
- * Knows what a client has seen and written, and so what a replica must hold to serve it (Terry et al., PDIS 1994). It
- * keeps the needs of the read guarantees for each key, and those of the write guarantees for the whole session. A
- * session that asks for all four is causal, also across keys: its reads need all that it has read and written, too.
- *
- * A write is stamped after everything that the session has read and written, whatever its guarantees, so that its own
- * order holds in every log.
+ * Tracks the writes that a replica must hold to serve a client, its needs (Terry et al., PDIS 1994): per key for the
+ * read guarantees, and per session for the write guarantees. With all four guarantees a session is causal across keys.
+ * A write is always stamped after everything that the session has read or written.
  */
 export class Session<Op> {
   readonly client: ClientId;
   readonly #guarantees: ReadonlySet<Guarantee>;
-  /** By key, in the order of their last use. No vector in it is changed: a request under way may hold it. */
+  /** By key, least recently used first. The vectors are immutable, since a request in flight may hold one. */
   readonly #needs = new Map<string, VersionVector>();
-  /** The needs of every other key. They are more than a key must have, since they are those of all merged keys. */
+  /** The needs of every other key: the union of those of all evicted keys. */
   #otherNeeds = new VersionVector();
   /** The needs of writes: the session's reads (writes-follow-reads) and writes (monotonic-writes), as asked for. */
   readonly #writeNeeds = new VersionVector();
   #clientTime = 0;
   #highest = 0;
-  /** The highest accept time at which something had expired, as far as the session was told. */
+  /** The latest expiry that the session has observed. */
   #expired = 0;
 
   constructor(client: ClientId, guarantees: readonly Guarantee[] = DEFAULT_GUARANTEES) {
@@ -58,14 +53,11 @@ export class Session<Op> {
     this.#guarantees = new Set(guarantees);
   }
 
-  /**
-   * Goes on with what another session had seen and written. `client` must be a new id, since the other session may
-   * still use its own, with its client times.
-   */
+  /** Continues another session's state. `client` must be a new id, since the other session may still use its own. */
   static resume<Op>(client: ClientId, state: SessionState): Session<Op> {
     const session = new Session<Op>(client, state.guarantees);
     session.#highest = state.highest;
-    // The other session was told of nothing that expired later.
+    // The other session observed no later expiry.
     session.#expired = state.highest;
     session.#writeNeeds.merge(state.writeNeeds);
     session.#otherNeeds = state.otherNeeds.clone();
@@ -106,24 +98,18 @@ export class Session<Op> {
     return { key, needs: this.#isCausal ? this.#allNeeds() : this.needsOf(key), ...this.reading };
   }
 
-  /**
-   * The fields that each read carries beside its needs, so that it returns no value of which the session was told that
-   * it had expired.
-   */
+  /** The fields that each read carries, so that it never returns a value whose expiry the session has observed. */
   get reading(): { readonly asOf?: number } {
     return this.#expired > 0 && this.#guarantees.has('monotonic-reads') ? { asOf: this.#expired } : {};
   }
 
-  /**
-   * Notes that a read found nothing, or left something out, since that had expired at this accept time. Later writes
-   * stand after it.
-   */
+  /** Records an expiry that a read observed. Later writes follow it. */
   missed({ expired = 0 }: { readonly expired?: number }): void {
     this.#expired = Math.max(this.#expired, expired);
     this.#highest = Math.max(this.#highest, expired);
   }
 
-  /** Notes the accept time that a replica's clock shows. Later writes stand after it, and need nothing more. */
+  /** Records a replica's clock. Later writes follow it, without further needs. */
   heard(acceptTime: number): void {
     this.#highest = Math.max(this.#highest, acceptTime);
   }
@@ -147,9 +133,8 @@ export class Session<Op> {
   }
 
   /**
-   * Notes that a write was accepted. A blind one replaces the needs of its key, and one that reads its key adds to
-   * them. `before` has the key's needs from when the request was made. If they have changed since, another answer came
-   * in between, and a blind write adds to them, too.
+   * Records an accepted write. A blind write replaces the key's needs, unless another reply has changed them since the
+   * request was built (`before`). Any other write adds to them.
    */
   wrote(key: string, stamp: AcceptStamp, blind: boolean, before = this.needsOf(key)): void {
     this.#highest = Math.max(this.#highest, stamp.acceptTime);
@@ -157,7 +142,7 @@ export class Session<Op> {
     if (this.#guarantees.has('read-your-writes')) this.#need(key, stamp, blind && before === this.needsOf(key));
   }
 
-  /** Notes that the write to `key` reads `others`. Reads of `key` then need what those need. */
+  /** Records that the write to `key` reads `others`, whose needs reads of `key` then inherit. */
   restsOn(key: string, others: readonly string[]): void {
     if (!this.#guarantees.has('read-your-writes')) return;
     for (const other of others) {
@@ -167,11 +152,7 @@ export class Session<Op> {
     }
   }
 
-  /**
-   * Notes that a read returned the value that `stamp` wrote. If several writes have a part in the value, `basis` has
-   * the last of each origin, and they add to the needs of the key. `before` is what the key needed when the request was
-   * made. A read that returned an error changes nothing, and is not noted.
-   */
+  /** Records a successful read of the value at `stamp`, which depends on `basis`. `before` is as in `wrote`. */
   found(key: string, stamp: AcceptStamp, before = this.needsOf(key), basis?: VersionVector): void {
     this.#saw(key, stamp, basis === undefined && before === this.needsOf(key));
     if (basis === undefined) return;
@@ -203,7 +184,7 @@ export class Session<Op> {
     if (this.#needs.size > KEYS_MAX) this.#putTogether(KEYS_MAX / 2);
   }
 
-  /** Merges the needs of the keys that were touched longest ago, until `left` keys have needs of their own. */
+  /** Merges the needs of the least recently used keys, until `left` keys are tracked separately. */
   #putTogether(left: number): void {
     const together = this.#otherNeeds.clone();
     for (const [key, needs] of this.#needs) {

@@ -3,10 +3,10 @@ import { BaristaError } from '../../base/errors.js';
 import { compareOrigins, type Origin, originOf, type ReplicaId } from '../../base/ids.js';
 import type { AcceptStamp } from './write.js';
 
-/** A list of up to this many origins is searched one by one; a longer one has a map. */
+/** Lists up to this length are searched linearly; longer ones have an index. */
 const LOOKED_THROUGH_MAX = 4;
 
-/** A list of origins, each once and at a place that it keeps. */
+/** An append-only list of distinct origins. */
 class OriginList {
   readonly origins: Origin[];
   #places: Map<Origin, number> | null = null;
@@ -15,7 +15,7 @@ class OriginList {
     this.origins = origins;
   }
 
-  /** The place of the origin; -1 if it is not in the list. `expected` is where it may be. */
+  /** The index of the origin, or -1. `expected` is a hint. */
   placeOf(origin: Origin, expected = 0): number {
     const { origins } = this;
     if (expected < origins.length && origins[expected] === origin) return expected;
@@ -41,19 +41,14 @@ const NO_ORIGINS = new OriginList([]);
 const NO_TIMES: number[] = [];
 
 /**
- * For each origin, the highest accept time known of it (Terry et al., SOSP 1995, section 4). An origin at time 0 is
- * known as a member and has no writes yet.
- *
- * Vectors are copied, compared and raised with every message, and new origins are rare. So the times are in an array of
- * their own, which is copied and compared at once. Vectors that began as one share the list of origins.
+ * The highest known accept time of each origin (Terry et al., SOSP 1995, section 4). An origin at time 0 is a member
+ * without writes. Vectors are copied with every message, so clones share their arrays, copy-on-write.
  */
 export class VersionVector {
   #list = NO_ORIGINS;
   /** The time of each origin in the list, in its order. */
   #times = NO_TIMES;
-  /**
-   * True if another vector may have the same list, or the same times. Then this one copies them before it changes them.
-   */
+  /** True if another vector may share the array, which must then be copied before a change. */
   #isListShared = true;
   #areTimesShared = true;
 
@@ -152,7 +147,6 @@ export class VersionVector {
     );
   }
 
-  /** Returns a copy that changes apart from this vector. The two share their arrays until one of them changes. */
   clone(): VersionVector {
     const copy = new VersionVector();
     copy.#begin(this);
@@ -187,7 +181,7 @@ export class VersionVector {
     return highest;
   }
 
-  /** The entries in the order of their insertion, which means nothing. */
+  /** The entries, in no meaningful order. */
   entries(): IterableIterator<[Origin, number]> {
     return new Entries(this.#list.origins, this.#times);
   }
@@ -203,13 +197,13 @@ export class VersionVector {
       .join(' ');
   }
 
-  /** The place here of the origin at `place` in another vector; -1 if it is not here. */
+  /** The local index of the origin at `place` in another vector, or -1. */
   #placeBeside(other: VersionVector, place: number): number {
     if (other.#list === this.#list) return place;
     return this.#list.placeOf(other.#list.origins[place] as Origin, place);
   }
 
-  /** The accept time here of the origin at `place` in another vector; 0 if it is not known here. */
+  /** The local time of the origin at `place` in another vector, or 0. */
   #timeBeside(other: VersionVector, place: number): number {
     const here = this.#placeBeside(other, place);
     return here === -1 ? 0 : (this.#times[here] as number);
@@ -282,10 +276,7 @@ export function isVectorText(text: string): boolean {
   return words.length > 0 && words.every((word) => ENTRY.test(word));
 }
 
-/**
- * Reads a vector as `VersionVector.toString` writes it: `id#incarnation:time`, with spaces or commas between. Throws
- * ERR_OPTION for any other text.
- */
+/** Parses `id#incarnation:time` entries, separated by spaces or commas. Throws ERR_OPTION for any other text. */
 export function readVector(text: string): VersionVector {
   const vector = new VersionVector();
   for (const word of wordsOf(text)) {

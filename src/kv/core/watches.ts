@@ -16,13 +16,12 @@ import type { Change, WatchCursor, WatchFrom, WatchReply, WatchRequest } from '.
 import { VersionVector } from './version-vector.js';
 import { hasSameStamp, stampOf, type Write } from './write.js';
 
-/** The most changes in one reply, whatever the request allows. */
+/** The limits of one reply, regardless of the request. */
 const CHANGES_MAX = 4_096;
-/** A reply that has this many bytes takes no more changes. */
 const BYTES_MAX = 1024 * 1024;
-/** The most writes, or keys of the base store, that one reply looks at, on any key. */
+/** The maximum number of writes or snapshot entries that one reply examines. */
 const LOOKED_AT_MAX = 4_096;
-/** The most keys in one reply that are told again, since writes that they depend on came late. */
+/** The maximum number of keys in one reply that are redelivered because a write that they read came late. */
 const RERUN_MAX = 4_096;
 
 export interface WatchesParts<Op, Value> {
@@ -32,7 +31,7 @@ export interface WatchesParts<Op, Value> {
   readonly isBehind: () => boolean;
   /** The accept time that the replica's clock shows. */
   readonly reading: (now: number) => number;
-  /** Pauses folding for a while. `now` is the wall clock in milliseconds. */
+  /** Pauses compaction for a while. */
   readonly pin: (now: number) => void;
 }
 
@@ -44,9 +43,8 @@ const TOO_MANY_RERUN = refused(
 type Reply<Value> = WatchReply<Value> | Refused;
 
 /**
- * Tells watches of changes. A watch is a pull that keeps only some keys. It gets the writes that `seen` covers and that
- * it was not told of, in stamp order. With each comes the value under its key by all that `seen` covers. The replica
- * keeps nothing about a watch.
+ * Serves watches without per-watch state. A watch is a pull filtered by prefix: it gets the claimed writes beyond its
+ * cursor in stamp order, each with the current value of its key.
  */
 export class Watches<Op, Value> {
   readonly #parts: WatchesParts<Op, Value>;
@@ -55,10 +53,7 @@ export class Watches<Op, Value> {
     this.#parts = parts;
   }
 
-  /**
-   * Returns the next changes; ERR_FOLDED if the log no longer reaches back to the cursor. `now` is the wall clock in
-   * milliseconds.
-   */
+  /** Returns the next changes; ERR_FOLDED if the log is compacted past the cursor. */
   next({ prefix, from, changesMax }: WatchRequest, now: number): Reply<Value> {
     const { log, walk, isBehind } = this.#parts;
     const lacking = walk.lacking(targetOf(from));
@@ -70,28 +65,25 @@ export class Watches<Op, Value> {
       return replyOf([], { told, target: log.seen.clone(), store: null }, true);
     }
     const { cursor } = from;
-    // The claims have gaps until the replica has taken over what it missed.
+    // The claims have gaps until the replica has caught up.
     if (isBehind()) return replyOf([], cursor, false);
     const limits = { writesMax: Math.min(changesMax, CHANGES_MAX), bytesMax: BYTES_MAX };
     if (cursor.store === null && !log.isAheadOf(cursor.told)) return this.#nextOfLog(prefix, cursor.told, limits, now);
     return this.#nextOfBase(prefix, cursor, limits, now);
   }
 
-  /** The reply to a watch that was told of all claimed writes. */
+  /** The reply to a watch that has received all claimed writes. */
   upToDate(): WatchReply<Value> {
     return replyOf([], this.standing, false);
   }
 
-  /** The position of a watch that was told of all claimed writes. */
+  /** The cursor of a watch that has received all claimed writes. */
   get standing(): WatchCursor {
     const { seen } = this.#parts.log;
     return { told: seen.clone(), target: seen.clone(), store: null };
   }
 
-  /**
-   * Returns the cursor without entries of unknown origins, of which nothing can be told. It shares its vectors with
-   * `seen` where they are equal. So the memory of a watch that waits is bounded by what the replica knows.
-   */
+  /** Removes unknown origins from the cursor and shares its vectors with `seen`, to bound a waiting watch's memory. */
   narrowed({ told, target, store }: WatchCursor): WatchCursor {
     const { seen } = this.#parts.log;
     const narrow = (vector: VersionVector): VersionVector => {
@@ -114,7 +106,7 @@ export class Watches<Op, Value> {
     const merge = walk.beyond(before, seen);
     const isWhole = !this.hasUnclaimed;
     const page = new Page<Value>(limits);
-    // Covers the stamps before the one that is looked at: the writes of one stamp are told together.
+    // Covers the stamps before the current one, because the writes of one stamp are delivered together.
     const told = before.clone();
     const soFar = (): WatchReply<Value> => replyOf(page.changes, { told, target: seen.clone(), store: null }, true);
     const tell = (write: Write<Op>, isRerun = false): Refused | null => {
@@ -146,8 +138,8 @@ export class Watches<Op, Value> {
   }
 
   /**
-   * Finds, for each key with writes that read what has come, the last such write that was told: its result may have
-   * changed. Writes that were not told yet come by themselves. `rerun` has the keys that are told again, each once.
+   * For each key that reads a new write, finds the last delivered write, whose result may have changed. `rerun` has the
+   * keys that are redelivered, each once.
    */
   #toldDependents(write: Write<Op>, prefix: string, before: VersionVector, rerun: Set<string>): Iterable<Write<Op>> {
     const { log } = this.#parts;
@@ -165,9 +157,8 @@ export class Watches<Op, Value> {
   }
 
   /**
-   * Tells the next keys of the base store. Only a watch that was told of nothing is served from there. Any other would
-   * also have to be told of deletes, which leave no trace there. That is so even if no write that it was told of is
-   * folded: they may have been pruned, and their keys deleted. Folding is paused meanwhile.
+   * Delivers the next keys of the snapshot, with compaction paused. Only a watch at the start is served from there: any
+   * other could miss deletes, which the snapshot does not show.
    */
   #nextOfBase(prefix: string, { told, target, store }: WatchCursor, limits: BatchLimits, now: number): Reply<Value> {
     const { log, walk, pin, reading } = this.#parts;
@@ -226,11 +217,8 @@ export class Watches<Op, Value> {
   }
 
   /**
-   * Returns a write and what came of it, by the claimed writes on its key. Null for a retry that takes no effect: it
-   * changes nothing, and never will. ERR_PROCEDURE if the value cannot be told here.
-   *
-   * `told` covers the writes that the watch was told of before; null for a base. The value is that of the accept time
-   * `asOf`. `isWhole` says that all writes here are claimed.
+   * The change for a write; null for a retry without effect, ERR_PROCEDURE if the value cannot be computed. `told`
+   * covers the writes delivered before, and is null for a base. `isWhole` is true if all local writes are claimed.
    */
   #changeOf(
     write: Write<Op>,
@@ -243,13 +231,13 @@ export class Watches<Op, Value> {
     const { key, client } = write;
     const { history, takesEffect, folded } = this.#claimedOf(key, isWhole);
     const position = told === null ? -1 : positionOf(history, write, order);
-    // The write that knew it, and overwrote it, is told in its turn.
+    // The write that overwrote it is delivered in its turn.
     if (position >= 0 && (write.replaced === true || !takesEffect(position))) return null;
     if (rules.machine.dismissed(write.operation) !== null) return null;
     let last = write;
     let stands = true;
     let reordered = told !== null && write.resubmitted === true;
-    // The watch was told of a write after this one only if it was told of something that late.
+    // A later write on the key can have been delivered only if the cursor reaches that far.
     const mayBeReordered = (told?.highestTime() ?? 0) >= write.acceptTime;
     const mayBeOverwritten = log.histories.mayHaveBlind(key);
     for (let at = history.length - 1; at > position; at--) {
@@ -290,13 +278,13 @@ interface Claimed<Op, Value> {
   readonly folded: ValueUnder<Op, Value>;
 }
 
-/** True if there is a value, or it cannot be told. */
+/** True if there is a value, or it cannot be computed. */
 function isThere<Op, Value>(folded: ValueUnder<Op, Value>, asOf: number): boolean {
   if (folded === null || folded.kind === 'unknown') return folded !== null;
   return !isOver(folded, asOf);
 }
 
-/** The writes that a replica must hold to go on from there. */
+/** The writes that a replica must hold to resume from there. */
 function targetOf(from: WatchFrom): VersionVector {
   if (from.kind === 'cursor') return from.cursor.target;
   return new VersionVector(from.kind === 'stamp' ? [[from.stamp.origin, from.stamp.acceptTime]] : []);
@@ -313,7 +301,7 @@ class Page<Value> {
   readonly #limits: BatchLimits;
   #bytes = 0;
   #marked = { changes: 0, looked: 0 };
-  /** The number of changes that were put before those since the mark. */
+  /** The number of changes inserted at the mark. */
   #before = 0;
 
   constructor(limits: BatchLimits) {
@@ -325,7 +313,7 @@ class Page<Value> {
     return this.changes.length >= writesMax || this.#bytes >= bytesMax || this.looked >= LOOKED_AT_MAX;
   }
 
-  /** Sets the mark. `backToMark` takes back what is looked at from here on. */
+  /** Sets the mark to which `backToMark` rolls back. */
   mark(): void {
     this.#marked = { changes: this.changes.length, looked: this.looked };
     this.#before = 0;
@@ -336,20 +324,14 @@ class Page<Value> {
     this.looked = this.#marked.looked;
   }
 
-  /**
-   * Counts something that was looked at, and adds the change that it makes; null if it makes none. `bytes` is about its
-   * size.
-   */
+  /** Counts an examined item of about `bytes`, and adds its change, if any. */
   look(change: Change<Value> | null, bytes: number): void {
     this.looked += 1;
     this.#bytes += bytes;
     if (change !== null) this.changes.push(change);
   }
 
-  /**
-   * Does the same as `look`, but puts the change before all since the mark. A watch that stops behind it is told it
-   * again, with them.
-   */
+  /** Like `look`, but inserts the change at the mark, so that a watch which stops after it receives it again. */
   lookBefore(change: Change<Value>, bytes: number): void {
     this.looked += 1;
     this.#bytes += bytes;

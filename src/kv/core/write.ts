@@ -1,66 +1,42 @@
 import { type ClientId, compareKeys, compareOrigins, type Origin } from '../../base/ids.js';
 import type { Summary } from '../../base/summary-codec.js';
 
-/*
- * Writes, and the logical time of a cluster: the stamp of each write, the order of stamps, the clock that gives them, and
- * the vectors that say up to which stamp a replica holds all.
- */
-
-/** Orders the writes, the same everywhere: by accept time, then by origin. The parts of a batch share a stamp. */
+/** The timestamp of a write. Stamps are totally ordered by accept time, then origin. A batch has one stamp. */
 export interface AcceptStamp {
   readonly origin: Origin;
   /** The reading of the origin's clock that the write got: strictly increasing for each origin, from 1. */
   readonly acceptTime: number;
 }
 
-/** One operation as the log keeps it. (client, clientTime) names the operation for good, also across retries. */
+/** An operation in the log. (client, clientTime) identifies it permanently, also across retries. */
 export interface Write<Op> extends AcceptStamp {
   readonly client: ClientId;
   readonly clientTime: number;
   readonly key: string;
   readonly operation: Op;
-  /**
-   * Set if a replica of an earlier edition accepted the operation a second time. It takes effect here, whether or not
-   * its first stamp turns up.
-   */
+  /** Set if a replica of an earlier edition accepted the operation again. It takes effect at this stamp. */
   readonly resubmitted?: true;
-  /**
-   * Set if the write is a part of a batch: writes on other keys may have the same stamp, client and client time. Every
-   * transfer has them together, and reads of several keys show all of them or none.
-   */
+  /** Set in each part of a batch. The parts share stamp, client and client time, and replicate together. */
   readonly part?: true;
-  /**
-   * This operation, and every later one of its client, stands after this accept time wherever it is accepted. The
-   * session had heard of that time before it first sent the operation. Absent: 0.
-   */
+  /** This operation and its client's later ones follow this accept time wherever they are accepted. Absent: 0. */
   readonly after?: number;
   /**
-   * For a blind write or a patch: the blind write that stood on the key when this one was accepted, and was overwritten by it, as
-   * far as the replica claimed that. If it was of the same client, its own `over` is passed on instead. Absent: there
-   * was none.
+   * For a blind write or patch: the last claimed blind write that it overwrote, if any. If that was by the same client,
+   * that write's `over` is inherited instead.
    */
   readonly over?: AcceptStamp;
-  /**
-   * For each origin, the last write that had changed the value since, and so was overwritten too. Also the writes
-   * before `over` that a pruned write of the same client was written over. Absent: there are none.
-   */
+  /** Also overwritten: each origin's last change after `over`, and what the client's pruned writes overwrote. */
   readonly overToo?: readonly AcceptStamp[];
-  /**
-   * Set once a write that knew this one has overwritten it for good, and its value was dropped. Only its name is left,
-   * for retries to yield to. The operation means nothing.
-   */
+  /** Set once the write was knowingly overwritten and its value dropped. Only its name remains, for retries. */
   readonly replaced?: true;
-  /** Set in a base that stands for more than one put or delete. */
+  /** Set in a base that summarizes more than one put or delete. */
   readonly summary?: Summary;
 }
 
-/**
- * A write whose fields are still being set. Every write that is read or accepted is built so, since Node.js 20 takes
- * microseconds to spread an object and add fields.
- */
+/** A write under construction. On Node.js 20, spreading an object and adding fields takes microseconds. */
 type Draft<Op> = { -readonly [Field in keyof Write<Op>]: Write<Op>[Field] };
 
-/** Returns the write with these marks, and no others. */
+/** Returns the write with these flags, and no metadata. */
 export function marked<Op>(write: Write<Op>, resubmitted: boolean, part: boolean): Write<Op> {
   const { origin, acceptTime, client, clientTime, key, operation } = write;
   const draft: Draft<Op> = { origin, acceptTime, client, clientTime, key, operation };
@@ -69,7 +45,7 @@ export function marked<Op>(write: Write<Op>, resubmitted: boolean, part: boolean
   return draft;
 }
 
-/** The fields in which a write speaks of others on its key. */
+/** The causal metadata of a write. */
 export type Knowledge = Pick<Write<never>, 'after' | 'over' | 'overToo' | 'replaced' | 'summary'>;
 
 /** True if any of these fields is set. */
@@ -116,10 +92,9 @@ export function areOneBatch<Op>(a: Write<Op>, b: Write<Op>): boolean {
   return isPart && a.client === b.client && a.clientTime === b.clientTime && a.resubmitted === b.resubmitted;
 }
 
-/** Tells a write from all others: parts of a batch have one stamp, and each a key of its own. */
+/** Identifies a write. The parts of a batch share a stamp, but not a key. */
 export type WriteId = Pick<Write<never>, 'origin' | 'acceptTime' | 'key'>;
 
-/** Names a write among all. */
 export function nameWrite(write: WriteId): string {
   return `${nameStamp(write)} ${write.key}`;
 }
@@ -129,12 +104,11 @@ export function nameOperation<Op>({ client, clientTime }: Pick<Write<Op>, 'clien
   return `${clientTime} ${client}`;
 }
 
-/** Writes a stamp as text. */
 export function nameStamp({ origin, acceptTime }: AcceptStamp): string {
   return `${acceptTime}@${origin}`;
 }
 
-/** Says which replica id wins on equal accept times. It is the same in the whole cluster. */
+/** The cluster-wide rule for which replica id wins on equal accept times. */
 export type TieBreak = 'higher' | 'lower';
 
 export type StampOrder = (a: AcceptStamp, b: AcceptStamp) => number;
@@ -143,34 +117,30 @@ export type StampOrder = (a: AcceptStamp, b: AcceptStamp) => number;
 export function stampOrder(tieBreak: TieBreak): StampOrder {
   const direction = tieBreak === 'higher' ? 1 : -1;
   return (a, b) => {
-    // Do not return the difference: each number that large is allocated.
+    // Returning the difference would allocate a heap number.
     if (a.acceptTime !== b.acceptTime) return a.acceptTime < b.acceptTime ? -1 : 1;
     return direction * compareOrigins(a.origin, b.origin);
   };
 }
 
-/**
- * The place of a write in the run of its origin. Runs are in the order of accept times. The parts of a batch share
- * theirs, and are in the order of their keys.
- */
+/** A position in the run of an origin, which is ordered by accept time and then by key. */
 export interface RunPlace {
   readonly acceptTime: number;
-  /** Null stands for the place after all writes of that accept time. */
+  /** Null: after all writes of that accept time. */
   readonly key: string | null;
 }
 
-/** The place after every other. */
 export const RUN_END: RunPlace = { acceptTime: Number.POSITIVE_INFINITY, key: null };
 
 export function compareRunPlaces(a: RunPlace, b: RunPlace): number {
-  // A comparison, because differences of such large numbers take memory.
+  // Returning the difference would allocate a heap number.
   if (a.acceptTime !== b.acceptTime) return a.acceptTime < b.acceptTime ? -1 : 1;
   if (a.key === b.key) return 0;
   if (a.key === null) return 1;
   return b.key === null ? -1 : compareKeys(a.key, b.key);
 }
 
-/** The place after all writes up to this accept time. */
+/** The position after all writes up to this accept time. */
 export function behindTime(acceptTime: number): RunPlace {
   return { acceptTime, key: null };
 }

@@ -10,11 +10,7 @@ interface Announcer {
   pull(done: () => void): void;
 }
 
-/**
- * Pulls announced writes from the neighbours. It skips a neighbour if a pull under way from another should bring the
- * same writes, because in a mesh all neighbours may announce them. `missing` returns the part of a vector that the
- * replica lacks.
- */
+/** Pulls announced writes, unless a pull in flight from another neighbour should deliver the same ones. */
 export function pullAnnounced(
   links: ReadonlyMap<ReplicaId, Announcer>,
   missing: (vector: VersionVector) => VersionVector | null,

@@ -57,10 +57,7 @@ interface AnswersParts {
   readonly askNeighbours: () => void;
 }
 
-/**
- * Answers requests that only read the replica: at once, when the data is durable, or when the data that the caller
- * waits for has arrived.
- */
+/** Serves read-only calls: immediately, once the data is durable, or once the awaited data has arrived. */
 export class Answers {
   readonly digests: DigestHandler;
   readonly watches: WatchHandler;
@@ -92,10 +89,7 @@ export class Answers {
     this.watches.open(core);
   }
 
-  /**
-   * Checks the waiting calls, because writes may have arrived or other replicas may hold more than before. Logs each
-   * missing merge procedure once.
-   */
+  /** Rechecks the waiting calls, and logs each missing merge procedure once. */
   changed(): void {
     this.#waits.changed();
     this.watches.changed();
@@ -235,10 +229,7 @@ function bytesOf(values: readonly (FoundValue<Uint8Array> | null)[]): number {
   return values.reduce((sum, found) => sum + (found?.value.length ?? 0), 0);
 }
 
-/**
- * Takes the first items of a longer sequence: at most `itemsMax`, and none after `PAGE_BYTES_MAX` bytes, but at least one if
- * there is one. An item that `goesWith` the item before it stays on the same page.
- */
+/** Takes a page of at least one item, within `itemsMax` and `PAGE_BYTES_MAX`. Items that `goesWith` stay together. */
 function takePage<T>(
   items: Iterable<T>,
   itemsMax: number,

@@ -29,14 +29,11 @@ export interface BundleHandlerParts<Op> {
   readonly serve: (request: PullRequest, done: Done<PullBatch<Op>>) => void;
   /** Answers once all earlier changes are durable. */
   readonly settle: (done: Done<void>) => void;
-  /** Reports that nothing is under way any more with a peer that has no link. */
+  /** Called when the last import from an unlinked peer has ended. */
   readonly onIdle: (peer: ReplicaId) => void;
 }
 
-/**
- * Exports and imports bundles. A bundle is a pull in a file: an export answers pull requests that come from no replica,
- * and an import is a pull that the bundle answers.
- */
+/** Exports and imports bundles. An export answers anonymous pull requests, and an import pulls from the bundle. */
 export class BundleHandler<Op> implements BundleService<Op> {
   readonly #parts: BundleHandlerParts<Op>;
   readonly #queue: BundleImportQueue<Op>;
@@ -85,7 +82,7 @@ export class BundleHandler<Op> implements BundleService<Op> {
     this.#queue.pull(offer, way, done);
   }
 
-  /** Ends imports that run without a link, because a link to the peer was made. The caller can begin them again. */
+  /** Aborts the imports that run without a link, because the peer is now linked. The caller can restart them. */
   cut(peer: ReplicaId): void {
     this.#queue.cut(peer);
   }
@@ -96,17 +93,14 @@ export class BundleHandler<Op> implements BundleService<Op> {
   }
 }
 
-/**
- * Checks whether the replica can take the bundle: it must be of the same cluster, and nothing may
- * contradict its claims. Returns 'nothing' if the bundle is the replica's own and adds nothing.
- */
+/** Checks that the bundle is of this cluster and consistent. 'nothing': it is the replica's own, and adds nothing. */
 function checkOffer<Op>(
   { terms, from, since, seen }: BundleOffer,
   replica: Replica<Op, unknown>,
 ): BaristaError | 'nothing' | null {
   const isOwn = from === replica.origin;
   const refusal = replica.refusalOf({ terms, from: isOwn ? NOBODY : from, to: replica.id, fresh: seen });
-  // The writes of an incarnation that has ended are as good as any.
+  // The writes of an ended incarnation are valid.
   if (refusal !== null && !(replica.hasEnded(from) && ['ERR_RETIRED', 'ERR_IDENTITY'].includes(refusal.code)))
     return BaristaError.of(refusal.code, `the bundle of ${from} is refused: ${refusal.message}`);
   const lacking = replica.seen().missing(since);

@@ -5,16 +5,13 @@ import type { BundleOffer } from '../core/messages/bundle.js';
 import type { PeerConnection } from '../core/ports.js';
 import type { Link } from './link.js';
 
-/**
- * The number of attempts to take a bundle. An attempt is repeated if the replica had to take a new incarnation; more
- * repetitions do not help.
- */
+/** The attempts to import a bundle. An attempt is repeated only if the replica took a new incarnation. */
 const ATTEMPTS_MAX = 4;
 
 interface BundleImportQueueParts<Op> {
   readonly max: number;
   readonly link: (peer: ReplicaId) => Link<Op> | undefined;
-  /** Makes a link for a peer that has none. It never pulls by itself. */
+  /** Creates a link for an unlinked peer. It never starts a pull. */
   readonly makeLink: (peer: ReplicaId) => Link<Op>;
   /** The replica's origin; null between two incarnations. */
   readonly origin: () => Origin | null;
@@ -22,14 +19,11 @@ interface BundleImportQueueParts<Op> {
   readonly holds: (offer: BundleOffer) => boolean;
   /** Answers once all earlier changes are durable. */
   readonly settle: (done: Done<void>) => void;
-  /** Reports that nothing is under way any more with the peer. */
+  /** Called when the last import from the peer has ended. */
   readonly onIdle: (peer: ReplicaId) => void;
 }
 
-/**
- * Applies bundles as pulls. The core tracks one transfer per peer, so a bundle waits for the network pull from the same
- * peer. Without a link to that peer it uses a temporary one.
- */
+/** Applies bundles as pulls, after any network pull from the same peer, and over a temporary link if needed. */
 export class BundleImportQueue<Op> {
   readonly #parts: BundleImportQueueParts<Op>;
   readonly #ownLinks = new Map<ReplicaId, Link<Op>>();
@@ -39,7 +33,7 @@ export class BundleImportQueue<Op> {
     this.#parts = parts;
   }
 
-  /** Takes everything that `way` offers, and answers once that is durable. */
+  /** Pulls everything that `way` offers, and answers once that is durable. */
   pull(offer: BundleOffer, way: PeerConnection<Op>, done: Done<void>): void {
     if (this.#underWay >= this.#parts.max) {
       return done(fail(new BaristaError('ERR_OVERLOADED', `${this.#parts.max} bundles are being taken already`)));
@@ -51,10 +45,7 @@ export class BundleImportQueue<Op> {
     });
   }
 
-  /**
-   * Closes the temporary link to the peer, because a real link was made or cut. Its import ends, and can be begun
-   * again.
-   */
+  /** Closes the temporary link to the peer, and so aborts its import. */
   cut(peer: ReplicaId): void {
     const link = this.#ownLinks.get(peer);
     this.#ownLinks.delete(peer);

@@ -8,10 +8,7 @@ export interface CompactorSteps {
   hasToCompact(): boolean;
 }
 
-/**
- * Asks the neighbours for stability reports periodically, and compacts in steps the writes that they show to be stable.
- * In each period one neighbour is also due for a comparison, which waits for the next pull from it.
- */
+/** Periodically requests stability reports, compacts in steps, and schedules a comparison with one neighbour. */
 export class Compactor {
   readonly #steps: CompactorSteps;
   readonly #timers: Timers;
@@ -32,18 +29,12 @@ export class Compactor {
     this.#wait();
   }
 
-  /**
-   * Has the next pull from each of these peers ask for a stability report. The peers forward the request to their
-   * neighbours, over so many `hops`.
-   */
+  /** Makes the next pull from each peer request a stability report, which is forwarded over `hops` hops. */
   ask(peers: Iterable<ReplicaId>, hops = 0): void {
     for (const peer of peers) this.#due.set(peer, Math.max(hops, this.#due.get(peer) ?? 0));
   }
 
-  /**
-   * Takes the request for a report that the next pull from `peer` should carry: the number of hops, or null if there is
-   * no request.
-   */
+  /** Consumes the report request for the next pull from `peer`: its hops, or null if there is none. */
   take(peer: ReplicaId): number | null {
     const hops = this.#due.get(peer) ?? null;
     this.#due.delete(peer);

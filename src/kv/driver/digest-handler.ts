@@ -11,9 +11,9 @@ import { VersionVector } from '../core/version-vector.js';
 import type { KvOperation } from '../machine/kv.js';
 import type { FlushGate } from './loop/flush-gate.js';
 
-/** The most keys that are looked at for one reply. */
+/** The maximum number of keys examined for one reply. */
 const KEYS_MAX = 65_536;
-/** A replica does other work after it has looked at so many keys, or at so many bytes. */
+/** The number of keys, and of bytes, after which a step yields to other work. */
 const STEP_KEYS = 1_024;
 const STEP_BYTES = 1024 * 1024;
 
@@ -70,7 +70,7 @@ class Ranges {
   readonly told: RangeDigest[] = [];
   isOver = false;
   readonly #request: DigestRequest;
-  /** The last key that was looked at. */
+  /** The last key examined. */
   #last: string | null;
   #looked = 0;
   #range = new OpenRange();
@@ -80,7 +80,7 @@ class Ranges {
     this.#last = request.after;
   }
 
-  /** Looks at the next keys. Returns the refusal if a value cannot be told. */
+  /** Examines the next keys. Returns a refusal if a value cannot be computed. */
   step(core: Replica<KvOperation, Uint8Array>, asOf: number): Refused | null {
     const { upTo } = this.#request;
     let keys = 0;

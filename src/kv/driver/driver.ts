@@ -36,17 +36,11 @@ import { type DriverSettings, OVERTAKEN_MAX, RENEWALS_MAX, RENEWALS_WITHIN_MS } 
 import { Stabilizer } from './stabilizer.js';
 import { SurveyHandler } from './survey-handler.js';
 
-/**
- * The number of hops over which a request for stability reports is forwarded, while a caller waits for something that
- * surveys do not answer.
- */
+/** The hop limit of a request for stability reports. */
 const REPORT_HOPS = 4;
-/**
- * With more links than this, only the neighbours are asked: in a mesh they would forward the request to each other
- * again and again.
- */
+/** With more links than this the request is not forwarded, since a mesh would amplify it. */
 const REPORT_LINKS_MAX = 8;
-/** How long a replica gathers forwarded requests before it forwards them as one, in milliseconds. */
+/** How long forwarded requests are collected into one. */
 const ASK_ON_MS = 10;
 
 type Calls = ReplicaService<KvOperation, Uint8Array>;
@@ -55,37 +49,29 @@ type Calls = ReplicaService<KvOperation, Uint8Array>;
 export type LinkView = Pick<Link<KvOperation>, 'address' | 'lastError' | 'oneWay' | 'works' | 'wasAsked' | 'pull'>;
 
 export interface DriverConfig {
-  /**
-   * Opens the core on the data in the storage: at the start, and after the storage dropped changes that it could not
-   * flush.
-   */
+  /** Opens the core on the storage: at the start, and after a rollback. */
   readonly openReplica: (peers: Iterable<string>) => Replica<KvOperation, Uint8Array>;
   readonly storage: FlushedStorage<KvOperation>;
   readonly dialer: PeerDialer<KvOperation>;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
-  /** Absent: nobody counts. */
   readonly metrics?: Metrics | undefined;
   readonly settings: DriverSettings;
-  /** Called once, after a client asked the replica to end and got its answer. */
+  /** Called once, after a shutdown request was acknowledged. */
   readonly onShutdown: () => void;
-  /**
-   * Gives the storage a new incarnation, because the current one has ended. It is higher than that one and than
-   * `latest`. Afterwards `openReplica` opens the core under it, as replica `id`.
-   */
+  /** Gives the storage an incarnation above its current one and `latest`, for `openReplica` to open as `id`. */
   readonly reincarnate: (done: Done<void>, latest: number, id: ReplicaId) => void;
 }
 
 /**
- * The event loop of a replica, the same on a real network and in a simulation: take an input, step the core, persist,
- * then send and answer. The driver owns the links and the timers. The core decides what to send and what to store.
+ * The event loop of a replica, on a real or simulated network: receive an input, step the core, persist, then reply.
  */
 export class Driver implements Calls, LinkSteps<KvOperation> {
   readonly bundles: BundleHandler<KvOperation>;
   /** The ids of the linked replicas, and the addresses of those that are yet to be linked. */
   readonly peers = new Set<string>();
-  /** Why some of `peers` that are yet to be met cannot be linked. */
+  /** The errors of the `peers` that have never responded. */
   readonly unmetBecause = new Map<string, BaristaError>();
   #replica: Replica<KvOperation, Uint8Array>;
   readonly #config: DriverConfig;
@@ -106,10 +92,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   #asked = 0;
   readonly #outage: Outage;
   readonly #notices: Notices;
-  /**
-   * The codes that were logged for refused requests, by the requester and the replica that it means. A peer may have a
-   * link that works and another, to an id that this replica or an earlier one had.
-   */
+  /** The last logged refusal, by requester and intended responder: a peer may have links to several ids here. */
   readonly #refused = new Map<string, ErrorCode>();
   #overtaken = 0;
   #members: readonly Origin[] = [];
@@ -120,7 +103,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     this.#config = config;
     this.#replica = config.openReplica(this.peers);
     this.#outage = new Outage(config, {
-      // The core returns to the durable data, so that it never shows or sends anything that could be taken back.
+      // Reopen the core on the durable data, so that it never exposes anything that was rolled back.
       recovered: () => {
         this.#requests = new WeakSet();
         this.#open();
@@ -148,8 +131,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
           // Compaction may have claimed writes of replicas that are gone.
           if (!claimed.dominates(this.#replica.seen())) this.#tellNeighbours();
           this.#answers.changed();
-          // Without anti-entropy a replica keeps its writes until it is asked for them, so unsent writes are no reason
-          // for a notice.
+          // Without anti-entropy, unreplicated writes are expected, and no reason for a warning.
           if (config.settings.antiEntropyMs !== null) this.#notices.look();
           this.#gate.answer((outcome) => done(more && outcome.ok), succeed(undefined));
         },
@@ -213,12 +195,12 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     return revoked === null ? null : BaristaError.of(revoked.code, revoked.message);
   }
 
-  /** Refuses all writes from here on, those of other replicas included. Reads go on. */
+  /** Permanently refuses all writes, also those of peers. Reads continue. */
   refuseWrites(error: BaristaError): void {
     this.#outage.refuseWrites(error);
   }
 
-  /** Cuts all links and cancels every timer. */
+  /** Closes all links and cancels every timer. */
   close(): void {
     this.#outage.close();
     this.#cancelAskOn?.();
@@ -432,7 +414,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       () => done(succeed(outcome)),
     );
     const link = this.#links.get(peer);
-    // A bundle shows what its maker held when it was made, not what it holds now.
+    // A bundle shows what its exporter held then, not what it holds now.
     if (outcome.kind !== 'refused' && link?.isDetour !== true) link?.holds(batch.from, batch.seen);
     this.#answers.changed();
     if (outcome.kind !== 'integrated') return;
@@ -481,10 +463,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     this.#config.log.info({ peer, lastedMs }, `writes of replica ${peer} come again`);
   }
 
-  /**
-   * Pushes writes to a peer that cannot pull. This is a pull of the peer with the calls turned round, so it also says
-   * what the peer holds.
-   */
+  /** Pushes writes to a peer that cannot pull. This is a reverse pull, so it also reveals what the peer holds. */
   bring(connection: ImportConnection<KvOperation>, done: Done<void>): void {
     if (this.#outage.ofReads !== null) return done(fail(this.#outage.ofReads));
     const { terms, origin } = this.#replica;
@@ -517,10 +496,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     return lastOwn === 0 || vector.get(origin) > 0;
   }
 
-  /**
-   * Records that `peer`, if it is linked, knows of all writes in `vector`. If `vector` has a later incarnation of
-   * this replica's id, the peer accepts nothing from this one, and the replica takes a later one.
-   */
+  /** Records a linked peer's vector. If it has a later incarnation of this replica, this replica supersedes that. */
   heardOf(peer: ReplicaId, vector: VersionVector): void {
     if (!this.#links.has(peer) || this.#outage.ofWrites !== null || this.#replica.hasLeft) return;
     if (this.#replica.limitsOf(peer) !== null) return;
@@ -534,7 +510,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   }
 
   #leave(peer: ReplicaId): void {
-    // A limited peer ends no incarnation of another replica.
+    // A restricted peer cannot end another replica's incarnation.
     if (!this.#mayLeave || this.#replica.limitsOf(peer) !== null) return;
     this.#leftAt = [...this.#leftAt, this.#config.clock.now()];
     if (this.#replica.successor !== null) this.#overtaken += 1;
@@ -559,7 +535,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     this.#leaveCopy(request.to);
   }
 
-  /** Takes a new incarnation, with all accepted writes, if another process gives stamps under this replica's origin. */
+  /** Takes a new incarnation, with all accepted writes, if another process issues stamps under this origin. */
   #leaveCopy(peer: ReplicaId): void {
     const { copied, hasLeft, origin } = this.#replica;
     if (copied === null || hasLeft || !this.#config.settings.leavesCopies) return;
@@ -568,8 +544,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       { code: 'ERR_COPIED', origin },
       `a copy of this replica's data may be in use, so it takes another incarnation: ${copied}`,
     );
-    // If that process takes a later incarnation, it still runs, and is not the trace of an earlier mistake. Then the
-    // replica changes its id at once.
+    // If that process answers with a later incarnation it is still running, and this replica then changes its id.
     this.#overtaken = OVERTAKEN_MAX;
     this.#leave(peer);
   }
@@ -617,7 +592,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     this.#config.log.info({ peer }, `what replica ${peer} has waits no longer`);
   }
 
-  /** Pulls announced writes that the pull which has ended may have failed to bring. */
+  /** Pulls the announced writes that the finished pull did not deliver. */
   pullEnded(): void {
     pullAnnounced(this.#links, this.#missing);
   }
@@ -641,10 +616,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     this.#tellNeighbours();
   }
 
-  /**
-   * Forwards a request for stability reports after a short delay, so that requests that arrive meanwhile share one
-   * round.
-   */
+  /** Forwards a request for stability reports after a short delay, so that concurrent requests share one round. */
   #askOn(hops: number): void {
     this.#cancelAskOn ??= this.#config.timers.after(ASK_ON_MS, () => {
       this.#cancelAskOn = null;
@@ -652,10 +624,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     });
   }
 
-  /**
-   * Pulls from some of the neighbours, because a caller waits for what they hold. If `hops` is not null, the pulls also
-   * ask for stability reports, over so many hops.
-   */
+  /** Pulls from some neighbours for a waiting caller. Unless `hops` is null, the pulls also request reports. */
   #askNeighbours(hops: number | null): void {
     if (!this.#exchangesByItself) return;
     const links = [...this.#links.values()];
@@ -677,10 +646,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     if (this.#exchangesByItself) for (const link of this.#links.values()) link.tell();
   }
 
-  /**
-   * Records that a neighbour holds `vector`, which may be a part of its writes, and pulls those that the replica
-   * lacks.
-   */
+  /** Records that a neighbour holds at least `vector`, and pulls the missing writes. */
   #hear(link: Link<KvOperation>, from: Origin, vector: VersionVector): void {
     if (!this.#exchangesByItself) return;
     link.heardFrom(from, vector);

@@ -33,9 +33,8 @@ interface NotifyingNeighbour {
 }
 
 /**
- * Suppresses duplicate notices, which would be most of the notices in a mesh. If neighbour A already notifies neighbour
- * B, this replica does not notify B of writes that it learned from A. The replica that accepted a write suppresses
- * nothing, so every neighbour hears of it.
+ * Suppresses duplicate notices in a mesh. If neighbour A notifies neighbour B, this replica does not notify B of writes
+ * learned from A. The origin of a write suppresses nothing, so every neighbour is notified.
  */
 export class DuplicateSuppression {
   readonly #neighbours: ReadonlyMap<ReplicaId, Neighbour>;
@@ -62,11 +61,7 @@ export class DuplicateSuppression {
     for (const other of before?.told ?? []) if (!named.includes(other)) this.#neighbours.get(other)?.tell();
   }
 
-  /**
-   * Takes over from a neighbour that cannot be pulled from. It may be gone with the notices that it had yet to send,
-   * and the neighbours that it did notify may have the writes that this replica lacks. `missing` returns the part of a
-   * vector that this replica lacks.
-   */
+  /** Takes over the notices of an unreachable neighbour, and pulls from the replicas that it may have notified. */
   lost(id: ReplicaId, missing: (vector: VersionVector) => VersionVector | null): void {
     const notifying = this.#notifying.get(id);
     if (notifying === undefined) return;
@@ -79,11 +74,7 @@ export class DuplicateSuppression {
     }
   }
 
-  /**
-   * The next notice from `replica` to the neighbour `to`, or null if there is nothing to say. `known` are the writes
-   * that the neighbour knows of, and `named` the replicas that it believes this replica notifies. `surveys` are sent
-   * along.
-   */
+  /** See `LinkSteps.nextNews`. `surveys` are piggybacked. */
   nextNews(
     replica: NoticeSource,
     to: ReplicaId,

@@ -11,9 +11,8 @@ import type { DriverSettings } from './settings.js';
 type Pull<Op> = (offer: BundleOffer, way: PeerConnection<Op>, done: Done<void>) => void;
 
 /**
- * Imports bundles from clients that call this replica. An import is a pull with the calls turned round: each call
- * brings a batch, and the answer to it is the next request. An import ends if its next call does not arrive in time,
- * unless some large call is still arriving.
+ * Serves imports as reverse pulls: each call delivers a batch, and its reply is the next request. An import times out
+ * between calls, unless a large call is still arriving.
  */
 export class ImportHandler<Op> {
   readonly #pull: Pull<Op>;
@@ -21,7 +20,7 @@ export class ImportHandler<Op> {
   readonly #partTimeoutMs: number;
   readonly #livePartTimeoutMs: number;
   readonly #imports = new Map<number, TurnedPull<Op>>();
-  /** The imports of replicas that push their writes by themselves, at most one each. */
+  /** The imports of replicas that push their writes, at most one each. */
   readonly #live = new Map<ReplicaId, TurnedPull<Op>>();
   #last = 0;
 
@@ -72,10 +71,7 @@ export class ImportHandler<Op> {
   }
 }
 
-/**
- * The other end of a pull whose batches arrive in calls. Either a call waits for the next request, or a request waits
- * for the next call.
- */
+/** The responder of a reverse pull. Either a call waits for the next request, or a request for the next call. */
 class TurnedPull<Op> implements PeerConnection<Op> {
   readonly #number: number;
   readonly #timers: Timers;

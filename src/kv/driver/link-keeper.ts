@@ -11,10 +11,7 @@ import type { Driver } from './driver.js';
 
 /** How long a peer may take to answer, in milliseconds. */
 const TIMEOUT_MS = 15_000;
-/**
- * How long an operator waits, in milliseconds: first for the id of the replica at an address, then for the state of the
- * new link.
- */
+/** How long an operator waits for the id of the replica at an address, and then for the state of the link. */
 const WHO_MS = 1_000;
 const HOW_MS = 1_000;
 const POLL_MS = 20;
@@ -25,10 +22,7 @@ const CHECK_MS = 5_000;
 /** The delay before the keeper examines a peer that does not pull. It doubles each time, up to the maximum. */
 const LOOK_MS = 500;
 const LOOK_MS_MAX = 60_000;
-/**
- * The number of checks in a row that must find a working link before the keeper concludes that the link leads to
- * another machine with this replica's id.
- */
+/** After this many consecutive checks, a working link that delivers nothing must lead to another machine. */
 const OTHERS_AFTER = 2;
 /** The delay before an unreachable peer is tried again. It doubles each time, up to the maximum. */
 const RETRY_MS = 100;
@@ -78,31 +72,26 @@ interface Kept {
   addresses: readonly Address[];
   /** True if the peer is named at each start of the replica. */
   readonly isNamed: boolean;
-  /** The one who asked for the link while the replica ran; null if nobody did, so that the link need not be stored. */
+  /** Who requested the link at run time; null if it is only configured, and so need not be stored. */
   by: LinkAsker | null;
-  /**
-   * The number of checks in a row that failed, that found nothing to do, and that found no link from the peer to this
-   * replica.
-   */
+  /** The consecutive checks that failed, found nothing to do, or found no link from the peer to this replica. */
   failures: number;
   calm: number;
   unknown: number;
   cancel: Cancel | null;
-  /** The connection of the check under way; null if there is none. */
+  /** The connection of the check in progress; null if there is none. */
   reached: ReachedPeer | null;
   closed: boolean;
 }
 
 /**
- * Keeps the links of a replica working, and stores them. It finds out which replica is at an address, has the peer link
- * back, and corrects a peer that looks for this replica at an old address. If a peer cannot connect at all, it has the
- * driver push writes to it. Everything depends on one question: does the peer pull from this replica? While it does,
- * there is nothing to do.
+ * Maintains and stores the links of a replica. While a peer does not pull from this replica, it identifies the peer,
+ * asks it to link back, corrects its address for this replica, or falls back to pushing.
  */
 export class LinkKeeper {
   readonly #parts: LinkKeeperParts;
   readonly #kept = new Set<Kept>();
-  /** Peers that an operator cut off. They cannot have themselves linked again. */
+  /** The peers that an operator unlinked. They cannot link themselves again. */
   readonly #cut: Set<ReplicaId>;
 
   constructor(peers: readonly Peer[], parts: LinkKeeperParts) {
@@ -140,7 +129,7 @@ export class LinkKeeper {
     });
   }
 
-  /** Cuts a link for an operator. */
+  /** Removes a link at an operator's request. */
   unlink(request: UnlinkRequest, done: Done<void>): void {
     const { driver } = this.#parts;
     const { peer } = request;
@@ -213,7 +202,7 @@ export class LinkKeeper {
     this.#interrupt(kept);
   }
 
-  /** Ends the check under way and ignores its result. */
+  /** Aborts the check in progress. */
   #interrupt(kept: Kept): void {
     const { reached } = kept;
     kept.reached = null;
@@ -295,15 +284,14 @@ export class LinkKeeper {
           peer: replicaIdOf(own),
           address: found.value,
           incarnation: incarnationOf(own),
-          // Without `by`, the peer gives up its working link. It must know of this machine, so that the two can be told
-          // apart.
+          // Without `by`, the peer replaces its working link. It must learn of this machine to distinguish the two.
           ...(isOthers ? {} : { by: 'peer' as const }),
         };
         reached.link(back, TIMEOUT_MS, (answer) => {
           if (kept.reached !== reached) return;
           kept.calm = 0;
           this.#looked(kept, answer.ok ? null : answer.error);
-          // The peer refused earlier pulls, so the replica pulls again at once.
+          // The peer refused earlier pulls, so the replica pulls again immediately.
           if (answer.ok && !works && this.#parts.looks) driver.linkTo(peer)?.pull(() => undefined);
         });
       });
@@ -332,7 +320,7 @@ export class LinkKeeper {
     }
     const delayMs = Math.min(RETRY_MS * 2 ** kept.failures, RETRY_MS_MAX);
     kept.failures += 1;
-    // The delays vary, so that replicas that lost the same peer do not all return at once.
+    // Jitter keeps replicas that lost the same peer from retrying simultaneously.
     this.#lookAfter(kept, delayMs * (0.5 + (this.#parts.clock.now() % 512) / 1_024));
   }
 
@@ -344,10 +332,7 @@ export class LinkKeeper {
     });
   }
 
-  /**
-   * Waits until the new link has worked or failed. If the keeper does not examine peers regularly, waits until the
-   * check that has the peer link back is over.
-   */
+  /** Waits until the new link has worked or failed, or without periodic checks until the peer has linked back. */
   #awaitLink(peer: ReplicaId, isThere: boolean, until: number, done: () => void): void {
     const { driver, clock, timers, looks } = this.#parts;
     const link = driver.linkTo(peer);

@@ -41,13 +41,13 @@ const HELD_MS_MIN = 100;
 /** The pause after a pull that found nothing, as a multiple of its duration, and the longest pause in milliseconds. */
 const IDLE_FACTOR = 20;
 const IDLE_MS_MAX = 8_000;
-/** The interval between attempts to reach a peer that pushes its writes by itself, in milliseconds. */
+/** The interval between attempts to reach a peer that pushes its writes. */
 const UNREACHED_MS = 20_000;
 
 const unlinked = (_request: unknown, _timeoutMs: number, done: Done<never>): void =>
   done(fail(new BaristaError('ERR_NOT_LINKED', 'there is no link')));
 
-/** The connection of a link that never pulls by itself. */
+/** The connection of a link that never starts a pull. */
 export const NO_CONNECTION = {
   pull: unlinked,
   news: unlinked,
@@ -62,7 +62,7 @@ export interface LinkSteps<Op> {
   nextPull(peer: ReplicaId, how: PullManner, done: Done<PullRequest>): void;
   /** The approximate size of the batch, counted as for `PullRequest.bytesMax`. */
   bytesOf(batch: PullBatch<Op>): number;
-  /** Reports that `ahead` was requested before the answer to `request` was taken. */
+  /** Reports that `ahead` was requested before the reply to `request` was applied. */
   askedAhead(ahead: PullRequest, request: PullRequest): void;
   /** Answers once the next step may begin. */
   integrate(
@@ -76,25 +76,19 @@ export interface LinkSteps<Op> {
   failing(peer: ReplicaId, error: BaristaError): void;
   /** Reports the end of failures that were reported, and how long they lasted. */
   recovered(peer: ReplicaId, lastedMs: number): void;
-  /** Pushes everything that the replica holds to the peer, through calls of this side. */
+  /** Pushes everything that the replica holds to the peer. */
   bring(connection: ImportConnection<Op>, done: Done<void>): void;
-  /**
-   * Reports that a peer refused `request`, because this replica was retired, or that its batch ends this
-   * incarnation.
-   */
+  /** Reports that the reply to `request` ends this incarnation. */
   renew(peer: ReplicaId, request: PullRequest): void;
-  /** Reports that a peer refused `request`, because this replica runs on a copy, or on an older state, of its data. */
+  /** Reports that a peer refused `request`, because this replica runs on copied or rolled-back data. */
   copied(request: PullRequest, error: BaristaError): void;
   /** Reports once that the pull from `peer` waits for the wall clock to catch up. */
   deferred(peer: ReplicaId, drift: Drift): void;
   /** Reports that the pull from `peer` no longer waits. */
   released(peer: ReplicaId): void;
-  /** Reports that a pull has ended, well or not, and that its callers were answered. */
+  /** Reports that a pull has ended, and that its callers were answered. */
   pullEnded(): void;
-  /**
-   * The next notice for a peer, or null if there is nothing to say. `known` are the writes that the peer knows of, and
-   * `named` the replicas that it believes this replica notifies.
-   */
+  /** The next notice, or null. The peer knows of `known`, and believes that this replica notifies `named`. */
   nextNews(peer: ReplicaId, known: VersionVector, named: readonly ReplicaId[], done: Done<News | null>): void;
   /** A notice without content. */
   emptyNews(peer: ReplicaId): News;
@@ -148,7 +142,7 @@ export class Link<Op> {
   #pauseMs = 0;
   #lastError: ErrorCode | null = null;
   readonly #failures = new FailureLog(TOLD_AFTER_MS);
-  /** True if the last pull over the connection brought something or found nothing left. */
+  /** True if the last pull over the link's own connection succeeded. */
   #works = false;
   /** When the peer last pulled over a connection of its own; null if it never did. */
   #askedAt: number | null = null;
@@ -158,44 +152,39 @@ export class Link<Op> {
   #pushes = false;
   /** When writes were last pushed. */
   #carriedAt = 0;
-  /** Callers that arrived during a push, and may want writes that came after it began; null if no push is under way. */
+  /** The callers that need another push after the one in progress; null if none is in progress. */
   #carriedNext: Done<void>[] | null = null;
   /** The write, too far ahead of the wall clock, that the pull waits for; null if it does not wait. */
   #drift: Drift | null = null;
   /** True if the last batch could not be used, or only in part, or if a failing disk kept it from arriving. */
   #unusable = false;
-  /** The latest incarnation under which the peer has spoken. */
+  /** The peer's latest known incarnation. */
   #incarnation = 0;
-  /** When the pull under way began, in milliseconds. */
+  /** When the current pull began. */
   #begunAt = 0;
-  /** The number of writes and snapshot entries that the pull under way has taken. */
+  /** The number of writes and snapshot entries that the current pull has received. */
   #taken = 0;
-  /** The approximate number that it will take in all; null if it has only one batch. */
+  /** The estimated total; null if the pull has only one batch. */
   #total: number | null = null;
-  /** Callers whose pull is under way. */
+  /** The callers of the current pull. */
   #callers: Done<void>[] = [];
-  /** Callers that arrived later. The pull under way may be past what they want, so they get the next one. */
+  /** Later callers. The current pull may have missed their writes, so they get the next one. */
   #waiting: Done<void>[] = [];
   /** Callers whose pull uses another connection. Each gets a pull of its own. */
   #detours: (Detour<Op> & { readonly done: Done<void> })[] = [];
-  /** The other connection that the pull under way uses; null if it uses the link's own. */
+  /** The other connection that the current pull uses; null if it uses the link's own. */
   #detour: Detour<Op> | null = null;
-  /** Writes that the peer has announced, and the replica lacked, since the pull under way began. */
+  /** The missing writes that the peer has announced since the current pull began. */
   #announced: VersionVector | null = null;
-  /**
-   * Writes that the peer had announced when the pull under way began. That pull brings them, if the peer told the
-   * truth.
-   */
+  /** The writes that the peer had announced when the current pull began. */
   #expected: VersionVector | null = null;
   #held: readonly [Origin, VersionVector] | null = null;
   readonly #pace: Pace;
-  /** The answers to requests that were sent before their content was known: those after the next answer. */
+  /** The replies to pipelined requests, after the next reply. */
   #following: Deferred<Answer<Op>>[] = [];
-  /** Identifies the pull under way, so that answers to an earlier one are ignored; null if there is none. */
+  /** Identifies the current pull, so that replies to an earlier one are ignored; null if there is none. */
   #turn: object | null = null;
-  /**
-   * The peer's next request, if it follows from the last batch that the peer was sent, and the number of that batch.
-   */
+  /** The request that follows from the last batch sent to the peer, and the number of that batch. */
   #served: { readonly request: PullRequest; readonly number: number } | null = null;
   #lastNumber: number;
   #cancelTimer: Cancel | null = null;
@@ -253,12 +242,12 @@ export class Link<Op> {
     if (settings.antiEntropyMs !== null) this.#tick(settings.antiEntropyMs);
   }
 
-  /** The error code of the last pull; null if it succeeded, none was tried, or the peer pushes its writes by itself. */
+  /** The error code of the last pull; null if it succeeded, none was tried, or the peer pushes its writes. */
   get lastError(): ErrorCode | null {
     return this.oneWay === 'in' ? null : this.#lastError;
   }
 
-  /** True if the last pull over the connection brought something or found nothing left. */
+  /** True if the last pull over the link's own connection succeeded. */
   get works(): boolean {
     return this.#works;
   }
@@ -271,10 +260,7 @@ export class Link<Op> {
     return isUnreached && isPushed && this.wasAsked(HEARD_MS) ? 'in' : null;
   }
 
-  /**
-   * The full request that `{ ahead: true }` of the peer stands for, and the number of the batch that it follows; null
-   * if nothing follows.
-   */
+  /** Expands the peer's `{ ahead: true }` to a full request, with the number of the preceding batch; else null. */
   following(request: PullRequest): { readonly request: PullRequest; readonly number: number } | null {
     const { from, life, clock, writesMax, bytesMax } = request;
     const next = this.#served;
@@ -282,10 +268,7 @@ export class Link<Op> {
     return { request: { ...next.request, clock, writesMax, bytesMax }, number: next.number };
   }
 
-  /**
-   * Prepares a batch for the peer. Both sides can compute the next request from it, so the batch gets a number if there
-   * is one.
-   */
+  /** Numbers a batch for the peer if both sides can derive the next request from it. */
   gives(batch: PullBatch<Op>, request: PullRequest, follows: number | null): PullBatch<Op> {
     const next = pullAhead(request, batch);
     this.#served = null;
@@ -296,7 +279,7 @@ export class Link<Op> {
     return { ...named, number: this.#lastNumber };
   }
 
-  /** Records that the peer pulls by itself, so that nothing need be pushed to it. */
+  /** Records that the peer pulls, so that nothing need be pushed to it. */
   asked(): void {
     this.#askedAt = this.#clock.now();
     this.#pushes = false;
@@ -345,7 +328,7 @@ export class Link<Op> {
     return this.#drift;
   }
 
-  /** The progress of the pull under way; null if there is none, or it has only one batch. */
+  /** The progress of the current pull; null if there is none, or it has only one batch. */
   get progress(): Progress | null {
     if (this.#turn === null || this.#total === null) return null;
     const seconds = Math.max(this.#clock.now() - this.#begunAt, 1) / 1_000;
@@ -357,12 +340,12 @@ export class Link<Op> {
     return this.#turn !== null;
   }
 
-  /** True if the pull under way uses another connection, and so tells the peer nothing. */
+  /** True if the current pull uses another connection, so that the peer does not see its requests. */
   get isDetour(): boolean {
     return this.#detour !== null;
   }
 
-  /** Writes that the peer has announced and no pull has been begun for; null if there are none. */
+  /** The announced writes for which no pull has started; null if there are none. */
   get announced(): VersionVector | null {
     return this.#announced;
   }
@@ -372,7 +355,7 @@ export class Link<Op> {
     return this.#notifier.isTold;
   }
 
-  /** True if the pull under way should bring all of `vector`. */
+  /** True if the current pull should deliver all of `vector`. */
   expects(vector: VersionVector): boolean {
     return this.#expected?.dominates(vector) === true;
   }
@@ -398,17 +381,13 @@ export class Link<Op> {
     const incarnation = incarnationOf(origin);
     if (incarnation > this.#incarnation) {
       this.#incarnation = incarnation;
-      // The new incarnation may have put right what kept its writes from being taken.
+      // The new incarnation may have fixed whatever made its batches unusable.
       this.#unusable = false;
     }
     this.#notifier.heardFrom(origin, vector);
   }
 
-  /**
-   * Records that the peer holds `lacking`, which the replica lacks. If the last batch could not be used, the
-   * periodic pull must bring the writes: two replicas that cannot use each other's batches would otherwise pull without
-   * end.
-   */
+  /** Records announced writes. After an unusable batch they wait for the periodic pull, to avoid a busy loop. */
   announce(lacking: VersionVector): void {
     if (this.#unusable || this.oneWay === 'in') return;
     // Earlier announcements that exceed the limit are left to the periodic pull.
@@ -422,7 +401,7 @@ export class Link<Op> {
     this.#announced = null;
   }
 
-  /** Takes everything that the peer may claim at some moment after this call. */
+  /** Pulls everything that the peer claims at some moment after this call. */
   pull(done: Done<void>): void {
     // A peer that cannot be reached pushes after it has pulled.
     if (this.oneWay === 'in') this.#peerHeartbeat.signal();
@@ -430,20 +409,17 @@ export class Link<Op> {
     if (this.#turn === null) this.#begin();
   }
 
-  /**
-   * Pulls once through `way`: from a bundle that the peer made, or, if `isLive`, from the peer itself. The caller
-   * closes `way`.
-   */
+  /** Pulls once through `way`: from the peer's bundle, or if `isLive` from the peer. The caller closes `way`. */
   pullThrough(way: PeerConnection<Op>, isLive: boolean, done: Done<void>): void {
     this.#detours.push({ way, isLive, done });
     if (this.#turn === null) this.#begin();
     else if (isLive && this.#detour === null && !this.#works) {
-      // The peer was not found at its address, and has come by itself.
+      // The peer is unreachable at its address, but has connected to this replica.
       this.#end(fail(new BaristaError('ERR_CONN', `replica ${this.peer} came by itself before it was reached`)));
     }
   }
 
-  /** Cuts the link: nothing more is sent to the peer, and its answers are ignored. */
+  /** Closes the link: nothing more is sent to the peer, and its replies are ignored. */
   close(): void {
     this.#closed = true;
     this.#cancelTimer?.();
@@ -492,7 +468,7 @@ export class Link<Op> {
     this.#heartbeat.start(() => (this.#pushes ? heartbeatMs / 2 : heartbeatMs));
   }
 
-  /** Pushes one at a time, because the peer takes a second push for a sign that the first has ended. */
+  /** Serializes pushes, because the peer treats a second push as the end of the first. */
   #bring(done: Done<void>): void {
     if (!this.#pushes) return done(succeed(undefined));
     if (this.#carriedNext !== null) {
@@ -531,10 +507,7 @@ export class Link<Op> {
     this.#step();
   }
 
-  /**
-   * Begins the next step of a pull. The answer to the request `ahead` is ignored if the replica needs something else by
-   * now.
-   */
+  /** Starts the next step of a pull. The reply to `ahead` is discarded if the replica now needs something else. */
   #step(ahead: AskedAhead<Op> | null = null): void {
     const turn = this.#turn;
     // A bundle is read as fast as the disk allows.
@@ -624,10 +597,7 @@ export class Link<Op> {
     });
   }
 
-  /**
-   * Has the peer work on the next batch while this one is taken. If the peer can tell by itself what follows, it also
-   * requests as many further batches as should be in flight.
-   */
+  /** Pipelines the next request, and further ones if the peer can derive them, while this batch is applied. */
   #askAhead(request: PullRequest, batch: PullBatch<Op>): AskedAhead<Op> | null {
     // A bundle is read part by part, so nothing is requested ahead.
     const following = this.#detour === null ? pullAhead(request, batch) : null;
@@ -667,7 +637,7 @@ export class Link<Op> {
   }
 
   #fail(error: BaristaError): void {
-    // Nothing can be taken or given before the disk works again.
+    // Nothing can be exchanged until the disk works again.
     if (error.code === 'ERR_STORAGE') this.#unusable = true;
     if (this.#detour === null) {
       if (isUnreachable(error.code)) this.#pace.broke();
@@ -703,10 +673,7 @@ function isAnswered(outcome: Outcome<unknown>): boolean {
   return outcome.ok || !(isUnreachable(outcome.error.code) || outcome.error.code === 'ERR_CLOSED');
 }
 
-/**
- * False if the answer to a request made ahead turned out not to follow the last batch, or the request failed although
- * the peer was reached.
- */
+/** False if a pipelined reply does not follow the last batch, or the peer refused its request. */
 function isUseful<Op>({ follows }: AskedAhead<Op>, outcome: Outcome<PullBatch<Op>>): boolean {
   if (follows === null) return true;
   return outcome.ok ? outcome.value.follows === follows : isUnreachable(outcome.error.code);
@@ -721,6 +688,6 @@ function sizeOf<Op>({ store, writes }: PullBatch<Op>): number {
 export interface PullCounts {
   readonly ended: number;
   readonly failed: number;
-  /** Writes and snapshot entries that were taken. */
+  /** The writes and snapshot entries received. */
   readonly writes: number;
 }

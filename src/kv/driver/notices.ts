@@ -34,10 +34,7 @@ interface Failing {
   readonly lastError: ErrorCode;
 }
 
-/**
- * Finds what an operator must know of a replica, in words: why its writes do not reach other replicas, and what to do
- * about that.
- */
+/** Produces warnings for the operator: why a replica's writes do not replicate, and what to do about it. */
 export class Notices {
   readonly #core: () => Core;
   readonly #links: Links;
@@ -67,10 +64,7 @@ export class Notices {
     return [...this.#all().values()];
   }
 
-  /**
-   * Logs new notices. It must be called periodically: a write that existed at the last call should have reached another
-   * replica by now.
-   */
+  /** Logs new warnings. Call it periodically: a write that existed at the last call should be replicated by now. */
   look(): void {
     const all = this.#all();
     for (const [topic, text] of all) if (!this.#told.has(topic)) this.#log.warn({ topic }, text);
@@ -145,7 +139,7 @@ function failureReason({ peer, lastError }: Failing): string {
   return `the exchange with replica ${peer} fails with ${lastError}. ${adviceOf(lastError)}`;
 }
 
-/** Says how long something takes, rounded up. */
+/** Formats a duration, rounded up. */
 function spanOf(ms: number): string {
   const minutes = Math.ceil(ms / 60_000);
   if (minutes < 120) return `${minutes} min`;

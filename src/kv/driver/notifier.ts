@@ -5,34 +5,27 @@ import type { News } from '../core/messages/messages.js';
 import { VersionVector } from '../core/version-vector.js';
 
 export interface NotifierSteps {
-  /**
-   * The next notice, or null if there is nothing to say. `known` are the writes that the peer knows of, and `named` the
-   * replicas that it believes this replica notifies.
-   */
+  /** See `LinkSteps.nextNews`. */
   nextNews(known: VersionVector, named: readonly ReplicaId[], done: Done<News | null>): void;
   send(news: News, done: Done<void>): void;
-  /** Reports that the peer could not be notified, although others may have been told that it was. */
+  /** Reports that the peer could not be notified, although other replicas may assume that it was. */
   failed(): void;
 }
 
 /**
- * Notifies one neighbour of writes that it may lack. At most one call is under way, and the next one covers everything
- * that happened meanwhile, so a burst of writes costs a few messages. After a failed call nothing is sent until the
- * neighbour shows that it is present; anti-entropy makes up for it.
+ * Notifies one neighbour of new writes, with at most one call in flight, so that a burst costs few messages. After a
+ * failure it is silent until the neighbour reappears, and anti-entropy covers the gap.
  */
 export class Notifier {
   readonly #steps: NotifierSteps;
-  /** The origin whose knowledge `#known` is; null until the neighbour has spoken. */
+  /** The neighbour's origin, to which `#known` applies; null before its first message. */
   #peer: Origin | null = null;
   /** Writes that the neighbour holds or was notified of. */
   #known = new VersionVector();
-  /**
-   * Replicas that this neighbour believes we notify ourselves. After a failed call this includes names that it may not
-   * have received.
-   */
+  /** The replicas that the neighbour believes this replica notifies, or may believe after a failed call. */
   #named: readonly ReplicaId[] = [];
   #telling = false;
-  /** True if something has happened since the call under way was made. */
+  /** True if something has changed since the call in flight was made. */
   #again = false;
   #silent = false;
 
@@ -66,10 +59,7 @@ export class Notifier {
     });
   }
 
-  /**
-   * Records that the neighbour is present, and that it holds `vector` or was notified of it. A new incarnation knows
-   * nothing of what the one before was told.
-   */
+  /** Records that the neighbour is present and knows of `vector`. A new incarnation starts with nothing. */
   heardFrom(peer: Origin, vector: VersionVector): void {
     if (this.#peer !== null && this.#peer !== peer) this.#known = new VersionVector();
     this.#peer = peer;

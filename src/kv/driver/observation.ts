@@ -12,9 +12,9 @@ const NAMED_MAX = 256;
 /** The state of a replica at one moment, for operators. */
 export interface Observation {
   readonly origin: Origin;
-  /** Says why the replica takes no writes; null if it takes them. */
+  /** The reason why the replica refuses writes; null if it accepts them. */
   readonly refusal: string | null;
-  /** True while the replica takes over what it missed, and so meets no session's needs. */
+  /** True while the replica is catching up, and so meets no session's needs. */
   readonly isBehind: boolean;
   readonly logWrites: number;
   readonly keys: number;
@@ -25,17 +25,14 @@ export interface Observation {
   /** The ranges of keys that were found equal to a peer's, and the keys that were repaired, since the start. */
   readonly equal: number;
   readonly repaired: number;
-  /**
-   * The age of the oldest write in the log that some member may lack, in milliseconds; 0 if there is none. Null if the
-   * cluster's clock tells no time.
-   */
+  /** The age of the oldest write that a member may lack, in milliseconds; 0 if none, null with a logical clock. */
   readonly unstableMs: number | null;
   /** The members whose reports keep writes from being compacted, if there are such writes. */
   readonly waitsFor: readonly ReplicaId[];
   /** How far the replica's clock is ahead of the wall clock, in milliseconds, driven by the clocks of others. */
   readonly clockAheadMs: number;
   readonly waiting: Waiting;
-  /** The linked replicas, but for those that were retired: nobody waits for them. */
+  /** The linked replicas, except retired ones. */
   readonly peers: readonly PeerObservation[];
 }
 
@@ -61,9 +58,9 @@ export interface PeerObservation {
   readonly pulls: PullCounts;
   /** Milliseconds since this replica held everything that the peer had; null if it never did. */
   readonly currentAgoMs: number | null;
-  /** About how many writes the pull under way has yet to bring. */
+  /** The estimated number of writes that the current pull has yet to deliver. */
   readonly left: number;
-  /** The writes here that the peer lacks, as far as it has said; null if it has said nothing yet. */
+  /** The local writes that the peer last reported missing; null before its first report. */
   readonly lag: Lag | null;
   /** How far a write of the peer is ahead of the wall clock, in milliseconds, so that it waits; 0 if none does. */
   readonly aheadMs: number;
@@ -71,7 +68,7 @@ export interface PeerObservation {
 
 export interface Lag {
   readonly writes: number;
-  /** The age of the oldest of them, in milliseconds; null if the cluster's clock tells no time. */
+  /** The age of the oldest of them, in milliseconds; null with a logical clock. */
   readonly ms: number | null;
 }
 
@@ -122,7 +119,7 @@ export function observe<Op>({ core, storage, links, refusal, waiting, now }: Obs
   };
 }
 
-/** Returns the links but for those to replicas that were retired, and are not back. */
+/** The links, except those to retired replicas that have not returned. */
 export function awaitedLinks<L extends { readonly peer: ReplicaId }>(
   { members, retired }: Pick<Replica<unknown, unknown>, 'members' | 'retired'>,
   links: Iterable<L>,

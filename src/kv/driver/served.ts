@@ -8,10 +8,7 @@ import type { Driver } from './driver.js';
 import type { LinkKeeper } from './link-keeper.js';
 import type { StallWatch } from './loop/flush-gate.js';
 
-/**
- * The calls that a replica answers over a network. Writes that may have waited for longer than clients retry them are
- * refused. The link keeper, if there is one, makes and cuts links.
- */
+/** The driver as a network service: it authenticates peers, refuses writes after a stall, and delegates links. */
 export function served(
   driver: Driver,
   stalls: StallWatch,
@@ -38,7 +35,7 @@ export function served(
   });
 }
 
-/** Says why the caller may not exchange writes as the replica `from`; null if it is that replica, or if nobody asks. */
+/** The error if the caller is not the replica `from`; null if it is, or if authentication is off. */
 function checkPeer(principal: Principal, from: Origin): BaristaError | null {
   if (principal.kind === 'anybody') return null;
   const id = givenNameOf(replicaIdOf(from));

@@ -1,9 +1,6 @@
 /** The behaviour of a driver. Every wait, queue and size has its limit here. */
 export interface DriverSettings {
-  /**
-   * The period of anti-entropy with each neighbour. If it is null, the replica pulls only on request, and neither sends
-   * nor heeds update notices.
-   */
+  /** The period of anti-entropy with each neighbour. Null: pull only on request, and ignore update notices. */
   readonly antiEntropyMs: number | null;
   /** The interval of heartbeats, which replace most pulls of an idle link; null: a link pulls once a period. */
   readonly heartbeatMs: number | null;
@@ -23,10 +20,7 @@ export interface DriverSettings {
   readonly importsMax: number;
   /** How long the sender of a bundle may go without sending any of the next part. */
   readonly importPartTimeoutMs: number;
-  /**
-   * How long nothing of the next part may come from a peer that brings its writes itself. Short, since pulls from that peer wait meanwhile, also if its
-   * process was killed.
-   */
+  /** The same timeout for a peer that pushes. It is short, because pulls from that peer wait meanwhile. */
   readonly livePartTimeoutMs: number;
   /** The number of calls that wait for writes to arrive here or to be confirmed elsewhere. */
   readonly waitsMax: number;
@@ -36,10 +30,7 @@ export interface DriverSettings {
   readonly waitMsMax: number;
   /** The number of neighbours that are asked at a time what they hold, while such calls wait. */
   readonly askedMax: number;
-  /**
-   * If true, a replica that finds another process under its origin takes a new incarnation by itself. If false, it
-   * refuses writes.
-   */
+  /** True to take a new incarnation when another process uses this origin; false to refuse writes. */
   readonly leavesCopies: boolean;
   /** The number of answers that wait for a flush. Further calls get ERR_OVERLOADED. */
   readonly heldAnswersMax: number;
@@ -69,16 +60,9 @@ export const DEFAULT_SETTINGS: DriverSettings = {
   heldBytesMax: 64 * 1024 * 1024,
 };
 
-/**
- * How often a replica may hear of a later incarnation of its id while its process runs. Earlier mistakes account for
- * one or two. More of them mean that another machine runs under the same id, and takes a later incarnation in turn.
- */
+/** How often a running replica may be superseded before it concludes that another machine uses its id. */
 export const OVERTAKEN_MAX = 2;
 
-/**
- * The number of incarnations that a replica takes by itself within RENEWALS_WITHIN_MS, whichever peers demand them.
- * Otherwise a faulty peer that demands one after each would add origins to all vectors without end. A demand beyond the
- * limit is ignored until a later one finds room.
- */
+/** The rate limit for new incarnations, so that a faulty peer cannot grow all vectors without bound. */
 export const RENEWALS_MAX = 16;
 export const RENEWALS_WITHIN_MS = 3_600_000;

@@ -9,7 +9,7 @@ import type { DriverSettings } from './settings.js';
 export interface StabilizerSteps {
   neighbours(): Iterable<ReplicaId>;
   pullFrom(peer: ReplicaId, done: Done<void>): void;
-  /** Answers once everything taken so far is durable. */
+  /** Answers once everything received so far is durable. */
   answer(done: Done<StabilizeReply>, outcomes: readonly PullOutcome[]): void;
 }
 

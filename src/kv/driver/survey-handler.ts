@@ -26,10 +26,7 @@ export interface SurveyHandlerParts {
   readonly learned: () => void;
 }
 
-/**
- * Takes part in surveys, and begins one while a caller waits for what other replicas hold. Surveys travel with update
- * notices.
- */
+/** Answers surveys, and starts one while a caller waits for replication. Surveys travel with update notices. */
 export class SurveyHandler {
   readonly #parts: SurveyHandlerParts;
   readonly #relay = new SurveyRelay();
@@ -45,7 +42,7 @@ export class SurveyHandler {
     return { holders: [...this.#surveyor.holders, ...this.#neighbours], everywhere: this.#surveyor.everywhere };
   }
 
-  /** Begins a survey if a caller waits for something that only a survey can tell. */
+  /** Starts a survey if a caller waits for something that only a survey can show. */
   ask(): void {
     const self = this.#parts.core().standpoint;
     const awaited = self === null ? null : this.#parts.awaited(self.seen);
@@ -76,12 +73,12 @@ export class SurveyHandler {
   /** The surveys and answers for a neighbour; null if there are none. */
   next(peer: ReplicaId): SurveyNews | null {
     const next = this.#relay.next(peer);
-    // The rest goes with the next notice, which is requested while this one is under way.
+    // The rest goes with the next notice, which is requested while this one is in flight.
     if (next?.more === true) this.#parts.links.get(peer)?.tell();
     return next === null ? null : { asked: next.asked, answers: next.answers };
   }
 
-  /** Forgets what the neighbour was told, because it may not have received that. */
+  /** Marks everything that was sent to the neighbour for retransmission. */
   forget(peer: ReplicaId): void {
     this.#relay.forget(peer);
   }

@@ -18,20 +18,16 @@ interface Look<T> {
 }
 
 interface Wait {
-  /** Answers if the value is enough, or if this is the `last` look. True if it answered. */
+  /** Answers if the value is enough, or if this is the `last` check. True if it answered. */
   look(last: boolean): boolean;
   readonly cancel: Cancel;
 }
 
 /** The delay before neighbours are asked again, in milliseconds. It doubles each time, up to the maximum. */
 const ASK_MS = 4;
-/** The longest delay. */
 const ASK_MS_MAX = 1_024;
 
-/**
- * Holds callers that wait for the replica to receive something, or to learn that others hold it. Each is answered when
- * that is so, or with the current state when its budget is spent.
- */
+/** Holds callers until writes have arrived or replicated, or their budget is spent. */
 export class Waits {
   readonly #timers: Timers;
   readonly #waitsMax: number;
@@ -128,15 +124,9 @@ export class CoalescedTask {
   }
 }
 
-/**
- * The number of rounds in which only neighbours are asked, if there are enough of them to hold the write. Later rounds
- * begin surveys of other replicas.
- */
+/** The number of rounds in which only neighbours are asked, if there are enough. Later rounds start surveys. */
 const ROUNDS_OF_NEIGHBOURS = 4;
-/**
- * The number of rounds before the members are asked for stability reports too. Replicas that do not know surveys
- * forward those requests.
- */
+/** The number of rounds before stability reports are requested too, for replicas that do not support surveys. */
 const ROUNDS_OF_SURVEYS = 8;
 
 interface AwaitedState {
@@ -171,10 +161,7 @@ export class AwaitedStates {
     return attest;
   }
 
-  /**
-   * The awaited writes for which replicas beyond the neighbours must be asked; null if there are none. `neighbours` is
-   * the number of neighbours, and `seen` the vector of this replica.
-   */
+  /** The awaited writes that need a survey beyond the `neighbours`; null if there are none. */
   beyond(neighbours: number, seen: VersionVector): Awaited | null {
     const writes = new VersionVector();
     const stable = new VersionVector();

@@ -22,10 +22,7 @@ interface HeldWatch {
   readonly begun: WatchCursor;
   readonly done: Answer;
   readonly cancel: Cancel;
-  /**
-   * The position of the watch, if something may have arrived for it since. Null if nothing has: then its position is
-   * that of the replica, and the watch costs nothing while other keys change.
-   */
+  /** The watch's cursor if its keys may have changed since; null while it is idle, and then it costs nothing. */
   from: WatchCursor | null;
 }
 
@@ -38,10 +35,7 @@ interface WatchHandlerParts {
   readonly settings: Pick<DriverSettings, 'watchesMax' | 'waitMsMax'>;
 }
 
-/**
- * Answers watches: at once if there are changes, else when one arrives or the budget is spent. A change finds the
- * waiting watches by the prefixes of its key, and only those are checked.
- */
+/** Serves watches as long polls. A change wakes only the watches of its key's prefixes. */
 export class WatchHandler {
   readonly #parts: WatchHandlerParts;
   #core: Core;
@@ -62,10 +56,7 @@ export class WatchHandler {
     this.open(core);
   }
 
-  /**
-   * Continues with another core. It may hold less than the one before, so each watch returns to the position at which
-   * it asked.
-   */
+  /** Switches to another core. It may hold less, so each watch returns to the cursor of its request. */
   open(core: Core): void {
     this.#core = core;
     core.reader.observe((key) => this.#changing(key));

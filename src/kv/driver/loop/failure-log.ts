@@ -1,13 +1,8 @@
-/**
- * The interval between the first message and its repetition. Each further interval is twice as long, up to the maximum.
- */
+/** The interval before the first repetition. It doubles each time, up to the maximum. */
 const REPEATED_AFTER_MS = 60_000;
 const REPEATED_AFTER_MS_MAX = 6 * 3_600_000;
 
-/**
- * Decides which of many failures in a row are logged: one when they begin, one at growing intervals, and one when they
- * are over.
- */
+/** Throttles the logging of consecutive failures: at their start, at growing intervals, and at their end. */
 export class FailureLog {
   #since: number | null = null;
   #nextAt = 0;

@@ -5,29 +5,20 @@ import { type Done, fail, type Outcome } from '../../../base/outcome.js';
 import type { Cancel, Clock, Timers } from '../../../base/time.js';
 import { FailureLog } from './failure-log.js';
 
-/*
- * Reasons to hold an answer back, or to refuse a call: changes that are not durable yet (`FlushGate`), a disk that fails
- * (`Outage`), and a process that stood still (`StallWatch`).
- */
-
 interface Flushable {
   readonly dirty: boolean;
   flush(done: Done<void>, isAwaited: boolean): void;
 }
 
 /**
- * The unflushed changes that an answer waits for. `anything`: all changes. `claims`: changes to this replica's vector
- * or state, and its own writes, but not the writes of a transfer in progress. `own writes`: only writes accepted here,
- * which no other replica has yet.
+ * The unflushed changes that an answer waits for: all, those to the replica's vector, metadata and own writes
+ * (`claims`), or only its own writes.
  */
 type Rest = 'anything' | 'claims' | 'own writes';
 
 const RANK: Readonly<Record<Rest, number>> = { anything: 0, claims: 1, 'own writes': 2 };
 
-/**
- * Holds every answer until the changes that it depends on are durable: persist, then answer. One flush serves all
- * waiting answers (group commit). Reads wait too, if a crash could take back what they saw.
- */
+/** Holds every answer until the changes that it depends on are durable. One flush serves them all (group commit). */
 export class FlushGate {
   readonly #storage: Flushable;
   readonly #heldMax: number;
@@ -45,10 +36,7 @@ export class FlushGate {
   /** When the first answer began to wait for the next flush, by `Metrics.now`. */
   #heldSince = 0;
 
-  /**
-   * `soon` delays a flush until the inputs that are already there have been handled. `onFlushed` is called after each
-   * flush, before the answers are. `heldBytesMax` limits the total size of the waiting answers.
-   */
+  /** `soon` defers a flush past the pending inputs. `onFlushed` is called after each flush, before the answers. */
   constructor(
     storage: Flushable,
     heldMax: number,
@@ -71,9 +59,8 @@ export class FlushGate {
   }
 
   /**
-   * Answers at once if no change that `rest` covers is waiting to become durable. Otherwise it answers after the flush,
-   * with ERR_STORAGE if that fails. `bytes` is the approximate size of the answer. If there is no room for it, the
-   * answer is ERR_OVERLOADED.
+   * Answers once the changes that `rest` covers are durable, or with ERR_STORAGE. `bytes` is the approximate size of
+   * the answer; if too much is waiting, it becomes ERR_OVERLOADED.
    */
   answer<T>(done: Done<T>, outcome: Outcome<T>, rest: Rest = 'anything', bytes = 0): void {
     const waits = rest === 'anything' || Math.max(this.#changed, this.#underWay) >= RANK[rest];
@@ -105,10 +92,7 @@ export class FlushGate {
     return new BaristaError('ERR_OVERLOADED', `${this.#held.length} answers already wait for the storage`);
   }
 
-  /**
-   * Delays the flush a little. Callers that were answered together send their next calls together, and one flush then
-   * serves them all.
-   */
+  /** Delays the flush briefly, so that callers that were answered together share the next flush too. */
   #flushSoon(): void {
     this.#flushing = true;
     this.#soon(() => this.#flush());
@@ -138,11 +122,11 @@ export class FlushGate {
   }
 }
 
-/** A disk without a failed flush for so long, in milliseconds, works again. One that is full may take a small write. */
+/** A disk counts as recovered after this long without a failed flush. A full disk may accept a small write. */
 const CALM_MS = 10_000;
 
 interface OutageSteps {
-  /** Called when the storage shows durable data, and nothing else. */
+  /** Called when the storage has rolled back to the durable data. */
   recovered(): void;
   /** Called when writes may be tried again. */
   ended(): void;
@@ -156,10 +140,7 @@ interface OutageParts {
   readonly settings: { readonly storageRetryMs: number };
 }
 
-/**
- * The time after a failed flush, when every answer that depended on it has failed. The storage drops what is not
- * durable. Reads continue from there, and writes are tried again after a while.
- */
+/** The state after a failed flush: the storage rolls back, reads continue, and writes are retried after a delay. */
 export class Outage {
   readonly #parts: OutageParts;
   readonly #steps: OutageSteps;
@@ -188,7 +169,7 @@ export class Outage {
     return this.#ofReads;
   }
 
-  /** Refuses writes from here on, whatever becomes of the storage. */
+  /** Permanently refuses writes. */
   refuseWrites(error: BaristaError): void {
     this.#forGood = error;
   }
@@ -216,7 +197,7 @@ export class Outage {
     this.#parts.log.info({ lastedMs: this.#failures.succeeded(now) }, 'the disk can be written again');
   }
 
-  /** Tries again after a while what the storage failed to do. */
+  /** Retries the failed storage operation after a delay. */
   tryAgainLater(): void {
     this.#cancel?.();
     if (this.#closed) return;
@@ -254,23 +235,21 @@ export class Outage {
   }
 }
 
-/** The shortest stall, in milliseconds. Shorter ones cannot be told from a busy machine. */
+/** The shortest stall. Shorter ones cannot be distinguished from a busy machine. */
 const STALL_MS_MIN = 5_000;
 /** How long a process that resumes takes to read the requests that waited for it, in milliseconds. */
 const READING_MS = 1_000;
 
 /**
- * Notices that the process stood still, because its machine slept or it was stopped. Requests that waited meanwhile
- * come from clients that gave up, and that may have had another replica accept the same operation. Two copies of an
- * operation count once only if their stamps are less than the retry window apart. So a write that may have waited for
- * most of that window is refused.
+ * Detects that the process was suspended. Clients may have retried elsewhere meanwhile, and retries are deduplicated
+ * only within the retry window. So a write that may have waited for most of that window is refused.
  */
 export class StallWatch {
   readonly #clock: Clock;
   readonly #timers: Timers;
   readonly #periodMs: number;
   readonly #stallMs: number;
-  /** The wall-clock time of the next look at the clock. */
+  /** The wall-clock time of the next check. */
   #lookAt = 0;
   /** The wall-clock time at which the process resumed. */
   #resumedAt = Number.NEGATIVE_INFINITY;

@@ -1,30 +1,18 @@
 /** The size of the first batch, before anything is known of the link. */
 const FIRST_BYTES = 8 * 1024;
-/**
- * The time that a batch should take on the link, in milliseconds, unless the delay of the link calls for larger ones. A
- * broken connection loses about so much.
- */
+/** The target duration of a batch, unless the link's latency needs more. A broken connection loses about this much. */
 const BATCH_MS = 250;
 /** The largest number of batches in flight. The rate is measured over as many. */
 const AHEAD_MAX = 4;
-/**
- * The amount of data in flight, as a multiple of what the link holds: while more data still raises the rate, and
- * afterwards.
- */
+/** The data in flight as a multiple of the bandwidth-delay product: while the rate still grows, and afterwards. */
 const GROWING = 4;
 const STEADY = 1.5;
 /** The factor by which a rate must exceed the last one to count as higher. */
 const HIGHER = 1.2;
-/**
- * If each batch must arrive before the next request, a batch takes this multiple of the link's delay, up to the maximum
- * in milliseconds.
- */
+/** Without pipelining, a batch lasts this multiple of the link's latency, up to the maximum. */
 const ALONE = 8;
 const ALONE_MS_MAX = 12_000;
-/**
- * The overhead of each batch, and of each origin that the replicas know of, in bytes. A batch is at least HEAD_FACTOR
- * times as large as its overhead.
- */
+/** The overhead of a batch and of each origin, in bytes. A batch is at least HEAD_FACTOR times its overhead. */
 const HEAD_BYTES = 200;
 const ORIGIN_BYTES = 50;
 const HEAD_FACTOR = 16;
@@ -40,11 +28,7 @@ export interface Arrival {
   readonly isFollowed: boolean;
 }
 
-/**
- * Fits the batches of a pull to the speed of the link. On a slow link batches are small, so that little is lost when it
- * breaks, and enough of them are in flight to cover its delay. As TCP does, it finds the rate by requesting more until
- * that brings no more.
- */
+/** Adapts the size and number of batches in flight to the link, probing for bandwidth as TCP does. */
 export class Pace {
   readonly #bytesMax: number;
   #bytes: number;

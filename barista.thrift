@@ -1,25 +1,26 @@
 /**
- * Barista on the wire: Apache Thrift, framed transport, binary protocol, the three services multiplexed on one port under their own names
- * ("KeyValue:get"). A stock Thrift client in any language can talk to a replica.
+ * The Barista wire protocol: Apache Thrift, framed transport, binary protocol, the three services multiplexed on one
+ * port by service name ("KeyValue:get"). A stock Thrift client in any language can call a replica.
  *
- * Every method takes one request and returns one reply, so that both can grow by optional fields. Times are whole numbers from 0 to 2^53 -
- * 1. Strings are UTF-8. A failed call answers with `Failure`. Outcomes that the protocol expects (an absent key, a replica that lacks
- * something the session needs) are part of the reply. A frame is at most 16 MiB, a list at most 65,536 elements. Ids and cluster names are
- * 1 to 256 bytes without control characters; hosts 1 to 255 bytes.
+ * Every method takes one request and returns one reply, so that both can gain optional fields. Timestamps (accept
+ * times) and client sequence numbers (client times) are integers from 0 to 2^53 - 1. Strings are UTF-8. A failed call
+ * throws `Failure`. Expected outcomes (an absent key, unmet session dependencies) are part of the reply. A frame is at
+ * most 16 MiB, a list at most 65,536 elements. Ids and cluster names are 1 to 256 bytes without control characters;
+ * hosts 1 to 255 bytes.
  */
 namespace * barista
 
-/** A replica in one life of its storage. */
+/** One incarnation of a replica. A replica gets a new incarnation with new storage. */
 struct Origin {
-  /** The operator's name for the replica: 1 to 256 bytes. */
+  /** The replica ID, chosen by the operator: 1 to 256 bytes. */
   1: required string id
-  /** From 1; never repeats for that id, fixed when the replica's storage is created. */
+  /** At least 1. Assigned when the storage is created, and never reused for this ID. */
   2: required i64 incarnation
 }
 
-/** Orders a write the same everywhere: by accept time, then by origin. */
+/** The ID of a write. Writes are totally ordered by accept time, then by origin. */
 struct AcceptStamp {
-  /** The origin's clock reading given to the write; strictly increasing per origin. */
+  /** The timestamp assigned by the origin; strictly increasing per origin. */
   1: required i64 acceptTime
   2: required Origin origin
 }
@@ -27,37 +28,41 @@ struct AcceptStamp {
 /** One entry of a version vector. */
 struct VectorEntry {
   1: required Origin origin
-  /** The highest accept time known of it; 0 if it has no writes yet. */
+  /** The highest known accept time of the origin; 0 if it has no writes yet. */
   2: required i64 acceptTime
 }
 
 /**
  * Origin -> highest accept time; no origin twice.
  *
- * Replicas send long vectors, and the lists of a Report, as deltas in `pull`, `news`, `beginImport` and `importBatch`. Other clients can
- * ignore this: deltas are negotiated for each TCP connection, by flags in the third byte of a message, which Thrift leaves unused.
+ * Replicas send long vectors, and the lists of a Report, as deltas in `pull`, `news`, `beginImport` and `importBatch`.
+ * Other clients can ignore this: deltas are negotiated for each TCP connection, by flags in the third byte of a
+ * message, which Thrift leaves unused.
  *
- *  - Flag 4 of a call: the caller accepts deltas. The server may then send them. The client may send them once it has received some.
- *  - Flag 8 of a call or reply: the frame ends with a trailer, after the message. It consists of the deltas, their length in bytes (i32),
- *    and their Compression (1 byte). The receiver applies it even if it ignores the message. An invalid trailer ends the connection.
+ *  - Flag 4 of a call: the caller accepts deltas. The server may then send them. The client may send them once it has
+ *    received some.
+ *  - Flag 8 of a call or reply: the frame ends with a trailer, after the message. It consists of the deltas, their
+ *    length in bytes (i32), and their Compression (1 byte). The receiver applies it even if it ignores the message. An
+ *    invalid trailer ends the connection.
  *
- * A trailer yields 1 to 8 tables. In the message, a list<i32> with the index of a table, from 0, replaces the list that the table holds.
- * No table is used twice. A table has at most 16,384 rows, each with a distinct origin and with columns of whole numbers. Each direction
- * of a connection has six slots, which are empty at first, and keep the last table stored in them:
+ * A trailer yields 1 to 8 tables. In the message, a list<i32> with the index of a table, from 0, replaces the list that
+ * the table holds. No table is used twice. A table has at most 16,384 rows, each with a distinct origin and with
+ * columns of integers. Each direction of a connection has six slots, which are empty at first, and keep the last table
+ * stored in them:
  *
  *  - 0 to 3: a VersionVector. Its column is `acceptTime`.
  *  - 4: `Report.attestations`. Its columns are `clock`, `held`, `view`, and `edition` + 1, or 0 if that is absent.
  *  - 5: `Report.retired`, without columns.
  *
- * The first trailer of the server also initializes the client's direction, with the same slots. Uncompressed, the deltas are the number of
- * tables, and then for each table, with numbers and strings as in PackedWrites:
+ * The first trailer of the server also initializes the client's direction, with the same slots. Uncompressed, the
+ * deltas are the number of tables, and then for each table, with numbers and strings as in PackedWrites:
  *
  *  - the slot in which to store it
  *  - its base: 0 for an empty table, or 1 + a slot of the same kind
  *  - the number of rows to remove from the base; for each, the number of rows kept since the last removed one
  *  - the number of rows to append, which hold zeros; for each, the id as a string and the incarnation
- *  - for each column: the number of changed rows; for each, twice the number of unchanged rows since the last changed one, plus 1 if its
- *    value decreases; then for each, the amount of the change
+ *  - for each column: the number of changed rows; for each, twice the number of unchanged rows since the last changed
+ *    one, plus 1 if its value decreases; then for each, the amount of the change
  */
 typedef list<VectorEntry> VersionVector
 
@@ -67,36 +72,36 @@ struct PutOperation {
   1: required binary value
 }
 
-/** Makes the key absent. */
+/** Deletes the key. */
 struct DeleteOperation {
 }
 
 /**
- * Adds to a number: a value of decimal digits, a minus before them if it is less than 0, no zeros before the first digit.
- * An absent key counts as 0. Takes no effect if the value is no such number, or the sum would not be within 2^53 - 1.
+ * Adds to a number, stored as decimal digits with an optional minus sign and no leading zeros. An absent key counts as
+ * 0. No effect if the value is not such a number, or if the magnitude of the sum would exceed 2^53 - 1.
  */
 struct IncrementOperation {
   /** Within 2^53 - 1. */
   1: required i64 by
 }
 
-/** Puts bytes after those of the value; an absent key counts as empty. Takes no effect if that came to more than 1 MiB. */
+/** Appends bytes to the value. An absent key counts as empty. No effect if the result would exceed 1 MiB. */
 struct AppendOperation {
   /** At most 1 MiB. */
   1: required binary bytes
 }
 
 /**
- * Adds a member to a set: a value that is a JSON array of strings, in UTF-8. It is written without spaces, each member once,
- * ascending by code point, and read in any order and spacing. An absent key counts as empty. Takes no effect if the member is
- * there, the value is no such array, or would come to more than 1 MiB.
+ * Adds a member to a set, stored as a JSON array of strings in UTF-8. The array is written without spaces or
+ * duplicates, sorted by code point, and is read in any order and spacing. An absent key counts as empty. No effect if
+ * the member is present, the value is not such an array, or the result would exceed 1 MiB.
  */
 struct SetAddOperation {
   /** At most 4 KiB; may be empty. */
   1: required string member
 }
 
-/** Removes a member from a set. Takes no effect if it is not there. */
+/** Removes a member from a set. No effect if it is not present. */
 struct SetRemoveOperation {
   1: required string member
 }
@@ -106,20 +111,20 @@ struct PutIfAbsentOperation {
   1: required binary value
 }
 
-/** Sets the key to a value that stays for a time, or until something else is written. */
+/** Sets the key to a value that expires, unless it is overwritten first. */
 struct PutForOperation {
   /** At most 1 MiB; may be empty. */
   1: required binary value
-  /** For how many milliseconds it stays: from 1 to ten years (315,360,000,000). */
+  /** The time to live in milliseconds: from 1 to ten years (315,360,000,000). */
   2: required i64 ttlMs
   /**
-   * The accept time from which on the value is gone, everywhere: `ttlMs` after the operation's first accept time. Replicas set it as they
-   * accept the write; no client sends it. With a hybrid clock it is milliseconds since 1970 times 2,048.
+   * The accept time at which the value expires at all replicas: `ttlMs` after the operation's first accept time. Set by
+   * the accepting replica, never by clients. With a hybrid clock, it is Unix milliseconds times 2,048.
    */
   3: optional i64 expires
 }
 
-/** Does the same if the key is absent, or its value has expired. */
+/** Like PutForOperation, but only if the key is absent or expired. */
 struct PutIfAbsentForOperation {
   1: required binary value
   2: required i64 ttlMs
@@ -127,12 +132,12 @@ struct PutIfAbsentForOperation {
 }
 
 /**
- * Sets the key to a value if the writer finds there what it expects. Else a merge procedure makes a value of both, or leaves the key as it
- * is. If neither `expected` nor `expectsAbsent` is set the procedure always decides. A replica that lacks the procedure refuses the write
- * (ERR_PROCEDURE). See docs/reference/guarantees.md, "Merge procedures".
+ * Sets the key to a value if the current value is the expected one. Otherwise a merge procedure combines both values,
+ * or leaves the key unchanged. If neither `expected` nor `expectsAbsent` is set, the procedure always runs. A replica
+ * without the procedure rejects the write (ERR_PROCEDURE). See docs/reference/guarantees.md, "Merge procedures".
  */
 struct MergeOperation {
-  /** `name@version`: lower-case letters, digits and hyphens, and a whole number from 1. */
+  /** `name@version`: lower-case letters, digits and hyphens, and an integer from 1. */
   1: required string procedure
   /** At most 1 MiB, together with `expected` and the name. */
   2: required binary value
@@ -140,26 +145,26 @@ struct MergeOperation {
   /** True if the key is expected to be absent; then `expected` is not set. */
   4: optional bool expectsAbsent
   /**
-   * Other keys, 1 to 16, each once. The procedure is given their values where the write stands. Only in clusters whose history is WHOLE
-   * (else ERR_PRUNED). The keys count towards the size of the value.
+   * 1 to 16 distinct other keys. The procedure receives their values as of this write's position in the total order.
+   * Requires the history WHOLE (else ERR_PRUNED). The keys count toward the size of the value.
    */
   5: optional list<string> reads
 }
 
-/** Sets the key to the result of operations that were folded. Only replicas make it. */
+/** Sets the key to the result of compacted operations. Only replicas create it. */
 struct TotalOperation {
   1: required binary value
 }
 
-/** Does the same with a value that expires at an accept time. */
+/** Like TotalOperation, for a value that expires at an accept time. */
 struct TotalUntilOperation {
   1: required binary value
   2: required i64 expires
 }
 
 /**
- * Says what a write does to its key; exactly one field is set. All but `put`, `putFor`, `remove` and the totals read the value where the
- * write has its place in the order. So they do the same at every replica.
+ * The effect of a write on its key; exactly one field is set. All but `put`, `putFor`, `remove` and the totals read the
+ * value as of the write's position in the total order, so the result is the same at every replica.
  */
 union Operation {
   1: PutOperation put
@@ -177,13 +182,13 @@ union Operation {
   12: TotalUntilOperation totalUntil
 }
 
-/** A call that failed, with a code of docs/reference/errors.md. */
+/** A failed call, with a code from docs/reference/errors.md. */
 exception Failure {
   /** Stable; for programs. */
   1: required string code
-  /** Says what was wrong; for people. */
+  /** The description of the error, for people. */
   2: required string message
-  /** Says what to do about it. */
+  /** The recommended action. */
   3: required string advice
   /** The specific cause, for programs: a reason of docs/reference/errors.md. Clients ignore values that they do not know. */
   4: optional string reason
@@ -193,21 +198,24 @@ exception Failure {
 
 /** Sets a key. */
 struct PutRequest {
-  /** The client's id: 1 to 256 bytes. A client that loses its counter takes a new id. */
+  /** The client ID: 1 to 256 bytes. A client that loses its sequence number must use a new ID. */
   1: required string client
-  /** The client's own counter. (client, clientTime) names the write: a retry carries the same pair and takes effect once. */
+  /**
+   * The client's sequence number. (client, clientTime) identifies the write: a retry carries the same pair and is
+   * applied once.
+   */
   2: required i64 clientTime
   /** 1 byte to 4 KiB. */
   3: required string key
   /** At most 1 MiB; may be empty. */
   4: required binary value
-  /** The highest accept time the session has read or written; the new write is stamped after it. Absent: 0. */
+  /** The highest accept time that the session has read or written. The new write gets a later one. Absent: 0. */
   5: optional i64 after
-  /** The writes that the replica must hold before it may take this one (writes-follow-reads, monotonic-writes). */
+  /** The writes that the replica must have before it accepts this one (writes-follow-reads, monotonic-writes). */
   6: optional VersionVector needs
 }
 
-/** Makes a key absent. The fields are those of PutRequest. */
+/** Deletes a key. The fields are those of PutRequest. */
 struct DeleteRequest {
   1: required string client
   2: required i64 clientTime
@@ -234,26 +242,26 @@ struct BatchPart {
 }
 
 /**
- * Writes several keys as one atomic write. It has one stamp, so reads of several keys show all of it or nothing, at every replica. A batch
- * that breaks a limit is refused with ERR_BATCH. The other fields are those of PutRequest.
+ * Writes several keys atomically under one stamp, so a multi-key read at any replica sees all of the batch or none of
+ * it. A batch that exceeds a limit is rejected with ERR_BATCH. The other fields are those of PutRequest.
  */
 struct BatchRequest {
   1: required string client
   2: required i64 clientTime
-  /** 1 to 128 parts, each on a key of its own. Keys and operations take at most 1 MiB together. */
+  /** 1 to 128 parts with distinct keys. Keys and operations total at most 1 MiB. */
   3: required list<BatchPart> parts
   4: optional i64 after
   5: optional VersionVector needs
 }
 
-/** ERR_DEP: the replica lacks something the session needs. */
+/** ERR_DEP: the replica is missing writes that the session depends on. */
 struct MissingReply {
   1: required VersionVector missing
 }
 
 /** Exactly one field is set. */
 union WriteReply {
-  /** Accepted here; the stamp goes into the session. */
+  /** The write was accepted. The client records the stamp in its session. */
   1: AcceptStamp accepted
   /** ERR_DEP: the part of `needs` that the replica lacks. Nothing was written. */
   2: MissingReply missing
@@ -263,11 +271,11 @@ union WriteReply {
 struct GetRequest {
   /** 1 byte to 4 KiB. */
   1: required string key
-  /** The writes that the session needs for this key (read-your-writes, monotonic-reads). */
+  /** The writes that the session depends on for this key (read-your-writes, monotonic-reads). */
   2: optional VersionVector needs
   /**
-   * The highest `expired` that the session was told (monotonic-reads). Values that expire by then are gone for the session, also if the
-   * replica's clock is behind. Absent: none.
+   * The highest `expired` that the session has received (monotonic-reads). Values that expire by then are absent for
+   * the session, even if the replica's clock is behind. Absent: none.
    */
   3: optional i64 asOf
 }
@@ -275,14 +283,14 @@ struct GetRequest {
 /** A value and the write it comes from. */
 struct FoundReply {
   1: required binary value
-  /** The stamp of the last write that changed the value. Goes into the session. */
+  /** The stamp of the last write that changed the value. The client records it in its session. */
   2: required AcceptStamp stamp
   /**
-   * Set if the value rests on more writes than that one: the last of them of each origin. Goes into the session, beside the key's earlier
-   * needs.
+   * Set if the value depends on further writes: the last one of each origin. The client adds it to the session's
+   * dependencies for the key.
    */
   3: optional VersionVector basis
-  /** The accept time from which on the key is absent, unless something is written before. */
+  /** The accept time at which the value expires, unless it is overwritten first. */
   4: optional i64 expires
   /**
    * The time that the replica's wall clock will show at `expires`, as an accept time. Absent if it is the same, since the replica's clock
@@ -294,8 +302,8 @@ struct FoundReply {
 /** ERR_KEY: the key is absent. */
 struct AbsentReply {
   /**
-   * Set if a value expired: the accept time at which it did. Goes into the session, which writes after that time, and reads as of no
-   * earlier.
+   * The accept time at which the value expired, if it did. The client records it, so that the session writes after that
+   * time and reads as of no earlier time.
    */
   1: optional i64 expired
 }
@@ -308,15 +316,15 @@ union GetReply {
 }
 
 /**
- * Reads several keys as they are in one state, with all of a batch or nothing of it. A replica that takes over another's base
- * store, key by key, refuses with ERR_BEHIND meanwhile, unless it is one key.
+ * Reads several keys from one snapshot, which includes all or none of each batch. A replica that is installing a peer's
+ * snapshot rejects requests for more than one key with ERR_BEHIND.
  */
 struct GetManyRequest {
   /** At most 1,024. */
   1: required list<string> keys
-  /** The writes that the session needs for all of these keys. */
+  /** The writes that the session depends on for all of these keys. */
   2: optional VersionVector needs
-  /** As of a GetRequest. */
+  /** As in a GetRequest. */
   3: optional i64 asOf
 }
 
@@ -333,29 +341,29 @@ struct Lookups {
   2: optional i64 expired
 }
 
-/** Exactly one field is set. Values of more than 8 MiB together are refused with ERR_FRAME_TOO_LARGE. */
+/** Exactly one field is set. Values of more than 8 MiB together are rejected with ERR_FRAME_TOO_LARGE. */
 union GetManyReply {
   1: Lookups values
   2: MissingReply missing
 }
 
-/** Asks for the next page of a range of keys, by their UTF-8 bytes. Refused with ERR_BEHIND as GetManyRequest is. */
+/** Requests the next page of a key range, ordered by UTF-8 bytes. Rejected with ERR_BEHIND like GetManyRequest. */
 struct ScanRequest {
-  /** Absent: from the first key there is. */
+  /** Absent: from the first key. */
   1: optional string atLeast
-  /** Absent: to the last key there is. */
+  /** Absent: to the last key. */
   2: optional string below
-  /** True: from the last key of the range on. */
+  /** True to scan in descending order. */
   3: required bool reverse
-  /** `upTo` of the page before; absent for the first page. */
+  /** `upTo` of the previous page; absent for the first page. */
   4: optional string after
-  /** At most so many entries, from 1 (more than 4,096 means 4,096); a page also ends at about 1 MiB. */
+  /** The maximum number of entries, from 1, capped at 4,096. A page is also limited to about 1 MiB. */
   5: required i32 entriesMax
-  /** True to have the pages that follow show the state that this one does. */
+  /** True to read the following pages from the same snapshot. */
   6: required bool hold
-  /** `snapshot` of the page before: the state to go on in. Refused with ERR_SNAPSHOT if it is not held any more. */
+  /** `snapshot` of the previous page. Rejected with ERR_SNAPSHOT if it has expired. */
   7: optional i64 snapshot
-  /** The writes that the session needs for the range; ignored with a snapshot. */
+  /** The writes that the session depends on for the range; ignored with a snapshot. */
   8: optional VersionVector needs
   /** As in a GetRequest; ignored with a snapshot. */
   9: optional i64 asOf
@@ -365,21 +373,21 @@ struct ScanEntry {
   1: required string key
   2: required binary value
   3: required AcceptStamp stamp
-  /** As of a FoundReply. */
+  /** As in a FoundReply. */
   4: optional VersionVector basis
   5: optional i64 expires
   6: optional i64 endsAt
 }
 
-/** All of one state. */
+/** A page that was read from one snapshot. */
 struct ScanPage {
-  /** In the order that was asked for. There may be none, though keys are left. */
+  /** In the requested order. May be empty even if keys remain. */
   1: required list<ScanEntry> entries
-  /** The last key the page speaks for; absent if no key is left. */
+  /** The last key that the page covers; absent if no keys remain. */
   2: optional string upTo
-  /** Names the state, which is held for a minute, if that was asked for and keys are left. */
+  /** Identifies the snapshot, which is retained for a minute. Set if `hold` was requested and keys remain. */
   3: optional i64 snapshot
-  /** As of an AbsentReply: the highest of the keys that the page leaves out. */
+  /** As in AbsentReply: the latest expiry among the keys that the page omits. */
   4: optional i64 expired
 }
 
@@ -389,10 +397,10 @@ union ScanReply {
   2: MissingReply missing
 }
 
-/** Asks whether the replica holds something, and to wait until it does. */
+/** Checks whether the replica has certain writes, and optionally waits for them. */
 struct HoldsRequest {
   1: required VersionVector needs
-  /** The answer waits for about so many milliseconds for the rest to come, at most 30,000; 0: it does not. */
+  /** The approximate time to wait for missing writes, in milliseconds: 0 to 30,000. */
   2: required i32 budgetMs
 }
 
@@ -400,24 +408,24 @@ struct HoldsReply {
   /** The writes that the replica still lacks; absent if there are none. */
   1: optional VersionVector missing
   /**
-   * The accept time that it is at the replica; set if `needs` is empty. A session that writes after that time (`after`) allows replicas to
-   * drop the values that it overwrites.
+   * The replica's current accept time; set if `needs` is empty. A session that writes after that time (`after`) allows
+   * replicas to discard the values that it overwrites.
    */
   2: optional i64 now
 }
 
-/** Asks how far a write has come, and to wait until it has come further. */
+/** Requests the replication state of a write, and optionally waits for it to advance. */
 struct WriteStateRequest {
   1: required AcceptStamp stamp
-  /** Answer once so many replicas are known to hold the write; 0: do not wait for that. */
+  /** Reply once this many replicas are known to have the write; 0: do not wait for that. */
   2: required i32 holders
-  /** True: answer once the write is stable. */
+  /** True to reply once the write is stable. */
   3: required bool stable
-  /** The answer waits for about so many milliseconds, at most 30,000; 0: it does not. */
+  /** The approximate maximum wait in milliseconds: 0 to 30,000. */
   4: required i32 budgetMs
 }
 
-/** How far a write has come, as far as the replica knows. */
+/** The replication state of a write, as known to the replica. */
 struct WriteStateReply {
   /** The replicas that hold it on disk. */
   1: required list<Origin> holders
@@ -427,80 +435,82 @@ struct WriteStateReply {
   3: required bool stable
 }
 
-/** The place of a watch. The client keeps it; a replica keeps nothing of a watch. */
+/** The position of a watch. The client stores it; replicas keep no watch state. */
 struct WatchCursor {
-  /** Per origin, the accept time up to which its writes were told, or were there when the watch began. */
+  /** Per origin, the accept time up to which writes were delivered, or existed when the watch started. */
   1: required VersionVector told
   /**
-   * The watch goes on only at a replica that holds all of this. If both are empty nothing was told, and the watch begins with all that is
-   * there.
+   * The watch can resume only at a replica that has all of these writes. If both vectors are empty, nothing was
+   * delivered yet, and the watch starts with all existing data.
    */
   2: required VersionVector target
-  /** Set while a base store is told: the highest accept time that is folded into it. */
+  /** Set while a snapshot is being delivered: its highest accept time. */
   3: optional i64 base
-  /** The last key of the base store that was told; absent if none was. */
+  /** The last delivered key of the snapshot; absent if none was. */
   4: optional string after
 }
 
-/** Begins with the writes that the replica does not claim to hold yet. */
+/** Starts with the writes that the replica's version vector does not cover yet. */
 struct FromNow {
 }
 
 /** Exactly one field is set. */
 union WatchFrom {
   1: FromNow now
-  /** Begins with the writes after this one, and those that the replica does not claim to hold yet, wherever they will stand. */
+  /**
+   * Starts with the writes ordered after this one, and all writes that the replica's version vector does not cover yet.
+   */
   2: AcceptStamp stamp
-  /** On from there. */
+  /** Resumes from a cursor. */
   3: WatchCursor cursor
 }
 
-/** Asks for the next changes. */
+/** Requests the next changes. */
 struct WatchRequest {
-  /** The keys to watch begin so; absent: all keys. */
+  /** The key prefix; absent: all keys. */
   1: optional string prefix
   2: required WatchFrom position
-  /** The writes that the session needs of those keys. */
+  /** The writes that the session depends on for those keys. */
   3: optional VersionVector needs
   /**
-   * The most changes of a reply, 1 to 4,096; a higher number means 4,096. A reply also ends at about 1 MiB. But all parts of an atomic
-   * batch come in one reply, next to each other.
+   * The maximum number of changes, from 1, capped at 4,096. A reply is also limited to about 1 MiB, but the parts of an
+   * atomic batch are always adjacent in one reply.
    */
   4: required i32 changesMax
-  /** With a cursor, how many milliseconds the answer may wait for a change: 0 to 30,000. */
+  /** With a cursor, the time to wait for a change, in milliseconds: 0 to 30,000. */
   5: required i32 budgetMs
-  /** Names the watch, 1 to 256 bytes. The next request under that name ends one that still waits. */
+  /** The name of the watch, 1 to 256 bytes. A request ends any waiting request with the same name. */
   6: optional string name
 }
 
-/** A write that takes effect. It is told once. */
+/** A write that took effect. It is delivered once. */
 struct WatchChange {
   1: required string key
   2: required AcceptStamp stamp
   /** The client that wrote. */
   3: required string client
-  /** The value of the key now; absent if the key is. */
+  /** The current value of the key; absent if the key does not exist. */
   4: optional binary value
   /** The write that the value comes from, or that deleted it. */
   5: required AcceptStamp standing
-  /** True if the value rests on this write; false if one that stands after it overwrites it. */
+  /** True if the current value depends on this write; false if a later write overwrote it. */
   6: required bool stands
-  /** True if it stands before a write on its key that was told of already, or was accepted anew under another stamp. */
+  /** True if it is ordered before an already delivered write on its key, or was accepted again under another stamp. */
   7: required bool reordered
-  /** The value that the write set, if that does not stand. Absent if it does, or if the write deleted the key. */
+  /** The value that the write set, if it was overwritten. Absent otherwise, and for a delete. */
   8: optional binary lost
-  /** As of a FoundReply. */
+  /** As in a FoundReply. */
   9: optional VersionVector basis
-  /** The accept time from which on the value is gone. No change tells of that. */
+  /** The accept time at which the value expires. Expiry is not reported as a change. */
   10: optional i64 expires
 }
 
 struct WatchChanges {
-  /** In the order of their stamps; those of a base store, by key. There may be none, though more are left. */
+  /** In stamp order; entries of a snapshot are in key order. May be empty even if more remain. */
   1: required list<WatchChange> changes
-  /** The place of the watch after these changes. */
+  /** The position of the watch after these changes. */
   2: required WatchCursor cursor
-  /** True if more may be left: ask again at once. */
+  /** True if more may remain: send the next request immediately. */
   3: required bool more
 }
 
@@ -511,16 +521,16 @@ union WatchReply {
   2: MissingReply missing
 }
 
-/** Asks for the writes on a key that the replica still holds. */
+/** Requests the writes on a key that the replica still retains. */
 struct HistoryRequest {
   1: required string key
-  /** The last write of the page before; the page begins after it. Absent: with the first write. */
+  /** The last write of the previous page; the page begins after it. Absent: with the first write. */
   2: optional AcceptStamp after
   /** Only the write of this stamp. Absent: all. */
   3: optional AcceptStamp only
-  /** The most writes of a page, 1 to 4,096; a higher number means 4,096. A page also ends at about 1 MiB. */
+  /** The maximum number of writes, from 1, capped at 4,096. A page is also limited to about 1 MiB. */
   4: required i32 writesMax
-  /** The writes that the session needs for the key. */
+  /** The writes that the session depends on for the key. */
   5: optional VersionVector needs
 }
 
@@ -530,37 +540,37 @@ struct WriteName {
   2: required string client
 }
 
-/** The write has a part in what is under its key. */
+/** The write contributes to the current value of its key. */
 struct Stands {
 }
 
-/** The write took effect, and the one that is named, which stands after it, overwrote it. */
+/** The write took effect, and the named later write overwrote it. */
 struct Overwritten {
   1: required WriteName by
 }
 
-/** Why a write changed nothing where it stands. */
+/** The reason why a write had no effect. */
 enum NoEffectRule {
   /** The operation took effect already, under the stamp that is named. */
   REPEAT = 1
-  /** It is a retry of an operation that its client has overwritten by the one that is named, which stands before it. */
+  /** It is a retry of an operation that the same client overwrote with the named write, which is ordered before it. */
   OUTDATED = 2
   /** A replica of edition 1 or 2 accepted it a second time, under the stamp that is named. */
   ANEW = 3
-  /** The set is already as the operation wants it: the member is there, or is not. */
+  /** The set is already in the requested state. */
   MET = 4
-  /** It does not apply to the value that it finds, which the named write left; or its procedure leaves that value. */
+  /** It does not apply to the value left by the named write, or its merge procedure leaves that value unchanged. */
   INAPPLICABLE = 5
 }
 
-/** The write changed nothing where it stands. */
+/** The write had no effect at its position in the total order. */
 struct NoEffect {
   1: required NoEffectRule rule
   /** Absent where nothing was written before. */
   2: optional WriteName by
 }
 
-/** The fate cannot be told here: the write is, or rests on, a merge whose procedure the replica lacks. */
+/** The outcome is unknown: the write is, or depends on, a merge whose procedure the replica does not have. */
 struct UnknownFate {
   /** The procedure. */
   1: required string lacks
@@ -570,7 +580,7 @@ struct UnknownFate {
 struct Expired {
 }
 
-/** The fate of a write among all that the replica holds of its key; exactly one field is set. */
+/** The outcome of a write, given all writes on its key at the replica; exactly one field is set. */
 union Fate {
   1: Stands stands
   2: Overwritten overwritten
@@ -579,11 +589,11 @@ union Fate {
   5: Expired expired
 }
 
-/** How far a write has come, as far as the replica knows. */
+/** The replication state of a write, as known to the replica. */
 enum Stage {
-  /** A transfer that is under way has brought it. The replica does not claim it yet. */
+  /** Received by a transfer in progress, and not yet covered by the replica's version vector. */
   RECEIVED = 1
-  /** Claimed: on disk here, and given to others. */
+  /** Durable at this replica, covered by its version vector, and replicated to peers. */
   ACCEPTED = 2
   /** Every member holds it. */
   STABLE = 3
@@ -597,28 +607,33 @@ struct PastWrite {
   5: required Stage stage
   /** Set if a replica of edition 1 or 2 accepted it a second time. */
   6: optional bool resubmitted
-  /** Set if a client that had seen the write has overwritten it, and its value is gone. `operation` then means nothing. */
+  /**
+   * Set if a client that had seen the write overwrote it, and its value was discarded. `operation` is then meaningless.
+   */
   7: optional bool replaced
-  /** Set in the answer to `only` if the write was applied after later, compacted writes. It still counts, and must not be restored. */
+  /**
+   * Set in the reply to `only` if the write was applied after later, compacted writes. It is still in effect, and must
+   * not be restored.
+   */
   8: optional bool late
 }
 
-/** The value of the folded writes on a key. */
+/** The value of the compacted writes on a key. */
 struct PastBase {
-  /** The stamp of the last folded write that has a part in the value. */
+  /** The stamp of the last compacted write that contributes to the value. */
   1: required AcceptStamp stamp
   2: required string client
-  /** Sets the value; `total` if several writes came to it. */
+  /** Sets the value; `total` if it is the result of several writes. */
   3: required Operation operation
   4: required Fate fate
 }
 
 struct HistoryPage {
-  /** Only on the first page; absent if nothing is folded there. */
+  /** Only on the first page; absent if nothing is compacted there. */
   1: optional PastBase base
   /** In the total order. */
   2: required list<PastWrite> writes
-  /** True if writes are left after these. */
+  /** True if writes remain after these. */
   3: required bool more
 }
 
@@ -629,55 +644,61 @@ union HistoryReply {
   2: MissingReply missing
 }
 
-/** Says up to where conflicts were told. The client keeps it; a replica keeps nothing of it. */
+/** The position in a list of conflicts. The client stores it; replicas keep no state for it. */
 struct ConflictCursor {
-  /** All conflicts among the writes that this covers were told. */
+  /** All conflicts among the writes that this vector covers were delivered. */
   1: required VersionVector told
-  /** Only a replica that holds all of this can go on. */
+  /** Only a replica that has all of these writes can resume. */
   2: required VersionVector target
-  /** Set if some conflicts among the writes that `target` covers were told too: those whose loser stands at or before this write. */
+  /**
+   * Set if some conflicts among the writes that `target` covers were also delivered: those whose loser is ordered at or
+   * before this write.
+   */
   3: optional AcceptStamp after
 }
 
-/** Begins with all conflicts that are in the log. */
+/** Starts with all conflicts that are in the log. */
 struct FromStart {
 }
 
 /** Exactly one field is set. */
 union ConflictsFrom {
   1: FromStart start
-  /** Skips the conflicts that are there. The reply says where to go on from. */
+  /** Skips the existing conflicts. The reply has the cursor to resume from. */
   2: FromNow now
-  /** Begins with conflicts of writes after this one, and of writes that the replica does not claim to hold yet. */
+  /**
+   * Starts with conflicts of writes ordered after this one, and of writes that the replica's version vector does not
+   * cover yet.
+   */
   3: AcceptStamp stamp
-  /** Goes on from there. The cursor of a watch of the same prefix will do, too. */
+  /** Resumes from a cursor. The cursor of a watch with the same prefix also works. */
   4: ConflictCursor cursor
 }
 
-/** Asks for the next conflicts. */
+/** Requests the next conflicts. */
 struct ConflictsRequest {
-  /** The keys to look at begin so; absent: all keys. */
+  /** The key prefix; absent: all keys. */
   1: optional string prefix
   2: required ConflictsFrom position
-  /** The writes that the session needs of those keys. */
+  /** The writes that the session depends on for those keys. */
   3: optional VersionVector needs
-  /** The most conflicts of a reply, 1 to 4,096; a higher number means 4,096. A reply also ends at about 1 MiB. */
+  /** The maximum number of conflicts, from 1, capped at 4,096. A reply is also limited to about 1 MiB. */
   4: required i32 conflictsMax
 }
 
 /** The rule by which a write lost. */
 enum LossRule {
-  /** A put or a delete of another client, which stands after it, took its effect away. */
+  /** A later put or delete of another client overwrote it. */
   OVERWRITTEN = 1
-  /** It does not apply to what it finds where it stands. */
+  /** It does not apply to the value at its position in the total order. */
   INAPPLICABLE = 2
 }
 
-/** Whether two writes were made apart. */
+/** Whether two writes were concurrent. */
 enum Concurrent {
-  /** The one that stands later was accepted by a replica that did not show the other, or did not claim it. */
+  /** The replica that accepted the later write did not show the earlier one, or its version vector did not cover it. */
   YES = 1
-  /** It had accepted it itself. */
+  /** That replica had accepted the earlier write itself. */
   NO = 2
   UNKNOWN = 3
 }
@@ -696,11 +717,11 @@ struct Conflict {
 }
 
 struct Conflicts {
-  /** In the order of the losers' stamps. There may be none, though more are left; there is none unless it goes on from a cursor. */
+  /** Ordered by the losers' stamps. May be empty even if more remain; always empty unless the request had a cursor. */
   1: required list<Conflict> conflicts
-  /** The place after these conflicts. */
+  /** The position after these conflicts. */
   2: required ConflictCursor cursor
-  /** True if more may be left: ask again at once. */
+  /** True if more may remain: send the next request immediately. */
   3: required bool more
 }
 
@@ -711,7 +732,7 @@ union ConflictsReply {
   2: MissingReply missing
 }
 
-/** Says who calls, on a connection that is secured with TLS and has shown no certificate. */
+/** Authenticates a TLS connection that presented no client certificate. */
 struct AuthenticateRequest {
   /** As `barista user add` prints it: the user's name, a colon and a secret. At most 512 bytes. */
   1: required string token
@@ -725,41 +746,43 @@ struct AuthenticateReply {
 /** The methods for clients. */
 service KeyValue {
   WriteReply put(1: PutRequest request) throws (1: Failure failure)
-  /** Deletes a key (`delete` is a reserved word). Deleting what is absent is a write like any other. */
+  /** Deletes a key (`delete` is a reserved word). Deleting an absent key is an ordinary write. */
   WriteReply remove(1: DeleteRequest request) throws (1: Failure failure)
-  /** Does any operation, also those of `put` and `remove`. */
+  /** Executes any operation, including those of `put` and `remove`. */
   WriteReply write(1: WriteRequest request) throws (1: Failure failure)
   /** Writes several keys as one atomic write. */
   WriteReply batch(1: BatchRequest request) throws (1: Failure failure)
   GetReply get(1: GetRequest request) throws (1: Failure failure)
   GetManyReply getMany(1: GetManyRequest request) throws (1: Failure failure)
   ScanReply scan(1: ScanRequest request) throws (1: Failure failure)
-  /** Answers when the replica holds what is needed, or when the budget is spent. */
+  /** Returns when the replica has the writes, or when the budget expires. */
   HoldsReply holds(1: HoldsRequest request) throws (1: Failure failure)
-  /** Answers when the write has come as far as is asked, or when the budget is spent. */
+  /** Returns when the write has reached the requested state, or when the budget expires. */
   WriteStateReply writeState(1: WriteStateRequest request) throws (1: Failure failure)
-  /** Answers when there is a change, or when the budget is spent. ERR_FOLDED if the watch cannot go on from its cursor. */
+  /**
+   * Returns when there is a change, or when the budget expires. ERR_FOLDED if the log was compacted past the cursor.
+   */
   WatchReply watch(1: WatchRequest request) throws (1: Failure failure)
   HistoryReply history(1: HistoryRequest request) throws (1: Failure failure)
-  /** ERR_BEHIND while the replica takes over a base store. Editions 1 and 2 answer ERR_FOLDED for an old cursor. */
+  /** ERR_BEHIND while the replica installs a snapshot. Editions 1 and 2 return ERR_FOLDED for an old cursor. */
   ConflictsReply conflicts(1: ConflictsRequest request) throws (1: Failure failure)
-  /** All further calls of the connection are those of the token's user. ERR_DENIED if the token is not valid. */
+  /** Authenticates all further calls on the connection as the token's user. ERR_DENIED if the token is invalid. */
   AuthenticateReply authenticate(1: AuthenticateRequest request) throws (1: Failure failure)
 }
 
 // ------------------------------------------------------------------------------------------------ between replicas
 
-/** Nothing to say. Not named `Empty`, as that is a reserved word in PHP. */
+/** An empty message. It is not named `Empty`, which is a reserved word in PHP. */
 struct EmptyMessage {
 }
 
-/** On equal accept times, which origin stands later in the total order and so wins. */
+/** Which origin is ordered later, and so wins, when accept times are equal. */
 enum TieBreak {
   HIGHER = 1
   LOWER = 2
 }
 
-/** How accept times are made. */
+/** The clock that assigns accept times. */
 enum ClockKind {
   /** A counter. */
   LOGICAL = 1
@@ -767,30 +790,30 @@ enum ClockKind {
   HYBRID = 2
 }
 
-/** Whether a write may leave the log before it is folded. */
+/** Whether a write may be dropped from the log before it is compacted. */
 enum HistoryKind {
-  /** Writes that their own client has overwritten may leave the log. */
+  /** A write that the same client overwrote may be dropped. */
   PRUNED = 1
-  /** No write may, so that operations can read other keys than the one they change. */
+  /** No write is dropped, so that operations can read other keys. */
   WHOLE = 2
 }
 
-/** The terms that all replicas of a cluster share. Peers with other terms refuse each other. */
+/** The settings that all replicas of a cluster share. Peers with different settings reject each other. */
 struct ClusterTerms {
   1: required i32 protocol
   2: required string cluster
   3: required TieBreak tieBreak
   4: required ClockKind clock
   /**
-   * For how long after it first sent an operation a client may send it again and have it take effect once. In
-   * milliseconds; with a logical clock, in accept times.
+   * How long after its first attempt a client may retry an operation and have it applied once. In milliseconds; with a
+   * logical clock, in clock ticks.
    */
   5: required i64 retryWindowMs
   /** Absent: PRUNED. */
   6: optional HistoryKind history
 }
 
-/** Where an interrupted transfer stands. */
+/** The position of an interrupted transfer. */
 struct Resume {
   /** Per origin, the accept time up to which batches were received. */
   1: required VersionVector received
@@ -798,41 +821,44 @@ struct Resume {
   2: required VersionVector target
 }
 
-/** Where the transfer of a base store stands. */
+/** The position of a snapshot transfer. */
 struct StoreCursor {
-  /** Names the base store: the highest accept time that is folded into it. */
+  /** Identifies the snapshot: the highest accept time that is compacted into it. */
   1: required i64 time
-  /** The last key that was taken; absent if none was. */
+  /** The last key that was received; absent if none was. */
   2: optional string after
 }
 
-/** Asks for the digest of the next `keysMax` keys after `after`, or from the first. */
+/** Requests the digest of the next `keysMax` keys after `after`, or from the first. */
 struct CompareRequest {
   1: optional string after
   2: required i32 keysMax
 }
 
-/** One step of anti-entropy: the requester says what it has, the responder keeps nothing between two steps. */
+/** One step of anti-entropy. The requester sends its state; the responder is stateless between steps. */
 struct PullRequest {
   1: required ClusterTerms terms
-  /** The replica that asks. */
+  /** The requester. */
   2: required Origin sender
-  /** The id of the replica that is meant. */
+  /** The ID of the intended recipient. */
   3: required string recipient
-  /** The writes that the requester may claim to hold. */
+  /** The requester's version vector. */
   4: required VersionVector seen
   5: optional Resume resume
-  /** Set while the base store of a responder is being taken. */
+  /** Set while the requester installs a responder's snapshot. */
   6: optional StoreCursor store
   /** True to ask for the members' attestations. */
   7: required bool report
-  /** The requester stamps nothing at or below this accept time any more; 0 if it does not say. */
+  /** The requester will assign no further accept time at or below this one; 0 if unspecified. */
   8: required i64 clock
-  /** Grows with each start of the requester's process: two that take turns run on copies of one storage. */
+  /**
+   * Increases with each start of the requester's process. Alternating values reveal two processes on copies of one
+   * storage.
+   */
   9: required i64 life
   /**
-   * From 1. The responder stops at whichever of the two comes first, and sends at least one write if any is left; of a batch, all
-   * parts.
+   * At least 1. The responder stops at whichever limit it reaches first. It sends at least one write if any remain, and
+   * never splits an atomic batch.
    */
   10: required i32 writesMax
   /** Counted before the writes are packed. */
@@ -841,138 +867,157 @@ struct PullRequest {
   12: required bool outside
   /** True if the requester can read Compression.DEFLATE. Absent: it cannot. */
   13: optional bool inflates
-  /** Over how many more replicas to pass on the question of `report`, 1 to 16, since somebody waits for the answer. Absent: none. */
+  /** The number of further hops over which to forward `report`, 1 to 16, because a caller is waiting. Absent: none. */
   14: optional i32 reportHops
   /** The edition of the protocol that the requester runs. Edition 2 adds exact merges and PackedWrites.known, 3 late writes. Absent: 1. */
   15: optional i32 edition
   /**
-   * True to ask for the batch after the last one that was sent over this link, before that has arrived. All other fields but the limits are
-   * ignored. Refused with ERR_BEHIND if no batch follows. Only for responders that number their batches.
+   * True to request the batch after the last one sent over this link, before that one has arrived (pipelining). All
+   * other fields but the limits are ignored. Rejected with ERR_BEHIND if no batch follows. Only for responders that
+   * number their batches.
    */
   16: optional bool ahead
-  /** The requester has compacted every write up to this accept time that it claims. Absent: 0. */
+  /** The requester has compacted every write up to this accept time that its version vector covers. Absent: 0. */
   17: optional i64 compacted
   18: optional CompareRequest compare
 }
 
-/** How bytes stand in a message. */
+/** The compression of bytes in a message. */
 enum Compression {
-  /** As they are. */
+  /** Uncompressed. */
   NONE = 1
   /** As one raw deflate stream (RFC 1951), with nothing before or after it. */
   DEFLATE = 2
 }
 
 /**
- * Writes, packed. Uncompressed, the bytes are the format's version (one byte, 4), the number of writes (at most 65,536), and the
- * writes, with nothing between or after them.
+ * Packed writes. Uncompressed, the bytes are the format's version (one byte, 4), the number of writes (at most 65,536),
+ * and the writes, with nothing between or after them.
  *
- *  - A `number` is 0 to 2^53 - 1: 7 bits a byte, lowest first, the high bit set in each byte but the last (unsigned LEB128).
+ *  - A `number` is 0 to 2^53 - 1: 7 bits a byte, lowest first, the high bit set in each byte but the last (unsigned
+ *    LEB128).
  *  - A `difference` d is the number 2d if d >= 0, and -2d - 1 if d < 0 (zigzag). It takes up to 54 bits.
- *  - A `string` is a number, its length in bytes, and so many bytes of UTF-8.
+ *  - A `string` is a number, its length in bytes, followed by that many bytes of UTF-8.
  *
  * A write is, in this order:
  *
- *  - its origin, a number: four times the origin's place; 1 more if edition 1 or 2 accepted the write a second time; 2 more if it is
- *    a part of a batch. Places are given from 0 in the order in which origins first come. A new origin has the next place, and follows: the id
- *    as a string, the incarnation as a number. The parts of a batch have the same stamp, client and client time, and follow each other,
- *    ascending by the keys' UTF-8 bytes.
- *  - its client, a number: the client's place, likewise. The id of a new one follows as a string.
- *  - the accept time, from 1: the difference to that of the write before, or to 0.
- *  - the client time: the difference to that of the client's write before, or to 0.
- *  - the key: how many bytes it shares with the beginning of the key before, a number; how many bytes follow, a number; those bytes.
- *  - the operation, a number: 0 makes the key absent; n + 2 sets it to the n bytes that follow; 1 is another operation: its kind, a
- *    number, how many bytes follow, a number, and those bytes.
+ *  - its origin, a number: four times the origin's index; plus 1 if edition 1 or 2 accepted the write a second time;
+ *    plus 2 if it is a part of a batch. Indexes are assigned from 0 in order of first appearance. A new origin has the
+ *    next index, followed by the id as a string, the incarnation as a number. The parts of a batch have the same stamp,
+ *    client and client time, and follow each other, ascending by the keys' UTF-8 bytes.
+ *  - its client, a number: the client's index, assigned likewise. The id of a new one follows as a string.
+ *  - the accept time, from 1: the difference from that of the previous write, or from 0.
+ *  - the client time: the difference from that of the client's previous write, or from 0.
+ *  - the key: how many bytes it shares with the start of the previous key, a number; how many bytes follow, a number;
+ *    those bytes.
+ *  - the operation, a number: 0 deletes the key; n + 2 sets it to the n bytes that follow; 1 is another operation: its
+ *    kind, a number, how many bytes follow, a number, and those bytes.
  *
  * The bytes of another operation, by kind (all fixed sizes are big-endian):
  *
- *  -  3 increment: the digits
- *  -  4 append, 5 setAdd, 6 setRemove, 7 putIfAbsent, 8 total: the bytes, the member or the value
- *  -  9 merge: the length of the procedure's name (1 byte) and the name; what it expects (1 byte: 0 nothing in particular, 1 an absent key,
- *       2 a value, whose length follows in 4 bytes, and then it); its value
- *  - 10 putFor, 11 putIfAbsentFor: the time to live in milliseconds (8 bytes), the accept time at which it expires (8 bytes), the value
+ *  - 3 increment: the digits
+ *  - 4 append, 5 setAdd, 6 setRemove, 7 putIfAbsent, 8 total: the bytes, the member or the value
+ *  - 9 merge: the length of the procedure's name (1 byte) and the name; what it expects (1 byte: 0 no expectation, 1 an
+ *    absent key, 2 a value, whose length follows in 4 bytes, and then its bytes); its value
+ *  - 10 putFor, 11 putIfAbsentFor: the time to live in milliseconds (8 bytes), the accept time at which it expires (8
+ *    bytes), the value
  *  - 12 totalUntil: the accept time at which it expires (8 bytes), the value
  *  - 13 a merge that reads other keys: how many (1 byte), each with its length (2 bytes), and then the bytes of a merge
  *
- * An exact merge has 9 for the version in its procedure's name: json-merge-patch@9 stands for json-merge-patch@1, and so do highest@9,
- * lowest@9, add-to-list@9 and first-free-slot@9. It is applied without rounding numbers. Under version 1 each is applied as by a
- * replica of edition 1, in floating-point numbers. A replica that knows of a member of edition 1 accepts no exact merge.
+ * An exact merge has 9 for the version in its procedure's name: json-merge-patch@9 stands for json-merge-patch@1, and
+ * likewise highest@9, lowest@9, add-to-list@9 and first-free-slot@9. It is applied without rounding numbers. Under
+ * version 1 each is applied as by a replica of edition 1, in floating-point numbers. A replica that knows of a member
+ * of edition 1 accepts no exact merge.
  *
- * Ids, keys, values and times have the same limits as elsewhere. Keys and values together, each key in full, take at most 16 MiB.
+ * Ids, keys, values and times have the same limits as elsewhere. Keys and values together, each key in full, take at
+ * most 16 MiB.
  */
 struct PackedWrites {
   /** DEFLATE only where the requester can read it. */
   1: required Compression compression
   2: required binary bytes
   /**
-   * Says which others on their keys the writes had seen; never compressed, absent if no write says anything. For each write that does, in
-   * their order, with numbers as above: how many writes without it come before; 1 if it has an `after`, 2 more if an `over`, 4 more if it
-   * is `replaced`, 8 more if an `overToo`; then these, in this order.
+   * The causal context of the writes on their keys; never compressed, and absent if no write has any. For each write
+   * that has some, in their order, with numbers as above: the number of preceding writes without any; 1 if it has an
+   * `after`, plus 2 if an `over`, plus 4 if it is `replaced`, plus 8 if an `overToo`; then these, in this order.
    *
-   *  - `after`: wherever the operation is accepted, and every later one of its client, it stands behind this accept time. How much less
-   *    that is than the write's, a number.
-   *  - `over`: the blind write that stood on the key when this blind write was accepted, as far as the replica claimed it. If it was of the
-   *    same client: the write that it was written over. The place of its origin, as among the writes, of a new one its id and incarnation;
-   *    how much less its accept time is than the write's, a number.
-   *  - `overToo`: the last write of each origin that had changed the value since. How many there are, a number; each as an `over`.
-   *  - `replaced`: a client that had seen the write has overwritten it for good, and its value is gone. The operation above is not carried
-   *    out; only retries yield to it, as to a delete. It is a delete, or a putFor with an empty value and the end of the value that is gone:
-   *    a receiver that has another copy of the operation shows its value up to that end until the overwriting write comes. A replica that
-   *    cannot read this carries it out, and the overwriting write stands behind it. If the write was accepted anew, the operation above is
-   *    the removal of the member U+0000 from a set, which changes nothing.
+   *  - `after`: this operation and all later ones of its client are ordered after this accept time, wherever they are
+   *    accepted. Encoded as the write's accept time minus this one, a number.
+   *  - `over`: the blind write that was current for the key when this blind write was accepted, within the replica's
+   *    version vector. If it was of the same client: the write that that one overwrote. Encoded as the index of its
+   *    origin, as for writes (a new origin is followed by its id and incarnation), then the write's accept time minus
+   *    its own, a number.
+   *  - `overToo`: the last write of each origin that had changed the value since. Encoded as their count, then each
+   *    like an `over`.
+   *  - `replaced`: a client that had seen the write has permanently overwritten it, and its value was discarded. The
+   *    operation above is not executed; only retries yield to it, as to a delete. It is a delete, or a putFor with an
+   *    empty value and the expiry of the discarded value: a receiver that has another copy of the operation shows its
+   *    value up to that expiry until the overwriting write arrives. A replica that cannot read this executes it, and
+   *    the overwriting write is ordered after it. If the write was accepted a second time, the operation above is the
+   *    removal of the member U+0000 from a set, which changes nothing.
    */
   3: optional binary known
   /**
-   * Only in the entries of a StorePage: says which writes a base includes. For each entry that has a summary: how many without one come
-   * before; its marks (0 to 3 for no operations since the anchor, increments, additions to a set, or any; 4 more if a putIfAbsent began
-   * the value; 8 more if a write came too late for its place; 16 more if it has an anchor); the accept time of the total of edition 1 or
-   * 2 that the value began with, or 0; the anchor, which is the last put or delete; the number of shares, and each; the number of retries
-   * that take no effect, and their stamps. A stamp is an origin as in `known`, and an accept time. A share is the stamp of an origin's last
-   * operation since the anchor, how much less the accept time of its first is, the magnitude of their sum, and unless that is 0, 1 if the
-   * sum is negative and else 0.
+   * Only in the entries of a StorePage: summarizes the writes that a compacted value includes. For each entry that has
+   * a summary: the number of preceding entries without one; its flags (0 to 3 for no operations since the anchor,
+   * increments, additions to a set, or any; plus 4 if a putIfAbsent began the value; plus 8 if a write arrived after
+   * later ones were compacted; plus 16 if it has an anchor); the accept time of the total of edition 1 or 2 that the
+   * value began with, or 0; the anchor, which is the last put or delete; the number of shares, and each; the number of
+   * retries that take no effect, and their stamps. A stamp is an origin as in `known`, and an accept time. A share is
+   * the stamp of an origin's last operation since the anchor, that accept time minus the one of its first operation,
+   * the magnitude of their sum, and unless that is 0, 1 if the sum is negative and else 0.
    */
   4: optional binary summaries
 }
 
-/** Tells a replica and a peer that do not know each other which of them joins the other. */
+/** Decides which of two replicas that do not know each other joins the other. */
 struct Standing {
-  /** Writes up to this accept time are folded into the responder's base store; 0 if none are. */
+  /** Writes up to this accept time are compacted into the responder's snapshot; 0 if none are. */
   1: required i64 base
-  /** From an origin it does not know, the responder takes writes only above this accept time. */
+  /** The responder accepts writes of an unknown origin only above this accept time. */
   2: required i64 floor
-  /** The responder stamps nothing at or below this accept time any more. */
+  /** The responder will assign no further accept time at or below this one. */
   3: required i64 clock
-  /** How many members the responder knows, itself among them. */
+  /** The number of members that the responder knows, including itself. */
   4: required i32 members
 }
 
-/** The next keys of a base store. It speaks for every key after `after` up to `upTo`. */
+/** A page of a snapshot. It covers every key after `after` up to `upTo`. */
 struct StorePage {
-  /** Names the base store: the highest accept time that is folded into it. */
+  /** Identifies the snapshot: the highest accept time that is compacted into it. */
   1: required i64 time
-  /** For each origin, the highest accept time that is folded into the base store. */
+  /** For each origin, the highest accept time that is compacted into the snapshot. */
   2: required VersionVector vector
   /** The key the page comes after; absent if it is the first page. */
   3: optional string after
-  /** The bases and tombstones, ascending by the key's UTF-8 bytes. Those that the requester has compacted may be left out. */
+  /**
+   * The compacted values and tombstones, sorted by the key's UTF-8 bytes. Those that the requester has compacted may be
+   * omitted.
+   */
   4: required PackedWrites entries
-  /** The last key the page speaks for; absent if it speaks for all that are left. */
+  /** The last key that the page covers; absent if it covers all remaining keys. */
   5: optional string upTo
-  /** Covers the deletes whose tombstones are gone. A requester that lacks one of them is sent every entry. Absent: `vector`. */
+  /**
+   * Covers the deletes whose tombstones were discarded. A requester that is missing one of them is sent every entry.
+   * Absent: `vector`.
+   */
   6: optional VersionVector forgotten
-  /** The conflicts on these keys that have left the log. */
+  /** The conflicts on these keys that are no longer in the log. */
   7: optional list<Conflict> lost
 }
 
-/** How long a write waits for absent members before it is compacted. The setting that was made last prevails. */
+/** How long compaction waits for absent members. The most recent setting wins. */
 struct Horizon {
-  /** Absent: for ever. */
+  /** Absent: no limit. */
   1: optional i64 ms
-  /** The Unix time, in milliseconds, at which it was set; 1 in a cluster that edition 1 or 2 founded. */
+  /** The Unix time, in milliseconds, at which it was set; 1 in a cluster created by edition 1 or 2. */
   2: required i64 setAt
 }
 
-/** Says that the accept times of `origin` after `after`, up to `upTo`, came from a wrong clock. Its writes there have new stamps. */
+/**
+ * States that the accept times of `origin` after `after`, up to `upTo`, came from a wrong clock. Those writes have new
+ * stamps.
+ */
 struct Correction {
   1: required Origin origin
   2: required i64 after
@@ -989,25 +1034,25 @@ struct Comparison {
   2: optional i64 digest
   /** Values that expire by this accept time do not count. */
   3: required i64 asOf
-  /** The bases and the writes of the range. Set if one key was asked for. */
+  /** The bases and the writes of the range. Set if one key was requested. */
   4: optional StorePage page
   5: optional PackedWrites writes
 }
 
-/** A member's report of itself, which others pass on. The one with the higher `clock` is newer. */
+/** A member's report of its own state, which other members forward. The one with the higher `clock` is newer. */
 struct Attestation {
   1: required Origin origin
-  /** The member stamps nothing at or below this accept time any more. */
+  /** The member will assign no further accept time at or below this one. */
   2: required i64 clock
-  /** The member holds every write of every member up to this accept time, and always will; 0 if it cannot tell. */
+  /** The member durably has every write of every member up to this accept time; 0 if unknown. */
   3: required i64 held
-  /** Names the members it counted. */
+  /** Identifies the set of members that it counted. */
   4: required i64 view
   /** The member's edition, as in PullRequest. */
   5: optional i32 edition
 }
 
-/** All that a replica knows of the members beside their writes. */
+/** A replica's knowledge of the members, apart from their writes. */
 struct Report {
   1: required list<Attestation> attestations
   /** The origins that were retired. */
@@ -1016,94 +1061,97 @@ struct Report {
 
 /** The next writes the requester lacks. */
 struct PullBatch {
-  /** The replica that answers. */
+  /** The responder. */
   1: required Origin sender
-  /** True if the batch goes on from `resume.received`, false if it starts from `seen`. */
+  /** True if the batch continues from `resume.received`, false if it starts from `seen`. */
   2: required bool resumed
-  /** In stamp order; all of a batch, or nothing of it. */
+  /** In stamp order. An atomic batch is never split. */
   3: required PackedWrites writes
   /** The responder's `seen`, fixed in the same step as `writes`. */
   4: required VersionVector seen
-  /** True if writes are left after these. */
+  /** True if writes remain after these. */
   5: required bool more
   6: required Standing standing
-  /** A part of the base store, which the requester lacks: there are no writes then, and more is left. */
+  /** A page of the snapshot, which the requester needs. `writes` is then empty and `more` is true. */
   7: optional StorePage store
-  /** About how many writes, and keys of the base store, are left after this batch; absent unless a transfer begins. */
+  /** The approximate number of writes and snapshot keys after this batch; set only at the start of a transfer. */
   8: optional i64 left
-  /** Set if it was asked for. */
+  /** Set if it was requested. */
   9: optional Report report
   /**
-   * For each origin, up to where its writes were claimed before some of them were given other stamps. A replica that covers
-   * this serves sessions that need those writes. Goes with `seen`.
+   * For each origin, its version vector entry before some of its writes were given new stamps. A replica that covers
+   * this can serve sessions that depend on those writes. Accompanies `seen`.
    */
   10: optional VersionVector replaced
   /** The responder's edition, as in PullRequest. */
   11: optional i32 edition
-  /** Numbers the batch, if `ahead` may ask for the one that follows. */
+  /** The sequence number of the batch; set if `ahead` may request the next one. */
   12: optional i64 number
-  /** The number of the batch that this one follows, if that was asked for so. */
+  /** The number of the preceding batch; set in the reply to `ahead`. */
   13: optional i64 follows
-  /** Absent: 30 days, or for ever if the responder runs edition 1 or 2. */
+  /** Absent: 30 days, or no limit if the responder runs edition 1 or 2. */
   14: optional Horizon horizon
   15: optional list<Correction> corrections
   /** Set if the requester's clock is far ahead of the responder's wall clock. */
   16: optional bool isAhead
-  /** The answer to `compare`, with the last batch. A busy responder leaves it out. */
+  /** The answer to `compare`, with the last batch. A busy responder omits it. */
   17: optional Comparison comparison
 }
 
-/** Asks every replica which of some writes it holds, since somebody waits to know. Neighbours pass it on. */
+/** Asks every replica which of the given writes it has, on behalf of a waiting caller. Neighbours forward it. */
 struct Survey {
-  /** Names it. */
+  /** Identifies the survey. */
   1: required i64 id
   /** The writes that are asked about: the last of each origin. */
   2: required VersionVector writes
-  /** All that the asker holds; set if somebody waits until a write is stable. */
+  /** The originator's whole version vector; set if a caller is waiting for a write to become stable. */
   3: optional VersionVector whole
 }
 
-/** A replica's answer to a survey. It goes back the way on which the survey came. */
+/** A replica's reply to a survey. It returns along the path of the survey. */
 struct SurveyAnswer {
   /** The `id` of the survey. */
   1: required i64 survey
   2: required Origin member
   /** The `writes` that the member holds on disk. */
   3: required VersionVector holds
-  /** Set once the member holds the whole: the writes that it holds beyond that, and members without writes that are not in it. */
+  /** Set once the member has all of `whole`: its further writes, and members without writes that `whole` omits. */
   4: optional VersionVector beyond
 }
 
-/** A replica tells a neighbour that it holds something new. */
+/** Notifies a neighbour of new writes. */
 struct NewsRequest {
   1: required ClusterTerms terms
-  /** The replica that tells. */
+  /** The sender. */
   2: required Origin sender
-  /** The id of the replica that is meant. */
+  /** The ID of the intended recipient. */
   3: required string recipient
   /** The entries of the sender's `seen` that, as far as it knows, the recipient does not cover. */
   4: required VersionVector fresh
   /**
-   * The other neighbours that the sender notifies. The recipient need not tell them the same. Absent: none, or too many to name. A
-   * neighbour that was named before and is not any more may lack what was told since.
+   * The other neighbours that the sender notifies, which the recipient can skip. Absent: none, or too many to list. A
+   * neighbour that is no longer listed may have missed notifications.
    */
   5: optional list<string> told
   /** Surveys that the recipient may not know. */
   6: optional list<Survey> surveys
-  /** Answers to surveys that the recipient has passed on, or began. */
+  /** Replies to surveys that the recipient forwarded or started. */
   7: optional list<SurveyAnswer> surveyAnswers
   /**
-   * Makes the request a heartbeat, without other content. The recipient holds its answer for this many milliseconds, or until the
-   * sender should pull. A recipient that does not hold heartbeats answers at once.
+   * Makes the request a heartbeat, without other content. The recipient delays its reply for this many milliseconds, or
+   * until the sender should pull. A recipient without heartbeat support replies immediately.
    */
   8: optional i32 budgetMs
 }
 
 /** The methods that replicas call on each other. */
 service Replication {
-  /** Gives the next batch of writes that the requester lacks. */
+  /** Returns the next batch of writes that the requester lacks. */
   PullBatch pull(1: PullRequest request) throws (1: Failure failure)
-  /** Has the recipient pull from the sender, over its own link, if it lacks any of it. Answers before it has pulled. */
+  /**
+   * Makes the recipient pull from the sender, over its own link, if it is missing any of the writes. Returns before the
+   * pull.
+   */
   EmptyMessage news(1: NewsRequest request) throws (1: Failure failure)
 }
 
@@ -1111,9 +1159,12 @@ service Replication {
 
 /** The side that asks for a link. */
 enum LinkAsker {
-  /** A person. The replica asks for the name at the address first, and refuses a wrong one (ERR_IDENTITY). */
+  /** An operator. The replica first checks the ID at the address, and rejects a mismatch (ERR_IDENTITY). */
   OPERATOR = 1
-  /** The peer itself, so that writes go both ways. A link that works stays as it is; one that an operator cut is refused (ERR_NOT_LINKED). */
+  /**
+   * The peer itself, so that writes flow both ways. A working link is unchanged; a link that an operator removed is
+   * rejected (ERR_NOT_LINKED).
+   */
   PEER = 2
 }
 
@@ -1124,41 +1175,41 @@ struct LinkRequest {
   3: required i32 port
   /** The peer's incarnation, where it is known. */
   4: optional i64 incarnation
-  /** Absent: the link is made at once, without a look at the name. */
+  /** Absent: the link is created immediately, without checking the ID. */
   5: optional LinkAsker by
 }
 
-/** Cuts the link to a peer: nothing is asked of it and nothing answered to it. Idempotent. */
+/** Removes the link to a peer: no requests are sent to it or accepted from it. Idempotent. */
 struct UnlinkRequest {
   1: required string peer
 }
 
-/** Says that a replica will not return under its present incarnation, so that nobody waits for it any more. */
+/** Declares that the current incarnation of a replica will not return, so that no replica waits for it. */
 struct RetireRequest {
   1: required string id
 }
 
-/** An accept time that is further ahead of the replica's wall clock than it takes from others. */
+/** An accept time that is further ahead of the replica's wall clock than its drift limit allows. */
 struct Drift {
-  /** The replica that stamped it. */
+  /** The replica that assigned it. */
   1: required Origin origin
   /** By how many milliseconds it was ahead at the last pull. */
   2: required i64 aheadMs
 }
 
-/** How far a pull is. */
+/** The progress of a pull. */
 struct Progress {
-  /** Writes, and keys of a base store, that were taken. */
+  /** The writes and snapshot keys received so far. */
   1: required i64 done
-  /** About how many there are in all. */
+  /** The approximate total. */
   2: required i64 total
-  /** How many were taken a second, since the pull began; rounded. */
+  /** The average rate per second since the pull started, rounded. */
   3: required i64 perSecond
 }
 
 /** Which of two linked replicas connects to the other, if only one can. */
 enum OneWay {
-  /** This replica does: it fetches the peer's writes, and brings its own. */
+  /** This replica connects: it pulls the peer's writes and pushes its own. */
   OUT = 1
   /** The peer does. */
   IN = 2
@@ -1173,25 +1224,25 @@ struct LinkStatus {
   4: optional string lastError
   /** Set while the transfer from the peer waits for time to catch up. */
   5: optional Drift drift
-  /** Set while a pull of more than one batch is under way. */
+  /** Set while a pull of more than one batch is in progress. */
   6: optional Progress progress
   /** Absent if each connects to the other, or that is not known yet. */
   7: optional OneWay oneWay
 }
 
-/** A replica's account of itself. */
+/** The status of a replica. */
 struct StatusReply {
   1: required Origin origin
   2: required ClusterTerms terms
-  /** The writes that it may claim to hold. */
+  /** Its version vector. */
   3: required VersionVector seen
   /** Live writes in the log. */
   4: required i64 writes
-  /** Writes up to this accept time are folded into the base store and left the log; 0 if none are. */
+  /** Writes up to this accept time were compacted out of the log into the snapshot; 0 if none were. */
   5: required i64 base
   /** Every member holds every write up to this accept time, as far as this replica knows; 0 if it cannot tell. */
   6: required i64 stable
-  /** The members whose report keeps writes from being stable: those that hold least, or were not heard from. */
+  /** The members that hold back `stable`: those that lag most, or have not reported. */
   7: required list<Origin> waitsFor
   /** The origins that were retired. */
   8: required list<Origin> retired
@@ -1199,34 +1250,34 @@ struct StatusReply {
   /** The merge procedures that writes here need and this replica lacks. Absent: none. */
   10: optional list<string> lacks
   /**
-   * Linked peers that it has never heard from: by id, or by address if the id is not known. Absent: none. A replica that has folded nothing
-   * yet waits for them, too.
+   * Linked peers that it has never reached, by ID, or by address if the ID is unknown. Absent: none. A replica that has
+   * not compacted anything yet also waits for them.
    */
   11: optional list<string> unmet
-  /** Texts for the operator: why writes that this replica has accepted do not reach others, and what to do. Absent: none. */
+  /** Messages for the operator: why writes accepted here do not replicate, and what to do. Absent: none. */
   12: optional list<string> notices
   /** True if it listens beyond its machine without certificates, so that anyone who reaches it may read and write. Absent: it does not. */
   13: optional bool open
-  /** The Unix time, in milliseconds, at which the first of its certificates ends. Absent: it has none. */
+  /** The earliest expiry of its certificates, in Unix milliseconds. Absent: it has none. */
   14: optional i64 certificatesEnd
   /** Absent if the replica runs edition 1 or 2. */
   15: optional Horizon horizon
 }
 
-/** Pulls until nothing is left, from several neighbours at once. */
+/** Pulls from several neighbours concurrently until nothing remains. */
 struct StabilizeRequest {
   /** The neighbours to pull from; absent: all that are linked. */
   1: optional list<string> peers
-  /** Answer after about this many milliseconds, finished or not. */
+  /** Reply after about this many milliseconds, even if unfinished. */
   2: required i32 budgetMs
-  /** True to ask for the members' attestations, and then fold stable writes. */
+  /** True to ask for the members' attestations, and then compact stable writes. */
   3: required bool compact
 }
 
 /** How the pull from one neighbour ended. */
 struct PullOutcome {
   1: required string peer
-  /** True if the neighbour had nothing left to give. */
+  /** True if the neighbour had no more writes to send. */
   2: required bool done
   /** Set if it failed. */
   3: optional string errorCode
@@ -1235,7 +1286,7 @@ struct PullOutcome {
 
 struct StabilizeReply {
   1: required list<PullOutcome> outcomes
-  /** The writes that the replica may claim to hold afterwards. */
+  /** The replica's version vector afterwards. */
   2: required VersionVector seen
 }
 
@@ -1243,7 +1294,7 @@ struct StabilizeReply {
 struct StoreRequest {
   /** Keys after this one; absent: from the first. */
   1: optional string after
-  /** At most so many entries, from 1 (more than 65,536 means 65,536); a page also ends at about 1 MiB. */
+  /** The maximum number of entries, from 1, capped at 65,536. A page is also limited to about 1 MiB. */
   2: required i32 entriesMax
 }
 
@@ -1255,7 +1306,7 @@ struct StoreEntry {
 struct StoreReply {
   /** Ascending by the key's UTF-8 bytes. */
   1: required list<StoreEntry> entries
-  /** True if entries are left after these. */
+  /** True if entries remain after these. */
   2: required bool more
 }
 
@@ -1264,8 +1315,8 @@ struct LogRequest {
   /** Writes after this stamp; absent: from the first. */
   1: optional AcceptStamp after
   /**
-   * At most so many writes, from 1 (more than 65,536 means 65,536); a page also ends at about 1 MiB. But it ends with all the
-   * parts of a batch.
+   * The maximum number of writes, from 1, capped at 65,536. A page is also limited to about 1 MiB, but never splits an
+   * atomic batch.
    */
   2: required i32 writesMax
 }
@@ -1281,24 +1332,26 @@ struct LogEntry {
   6: optional bool resubmitted
   /** Set if it is a part of a batch: the parts of one have one stamp. */
   7: optional bool part
-  /** Set if a client that had seen the write has overwritten it, and its value is gone. `operation` then means nothing. */
+  /**
+   * Set if a client that had seen the write overwrote it, and its value was discarded. `operation` is then meaningless.
+   */
   8: optional bool replaced
 }
 
 struct LogReply {
   /** In the total order. */
   1: required list<LogEntry> entries
-  /** True if writes are left after these. */
+  /** True if writes remain after these. */
   2: required bool more
 }
 
-/** One step of an export. It says all that the replica needs, which keeps nothing between two steps. */
+/** One step of an export. The request carries all state; the replica is stateless between steps. */
 struct ExportRequest {
   /** The writes that an importing replica must hold; empty: none. */
   1: required VersionVector since
   /** After the first part: `since` with what the parts so far hold, and the `seen` of the last. */
   2: optional Resume resume
-  /** Set while parts of the base store come. */
+  /** Set while pages of the snapshot are being exported. */
   3: optional StoreCursor store
   4: required i32 writesMax
   /** Counted before the writes are packed. */
@@ -1309,27 +1362,27 @@ struct ExportRequest {
 
 struct ExportReply {
   1: required ClusterTerms terms
-  /** The next part of the bundle, with a report; it is the last if it says that nothing is left. */
+  /** The next part of the bundle, with a report. It is the last part if `more` is false. */
   2: required PullBatch batch
 }
 
-/** Begins to give a bundle to a replica. */
+/** Starts importing a bundle into a replica. */
 struct ImportRequest {
   1: required ClusterTerms terms
   /** The replica that made the bundle. */
   2: required Origin sender
   /** The writes that the importing replica must hold: `BundleHead.since`. */
   3: required VersionVector since
-  /** The writes that the bundle's maker could claim: `BundleEnd.seen`. */
+  /** The exporter's version vector: `BundleEnd.seen`. */
   4: required VersionVector seen
   /**
-   * True if a replica brings its own writes, since it cannot be asked for them, and not a bundle. Its parts may take long, and an import
-   * that it began before ends.
+   * True if a replica pushes its own writes because it accepts no connections; false for a bundle. Its parts may be
+   * slow, and its earlier import is aborted.
    */
   5: optional bool live
 }
 
-/** Answers the last request of an import: with a batch, or with the reason why there is none. */
+/** Replies to the last request of an import: with a batch, or with the reason why there is none. */
 struct ImportBatch {
   1: required i64 number
   2: optional PullBatch batch
@@ -1337,7 +1390,7 @@ struct ImportBatch {
 }
 
 struct ImportReply {
-  /** Names the import. */
+  /** Identifies the import. */
   1: required i64 number
   /** The replica's next request, as to a peer. Absent: the import is complete and durable. */
   2: optional PullRequest request
@@ -1352,9 +1405,9 @@ struct BundleHead {
   3: required VersionVector since
 }
 
-/** Says who made a bundle (docs/internals/protocol/bundles.md). */
+/** The signature of a bundle (docs/internals/protocol/bundles.md). */
 struct BundleSignature {
-  /** The certificate of the signer, then those between it and the authority, as DER. */
+  /** The signer's certificate, then the intermediate certificates up to the CA, as DER. */
   1: required list<binary> certificates
   2: required binary signature
 }
@@ -1368,7 +1421,7 @@ struct SectionChunk {
   4: required binary bytes
 }
 
-/** Writes, in stamp order, that no part before it covers; or a part of the base store. */
+/** Writes, in stamp order, that no part before it covers; or a part of the snapshot. */
 struct BundlePart {
   1: required PackedWrites writes
   2: optional StorePage store
@@ -1378,14 +1431,14 @@ struct BundlePart {
   4: optional SectionChunk chunk
 }
 
-/** The last block of a bundle: the claims and the knowledge of its maker when the last part was cut. */
+/** The last block of a bundle: the exporter's version vector and member knowledge when the last part was created. */
 struct BundleEnd {
   1: required VersionVector seen
   2: required Standing standing
   3: required Report report
-  /** Writes, and keys of the base store, in all parts. */
+  /** Writes, and keys of the snapshot, in all parts. */
   4: required i64 entries
-  /** As of a PullBatch. */
+  /** As in a PullBatch. */
   5: optional VersionVector replaced
   6: optional i32 edition
   7: optional Horizon horizon
@@ -1393,13 +1446,13 @@ struct BundleEnd {
 }
 
 /**
- * Asks for digests of what the replica shows, range of keys by range, to compare it with another replica. Each range begins after the end
- * of the one before. Values are not sent. A replica of release 0.1.0 does not know the method.
+ * Requests digests of the replica's visible data, by key range, for comparison with another replica. The ranges are
+ * contiguous. Values are not sent. Release 0.1.0 does not implement this method.
  */
 struct DigestRequest {
-  /** The first range begins after this key. Absent: with the first key there is. */
+  /** The first range begins after this key. Absent: with the first key. */
   1: optional string after
-  /** The last key of the last range. Absent: the last key there is. */
+  /** The last key of the last range. Absent: the last key. */
   2: optional string upTo
   /** The last keys of the ranges before, ascending, at most 1,023. Empty: the replica ends a range after `keysMax` stored keys. */
   3: required list<string> ends
@@ -1412,32 +1465,34 @@ struct DigestRequest {
 
 /** The value and stamp at one key. */
 struct StoredKey {
-  /** The last write that changed the value. Absent: the key is. */
+  /** The last write that changed the value. Absent if the key does not exist. */
   1: optional AcceptStamp stamp
   /** For each origin, the last of the writes that the replica has there. */
   2: required VersionVector writes
 }
 
 struct RangeDigest {
-  /** The last key of the range. Absent: no key is left after it. */
+  /** The last key of the range. Absent: no key remains after it. */
   1: optional string last
   /** The number of keys that hold a value. */
   2: required i64 keys
-  /** Equal for equal keys, values and ends of times to live; from 0 to 2^53 - 1. Replicas of one version can be compared. */
+  /**
+   * Equal for equal keys, values and expiry times; from 0 to 2^53 - 1. Comparable between replicas of the same version.
+   */
   3: required i64 digest
-  /** Set if that was asked for and something is stored at the key `last`. */
+  /** Set if that was requested and something is stored at the key `last`. */
   4: optional StoredKey only
 }
 
 struct DigestReply {
-  /** In the order of the keys. They may be fewer than was asked for, and the last one may end early: ask again from there. */
+  /** In key order. There may be fewer than requested, and the last one may end early: continue from there. */
   1: required list<RangeDigest> ranges
-  /** The writes that the replica could claim before it looked. */
+  /** The replica's version vector before it computed the digests. */
   2: required VersionVector seen
   3: required i64 asOf
 }
 
-/** The methods for operators. Bind them to a trusted network: they can cut links and end the replica. */
+/** The methods for operators. Expose them only to a trusted network: they can remove links and stop the replica. */
 service Admin {
   StatusReply status(1: EmptyMessage request) throws (1: Failure failure)
   EmptyMessage link(1: LinkRequest request) throws (1: Failure failure)
@@ -1445,23 +1500,25 @@ service Admin {
   StabilizeReply stabilize(1: StabilizeRequest request) throws (1: Failure failure)
   StoreReply store(1: StoreRequest request) throws (1: Failure failure)
   LogReply log(1: LogRequest request) throws (1: Failure failure)
-  /** Retires a replica's present incarnation. */
+  /** Retires a replica's current incarnation. */
   EmptyMessage retire(1: RetireRequest request) throws (1: Failure failure)
-  /** ERR_BEHIND while the replica takes over a base store, ERR_PROCEDURE if it lacks one that a value needs. */
+  /**
+   * ERR_BEHIND while the replica installs a snapshot; ERR_PROCEDURE if a value needs a merge procedure that it does not
+   * have.
+   */
   DigestReply digest(1: DigestRequest request) throws (1: Failure failure)
-  /** Gives the next part of a bundle. */
+  /** Returns the next part of a bundle. */
   ExportReply exportBatch(1: ExportRequest request) throws (1: Failure failure)
-  /** Begins an import. The replica asks for parts in its replies, as it would ask a peer. */
+  /** Starts an import. The replica asks for parts in its replies, as it would ask a peer. */
   ImportReply beginImport(1: ImportRequest request) throws (1: Failure failure)
-  /** Answers the last request of an import. The replica gives up an import if nothing of its next part arrives for 30 seconds. */
+  /** Replies to the last request of an import. The replica aborts an import after 30 seconds without data. */
   ImportReply importBatch(1: ImportBatch request) throws (1: Failure failure)
-  /** Ends the replica in order, after it answered. */
+  /** Shuts the replica down gracefully, after it has replied. */
   EmptyMessage shutdown(1: EmptyMessage request) throws (1: Failure failure)
 }
 
 /*
- * Groups: data that a majority agrees on before it counts. Any member takes any call, and passes it on to the leader where
- * that must decide.
+ * Groups: data that is committed by a quorum. Any member accepts any call, and forwards it to the leader if necessary.
  */
 
 /** A space of nodes: a tree, in which a node has a parent, or a table of keys. */
@@ -1474,16 +1531,16 @@ enum Space {
 struct CreateNode {
   1: required string path
   2: required binary value
-  /** The node ends with the client's session. Absent: it stays. */
+  /** True for an ephemeral node, which is deleted when the client's session ends. Absent: persistent. */
   3: optional bool ephemeral
-  /** The next number of the parent is put behind the path. */
+  /** True for a sequential node: the parent's next sequence number is appended to the path. */
   4: optional bool numbered
 }
 
 struct WriteNode {
   1: required string path
   2: required binary value
-  /** The version that the node must have; 0: it must be absent. Absent: any will do. */
+  /** The required version of the node; 0: it must be absent. Absent: unconditional. */
   3: optional i64 version
 }
 
@@ -1502,7 +1559,7 @@ struct RemoveNode {
   2: optional i64 version
 }
 
-/** Changes nothing, and has the other changes fail if the node has another version. */
+/** Changes nothing, but fails the whole request if the node has another version. */
 struct CheckNode {
   1: required string path
   2: required i64 version
@@ -1510,7 +1567,7 @@ struct CheckNode {
 
 union NodeChange {
   1: CreateNode create
-  /** Sets the value of a node that is there. */
+  /** Sets the value of an existing node. */
   2: WriteNode update
   /** Sets the value, and creates the node if it is absent. */
   3: WriteNode put
@@ -1523,19 +1580,19 @@ union NodeChange {
 /** All changes take effect, or none does. */
 struct ChangeRequest {
   1: required string client
-  /** Names the request for good: sent again, it counts once. Each request of a client has a higher one. */
+  /** The sequence number of the request, increasing per client. A retry has the same number and is applied once. */
   2: required i64 clientTime
-  /** The client has the answers to all requests below this client time. */
+  /** The client has received the replies to all requests below this sequence number. */
   3: required i64 answered
   4: required Space space
   /** 1 to 128. */
   5: required list<NodeChange> changes
-  /** Milliseconds that the group may take. */
+  /** The timeout in milliseconds. */
   6: required i32 budgetMs
 }
 
 struct ChangedNode {
-  /** With its number, if it is numbered. */
+  /** Includes the sequence number of a sequential node. */
   1: required string path
   /** 0 if it was removed. */
   2: required i64 version
@@ -1549,9 +1606,9 @@ enum NodeFault {
   VERSION = 5
   PARENT_IS_EPHEMERAL = 6
   NO_SESSION = 7
-  /** The group holds as much as it may. */
+  /** The group has reached its size limit. */
   FULL = 8
-  /** The group no longer knows what became of this request: the client has made 1,024 since. */
+  /** The group no longer knows the outcome of this request: the client has made 1,024 requests since. */
   FORGOTTEN = 9
 }
 
@@ -1565,7 +1622,7 @@ struct FaultyChange {
 }
 
 struct ChangeReply {
-  /** The place in the group's log. Every later change has a higher one, so it can serve as a fencing number. */
+  /** The index in the group's log. Every later change has a higher one, so it can serve as a fencing token. */
   1: required i64 index
   /** One for each change. */
   2: required list<ChangedNode> nodes
@@ -1573,7 +1630,7 @@ struct ChangeReply {
   3: optional FaultyChange fault
 }
 
-/** Begins a session, or changes its time-out. It ends when the client is silent for so long. */
+/** Opens a session, or changes its timeout. The session expires after that long without a heartbeat. */
 struct SessionRequest {
   1: required string client
   2: required i64 clientTime
@@ -1582,29 +1639,29 @@ struct SessionRequest {
   5: required i32 budgetMs
 }
 
-/** Names the client of a session. */
+/** Identifies the client of a session. */
 struct SessionClient {
   1: required string client
   2: required i32 budgetMs
 }
 
-/** How new the answer to a read must be. */
+/** The consistency level of a read. */
 enum ReadAt {
-  /** As new as all that was answered before the read. */
+  /** Linearizable: includes every write that was acknowledged before the read. */
   CURRENT = 1
-  /** As new as the member that is asked has it. */
+  /** The local state of the member that receives the request. */
   HERE = 2
-  /** As new as the leader has it, which does not make sure that it still leads. */
+  /** The state of the leader, without confirming that it is still the leader. */
   LEADER = 3
 }
 
 struct NodeRequest {
   1: required Space space
-  /** Empty to have the names of all keys. */
+  /** Empty to list all keys. */
   2: required string path
   3: required ReadAt at
   4: required i32 budgetMs
-  /** Leaves out the names of the children. */
+  /** Omits the names of the children. */
   5: optional bool alone
   /** Lists only the names after this one. Members before 0.2.0 ignore this field and the next two. */
   6: optional string after
@@ -1625,7 +1682,7 @@ struct ListedNode {
 }
 
 struct NodeReply {
-  /** The place in the log up to which the answer holds, from which a watch may go on. */
+  /** The log index as of which the reply is valid. A watch can start from it. */
   1: required i64 index
   /** Absent if there is no such node. */
   2: optional binary value
@@ -1633,7 +1690,7 @@ struct NodeReply {
   3: required i64 version
   4: required i64 created
   5: required i64 changed
-  /** The client whose session it ends with. */
+  /** The client whose session owns this ephemeral node. */
   6: optional string session
   /** The names of its children, ascending; with the space KEYS, the keys that begin with the path. */
   7: required list<string> children
@@ -1648,9 +1705,9 @@ struct NodeReply {
 struct WatchNodesRequest {
   1: required Space space
   2: required string path
-  /** Also tells of all nodes below the path. */
+  /** Also reports changes of all descendants. */
   3: required bool deep
-  /** The place in the log after which changes are told: that of an earlier answer, of any member. */
+  /** The log index after which changes are reported, from an earlier reply of any member. */
   4: required i64 after
   /** Milliseconds to wait for the first change. */
   5: required i32 budgetMs
@@ -1670,9 +1727,9 @@ struct NodeEvent {
 
 struct WatchNodesReply {
   1: required list<NodeEvent> events
-  /** Where the next request goes on. */
+  /** The `after` of the next request. */
   2: required i64 upTo
-  /** The member no longer has all changes after that place: read the nodes, and go on from `upTo`. */
+  /** The member no longer has all changes after that index: read the nodes again, and resume from `upTo`. */
   3: required bool missed
   /** Set if the reply ends within the entry after `upTo`. Send it with the next request. */
   4: optional i32 skip
@@ -1681,7 +1738,7 @@ struct WatchNodesReply {
 service Tree {
   ChangeReply change(1: ChangeRequest request) throws (1: Failure failure)
   ChangeReply openSession(1: SessionRequest request) throws (1: Failure failure)
-  /** Says that the client lives. */
+  /** Sends a heartbeat for a session. */
   EmptyMessage keepSession(1: SessionClient request) throws (1: Failure failure)
   ChangeReply endSession(1: SessionClient request) throws (1: Failure failure)
   NodeReply read(1: NodeRequest request) throws (1: Failure failure)
@@ -1689,30 +1746,30 @@ service Tree {
 }
 
 enum MemberPart {
-  /** Holds the data, and may lead. */
+  /** Stores the data, votes, and can become the leader. */
   VOTER = 1
   /** Votes, and holds no data. */
   WITNESS = 2
-  /** Holds the data, and is not counted. */
+  /** Stores the data, but does not count toward the quorum. */
   LEARNER = 3
 }
 
 struct GroupMember {
-  /** Given once: a member that lost its data comes back under another one. */
+  /** Never reused: a member that lost its data rejoins under a new number. */
   1: required i64 number
   2: required MemberPart part
-  /** The replica that takes part. */
+  /** The replica ID. */
   3: required string replica
   4: required string host
   5: required i32 port
 }
 
 enum PostgresRole {
-  /** It leads, and answers clients. */
+  /** The primary, serving clients. */
   SERVES = 1
-  /** It is about to. */
+  /** About to become the serving primary. */
   LEADS = 2
-  /** It has what the primary has, or soon will. */
+  /** A standby that is up to date, or catching up. */
   FOLLOWS = 3
   PREPARES = 4
 }
@@ -1724,9 +1781,9 @@ struct WalPosition {
 }
 
 struct PostgresState {
-  /** The port that answers PostgreSQL's clients. */
+  /** The port of the proxy for PostgreSQL clients. */
   1: required i32 port
-  /** The last change of the primary that the replica has heard of. */
+  /** The latest primary epoch that the replica knows. */
   2: required i64 epoch
   3: required PostgresRole role
   /** The last epoch whose WAL it has taken, and the end of its WAL, in bytes; absent while they are not known. */
@@ -1785,25 +1842,25 @@ enum GroupOrder {
 struct GroupState {
   /** The name that the replica was started with. */
   1: required string group
-  /** Absent: the replica waits to be founded with others, or added. */
+  /** Absent: the replica is waiting for the group to be initialized, or to be added. */
   2: optional string id
   3: optional i64 number
   /** Absent: none is known. */
   4: optional i64 leader
   5: required list<GroupMember> members
-  /** The place up to which the replica has applied the log. */
+  /** The applied log index of the replica. */
   6: required i64 applied
-  /** At the leader: for each other member, the place up to which it holds the log. */
+  /** At the leader: the match index of each other member. */
   7: required list<MemberProgress> progress
-  /** The last place in the replica's own log. The group may not have agreed on it. */
+  /** The last index of the replica's log. It may be uncommitted. */
   8: optional i64 last
-  /** The code of the error that its disk gave. Until the disk works the replica takes no part. */
+  /** The code of its disk error. The replica does not participate until the disk works. */
   9: optional string fault
-  /** The milliseconds that its disk has taken for the present flush, or took for the last one. */
+  /** The duration of the current or last disk flush, in milliseconds. */
   10: optional i32 flushMs
   /** The PostgreSQL beside the replica; absent: none. */
   11: optional PostgresState postgres
-  /** The epoch of the leader that gave the last place. Of two logs the one with the later epoch holds more. */
+  /** The epoch (Raft term) of the last log entry. Of two logs, the one with the later epoch is more up to date. */
   12: optional i64 lastEpoch
   /** The SQL databases that the replica has yet to copy from another one; absent: none. */
   13: optional list<string> copying
@@ -1813,11 +1870,11 @@ struct GroupState {
   15: optional i32 version
   /** The version that a replica must read to join this group. Absent: 1. */
   16: optional i32 requiredVersion
-  /** Set if the replica is no member, and holds group data that was copied or restored. */
+  /** Set if the replica is not a member, but has copied or restored group data. */
   17: optional DormantState dormant
 }
 
-/** Group data that was copied, or restored from a backup. It serves nobody until `Group.resume`. */
+/** Group data that was copied, or restored from a backup. It is not served until `Group.resume`. */
 struct DormantState {
   /** The group that the data came from, and the number that the member had there. */
   1: required string id
@@ -1835,7 +1892,7 @@ struct DormantState {
 struct MemberProgress {
   1: required i64 number
   2: required i64 index
-  /** The milliseconds since the leader last heard the member. */
+  /** The milliseconds since the leader last received a message from the member. */
   3: optional i32 silentMs
 }
 
@@ -1844,27 +1901,27 @@ struct FoundRequest {
   1: required string group
   2: required string id
   3: required i64 number
-  /** All members of a new group. For a replica that is added: the present members, which it is to answer. */
+  /** All members of a new group. For a replica that is being added: the current members, to which it must respond. */
   4: required list<GroupMember> members
   /** Absent: the order that the replica was started with, or else RAFT. */
   5: optional GroupOrder order
 }
 
-/** Replaces the members. A change adds or removes at most one that is counted. */
+/** Replaces the member list. One change adds or removes at most one voting member. */
 struct MembersRequest {
   1: required list<GroupMember> members
 }
 
 struct HandOverRequest {
-  /** The voter that is to lead. */
+  /** The voter that becomes the leader. */
   1: required i64 number
 }
 
-/** Has a member go on alone, with all that it holds, when a majority of the group is lost for good. */
+/** Forces a single-member group from one member's data, after a permanent loss of quorum. */
 struct RescueRequest {
   /** The id of the group that the member belongs to. */
   1: required string id
-  /** The id of the group that it begins. Members of the old one are refused from then on. */
+  /** The ID of the new group. Members of the old group are rejected from then on. */
   2: required string newId
 }
 
@@ -1898,7 +1955,10 @@ struct MemberProbe {
   5: optional i32 dialedPort
 }
 
-/** Messages between members, in an encoding of their own: docs/internals/protocol/groups.md says how versions of it meet. */
+/**
+ * Messages between members, in their own encoding. docs/internals/protocol/groups.md describes compatibility between
+ * versions.
+ */
 struct TellRequest {
   1: required string id
   2: required i64 sender
@@ -1910,7 +1970,7 @@ struct TellRequest {
 struct TellReply {
   /** Messages back, in the same encoding; absent: there are none yet. */
   1: optional binary messages
-  /** Answers a probe. A member of version 1 leaves it out. */
+  /** Replies to a probe. A member of version 1 omits it. */
   2: optional MemberProbe probe
 }
 
@@ -1931,7 +1991,7 @@ struct ResumeRequest {
 struct BackupRequest {
   /** Absent: the snapshot of the tree and the keys. */
   1: optional string database
-  /** The copy that the first request has begun; 0 to begin one. */
+  /** The copy that the first request started; 0 to start one. */
   2: required i64 copy
   3: required i64 offset
   /** True for the base backup of PostgreSQL instead: a tar archive, whose `length` is 0 until the last chunk. */
@@ -1956,16 +2016,16 @@ service Group {
   EmptyMessage found(1: FoundRequest request) throws (1: Failure failure)
   LogPlace changeMembers(1: MembersRequest request) throws (1: Failure failure)
   TellReply tell(1: TellRequest request) throws (1: Failure failure)
-  /** Answers with the place up to which a read must see the log to be current. Only the leader knows it. */
+  /** Returns the log index that a linearizable read must observe (the read index). Only the leader can answer. */
   LogPlace confirm(1: EmptyMessage request) throws (1: Failure failure)
-  /** Asks the leader to let another member lead, as soon as that one holds all that the leader does. */
+  /** Transfers leadership to another member, as soon as that member has caught up. */
   EmptyMessage handOver(1: HandOverRequest request) throws (1: Failure failure)
   EmptyMessage goOnAlone(1: RescueRequest request) throws (1: Failure failure)
-  /** Has a member give its part up for good, such as one whose group went on without it. */
+  /** Makes a member leave its group permanently, for example after the group was rescued without it. */
   EmptyMessage leave(1: LeaveRequest request) throws (1: Failure failure)
   EmptyMessage resume(1: ResumeRequest request) throws (1: Failure failure)
   BackupChunk backup(1: BackupRequest request) throws (1: Failure failure)
-  /** Answers when the command is accepted. `state` shows its effect. */
+  /** Returns when the command is accepted. `state` shows its effect. */
   EmptyMessage controlPostgres(1: PostgresCommand request) throws (1: Failure failure)
 }
 
@@ -1989,13 +2049,13 @@ struct SqlColumn {
   2: optional string type
 }
 
-/** SQLite refuses a statement. */
+/** SQLite rejects a statement. */
 struct SqlRefusal {
   /** The message of SQLite, its extended result code, and the general text for that. */
   1: required string message
   2: required i32 code
   3: required string description
-  /** The place in a script, in UTF-16 units, at which the statement begins. */
+  /** The offset of the statement in the script, in UTF-16 code units. */
   4: required i32 offset
 }
 
@@ -2013,7 +2073,7 @@ struct SqlSessionState {
   2: required i64 lastInsertRowid
 }
 
-/** Asks for a private connection at the leader, which keeps its state between calls. An empty SCRIPT closes it. */
+/** Requests a private connection at the leader, which keeps its state between calls. An empty SCRIPT closes it. */
 struct SqlSessionCall {
   1: required string id
   /** Numbers the calls of the session. A request that is sent again has the same number. */
@@ -2039,40 +2099,49 @@ struct SqlAnswer {
 }
 
 enum SqlKind {
-  /** One statement that changes nothing. Any member carries it out. */
+  /** One read-only statement. Any member executes it. */
   READ = 1
-  /** One statement, or a text of several. The leader carries them out. */
+  /** One statement, or a script. The leader executes it. */
   RUN = 2
   SCRIPT = 3
-  /** A transaction over several requests, which name it. It ends 10 s after the last sign of its client. */
+  /**
+   * A transaction over several requests, which refer to it. It is rolled back after 10 s without a message from its
+   * client.
+   */
   BEGINNING = 4
   COMMIT = 5
   ROLLBACK = 6
   KEEP = 7
-  /** The next piece of a file of SQLite, as the only parameter. The file replaces the database when the transaction commits. */
+  /**
+   * The next chunk of an SQLite file, as the only parameter. The file replaces the database when the transaction
+   * commits.
+   */
   REPLACE = 8
-  /** Has the members compare the database. The rows name each member that differs, by its number, and its first table that does. */
+  /**
+   * Compares the database across members. The rows list each member that differs, by number, with its first differing
+   * table.
+   */
   CHECK = 9
-  /** Asks this member for the checksums of its tables at the place `after`, at which members compare them. */
+  /** Requests this member's table checksums at the log index `after`, for the comparison. */
   DIGEST = 10
-  /** Ends the database. The next change begins another one of the same name. */
+  /** Drops the database. The next write creates a new one with the same name. */
   DROP = 11
-  /** The client needs no more pieces of the answer to its request with this client time. */
+  /** The client needs no more chunks of the reply to its request with this sequence number. */
   RELEASE = 12
 }
 
 enum SqlReadAt {
-  /** As new as all that was answered before, to anybody. */
+  /** Linearizable: includes every write that was acknowledged before the read. */
   CURRENT = 1
-  /** As the member has it that believes it leads. */
+  /** The state of the leader, without confirming that it is still the leader. */
   LEADER = 2
-  /** As the member has it that is asked. */
+  /** The local state of the member that receives the request. */
   HERE = 3
 }
 
 /**
- * A request about an SQL database of the group. Sent again under its client time, at any member, it takes effect once,
- * and gets the first answer.
+ * A request to an SQL database of the group. A retry with the same sequence number, at any member, is applied once and
+ * returns the original reply.
  */
 struct SqlRequest {
   1: required string database
@@ -2080,26 +2149,27 @@ struct SqlRequest {
   3: required string text
   4: required list<SqlParameter> parameters
   5: required string client
-  /** Each request of a client has a higher one. */
+  /** The sequence number of the request, increasing per client. */
   6: required i64 clientTime
-  /** The client has the answers to all requests below this client time. */
+  /** The client has received the replies to all requests below this sequence number. */
   7: required i64 answered
-  /** The client time of the BEGINNING whose transaction this belongs to; absent if it stands alone. */
+  /** The sequence number of the BEGINNING of its transaction; absent outside a transaction. */
   8: optional i64 transaction
   9: required i32 budgetMs
   /** For reads. Absent: CURRENT. */
   10: optional SqlReadAt at
-  /** For reads: the place in the log that the rows must have, as a reply named it. */
+  /** For reads: the minimum log index that the rows must reflect, from an earlier reply. */
   11: optional i64 after
-  /** False to let changes break foreign keys. Absent: true. */
+  /** False to disable foreign key checks. Absent: true. */
   12: optional bool foreignKeys
-  /** True to take a text in double quotes that names nothing as a string. */
+  /** True to treat an unknown double-quoted identifier as a string literal. */
   13: optional bool looseQuotes
-  /** True if the request was sent before, and nobody answered. Then the group remembers the answer also if nothing changed. */
+  /** True for a retry of an unanswered request. The group then records the reply even if nothing changed. */
   14: optional bool again
   /**
-   * For READ, and for RUN in a transaction or session: the number of the wanted piece of a long answer, from 0. The others come from the
-   * member that gave the first one, for the same client time. Absent: an answer of more than 15 MiB is refused.
+   * For READ, and for RUN in a transaction or session: the number of the requested chunk of a long reply, from 0. Later
+   * chunks come from the member that sent the first, under the same sequence number. Absent: a reply over 15 MiB is
+   * rejected.
    */
   15: optional i64 piece
   /** For RUN, SCRIPT and BEGINNING. Absent: the call executes on a connection that keeps nothing. */
@@ -2107,41 +2177,41 @@ struct SqlRequest {
 }
 
 struct SqlReply {
-  /** The place in the log of the group that the answer has. */
+  /** The log index that the reply reflects. */
   1: required i64 index
   2: required SqlAnswer answer
-  /** True if another piece follows. */
+  /** True if another chunk follows. */
   3: optional bool isPart
-  /** The id of the replica that leads, which answers the next change sooner; absent: this one does. */
+  /** The ID of the leader, which serves the next write faster; absent if this replica is the leader. */
   4: optional string leader
 }
 
-/** Asks a member for a piece of a copy of a database. */
+/** Asks a member for a chunk of a copy of a database. */
 struct SqlCopyRequest {
   1: required string database
-  /** The copy that the first request has begun; 0 to begin one. */
+  /** The copy that the first request started; 0 to start one. */
   2: required i64 copy
   3: required i64 offset
 }
 
 struct SqlCopyPiece {
   1: required i64 copy
-  /** The place in the log of the group up to which the copy has all changes. */
+  /** The copy includes all log entries up to this index. */
   2: required i64 index
-  /** The bytes of the whole copy, which is a file of SQLite. */
+  /** The size of the whole copy, an SQLite file, in bytes. */
   3: required i64 length
   4: required binary bytes
 }
 
 struct SqlDatabasesRequest {
-  /** The names begin with this text; empty for all. */
+  /** The name prefix; empty for all. */
   1: required string prefix
   2: required i32 budgetMs
 }
 
 struct SqlDatabaseState {
   1: required string name
-  /** The bytes that its files take at the member that is asked. */
+  /** The size of its files at the responding member, in bytes. */
   2: required i64 bytes
 }
 
@@ -2149,7 +2219,7 @@ struct SqlDatabases {
   1: required list<SqlDatabaseState> databases
 }
 
-/** The SQL databases of the group. Any member takes any request. */
+/** The SQL databases of the group. Any member accepts any request. */
 service Sql {
   SqlReply carryOut(1: SqlRequest request) throws (1: Failure failure)
   SqlCopyPiece copy(1: SqlCopyRequest request) throws (1: Failure failure)

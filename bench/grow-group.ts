@@ -12,7 +12,7 @@ async function withGroup<T>(work: (group: Group, endpoints: readonly string[]) =
   const endpoints = [`${server.address.host}:${server.address.port}`];
   const client = await connect({ endpoints });
   try {
-    await client.foundGroup();
+    await client.initGroup();
     return await work(client.group, endpoints);
   } finally {
     await client.close();
@@ -56,7 +56,7 @@ export function putBesideWatches(watches: number): Promise<number> {
 export function putBesideSessions(sessions: number): Promise<number> {
   return withGroup(async (group) => {
     for (let i = 0; i < sessions; i += WRITERS) {
-      await Promise.all(Array.from({ length: WRITERS }, () => group.session({ silenceMs: 3_600_000, ...SLOW })));
+      await Promise.all(Array.from({ length: WRITERS }, () => group.session({ ttlMs: 3_600_000, ...SLOW })));
     }
     return puts(group);
   });

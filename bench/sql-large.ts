@@ -48,7 +48,7 @@ async function main(): Promise<void> {
   const servers = await Promise.all(['a', 'b', 'c'].map(start));
   const endpoints = servers.map(({ address: { host, port } }) => `${host}:${port}`);
   const [client, other] = [await connect({ endpoints }), await connect({ endpoints })];
-  await client.foundGroup();
+  await client.initGroup();
   const db = client.group.sql('large');
   const small = other.group.sql('small');
   await small.exec('create table seen(at)', PATIENT);

@@ -180,7 +180,7 @@ async function main(): Promise<void> {
     startServer({ id, dataDir: freshPath(id), options: ['--group', 'bench', '--sql'] });
   const servers = await Promise.all(['a', 'b', 'c'].map(start));
   const client = await connect({ endpoints: servers.map(({ address: { host, port } }) => `${host}:${port}`) });
-  await client.foundGroup();
+  await client.initGroup();
   const db = client.group.sql('bench');
   const plain = new DatabaseSync(freshPath('plain'));
   plain.exec('pragma journal_mode = wal; pragma synchronous = full');

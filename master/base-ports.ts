@@ -22,7 +22,7 @@ export class BasePorts {
     }
     throw new BaristaError(
       'ERR_PORT_IN_USE',
-      `ports ${this.#base} to ${last} all belong to replicas of this run; more replicas need ports the system picks`,
+      `ports ${this.#base} to ${last} are all used by replicas of this run; omit --base-port to start more replicas`,
     );
   }
 

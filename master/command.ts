@@ -91,7 +91,7 @@ export function define<const P extends readonly Parameter[]>(definition: Definit
     ...(begin === undefined ? {} : { begin: begin as Begin<readonly string[]> }),
     run(cluster, args, output) {
       const fits = repeats ? args.length >= parameters.length : args.length === parameters.length;
-      assert(fits, `${name} was given ${args.length} words`);
+      assert(fits, `${name} was given ${args.length} arguments`);
       return definition.run(cluster, args as unknown as Args<P>, output);
     },
   };

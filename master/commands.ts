@@ -41,7 +41,7 @@ export const COMMANDS: readonly Command[] = [
   define({
     name: 'joinServer',
     parameters: [NEW_SERVER],
-    help: 'starts a replica and links it both ways with every live replica',
+    help: 'starts a replica and links it with every running replica',
     pace: 'overlaps',
     async run(cluster, [server]) {
       await cluster.joinServer(server);
@@ -51,7 +51,7 @@ export const COMMANDS: readonly Command[] = [
   define({
     name: 'killServer',
     parameters: [SERVER],
-    help: 'kills a replica at once; its id may join again, as a new incarnation with an empty store',
+    help: 'kills a replica; its ID may join again, as a new incarnation with an empty store',
     async run(cluster, [server]) {
       await cluster.killServer(server);
       return 'ran';
@@ -60,7 +60,7 @@ export const COMMANDS: readonly Command[] = [
   define({
     name: 'restartServer',
     parameters: [NEW_SERVER],
-    help: 'brings a killed replica back with its store and links it as joinServer does; needs --data-dir',
+    help: 'restarts a killed replica with its data and links it as joinServer does; requires --data-dir',
     pace: 'overlaps',
     async run(cluster, [server]) {
       await cluster.restartServer(server);
@@ -80,7 +80,7 @@ export const COMMANDS: readonly Command[] = [
   define({
     name: 'breakConnection',
     parameters: [ID, ID],
-    help: 'cuts the link between two replicas, or a client and a replica, both ways',
+    help: 'disconnects two replicas, or a client and a replica, in both directions',
     async run(cluster, [a, b]) {
       await cluster.breakConnection(a, b);
       return 'ran';
@@ -89,7 +89,7 @@ export const COMMANDS: readonly Command[] = [
   define({
     name: 'createConnection',
     parameters: [ID, ID],
-    help: 'makes or restores that link',
+    help: 'creates or restores a link',
     async run(cluster, [a, b]) {
       await cluster.createConnection(a, b);
       return 'ran';
@@ -98,7 +98,7 @@ export const COMMANDS: readonly Command[] = [
   define({
     name: 'stabilize',
     parameters: [],
-    help: 'returns when all replicas of each connected part of the network hold the same writes',
+    help: 'waits until all replicas in each network partition have the same writes',
     pace: 'long',
     async run(cluster) {
       await cluster.stabilize();
@@ -108,7 +108,9 @@ export const COMMANDS: readonly Command[] = [
   define({
     name: 'compact',
     parameters: [],
-    help: 'likewise; then folds the writes that all of them hold, and no client may send again, into the store: with --retry-window 0ms, all writes',
+    help:
+      'stabilizes, then compacts the writes that all replicas have and no client can retry (all writes with ' +
+      '--retry-window 0ms)',
     pace: 'long',
     async run(cluster) {
       await cluster.compact();
@@ -118,7 +120,7 @@ export const COMMANDS: readonly Command[] = [
   define({
     name: 'retireServer',
     parameters: [SERVER],
-    help: 'says that a replica will not return; one that runs continues as its next incarnation',
+    help: 'permanently removes a replica; if it is running, it continues as a new incarnation',
     async run(cluster, [server]) {
       await cluster.retireServer(server);
       return 'ran';
@@ -128,9 +130,10 @@ export const COMMANDS: readonly Command[] = [
   define({
     name: 'get',
     parameters: [CLIENT, KEY],
-    help: 'reads as the client',
+    help: 'reads a key',
     prints:
-      'KEY:VALUE; or KEY:ERR_KEY: there is none; KEY:ERR_DEP: no replica has what the session needs; KEY:ERR_CONN: none answers',
+      'KEY:VALUE; KEY:ERR_KEY if the key is absent; KEY:ERR_DEP if no replica meets the session guarantees; ' +
+      'KEY:ERR_CONN if none responds',
     async run(cluster, [client, key], output) {
       return printGet(key, await cluster.get(client, key), output);
     },
@@ -140,8 +143,8 @@ export const COMMANDS: readonly Command[] = [
   define({
     name: 'printStore',
     parameters: [SERVER],
-    help: 'shows the store of a replica',
-    prints: 'KEY:VALUE a line, ascending by key',
+    help: 'prints the store of a replica',
+    prints: 'KEY:VALUE per line, sorted by key',
     async run(cluster, [server], output) {
       await printEach(cluster.store(server), ({ key, value }) => formatEntry(key, value), output);
       return 'ran';
@@ -150,9 +153,12 @@ export const COMMANDS: readonly Command[] = [
   define({
     name: 'printLog',
     parameters: [SERVER],
-    help: 'shows the write log of a replica in its total order; without --history whole it lacks what its own client has overwritten',
+    help:
+      'prints the write log of a replica in order; without --history whole, writes that the same client ' +
+      'overwrote are omitted',
     prints:
-      'TIME@SERVER#INCARNATION CLIENT:CLIENT_TIME put KEY:VALUE a line, or ... delete KEY, increment KEY:NUMBER, and so on',
+      'one line per write: TIME@SERVER#INCARNATION CLIENT:CLIENT_TIME, then put KEY:VALUE, delete KEY, ' +
+      'increment KEY:NUMBER, ...',
     async run(cluster, [server], output) {
       await printEach(cluster.log(server), formatWrite, output);
       return 'ran';
@@ -161,8 +167,8 @@ export const COMMANDS: readonly Command[] = [
   define({
     name: 'printClock',
     parameters: [SERVER],
-    help: 'shows the version vector of a replica',
-    prints: 'SERVER#INCARNATION:TIME a line, by id; 0 for a member without a write',
+    help: 'prints the version vector of a replica',
+    prints: 'SERVER#INCARNATION:TIME per line, sorted by ID; 0 for a member without writes',
     async run(cluster, [server], output) {
       for (const line of formatClock(await cluster.clock(server))) output.print(line);
       return 'ran';
@@ -171,8 +177,8 @@ export const COMMANDS: readonly Command[] = [
   define({
     name: 'printMembers',
     parameters: [SERVER],
-    help: 'shows the members a replica knows, also retired ones',
-    prints: 'SERVER#INCARNATION a line, by id',
+    help: 'prints the members that a replica knows, including retired ones',
+    prints: 'SERVER#INCARNATION per line, sorted by ID',
     async run(cluster, [server], output) {
       const members = await cluster.members(server);
       for (const member of [...members].sort(compareOrigins)) output.print(formatMember(member));
@@ -182,7 +188,7 @@ export const COMMANDS: readonly Command[] = [
   define({
     name: 'pause',
     parameters: [SERVER],
-    help: 'hangs a replica: it keeps its state and answers nothing',
+    help: 'suspends a replica: it keeps its state and does not respond',
     async run(cluster, [server]) {
       await cluster.pause(server);
       return 'ran';
@@ -191,7 +197,7 @@ export const COMMANDS: readonly Command[] = [
   define({
     name: 'resume',
     parameters: [SERVER],
-    help: 'lets it go on',
+    help: 'resumes a paused replica',
     async run(cluster, [server]) {
       await cluster.resume(server);
       return 'ran';
@@ -202,7 +208,7 @@ export const COMMANDS: readonly Command[] = [
     name: 'simulate',
     parameters: [SETTING],
     repeats: true,
-    help: 'sets up a simulation, apart from the cluster; only with --world simulated, as the next two',
+    help: 'configures a separate simulation; simulate, at and check require --world simulated',
     async run(cluster, settings) {
       cluster.simulation().set(settings);
       return 'ran';
@@ -213,7 +219,7 @@ export const COMMANDS: readonly Command[] = [
     parameters: [MS, ACTION],
     repeats: true,
     restAt: ([, , kind = '']) => actionRestAt(kind, 2),
-    help: 'plans an action of the simulation',
+    help: 'schedules an action in the simulation',
     async run(cluster, [ms, ...action]) {
       cluster.simulation().add(ms, action);
       return 'ran';
@@ -222,8 +228,8 @@ export const COMMANDS: readonly Command[] = [
   define({
     name: 'check',
     parameters: [],
-    help: 'runs the simulation to its end, checks what it did, and forgets it',
-    prints: 'ok and a hash of all that happened, or what is wrong, a line each',
+    help: 'runs the simulation, checks its history and discards it',
+    prints: 'ok and a hash of the run, or one line per violation',
     pace: 'long',
     async run(cluster, _, output) {
       const verdict = await cluster.simulation().check();
@@ -234,7 +240,7 @@ export const COMMANDS: readonly Command[] = [
   define({
     name: 'sleep',
     parameters: [MS],
-    help: 'waits that many milliseconds',
+    help: 'waits for the given number of milliseconds',
     pace: 'long',
     async run(cluster, [ms]) {
       await cluster.sleep(milliseconds(ms));
@@ -262,29 +268,32 @@ const NAMED_ELSEWHERE: ReadonlyMap<string, string> = new Map([
 /** The beginnings of comments in other languages. */
 const FOREIGN_COMMENT = /^(\/[/*]|--|;|%)/;
 
+/** Earlier names of commands. They still work, but help and completion omit them. */
+const OLD_NAMES: ReadonlyMap<string, string> = new Map([['foundGroup', 'initGroup']]);
+
 const BY_NAME = byNames(COMMANDS, ({ name }) => name);
 
 export function findCommand(name: string): Command | undefined {
-  return BY_NAME.get(name);
+  return BY_NAME.get(OLD_NAMES.get(name) ?? name);
 }
 
 /** Returns the command of that name. Throws for an unknown name, and suggests the nearest one. */
 export function commandNamed(name: string, alsoKnown: readonly string[] = []): Command {
-  const command = BY_NAME.get(name);
+  const command = BY_NAME.get(OLD_NAMES.get(name) ?? name);
   if (command !== undefined) return command;
   if (FOREIGN_COMMENT.test(name)) {
-    const advice = 'A comment begins with #.';
-    throw new BaristaError('ERR_UNKNOWN_COMMAND', `there is no command ${quoted(name)}`, { advice });
+    const advice = 'Comments start with #.';
+    throw new BaristaError('ERR_UNKNOWN_COMMAND', `unknown command ${quoted(name)}`, { advice });
   }
   const known = [...COMMANDS.map((command) => command.name), ...alsoKnown];
   const meant = didYouMean(NAMED_ELSEWHERE.get(name.toLowerCase()) ?? name, known);
-  throw new BaristaError('ERR_UNKNOWN_COMMAND', `there is no command ${quoted(name)}${meant}`);
+  throw new BaristaError('ERR_UNKNOWN_COMMAND', `unknown command ${quoted(name)}${meant}`);
 }
 
 /** Returns, for the first words of a line, the index of the word that takes the rest of the line; -1 if none does. */
 export function restAt(words: readonly string[]): number {
   const [name = ''] = words;
-  return BY_NAME.get(name)?.restAt(words) ?? -1;
+  return BY_NAME.get(OLD_NAMES.get(name) ?? name)?.restAt(words) ?? -1;
 }
 
 /** Returns the words after the command's name. Throws if their number is wrong. */
@@ -293,8 +302,8 @@ export function argumentsOf(command: Command, words: readonly string[]): readonl
   const expected = command.parameters.length;
   if (args.length === expected || (command.repeats && args.length > expected)) return args;
   const takes = `${command.repeats ? 'at least ' : ''}${count(expected)}`;
-  const message = `${command.name} takes ${takes}, and was given ${args.length}`;
-  throw new BaristaError('ERR_SYNTAX', message, { advice: `Write it as: ${hint(command, args)}` });
+  const message = `${command.name} takes ${takes}, but was given ${args.length}`;
+  throw new BaristaError('ERR_SYNTAX', message, { advice: `Usage: ${hint(command, args)}` });
 }
 
 function hint(command: Command, args: readonly string[]): string {
@@ -303,12 +312,12 @@ function hint(command: Command, args: readonly string[]): string {
   if (missing === command.parameters.length && command.restAt([command.name, ...args]) === missing)
     return `${usage} ("" is the empty value)`;
   const tooMany = args.length > command.parameters.length && command.parameters.length > 0;
-  return tooMany ? `${usage} (quote a word that holds spaces: "a b")` : usage;
+  return tooMany ? `${usage} (quote an argument that contains spaces: "a b")` : usage;
 }
 
 function count(words: number): string {
-  if (words === 0) return 'no words';
-  return words === 1 ? '1 word' : `${words} words`;
+  if (words === 0) return 'no arguments';
+  return words === 1 ? '1 argument' : `${words} arguments`;
 }
 
 /** Returns how to write the command, such as `get CLIENT KEY`. */
@@ -320,18 +329,22 @@ export function usageOf(command: Command): string {
   return [command.name, ...words, ...(command.repeats ? ['...'] : [])].join(' ');
 }
 
-const HELP_WIDTH = 100;
+const HELP_WIDTH = 80;
 
 /** Formats the help: what each command does and prints. */
 export function describeCommands(commands: readonly Command[] = COMMANDS): string {
-  const column = Math.max(...COMMANDS.map((command) => usageOf(command).length)) + 4;
   return commands
-    .flatMap((command) => {
-      const does = wrap(command.help, HELP_WIDTH - column);
-      const prints = command.prints === null ? [] : wrap(`-> ${command.prints}`, HELP_WIDTH - column);
-      return [...does, ...prints].map((text, i) => `${(i === 0 ? `  ${usageOf(command)}` : '').padEnd(column)}${text}`);
-    })
+    .map((command) =>
+      helpEntry(usageOf(command), command.help, ...(command.prints === null ? [] : [`-> ${command.prints}`])),
+    )
     .join('\n');
+}
+
+/** Formats a usage with its description indented below it. */
+export function helpEntry(usage: string, ...paragraphs: readonly string[]): string {
+  const [first, ...rest] = wrap(usage, HELP_WIDTH - 4);
+  const lines = paragraphs.filter((text) => text !== '').flatMap((text) => wrap(text, HELP_WIDTH - 6));
+  return [`  ${first}`, ...rest.map((line) => `    ${line}`), ...lines.map((line) => `      ${line}`)].join('\n');
 }
 
 function wrap(text: string, width: number): readonly string[] {
@@ -351,6 +364,6 @@ function wrap(text: string, width: number): readonly string[] {
 function milliseconds(text: string): number {
   const ms = /^\d{1,10}$/.test(text) ? Number(text) : Number.NaN;
   if (ms <= SLEEP_MS_MAX) return ms;
-  const advice = `It takes whole milliseconds, up to ${SLEEP_MS_MAX}.`;
-  throw new BaristaError('ERR_SYNTAX', `sleep cannot wait for ${quoted(text)}`, { advice });
+  const advice = `Expected an integer number of milliseconds, up to ${SLEEP_MS_MAX}.`;
+  throw new BaristaError('ERR_SYNTAX', `invalid sleep duration ${quoted(text)}`, { advice });
 }

@@ -15,10 +15,10 @@ const encoder = new TextEncoder();
 /** The commands for a group of servers that agree on a tree, and on keys, before a change counts. */
 export const GROUP_COMMANDS: readonly Command[] = [
   define({
-    name: 'foundGroup',
+    name: 'initGroup',
     parameters: [SERVER],
     repeats: true,
-    help: 'founds a group of these servers, which agree by majority on a tree and on keys; the first one leads',
+    help: 'initializes a Raft group of these servers, with a tree and keys; the first server becomes the leader',
     async run(cluster, servers) {
       await cluster.group.found(servers);
       return 'ran';
@@ -28,7 +28,7 @@ export const GROUP_COMMANDS: readonly Command[] = [
     name: 'createNode',
     parameters: [CLIENT, PATH, VALUE],
     restAt: () => 3,
-    help: 'creates a node of the tree, below one that is there; no effect if it is there already',
+    help: 'creates a tree node under an existing parent; no effect if the node exists',
     async run(cluster, [client, path, value]) {
       const node = { path, value: encoder.encode(value), isEphemeral: false, isNumbered: false };
       return change(cluster, client, 'tree', { kind: 'create', ...node });
@@ -38,7 +38,7 @@ export const GROUP_COMMANDS: readonly Command[] = [
     name: 'setNode',
     parameters: [CLIENT, PATH, VALUE],
     restAt: () => 3,
-    help: 'changes the value of a node that is there',
+    help: 'sets the value of an existing node',
     async run(cluster, [client, path, value]) {
       return change(cluster, client, 'tree', { kind: 'set', path, value: encoder.encode(value), version: null });
     },
@@ -46,7 +46,7 @@ export const GROUP_COMMANDS: readonly Command[] = [
   define({
     name: 'removeNode',
     parameters: [CLIENT, PATH],
-    help: 'removes a node that has none below it',
+    help: 'removes a node that has no children',
     async run(cluster, [client, path]) {
       return change(cluster, client, 'tree', { kind: 'remove', path, version: null });
     },
@@ -54,16 +54,15 @@ export const GROUP_COMMANDS: readonly Command[] = [
   define({
     name: 'getNode',
     parameters: [CLIENT, PATH],
-    help: 'reads a node as the client',
-    prints:
-      'PATH:VALUE; or PATH:ERR_KEY: there is none; PATH:ERR_NO_MAJORITY: the servers in reach cannot know; PATH:ERR_CONN',
+    help: 'reads a node',
+    prints: 'PATH:VALUE; PATH:ERR_KEY if the node is absent; PATH:ERR_NO_MAJORITY without a quorum; PATH:ERR_CONN',
     run: (cluster, [client, path], output) => read(cluster, client, 'tree', path, output),
   }),
   define({
     name: 'putAgreed',
     parameters: [CLIENT, KEY, VALUE],
     restAt: () => 3,
-    help: 'writes a key on which the group agrees; it is apart from the keys of put',
+    help: 'writes a group key; these are separate from the keys of put',
     async run(cluster, [client, key, value]) {
       return change(cluster, client, 'keys', { kind: 'put', path: key, value: encoder.encode(value), version: null });
     },
@@ -72,7 +71,7 @@ export const GROUP_COMMANDS: readonly Command[] = [
     name: 'putAgreedIf',
     parameters: [CLIENT, KEY, VERSION, VALUE],
     restAt: () => 4,
-    help: 'likewise, if the key has this version: 0 if it is absent, 1 once it is written, and one more with each change',
+    help: 'writes a group key if it has this version: 0 if absent, 1 after the first write, then incremented by each change',
     async run(cluster, [client, key, version, value]) {
       const expected = versionFrom(version);
       const node = { path: key, value: encoder.encode(value), version: expected };
@@ -82,7 +81,7 @@ export const GROUP_COMMANDS: readonly Command[] = [
   define({
     name: 'deleteAgreed',
     parameters: [CLIENT, KEY],
-    help: 'deletes it',
+    help: 'deletes a group key',
     async run(cluster, [client, key]) {
       return change(cluster, client, 'keys', { kind: 'remove', path: key, version: null });
     },
@@ -90,14 +89,14 @@ export const GROUP_COMMANDS: readonly Command[] = [
   define({
     name: 'getAgreed',
     parameters: [CLIENT, KEY],
-    help: 'reads it as the client',
-    prints: 'KEY:VALUE, or an error as getNode does',
+    help: 'reads a group key',
+    prints: 'KEY:VALUE, or an error as for getNode',
     run: (cluster, [client, key], output) => read(cluster, client, 'keys', key, output),
   }),
   define({
     name: 'printLeader',
     parameters: [SERVER],
-    help: 'shows who leads the group, as far as a server has heard',
+    help: 'prints the leader of the group, as known to a server',
     prints: 'SERVER, or none',
     async run(cluster, [server], output) {
       output.print(printable((await cluster.group.leader(server)) ?? 'none'));
@@ -107,8 +106,8 @@ export const GROUP_COMMANDS: readonly Command[] = [
   define({
     name: 'printCommitted',
     parameters: [SERVER],
-    help: 'shows the changes that a server knows to be committed, in their order',
-    prints: 'VERSION PATH a line, or VERSION KEY; version 0 once it is removed',
+    help: 'prints the committed changes that a server knows, in order',
+    prints: 'VERSION PATH or VERSION KEY per line; version 0 for a removal',
     async run(cluster, [server], output) {
       for (const event of await cluster.group.agreed(server)) output.print(formatChange(event));
       return 'ran';
@@ -117,15 +116,15 @@ export const GROUP_COMMANDS: readonly Command[] = [
   define({
     name: 'printTree',
     parameters: [SERVER],
-    help: 'shows the tree as a server has it',
-    prints: 'PATH:VALUE a line, parents first',
+    help: "prints a server's copy of the tree",
+    prints: 'PATH:VALUE per line, parents first',
     run: (cluster, [server], output) => printHeld(cluster, server, 'tree', output),
   }),
   define({
     name: 'printAgreed',
     parameters: [SERVER],
-    help: 'shows the agreed keys as a server has them',
-    prints: 'KEY:VALUE a line, ascending by key',
+    help: "prints a server's copy of the group keys",
+    prints: 'KEY:VALUE per line, sorted by key',
     run: (cluster, [server], output) => printHeld(cluster, server, 'keys', output),
   }),
 ];
@@ -149,6 +148,6 @@ async function printHeld(cluster: Cluster, server: string, space: Space, output:
 function versionFrom(text: string): number {
   const version = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (Number.isSafeInteger(version)) return version;
-  const advice = 'It is a whole number, and 0 for a key that must be absent.';
-  throw new BaristaError('ERR_SYNTAX', `${quoted(text)} is no version`, { advice });
+  const advice = 'Expected an integer; 0 means that the key must be absent.';
+  throw new BaristaError('ERR_SYNTAX', `invalid version ${quoted(text)}`, { advice });
 }

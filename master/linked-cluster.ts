@@ -115,8 +115,8 @@ export class LinkedCluster implements Cluster {
       const incarnation = this.#founded.get(id);
       if (incarnation === undefined) throw this.#stranger('server', id, 'there was never a');
       if (!this.#world.keepsData) {
-        const advice = `Run the script with --data-dir, or have it come back empty: joinServer ${id}`;
-        throw new BaristaError('ERR_OPTION', `server ${id} kept nothing`, { advice });
+        const advice = `Run the script with --data-dir, or start the server empty: joinServer ${id}`;
+        throw new BaristaError('ERR_OPTION', `server ${id} has no stored data`, { advice });
       }
       return this.#start(id, incarnation);
     });
@@ -176,7 +176,7 @@ export class LinkedCluster implements Cluster {
     if (!this.#incarnations.has(id)) throw this.#stranger('server', id, 'there was never a');
     const asked = this.#liveServers().find((server) => server.id !== id && !server.paused);
     if (asked === undefined) {
-      const advice = 'Join another one first, or resume one.';
+      const advice = 'Join or resume another server first.';
       throw new BaristaError('ERR_UNKNOWN_ID', 'there is no other running server to ask', { advice });
     }
     const { admin } = asked.handle;
@@ -341,7 +341,7 @@ export class LinkedCluster implements Cluster {
     const { simulation } = this.#world;
     if (simulation !== null) return simulation;
     const advice = 'Run the script with: barista master --world simulated';
-    throw new BaristaError('ERR_OPTION', 'simulate, at and check need virtual time', { advice });
+    throw new BaristaError('ERR_OPTION', 'simulate, at and check require virtual time', { advice });
   }
 
   ids(): { readonly servers: readonly string[]; readonly clients: readonly string[] } {
@@ -368,9 +368,9 @@ export class LinkedCluster implements Cluster {
     const wrong = checkId(id);
     if (wrong !== null) throw wrong;
     const server = this.#servers.get(id);
-    if (this.#clients.has(id)) throw new BaristaError('ERR_DUPLICATE_ID', `there is already a client ${id}`);
+    if (this.#clients.has(id)) throw new BaristaError('ERR_DUPLICATE_ID', `client ${id} already exists`);
     if (server !== undefined && server.death === null) {
-      throw new BaristaError('ERR_DUPLICATE_ID', `there is already a server ${id}`);
+      throw new BaristaError('ERR_DUPLICATE_ID', `server ${id} already exists`);
     }
     await join();
   }
@@ -507,7 +507,7 @@ export class LinkedCluster implements Cluster {
     const wasKilled = kind === 'server' && this.#founded.has(id);
     const join = kind === 'server' ? `joinServer ${id}` : `joinClient ${id} SERVER`;
     const advice = wasKilled
-      ? `It was killed, or did not start. Bring it back first: ${this.#world.keepsData ? `restartServer ${id}, or ` : ''}joinServer ${id}`
+      ? `It was killed, or failed to start. Start it first: ${this.#world.keepsData ? `restartServer ${id}, or ` : ''}joinServer ${id}`
       : isOther
         ? `${id} is a ${kind === 'server' ? 'client' : 'server'}. Name a ${kind}.`
         : `Join it first: ${join}`;
@@ -546,7 +546,10 @@ function needsOf(session: Session<KvOperation>): VersionVector {
 }
 
 function lacking(clientId: string, missing: VersionVector): BaristaError {
-  return new BaristaError('ERR_DEP', `no linked replica holds what the session of ${clientId} needs: ${missing}`);
+  return new BaristaError(
+    'ERR_DEP',
+    `no linked replica has the writes that the session of ${clientId} depends on: ${missing}`,
+  );
 }
 
 function resultOf(outcome: Outcome<ReadReply<Uint8Array>>): Outcome<GetResult> {

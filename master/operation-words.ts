@@ -22,58 +22,58 @@ export interface OperationForm {
 export const OPERATION_FORMS: readonly OperationForm[] = [
   {
     usage: 'put KEY VALUE',
-    help: 'writes at a replica the client is linked to; the value is the rest of the line',
+    help: 'writes a value at a linked replica; the value is the rest of the line',
     of: (text) => ({ kind: 'put', value: encoder.encode(text) }),
   },
-  { usage: 'delete KEY', help: 'likewise, a delete', of: () => ({ kind: 'delete' }) },
+  { usage: 'delete KEY', help: 'deletes a key', of: () => ({ kind: 'delete' }) },
   {
     usage: 'increment KEY NUMBER',
-    help: 'adds a whole number to that of the key, 0 if there is none; no effect on what is no number',
+    help: 'adds an integer to the value (0 if absent); ignored if the value is not a number',
     of: (text = '') => ({ kind: 'increment', by: wholeNumber(text) }),
   },
   {
     usage: 'append KEY VALUE',
-    help: 'puts the rest of the line after what the key holds',
+    help: 'appends the rest of the line to the value',
     of: (text) => ({ kind: 'append', bytes: encoder.encode(text) }),
   },
   {
     usage: 'addToSet KEY MEMBER',
-    help: 'adds the rest of the line to a set, which is a JSON array of strings; no effect on what is none',
+    help: 'adds the rest of the line to a set (a JSON array of strings); ignored if the value is not a set',
     of: (member = '') => ({ kind: 'setAdd', member }),
   },
   {
     usage: 'removeFromSet KEY MEMBER',
-    help: 'removes it from the set',
+    help: 'removes a member from a set',
     of: (member = '') => ({ kind: 'setRemove', member }),
   },
   {
     usage: 'putIfAbsent KEY VALUE',
-    help: 'as put, where the key is absent; no effect where it is not',
+    help: 'writes a value only if the key is absent',
     of: (text) => ({ kind: 'putIfAbsent', value: encoder.encode(text) }),
   },
   {
     usage: 'putFor KEY TTL VALUE',
-    help: 'as put, for so many milliseconds; with a logical clock, accept times',
+    help: 'writes a value that expires after TTL milliseconds (clock ticks with a logical clock)',
     of: (ttl, text) => ({ kind: 'put', value: encoder.encode(text), ttlMs: ttlFrom(ttl) }),
   },
   {
     usage: 'putIfAbsentFor KEY TTL VALUE',
-    help: 'likewise, where the key is absent',
+    help: 'like putFor, but only if the key is absent',
     of: (ttl, text) => ({ kind: 'putIfAbsent', value: encoder.encode(text), ttlMs: ttlFrom(ttl) }),
   },
   {
     usage: 'merge KEY PROCEDURE VALUE',
-    help: 'has the merge procedure, like keep-both@1, make one value of what the key holds and the value',
+    help: 'combines the current value and VALUE with a merge procedure, such as keep-both@1',
     of: (procedure, text) => mergeOf(null, procedure, text),
   },
   {
     usage: 'mergeFrom KEY EXPECTED PROCEDURE VALUE',
-    help: 'as put where the key holds EXPECTED ("": is absent) as the write takes effect; as merge where it does not',
+    help: 'like put if the value is EXPECTED ("" for absent) when the write is applied; otherwise like merge',
     of: (expected, procedure, text) => mergeOf(expectedFrom(expected), procedure, text),
   },
   {
     usage: 'mergeReading KEY OTHERS PROCEDURE VALUE',
-    help: 'as merge; the procedure is also told what OTHERS hold, keys with commas between. With --history whole',
+    help: 'like merge, but the procedure also reads OTHERS, a comma-separated list of keys; requires --history whole',
     of: (others = '', procedure, text) => ({ ...mergeOf(null, procedure, text), reads: others.split(',') }),
   },
 ];
@@ -103,11 +103,11 @@ export function partFrom(text: string): BatchPart<KvOperation> | null {
   if (form === undefined) {
     const names = OPERATION_FORMS.map(nameOf);
     const advice = `Nothing was written. The operations are ${names.join(', ')}.`;
-    throw new BaristaError('ERR_SYNTAX', `there is no operation ${quoted(name)}${didYouMean(name, names)}`, { advice });
+    throw new BaristaError('ERR_SYNTAX', `unknown operation ${quoted(name)}${didYouMean(name, names)}`, { advice });
   }
   if (key === undefined || words.length !== wordsOf(form).length) {
-    const message = `${quoted(text)} has ${words.length < wordsOf(form).length ? 'a word too few' : 'a word too many'}`;
-    throw new BaristaError('ERR_SYNTAX', message, { advice: `Nothing was written. Write it as: ${form.usage}` });
+    const message = `${quoted(text)} has ${words.length < wordsOf(form).length ? 'too few arguments' : 'too many arguments'}`;
+    throw new BaristaError('ERR_SYNTAX', message, { advice: `Nothing was written. Usage: ${form.usage}` });
   }
   return { key, operation: form.of(...carried) };
 }
@@ -117,7 +117,7 @@ function wholeNumber(text: string): number {
   const number = /^[+-]?\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (Number.isSafeInteger(number)) return number;
   throw new BaristaError('ERR_SYNTAX', `increment cannot add ${quoted(text)}`, {
-    advice: 'It adds a whole number, like 12 or -1.',
+    advice: 'Expected an integer, such as 12 or -1.',
   });
 }
 
@@ -125,8 +125,8 @@ function wholeNumber(text: string): number {
 function ttlFrom(text = ''): number {
   const ms = /^\d{1,16}$/.test(text) ? Number(text) : 0;
   if (ms >= 1 && ms <= TTL_MS_MAX) return ms;
-  const advice = `It is a whole number of milliseconds, from 1 to ${TTL_MS_MAX}.`;
-  throw new BaristaError('ERR_SYNTAX', `${quoted(text)} is no time to live`, { advice });
+  const advice = `Expected an integer number of milliseconds, from 1 to ${TTL_MS_MAX}.`;
+  throw new BaristaError('ERR_SYNTAX', `invalid time to live ${quoted(text)}`, { advice });
 }
 
 /** Parses the value that a merge expects. An empty word means that the key is absent. */

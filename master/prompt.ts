@@ -28,9 +28,9 @@ export interface PromptOptions {
 /** The most lines of history that are kept. */
 export const HISTORY_MAX = 1000;
 
-const WELCOME = `Barista: commands run as in a script, Tab completes them, the arrow keys bring earlier ones back.
-"help" lists the commands; "exit" or Ctrl-D leaves.
-`;
+const WELCOME =
+  'Barista script prompt. Tab completes commands; the arrow keys browse the history.\nType "help" for ' +
+  'commands, and "exit" or Ctrl-D to exit.\n';
 
 /** Runs typed lines one by one until the user leaves. */
 export function runPrompt(options: PromptOptions): Promise<void> {
@@ -101,7 +101,7 @@ export function runPrompt(options: PromptOptions): Promise<void> {
       interrupted = true;
       readline.write(null, { ctrl: true, name: 'e' });
       readline.write(null, { ctrl: true, name: 'u' });
-      screen.write('\n(Ctrl-C again, or Ctrl-D, leaves)\n');
+      screen.write('\n(press Ctrl-C again, or Ctrl-D, to exit)\n');
       if (waiting === 0) readline.prompt();
     });
     readline.on('close', () => {
@@ -116,11 +116,10 @@ export function runPrompt(options: PromptOptions): Promise<void> {
   });
 }
 
-const HELP = `  help [COMMAND]  shows this, or one command
-  exit, quit      leave
-
-Words are separated by white space; "..." is a JSON string and '...' is literal, for words that hold spaces.
-`;
+const HELP =
+  '  help [COMMAND]  prints this help, or the help of one command\n  exit, quit      exits\n\nArguments ' +
+  'are separated by white space. Quote an argument that contains spaces:\n"..." is a JSON string, and ' +
+  "'...' is literal.\n";
 
 /** Splits a line into words. Returns none for a blank line, and for a wrong one, which it reports. */
 function wordsOf(line: string, report: PromptOptions['report']): readonly string[] {

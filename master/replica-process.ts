@@ -195,13 +195,13 @@ export class ReplicaProcess {
   /** Makes the error for calls on a process that has ended, or is about to. */
   #endedError(): BaristaError {
     if (this.#killed) return new BaristaError('ERR_CLOSED', `replica ${this.id} was killed`);
-    const reason = this.#exit?.reason ?? 'is ending';
+    const reason = this.#exit?.reason ?? 'is shutting down';
     return new BaristaError('ERR_DIED', `replica ${this.id} ${reason}${this.#lastWords()}`);
   }
 
   #lastWords(): string {
     const lines = this.#log.lastLines;
-    return lines.length === 0 ? '' : `; its last words:\n${lines.map((line) => `  ${line}`).join('\n')}`;
+    return lines.length === 0 ? '' : `; its last output:\n${lines.map((line) => `  ${line}`).join('\n')}`;
   }
 }
 
@@ -212,7 +212,7 @@ function spawnReplica(spec: ReplicaSpec, port: number): ChildProcessWithoutNullS
   const child = spawn(file, [...args, 'server', ...words], { env: childEnvironment(), stdio: 'pipe' });
   if (child.stdout === undefined) {
     child.on('error', () => undefined);
-    throw new BaristaError('ERR_START', `replica ${spec.id} did not start: the system has no room for more open files`);
+    throw new BaristaError('ERR_START', `replica ${spec.id} did not start: too many open files`);
   }
   // A replica that has ended no longer needs its lifeline.
   child.stdin.on('error', () => undefined);
@@ -226,15 +226,15 @@ function endOf(child: ChildProcessWithoutNullStreams): Promise<Omit<ReplicaExit,
       if (child.pid === undefined) resolve({ code: null, signal: null, reason: message });
     });
     child.once('close', (code, signal) => {
-      resolve({ code, signal, reason: signal === null ? `ended with status ${code}` : `ended by ${signal}` });
+      resolve({ code, signal, reason: signal === null ? `exited with status ${code}` : `was terminated by ${signal}` });
     });
   });
 }
 
 /** Says why a start failed, from the replica's announcement; undefined if that does not tell. */
 function describeStart(said: Announcement | null, limitMs: number): string | undefined {
-  if (said === null) return `it did not say where it listens within ${limitMs} ms`;
-  if (said.event === 'nonsense') return `it said ${JSON.stringify(said.text)} in place of where it listens`;
+  if (said === null) return `it did not report its address within ${limitMs} ms`;
+  if (said.event === 'nonsense') return `it printed ${JSON.stringify(said.text)} instead of its address`;
   return undefined;
 }
 

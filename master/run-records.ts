@@ -48,7 +48,7 @@ export class RunRecord {
       const { O_APPEND, O_CREAT, O_EXCL, O_NOFOLLOW, O_WRONLY } = constants;
       return new RunRecord(path, openSync(path, O_APPEND | O_CREAT | O_EXCL | O_NOFOLLOW | O_WRONLY, 0o600));
     } catch (error) {
-      warn(`no record of this run is kept, so cleanup-ports.sh will not know it: ${String(error)}`);
+      warn(`cannot record this run, so cleanup-ports.sh will not find it: ${String(error)}`);
       return new RunRecord(null, null);
     }
   }
@@ -101,7 +101,7 @@ function ownDirectory(parent: string): string {
   const path = join(parent, `barista-runs-${uid}`);
   mkdirUnlessThere(path);
   const stat = lstatSync(path);
-  if (!stat.isDirectory() || stat.uid !== uid) throw new Error(`${path} is not a directory of this user`);
+  if (!stat.isDirectory() || stat.uid !== uid) throw new Error(`${path} is not a directory owned by this user`);
   if ((stat.mode & 0o077) !== 0) chmodSync(path, 0o700);
   return path;
 }

@@ -65,7 +65,7 @@ export function lexLine(line: string, restAt: RestAt): string[] {
 function checkComment(line: string, start: number): void {
   const at = line.indexOf('\r', start);
   if (at >= 0 && skipSpace(line, at) < line.length) {
-    throw syntaxError(line, at, 'a carriage return within a comment: have all lines end alike');
+    throw syntaxError(line, at, 'a comment contains a carriage return: use consistent line endings');
   }
 }
 
@@ -107,12 +107,12 @@ function unquote(line: string, open: number, close: number): string {
     /\\(?:u([0-9a-fA-F]{4})|(.))/gsu,
     (written, hex: string | undefined, letter: string, at: number) => {
       const meant = hex === undefined ? ESCAPES.get(letter) : String.fromCharCode(Number.parseInt(hex, 16));
-      if (meant === undefined) throw syntaxError(line, open + 1 + at, `${written} is not an escape of JSON`);
+      if (meant === undefined) throw syntaxError(line, open + 1 + at, `${written} is not a valid JSON escape`);
       return meant;
     },
   );
   // Such text has no UTF-8 form and would be stored as something else.
-  if (utf8Length(text) < 0) throw syntaxError(line, open, 'half of a surrogate pair is not text');
+  if (utf8Length(text) < 0) throw syntaxError(line, open, 'the string contains an unpaired surrogate');
   return text;
 }
 
@@ -155,6 +155,6 @@ function isWideSpace(unit: number): boolean {
 function syntaxError(line: string, at: number, message: string): BaristaError {
   const column = Array.from(line.slice(0, at)).length + 1;
   const advice =
-    'Quotes go around a word with spaces: "a b", or \'a b\'. In double quotes a backslash begins an escape, as in JSON.';
+    'Quote an argument that contains spaces: "a b" or \'a b\'. In double quotes, a backslash starts a JSON escape.';
   return new BaristaError('ERR_SYNTAX', `column ${column}: ${message}`, { advice });
 }

@@ -83,8 +83,8 @@ export class ScriptedGroup {
   /** Founds the group. The first server leads it. */
   async found(ids: readonly string[]): Promise<void> {
     if (new Set(ids).size < ids.length) {
-      const advice = 'Each server takes one part: foundGroup a b c';
-      throw new BaristaError('ERR_SYNTAX', 'a server is named twice', { advice });
+      const advice = 'List each server once: initGroup a b c';
+      throw new BaristaError('ERR_SYNTAX', 'a server is specified twice', { advice });
     }
     const servers = ids.map((id) => this.#ground.server(id));
     const members = servers.map(({ id, address }, i) => ({
@@ -96,8 +96,8 @@ export class ScriptedGroup {
     const states = await Promise.all(servers.map(({ admin }) => this.#ask(admin, 'groupState', undefined, STATE_MS)));
     const taken = servers.find((_, i) => states[i]?.id !== null);
     if (taken !== undefined) {
-      const advice = 'A script has one group. Let servers that were in none found it.';
-      throw new BaristaError('ERR_GROUP', `server ${taken.id} is in a group already`, { advice });
+      const advice = 'A script has one group. Initialize it with servers that are not in a group.';
+      throw new BaristaError('ERR_GROUP', `server ${taken.id} is already in a group`, { advice });
     }
     for (const [i, { admin }] of servers.entries()) {
       const group = states[i]?.group ?? '';
@@ -145,7 +145,7 @@ export class ScriptedGroup {
         const watched = { space, path: space === 'keys' ? '' : '/', isDeep: true, after, budgetMs: 0 };
         const reply = await this.#ask(server.admin, 'watchNodes', watched, STATE_MS);
         if (reply.kind === 'missed') {
-          throw new BaristaError('ERR_FOLDED', `server ${server.id} no longer has the first changes`);
+          throw new BaristaError('ERR_FOLDED', `server ${server.id} has compacted the earliest changes`);
         }
         if (reply.events.length === 0) return all;
         all.push(...reply.events);
@@ -190,7 +190,7 @@ export class ScriptedGroup {
   /** Waits until the members in reach of each other agree on who leads, and hold the same. Returns their states. */
   async #settle(): Promise<ReadonlyMap<string, GroupStatus>> {
     if (this.#members.length === 0) {
-      const advice = 'Found one first: foundGroup SERVER ...';
+      const advice = 'Initialize one first: initGroup SERVER ...';
       throw new BaristaError('ERR_GROUP', 'the script has no group yet', { advice });
     }
     for (let waitedMs = 0; ; waitedMs += LOOK_MS) {
@@ -206,7 +206,7 @@ export class ScriptedGroup {
       }
       if (waitedMs >= SETTLE_MS) {
         const who = strays.map(([id]) => id).join(', ');
-        throw new BaristaError('ERR_TIMEOUT', `the group does not settle${who === '' ? '' : `: look at ${who}`}`);
+        throw new BaristaError('ERR_TIMEOUT', `the group did not converge${who === '' ? '' : `: check ${who}`}`);
       }
       if (leader !== null) await this.#handOver(servers, states, leader);
       await this.#world.sleep(LOOK_MS);
@@ -315,9 +315,9 @@ export class ScriptedGroup {
 
   #noMember(id: string): never {
     const advice = this.#members.includes(id)
-      ? 'It came back without its data. With --data-dir, restartServer brings a member back.'
+      ? 'It restarted without its data. With --data-dir, restartServer keeps the data of a member.'
       : `Its members are ${this.#members.join(', ')}.`;
-    throw new BaristaError('ERR_GROUP', `server ${id} is no member of the group`, { advice });
+    throw new BaristaError('ERR_GROUP', `server ${id} is not a member of the group`, { advice });
   }
 
   /** Runs one failover round over the servers that a client is linked with. The group has settled, so one suffices. */
@@ -359,8 +359,8 @@ export class ScriptedGroup {
 
 /** Makes the error for a request of a client that has no link. */
 export function unlinked(client: string): BaristaError {
-  const advice = `Nothing was done. Link it with a server that runs: createConnection ${client} SERVER`;
-  return new BaristaError('ERR_CONN', `client ${client} is linked with no server`, { advice });
+  const advice = `Nothing was done. Link it with a running server: createConnection ${client} SERVER`;
+  return new BaristaError('ERR_CONN', `client ${client} is not linked with any server`, { advice });
 }
 
 /** Throws for a text that is no path. A server says so, too, but its advice stays there. */

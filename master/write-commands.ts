@@ -13,12 +13,12 @@ export const WRITE_COMMANDS: readonly Command[] = [
     name: 'batch',
     parameters: [CLIENT, OPERATION],
     repeats: true,
-    help: 'writes several keys at once; each OPERATION is one of those above in quotes, without its client',
+    help: 'writes several keys atomically; each OPERATION is one of the above, in quotes and without the client',
     async run(cluster, [client, ...operations]) {
       const bare = operations.find((operation) => /^[^\s#]+$/.test(operation.trim()));
       if (bare !== undefined) {
         const advice = 'Put quotes around each operation: batch CLIENT "put KEY VALUE" "delete KEY"';
-        throw new BaristaError('ERR_SYNTAX', `${quoted(bare)} is no operation`, { advice });
+        throw new BaristaError('ERR_SYNTAX', `invalid operation ${quoted(bare)}`, { advice });
       }
       const parts = operations.map(partFrom).filter((part) => part !== null);
       return { remarks: await cluster.batch(client, parts) };

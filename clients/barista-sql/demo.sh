@@ -39,7 +39,7 @@ for n in 1 2 3 4 5; do
   members="$members --at 127.0.0.1:$((port + 99 + n))"
 done
 # shellcheck disable=SC2086 # Each member is an option of its own.
-$barista group found $members >&2
+$barista group init $members >&2
 
 sql 2 'create table courses (id text, name text)' >/dev/null
 sql 3 "insert into courses values ('6.824', 'Distributed Systems')" >/dev/null

@@ -4,7 +4,7 @@
  */
 export async function followSettings(tree, path, changed, signal) {
   const settings = new Map();
-  const watch = tree.watch(path, { deep: true, from: 'start', signal });
+  const watch = tree.watch(path, { recursive: true, from: 'start', signal });
   for await (const event of watch) {
     if (event.path === path) continue;
     const name = event.path.slice(path.length + 1);

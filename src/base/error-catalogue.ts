@@ -17,96 +17,102 @@ interface Entry {
  */
 export const CATALOGUE = {
   ERR_DEP: {
-    when: 'No replica in reach holds what the session has seen or written elsewhere, and needs for this read or write.',
-    advice: 'Try again in a moment, or reach another replica: they pass writes on by themselves.',
+    when: 'No reachable replica has the writes that the session depends on.',
+    advice: 'Retry shortly, or connect to another replica. The missing writes replicate in the background.',
   },
   ERR_CONN: {
-    when: 'There is no connection: nobody listens at the address, or it broke before the answer came.',
+    when: 'The connection was refused, or was lost before the response arrived.',
     advice:
-      'Check the address, and that a replica runs there. A write may have taken effect if the connection broke: look before you repeat one that adds to what is there.',
+      'Check the address and that a replica is running there. If the connection was lost, a write may have ' +
+      'been applied: check before you retry one that is not idempotent.',
   },
   ERR_TLS: {
-    when: 'One side of a connection speaks TLS and the other does not, or one refuses the certificate of the other.',
+    when: 'Only one side of the connection uses TLS, or a certificate was rejected.',
     advice:
-      'Check the certificates and the clocks on both sides: docs/operate/clusters.md says which certificate goes where.',
+      'Check the certificates and clocks on both sides. docs/operate/clusters.md explains which certificate goes where.',
   },
   ERR_TIMEOUT: {
-    when: 'No answer came in time.',
+    when: 'The request timed out.',
     advice:
-      'The replica is busy, hangs or is out of reach. A write may have taken effect: look before you repeat one that adds to what is there.',
+      'The replica is busy, stalled or unreachable. A write may have been applied: check before you retry ' +
+      'one that is not idempotent.',
   },
   ERR_INVALID_ID: {
-    when: 'The id of a replica or client, or the name of a cluster, is empty, too long, not UTF-8 or holds a control character.',
-    advice: 'Ids are 1 to 256 bytes of UTF-8 without control characters.',
+    when: 'A replica ID, client ID or cluster name is empty, too long, not UTF-8, or contains a control character.',
+    advice: 'IDs are 1 to 256 bytes of UTF-8 without control characters.',
   },
   ERR_INVALID_KEY: {
     when: 'A key is empty, too long or not UTF-8.',
     advice: 'Keys are 1 to 4,096 bytes of UTF-8.',
   },
   ERR_INVALID_VALUE: {
-    when: 'A value is too long, or not what the operation or the codec of the session takes, or the codec cannot read what is stored.',
-    advice: 'Write a value that the operation takes, of at most 1,048,576 bytes.',
+    when: 'A value is too long or is invalid for the operation or codec, or the codec cannot decode the stored value.',
+    advice: 'Write a value that is valid for the operation, of at most 1,048,576 bytes.',
     several: true,
   },
   ERR_INVALID_TIME: {
-    when: 'An accept time, a client time or an incarnation is out of range.',
-    advice: 'Times are whole numbers from 0 to 9,007,199,254,740,991; incarnations start at 1.',
+    when: 'A timestamp, client sequence number or incarnation is out of range.',
+    advice: 'Timestamps and sequence numbers are integers from 0 to 9,007,199,254,740,991. Incarnations start at 1.',
   },
   ERR_BATCH: {
-    when: 'A batch has no writes or too many, writes a key twice, or takes too many bytes.',
+    when: 'A batch is empty, has too many writes, writes a key twice, or is too large.',
     advice: 'A batch writes 1 to 128 keys, each once, in at most 1,048,576 bytes.',
     several: true,
   },
   ERR_CLIENT_TIME: {
-    when: 'A client sent another operation under a client time that it had used, or repeated a write after a later one of its session.',
+    when: 'A client reused a sequence number for a different operation, or retried a write after a later write of its session.',
     advice:
-      'If it was a repeat, the later write stands and nothing is to be done. A client that lost its counter needs a new id.',
+      'If this was a retry, the later write wins and no action is needed. A client that lost its sequence ' +
+      'number needs a new ID.',
   },
   ERR_CLOCK_EXHAUSTED: {
-    when: 'The replica has no accept time left to give: one reached the largest exact integer.',
-    advice: 'Found a new cluster, and find the machine whose clock was so far ahead.',
+    when: 'The replica cannot assign a timestamp: its clock reached the largest safe integer.',
+    advice: 'Create a new cluster, and find the machine whose clock was so far ahead.',
   },
   ERR_CLOCK_DRIFT: {
-    when: "A write, or a client's session, is stamped further ahead of the replica's wall clock than the replica allows.",
+    when: "The timestamp of a write or session is further ahead of the replica's wall clock than the drift limit allows.",
     advice:
-      'Set the clocks of the machines right; what waits goes on by itself. To take it at once, start the replica with --max-drift off (openReplica: maxDriftMs null).',
+      'Correct the system clocks; deferred writes then resume automatically. To accept them now, start the ' +
+      'replica with --max-drift off (openReplica: maxDriftMs null).',
   },
   ERR_PROTOCOL: {
-    when: 'A message is malformed, or says what cannot be.',
+    when: 'A message is malformed or inconsistent.',
     advice:
-      'Check that the address is that of a replica, and the versions on both sides. Messages are framed, binary and multiplexed, as barista.thrift describes.',
+      'Check that the address belongs to a replica, and the versions on both sides. The protocol is framed, ' +
+      'binary, multiplexed Thrift; see barista.thrift.',
   },
   ERR_FRAME_TOO_LARGE: {
-    when: 'A message is larger than a frame may be, or comes from something else than a replica.',
-    advice: 'Send, or ask for, less at a time. If it is little already, no replica listens at that address.',
+    when: 'A message exceeds the frame size limit, or the other side is not a replica.',
+    advice:
+      'Send or request less data at a time. If the request is already small, check that the address belongs to a replica.',
     several: true,
   },
   ERR_UNKNOWN_METHOD: {
-    when: 'A call names a method that the replica does not have.',
-    advice: 'Upgrade the replica. Methods are called Service:method, as in barista.thrift.',
+    when: 'The replica does not implement the requested method.',
+    advice: 'Upgrade the replica. Method names have the form Service:method; see barista.thrift.',
   },
   ERR_OVERLOADED: {
-    when: 'A queue, or the number of connections, calls, links or origins, is at its limit.',
-    advice: 'Wait a moment and try again.',
+    when: 'A queue is full, or a limit on connections, calls, links or origins was reached.',
+    advice: 'Retry shortly.',
   },
   ERR_CLUSTER_MISMATCH: {
-    when: 'A replica, bundle, client or data directory is of another cluster.',
-    advice: 'Only replicas of one cluster exchange writes: start them with the same --cluster.',
+    when: 'A replica, bundle, client or data directory belongs to another cluster.',
+    advice: 'Replicas sync only within one cluster. Start them with the same --cluster.',
   },
   ERR_VERSION_MISMATCH: {
     when: 'Two replicas, or a replica and a bundle, have different protocol versions.',
     advice: 'Upgrade the replica with the older version.',
   },
   ERR_TIE_BREAK_MISMATCH: {
-    when: 'Two replicas, or a replica and its data, break ties differently.',
+    when: 'Two replicas, or a replica and its data, have different tie-break rules.',
     advice: 'Start every replica of the cluster with the same --tie-break.',
   },
   ERR_CLOCK_MISMATCH: {
-    when: 'Two replicas, or a replica and its data, have clocks of different kinds.',
+    when: 'Two replicas, or a replica and its data, have different clock types.',
     advice: 'Start every replica of the cluster with the same --clock.',
   },
   ERR_HISTORY_MISMATCH: {
-    when: 'Two replicas, or a replica and its data, differ in whether they keep their history whole.',
+    when: 'Two replicas, or a replica and its data, have different log retention settings.',
     advice: 'Start every replica of the cluster with the same --history.',
   },
   ERR_RETRY_WINDOW_MISMATCH: {
@@ -114,193 +120,208 @@ export const CATALOGUE = {
     advice: 'Start every replica of the cluster with the same --retry-window.',
   },
   ERR_IDENTITY: {
-    when: 'The replica that asks or answers, or whose data or bundle it is, is not the one that was meant.',
-    advice: 'Name the replica that is there, or go to the address of the one that you mean.',
+    when: 'The replica, or the owner of the data or bundle, is not the expected replica.',
+    advice: 'Use the ID of the replica at that address, or the address of the intended replica.',
     several: true,
   },
   ERR_FORGED_STAMPS: {
-    when: 'A peer claims, or sends, writes of this replica that it never accepted: a copy of its data is or was in use.',
+    when: "A peer has writes under this replica's ID that this replica never accepted: a copy of its data is or was in use.",
     advice:
-      'The replica goes on under another incarnation by itself. End the copy, or start it with --new-incarnation and an id of its own.',
+      'The replica switches to a new incarnation automatically. Stop the copy, or start it with ' +
+      '--new-incarnation and its own ID.',
   },
   ERR_DENIED: {
-    when: 'The caller, or a replica, has no right to what it asks for or brings.',
+    when: 'The user or replica does not have the required permission.',
     advice:
-      'Call as a user who has the right (--tls-cert, --token-file), or have it given: barista user add, or change.',
+      'Authenticate as a user who has the permission (--tls-cert, --token-file), or grant it with barista ' +
+      'user add or barista user change.',
   },
   ERR_GROUP: {
-    when: 'A replica takes part in no group, in another one, or cannot do there what it was asked.',
+    when: 'The replica is not a member of this group, or cannot execute the request in its current role.',
     advice:
-      'Ask members of the group, all of which were started to keep SQL databases if you need some: `barista group status` names them.',
+      'Connect to members of the group; `barista group status` lists them. For SQL, start every member with --sql.',
     several: true,
   },
   ERR_NO_MAJORITY: {
-    when: 'A group has no leader in reach, or that hears no majority of the members.',
+    when: 'The group has no quorum: no leader is reachable, or the leader cannot reach a majority.',
     advice:
-      'Start the members that are away: barista group status names them. A change that failed so may have taken effect.',
+      'Start the unavailable members; barista group status lists them. A write that failed with this error ' +
+      'may have been applied.',
   },
   ERR_NODE: {
-    when: 'A change of a group cannot be made: a node or key is there already, is absent, or has another version.',
-    advice: 'Nothing was changed. Read it again, and decide anew.',
+    when: 'A precondition failed: the node or key already exists, does not exist, or has another version.',
+    advice: 'Nothing was changed. Read the current state before you retry.',
   },
   ERR_SESSION: {
-    when: 'A session of a group has ended: its client was silent for too long.',
-    advice: 'Its nodes are gone. Stop what rested on them, and begin another session.',
+    when: 'The group session expired because it missed its heartbeats.',
+    advice:
+      "The session's ephemeral nodes were deleted. Stop any work that relied on its locks, then open a new session.",
   },
   ERR_SQL: {
-    when: 'SQLite refuses a statement. `errcode` is its own code, and the message its own.',
-    advice: 'Nothing of the statement took effect. Correct it, and send it again.',
+    when: 'SQLite rejected the statement. `errcode` and the message come from SQLite.',
+    advice: 'The statement had no effect. Correct it and retry.',
   },
   ERR_SQL_BUSY: {
-    when: 'A statement waits for the transaction of another client, or takes longer than its time limit.',
-    advice: 'Try again in a moment, or give it more time: timeoutMs.',
+    when: "The statement is blocked by another client's transaction, or exceeded its time limit.",
+    advice: 'Retry shortly, or increase timeoutMs.',
   },
   ERR_TRANSACTION: {
-    when: 'A transaction is over: the leader changed, or its client was silent for too long.',
-    advice: 'Nothing of it took effect. Begin again from its first statement.',
+    when: 'The transaction was aborted: the leader changed, or the client was idle for too long.',
+    advice: 'The transaction was rolled back. Retry it from its first statement.',
   },
   ERR_OUTCOME: {
-    when: 'A change was sent to the group, and no answer came back: it may have taken effect, or may yet.',
-    advice: 'Look whether it is there before you repeat it.',
+    when: 'A write was sent to the group but not acknowledged. It may have been committed, or may still be.',
+    advice: 'Check whether it was applied before you retry it.',
   },
   ERR_RETIRED: {
-    when: 'The replica that asks was retired: the others no longer wait for it.',
-    advice: 'It takes a new incarnation by itself, and hands on its writes. If it does not, restart it.',
+    when: 'The requesting replica was retired: its peers no longer wait for it.',
+    advice: 'It switches to a new incarnation and replicates its writes automatically. If it does not, restart it.',
   },
   ERR_BEHIND: {
-    when: 'The replica that asks, or answers, must first take over what the other has folded.',
+    when: 'One of the replicas must first install a snapshot, because its peer has compacted writes that it is missing.',
     advice:
-      'Wait: it catches up by itself while it is linked with the others. To read several keys meanwhile, ask another replica, or one key at a time.',
+      'It catches up automatically while it is linked with its peers. To read several keys meanwhile, use ' +
+      'another replica or read one key at a time.',
   },
   ERR_NOT_LINKED: {
-    when: 'One of two replicas has no link to the other, or it was cut.',
+    when: 'The two replicas are not linked.',
     advice: 'Link the two replicas first.',
   },
   ERR_PORT_IN_USE: {
-    when: 'Another process listens on the port.',
-    advice:
-      'Choose another port, or 0 for one that is free; cleanup-ports.sh ends replicas that an earlier run left behind.',
+    when: 'Another process is listening on the port.',
+    advice: 'Choose another port, or 0 for a free one. cleanup-ports.sh stops replicas left by an earlier run.',
   },
   ERR_START: {
-    when: 'A replica process ended, or said nothing, before it listened.',
-    advice: 'Mend what its last words say, and start it again.',
+    when: 'A replica process exited or stalled before it started listening.',
+    advice: "Fix the error shown in the replica's output, then restart it.",
   },
   ERR_DIED: {
-    when: 'A replica process ended without having been told to.',
-    advice: 'Its last words are on standard error. Start it again.',
+    when: 'A replica process exited unexpectedly.',
+    advice: 'See its output on standard error, then restart it.',
   },
   ERR_CLOSED: {
-    when: 'A connection, replica or cluster was used after it was closed, or closed while a call was under way.',
+    when: 'A connection, replica or cluster was closed before or during the call.',
     advice: 'Open it again.',
   },
   ERR_ABORTED: {
-    when: "A call's AbortSignal fired before it was answered.",
-    advice: 'A write may have taken effect all the same.',
+    when: 'The call was aborted by its AbortSignal.',
+    advice: 'A write may still have been applied.',
   },
   ERR_SNAPSHOT: {
-    when: 'The state that a scan began in is not held any more: for a minute after a page, unless too much changes or the replica restarts.',
-    advice: 'Go on from the cursor of the scan, or scan without a snapshot.',
+    when:
+      'The snapshot of a scan expired. It is kept for a minute after each page, unless too much changes or ' +
+      'the replica restarts.',
+    advice: "Resume from the scan's cursor, or scan without a snapshot.",
   },
   ERR_FOLDED: {
-    when: 'A watch was away for longer than two retry windows, so changes that it had not heard of may have left the log; or the replica that told it lost its data.',
-    advice: "Begin the watch again: from 'start', which reports every key and then the changes, or from now.",
+    when:
+      'A watch cannot resume: it was disconnected for more than two retry windows and the log may have been ' +
+      'compacted past its cursor, or the replica lost its data.',
+    advice: "Restart the watch from 'start', which reports every key and then the changes, or from 'now'.",
   },
   ERR_PRUNED: {
-    when: 'A merge reads other keys, in a cluster that does not keep what stood under them.',
-    advice:
-      'Merge without reading other keys, or found a cluster that keeps its history: start its replicas with --history whole.',
+    when: 'A merge reads other keys, but the cluster does not retain their history.',
+    advice: 'Merge without reading other keys, or create a cluster whose replicas are started with --history whole.',
   },
   ERR_PROCEDURE: {
-    when: 'A write, or what a read would show, needs a merge procedure that the replica does not have. In a simulation: a merge procedure is not a function of the conflict alone.',
+    when:
+      'A write or read requires a merge procedure that the replica does not have. In a simulation: a merge ' +
+      'procedure is not deterministic.',
     advice:
-      'Check its name and version, or register it at the replica: barista server --procedures, or replica.procedures.register. Everything that waits for it then goes on by itself.',
+      'Check its name and version, or register it with barista server --procedures or ' +
+      'replica.procedures.register. Blocked operations then resume automatically.',
   },
   ERR_GONE: {
-    when: 'A write that is to be restored or dismissed is neither in the log nor a conflict that is kept: it was never made on that key, its own client overwrote it, or it was compacted.',
-    advice: 'To restore it, put the value again. A conflict that is gone needs no dismissal.',
+    when:
+      'The write to restore or dismiss is in neither the log nor the conflict list: it was not made on that ' +
+      'key, the same client overwrote it, or it was compacted.',
+    advice: 'To restore it, put the value again. A conflict that is no longer listed does not need to be dismissed.',
   },
   ERR_TOKEN: {
-    when: 'A session token, or the cursor of a scan, a watch or conflicts, is damaged, of another version or of another cluster.',
-    advice: 'Copy it whole from where it was made, or begin without it.',
+    when: 'A session token or cursor is corrupt, or belongs to another version or cluster.',
+    advice: 'Copy the complete token or cursor, or start without it.',
   },
   ERR_UNKNOWN_COMMAND: {
-    when: 'A script has a command that does not exist.',
+    when: 'A script contains an unknown command.',
     advice: '`barista master --help` lists the commands.',
   },
   ERR_SYNTAX: {
-    when: 'A line of a script or batch has the wrong number of words, a word that does not fit, or is not text.',
-    advice: '`barista master --help` says what each command takes.',
+    when: 'A line of a script or batch has the wrong number of arguments or an invalid argument, or is not text.',
+    advice: '`barista master --help` lists the arguments of each command.',
     several: true,
   },
   ERR_UNKNOWN_ID: {
-    when: 'A command names a replica or client that is not there.',
-    advice: 'Check the id.',
+    when: 'A command refers to a replica or client that does not exist.',
+    advice: 'Check the ID.',
     several: true,
   },
   ERR_DUPLICATE_ID: {
-    when: 'A command joins an id that is there already.',
-    advice: 'Choose another id: servers and clients share them.',
+    when: 'A command adds an ID that already exists.',
+    advice: 'Choose another ID. Servers and clients share one namespace.',
   },
   ERR_INVALID_LINK: {
-    when: 'A command links an id with itself, or two clients.',
+    when: 'A command links an ID with itself, or links two clients.',
     advice: 'Link two different replicas, or a client and a replica.',
   },
   ERR_PAUSED: {
-    when: 'A command asks something of a replica that is paused.',
+    when: 'A command was sent to a paused replica.',
     advice: 'Resume it first.',
   },
   ERR_OPTION: {
-    when: 'An option, of the command line or of the library, is wrong.',
-    advice: 'Nothing was done. Correct the option: docs/guide has those of the library, --help those of a command.',
+    when: 'A command-line or library option is invalid.',
+    advice: 'Nothing was done. Correct the option: see docs/guide for the library, or --help for a command.',
   },
   ERR_HISTORY: {
-    when: 'A recorded history cannot be read: it is empty, or a line is cut off or not what it should be.',
-    advice: 'Record it again, or mend the line: docs/reference/formats/recorded-history.md says what each holds.',
+    when: 'A recorded history is empty, or has a truncated or invalid line.',
+    advice: 'Record it again, or fix the line. The format is in docs/reference/formats/recorded-history.md.',
     several: true,
   },
   ERR_OUTPUT: {
-    when: 'Results cannot be written to standard output, or to the file they were to go to.',
-    advice: 'Write them to another place.',
+    when: 'The output cannot be written to standard output or to the output file.',
+    advice: 'Write the output to another location.',
     several: true,
   },
   ERR_STORAGE: {
     when: 'The storage of a replica cannot be read or written.',
     advice:
-      'Make room on the disk of the replica, or mend it; the replica tries again by itself. A write that was refused may take effect all the same.',
+      "Free space on the replica's disk, or repair it; the replica retries automatically. A rejected write " +
+      'may still be applied.',
   },
   ERR_CORRUPT: {
-    when: 'A file of the data directory is not what was written there.',
+    when: 'A file in the data directory is corrupt.',
     advice:
-      '`barista repair DIR` says what is damaged, and with --apply keeps what is before the damage; the replica then fetches from its peers what they hold.',
+      'Run `barista repair DIR` to see the damage. With --apply it keeps the data before the damage, and ' +
+      'the replica fetches the rest from its peers.',
   },
   ERR_COPIED: {
-    when: 'The data directory is a copy, or was restored from a backup: what the replica wrote since would be forgotten, and its stamps given twice.',
+    when: 'The data directory is a copy or a restored backup. Starting from it would lose later writes and reuse their IDs.',
     advice:
-      'Start it with --new-incarnation (openReplica: newIncarnation), which keeps its data; a member of a group then needs barista group found or replace. If the original is still in use, give this one another id too.',
+      'Start it with --new-incarnation (openReplica: newIncarnation), which keeps its data. A group member ' +
+      'then needs barista group init or replace. If the original is still in use, also give the copy ' +
+      'another ID.',
   },
   ERR_LOCKED: {
-    when: 'Another process uses the data directory.',
-    advice: 'Speak to the other process as a client (connect), end it, or choose another directory.',
+    when: 'Another process is using the data directory.',
+    advice: 'Connect to the other process as a client (connect), stop it, or choose another directory.',
   },
   ERR_BUNDLE: {
-    when: 'A file is no bundle, is damaged or cut off, is not signed as demanded, or cannot be read.',
-    advice: 'Nothing was taken from it. Copy the bundle again, or export another.',
+    when: 'The file is not a bundle, is corrupt, truncated or unreadable, or does not have the required signature.',
+    advice: 'Nothing was imported. Copy the bundle again, or export another.',
     several: true,
   },
   ERR_BUNDLE_GAP: {
-    when: 'A bundle was made for replicas that hold more than this one.',
-    advice:
-      'Nothing was taken from it. Import the bundles that came before it first, or export one without --since, which any replica can import.',
+    when: 'The bundle is incremental, and depends on writes that this replica does not have.',
+    advice: 'Nothing was imported. Import the earlier bundles first, or export a full bundle without --since.',
   },
   ERR_INTERNAL: {
-    when: 'Something that should be impossible happened.',
+    when: 'An internal invariant was violated.',
     advice: 'This is a bug in Barista; please report it with this message.',
   },
 } as const satisfies Readonly<Record<string, Entry>>;
 
 /** Distinguishes causes that share an error code. Programs decide by code and reason, never by the message. */
 export const REASONS = {
-  'not-bootstrapped': '`ERR_GROUP`: the replica is configured for a group that has not been founded yet.',
+  'not-bootstrapped': '`ERR_GROUP`: the replica is configured for a group that has not been initialized yet.',
   'still-executing': '`ERR_SQL_BUSY`: the query was still executing when its time limit expired.',
   locked: '`ERR_SQL_BUSY`: a transaction of another process holds the write lock.',
   'locked-by-caller': '`ERR_SQL_BUSY`: a transaction of the calling process holds the write lock.',

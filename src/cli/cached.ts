@@ -50,7 +50,7 @@ function read(path: string): Buffer {
   if (memory.length < size) memory = Buffer.allocUnsafeSlow(size);
   for (let at = 0; at < size; ) {
     const count = readSync(file, memory, at, size - at, at);
-    if (count === 0) throw new Error(`${path} ends early`);
+    if (count === 0) throw new Error(`${path} is truncated`);
     at += count;
   }
   closeSync(file);

@@ -43,15 +43,15 @@ export function addCompletionCommands(
 ): void {
   program
     .command('completion')
-    .summary('print what has a shell complete commands and options')
-    .description('Prints a script that has your shell complete the commands and options of barista with the Tab key.')
+    .summary('generate a shell completion script')
+    .description("Prints a script that adds Tab completion of barista's commands and options to your shell.")
     .addArgument(new Argument('<SHELL>', 'yours').choices(SHELLS))
     .addHelpText(
       'after',
       `
-Say it once for each shell that you use:
+Run the line for your shell once. For zsh, it must come after compinit.
   bash  echo 'source <(barista completion bash)' >> ~/.bashrc
-  zsh   echo 'source <(barista completion zsh)' >> ~/.zshrc        below the line with compinit
+  zsh   echo 'source <(barista completion zsh)' >> ~/.zshrc
   fish  barista completion fish > ~/.config/fish/completions/barista.fish`,
     )
     .action((shell: Shell) => print(SCRIPTS[shell]));

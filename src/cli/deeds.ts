@@ -15,7 +15,7 @@ export function refuseIdleOptions<Deed extends string>(
     const deeds = owners[name];
     if (deeds === undefined || deeds.includes(deed) || command.getOptionValueSource(name) !== 'cli') continue;
     const message = `${command.name()} ${deed} has no option ${option.long}`;
-    const advice = `Leave it out: it belongs to ${command.name()} ${deeds.join(' and ')}.`;
+    const advice = `Remove it: it applies only to ${command.name()} ${deeds.join(' and ')}.`;
     throw new BaristaError('ERR_OPTION', message, { advice });
   }
 }

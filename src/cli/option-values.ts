@@ -33,28 +33,28 @@ export function formerly(command: Command, before: string, name: string): void {
     (command as unknown as EventEmitter).emit(`option:${name.slice(2)}`, value);
     command
       .configureOutput()
-      .writeErr?.(`barista: ${before} of ${command.name()} is called ${name}; it works under both names.\n`);
+      .writeErr?.(`barista: ${before} of ${command.name()} was renamed to ${name}; both names work.\n`);
   });
 }
 
 /** Parses a duration like `250ms`, `1.5s` or `1m30s`, and returns milliseconds. */
 export function duration(text: string): number {
   const ms = milliseconds(text);
-  if (ms < 1 || ms > DURATION_MS_MAX) throw new InvalidArgumentError('Durations go from 1ms to 1h.');
+  if (ms < 1 || ms > DURATION_MS_MAX) throw new InvalidArgumentError('Expected a duration from 1ms to 1h.');
   return ms;
 }
 
 /** Parses a duration from 0 to a year. */
 function retryWindow(text: string): number {
   const ms = milliseconds(text);
-  if (ms > RETRY_WINDOW_MS_MAX) throw new InvalidArgumentError('Retry windows go from 0ms to 8760h (365d).');
+  if (ms > RETRY_WINDOW_MS_MAX) throw new InvalidArgumentError('Expected a retry window from 0ms to 8760h (365d).');
   return ms;
 }
 
 /** Parses a duration up to ten years. */
 export function ttl(text: string): number {
   const ms = milliseconds(text);
-  if (ms < 1 || ms > TTL_MS_MAX) throw new InvalidArgumentError('Times to live go from 1ms to 3650d.');
+  if (ms < 1 || ms > TTL_MS_MAX) throw new InvalidArgumentError('Expected a time to live from 1ms to 3650d.');
   return ms;
 }
 
@@ -62,7 +62,7 @@ export function ttl(text: string): number {
 export function horizon(text: string): number | 'never' {
   if (text === 'never') return text;
   const ms = /^\d/.test(text) ? milliseconds(text) : 0;
-  if (ms < 1 || ms > HORIZON_MS_MAX) throw new InvalidArgumentError('It takes 1ms to 3650d, like 30d, or "never".');
+  if (ms < 1 || ms > HORIZON_MS_MAX) throw new InvalidArgumentError('Expected 1ms to 3650d, such as 30d, or "never".');
   return ms;
 }
 
@@ -70,7 +70,8 @@ export function horizon(text: string): number | 'never' {
 export function retryWindowOption(): Option {
   return new Option(
     '--retry-window <duration>',
-    'for how long a client may send an operation again and have it take effect once; the log keeps writes for twice as long after every member holds them',
+    'how long a client may retry an operation and have it applied once; the log retains fully replicated ' +
+      'writes until they are twice this old',
   )
     .argParser(retryWindow)
     .default(RETRY_WINDOW_MS_DEFAULT, '10m');
@@ -80,7 +81,8 @@ export function retryWindowOption(): Option {
 export function historyOption(): Option {
   return new Option(
     '--history <kind>',
-    'whole: merges may read other keys, and no write leaves the log before every member holds it; pruned: those do that their client overwrote',
+    'log retention: "whole" keeps every write until all replicas have it (required by merges that read ' +
+      'other keys); "pruned" drops a write once the same client overwrites it',
   )
     .argParser(oneOf(['pruned', 'whole']))
     .default('pruned');
@@ -94,7 +96,7 @@ export function readsOption(): Option {
   const collected = (text: string, before: readonly string[]): readonly string[] => [...before, text];
   return new RepeatedOption(
     '--reads <key>',
-    'another key that the procedure is told of; may be repeated. The cluster keeps its --history whole',
+    'another key that the procedure reads; may be repeated; requires a cluster with --history whole',
   )
     .argParser(collected)
     .default([], 'none');
@@ -103,7 +105,7 @@ export function readsOption(): Option {
 export function proceduresOption(): Option {
   return new RepeatedOption(
     '--procedures <file>',
-    'a module whose default export is merge procedures, one or a list, that replicas then know; may be repeated',
+    'load merge procedures from a module whose default export is one procedure or a list; may be repeated',
   )
     .argParser((path: string, before: readonly string[]) => [...before, path])
     .default([], 'none');
@@ -112,7 +114,7 @@ export function proceduresOption(): Option {
 function milliseconds(text: string): number {
   if (/^\d+$/.test(text)) throw new InvalidArgumentError(`A duration needs a unit: "${text}ms" or "${text}s"?`);
   if (!/^(?:\d+(?:\.\d+)?(?:ms|[smhdw]))+$/.test(text)) {
-    throw new InvalidArgumentError('A duration is written like 250ms, 2s or 1m. The units are ms, s, m, h, d and w.');
+    throw new InvalidArgumentError('Expected a duration such as 250ms, 2s or 1m. The units are ms, s, m, h, d and w.');
   }
   let ms = 0;
   for (const [, number, unit = ''] of text.matchAll(/([\d.]+)([a-z]+)/g))
@@ -129,45 +131,45 @@ export function durationOrOff(text: string): number | 'off' {
 export function span(text: string): number {
   const number = /^\d{1,6}(\.\d{1,6})?$/.test(text) ? Number(text) : 0;
   if (number > 0) return number;
-  throw new InvalidArgumentError('It takes a number above 0, like 1 or 0.25.');
+  throw new InvalidArgumentError('Expected a positive number, such as 1 or 0.25.');
 }
 
 /** Returns a parser for a whole number from `min` to `max`. */
 export function count(max: number, min = 1): (text: string) => number {
-  return (text) => wholeNumber(text, min, max, `It takes a whole number from ${min} to ${max}.`);
+  return (text) => wholeNumber(text, min, max, `Expected an integer from ${min} to ${max}.`);
 }
 
 export function seed(text: string): number {
-  return wholeNumber(text, 0, SEED_MAX, `Seeds go from 0 to ${SEED_MAX}.`);
+  return wholeNumber(text, 0, SEED_MAX, `Expected a seed from 0 to ${SEED_MAX}.`);
 }
 
 /** Parses a host name or an IP address. An IPv6 address may have brackets, as in `HOST:PORT`. */
 export function host(text: string): string {
   if (readAddress(text) !== null)
-    throw new InvalidArgumentError('A host is written without a port, like 127.0.0.1 or [::1].');
+    throw new InvalidArgumentError('Expected a host without a port, such as 127.0.0.1 or [::1].');
   const bare = /^\[(.+)\]$/.exec(text)?.[1] ?? text;
-  if (/[[\]]/.test(bare)) throw new InvalidArgumentError('A host is written like 127.0.0.1, localhost or [::1].');
+  if (/[[\]]/.test(bare)) throw new InvalidArgumentError('Expected a host such as 127.0.0.1, localhost or [::1].');
   return bare;
 }
 
 export function port(text: string): number {
-  return wholeNumber(text, 1, 65_535, 'Ports go from 1 to 65535.');
+  return wholeNumber(text, 1, 65_535, 'Expected a port from 1 to 65535.');
 }
 
 /** Parses a port, or 0 for one that the system picks. */
 export function portOrAny(text: string): number {
-  return wholeNumber(text, 0, 65_535, 'Ports go from 1 to 65535; 0 lets the system pick one.');
+  return wholeNumber(text, 0, 65_535, 'Expected a port from 1 to 65535, or 0 for a free port.');
 }
 
 export function incarnation(text: string): number {
-  return wholeNumber(text, 1, Number.MAX_SAFE_INTEGER, 'Incarnations are whole numbers from 1.');
+  return wholeNumber(text, 1, Number.MAX_SAFE_INTEGER, 'Expected a positive integer.');
 }
 
 /** Parses the number by which a value changes. */
 export function change(text: string): number {
   const number = /^[+-]?\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (Number.isSafeInteger(number)) return number;
-  throw new InvalidArgumentError('It takes a whole number, like 12 or -1, of at most 15 digits.');
+  throw new InvalidArgumentError('Expected an integer of at most 15 digits, such as 12 or -1.');
 }
 
 function wholeNumber(text: string, min: number, max: number, advice: string): number {
@@ -179,11 +181,12 @@ function wholeNumber(text: string, min: number, max: number, advice: string): nu
 /** Returns a parser for one of a few words. It has these as `choices`, for completion. */
 export function oneOf<const Choice extends string>(
   choices: readonly Choice[],
+  oldNames?: ReadonlyMap<string, string>,
 ): ((text: string) => Choice) & { readonly choices: readonly Choice[] } {
   const parse = (text: string): Choice => {
-    const choice = choices.find((known) => known === text);
+    const choice = choices.find((known) => known === (oldNames?.get(text) ?? text));
     if (choice !== undefined) return choice;
-    throw new InvalidArgumentError(`It takes ${choices.join(' or ')}${didYouMean(text, choices) || '.'}`);
+    throw new InvalidArgumentError(`Expected ${choices.join(' or ')}${didYouMean(text, choices) || '.'}`);
   };
   return Object.assign(parse, { choices });
 }
@@ -195,12 +198,12 @@ export function listOf<const Choice extends string>(choices: readonly Choice[]):
     if (text === 'all') return choices;
     const words = text.split(',').map((word) => word.trim());
     const alone = words.find((word) => word === 'none' || word === 'all');
-    if (alone !== undefined) throw new InvalidArgumentError(`"${alone}" stands alone, without a comma.`);
+    if (alone !== undefined) throw new InvalidArgumentError(`"${alone}" cannot be combined with other values.`);
     const strange = words.find((word) => !choices.some((choice) => choice === word));
     if (strange === undefined) return choices.filter((choice) => words.includes(choice));
     const known = [...choices, 'none', 'all'];
     throw new InvalidArgumentError(
-      `${quoted(strange)} is none of ${known.join(', ')}${didYouMean(strange, known) || '.'}`,
+      `${quoted(strange)} is not one of ${known.join(', ')}${didYouMean(strange, known) || '.'}`,
     );
   };
 }
@@ -221,7 +224,7 @@ export interface Peer {
 export function peer(text: string, before: readonly Peer[]): readonly Peer[] {
   const added = singlePeer(text);
   if (before.some((other) => other.id === added.id)) {
-    throw new InvalidArgumentError(`${quoted(added.id)} is named twice.`);
+    throw new InvalidArgumentError(`${quoted(added.id)} is specified twice.`);
   }
   return [...before, added];
 }
@@ -230,7 +233,7 @@ export function singlePeer(text: string): Peer {
   // An id may have an equals sign, an address may not.
   const equals = text.lastIndexOf('=');
   const address = equals < 1 ? null : addressOf(text.slice(equals + 1));
-  if (address === null) throw new InvalidArgumentError('A peer is written ID=HOST:PORT, like s2=127.0.0.1:6263.');
+  if (address === null) throw new InvalidArgumentError('Expected ID=HOST:PORT, such as s2=127.0.0.1:6263.');
   return { id: id(text.slice(0, equals)), ...address };
 }
 
@@ -244,7 +247,7 @@ export function addresses(text: string, before: readonly Address[] = []): readon
 export function singleAddress(text: string): Address {
   const address = addressOf(text);
   if (address !== null) return address;
-  throw new InvalidArgumentError('An address is written HOST:PORT, like 127.0.0.1:7070 or [::1]:7070.');
+  throw new InvalidArgumentError('Expected HOST:PORT, such as 127.0.0.1:7070 or [::1]:7070.');
 }
 
 /** Returns the address; null if the text is not `HOST:PORT`. */
@@ -256,5 +259,5 @@ function addressOf(text: string): Address | null {
 export function stamp(text: string): AcceptStamp {
   const read = readStamp(text);
   if (read !== null) return read;
-  throw new InvalidArgumentError('A stamp is written TIME@ID#INCARNATION, as `barista log` prints it.');
+  throw new InvalidArgumentError('Expected a write ID, TIME@ID#INCARNATION, as printed by `barista log`.');
 }

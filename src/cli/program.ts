@@ -7,6 +7,7 @@ import { addCompletionCommands } from './completion-command.js';
 import { describeFailure } from './failure.js';
 import { addMetadrCommand, addMetadrServerCommand, type MetadrServerRequest } from './gateways/metadr-command.js';
 import { addResqliteCommand } from './gateways/resqlite-command.js';
+import { arrangeHelp, HELP_LAYOUT } from './help.js';
 import { addClientCommands } from './kv/client-commands.js';
 import type { ClientRequest } from './kv/client-request.js';
 import { advisedAt } from './kv/command-advice.js';
@@ -16,7 +17,7 @@ import type { MasterRequest } from './lab/master-request.js';
 import { addSimCommand } from './lab/sim-command.js';
 import type { SimRequest } from './lab/sim-request.js';
 import { withNearestFile } from './nearest-file.js';
-import { withCurrentName } from './old-names.js';
+import { addOldOptions, withCurrentName } from './old-names.js';
 import { addClusterCommand, type ClusterRequest } from './server/cluster-command.js';
 import type { FileSetting } from './server/config-file.js';
 import { addRepairCommand, type RepairRequest } from './server/repair-command.js';
@@ -56,10 +57,15 @@ export interface Screen {
 export async function runProgram(typed: readonly string[], actions: Actions, screen: Screen): Promise<number> {
   const words = withCurrentName(typed);
   const program = new Command('barista')
-    .description('A replicated key-value store for places where the network goes away.')
+    .description(
+      'Replicated data for unreliable networks: an eventually consistent key-value store, and Raft groups ' +
+        'for strongly consistent keys, locks and SQL.',
+    )
     .version(version(), '-V, --version', 'print the version')
     .helpOption('-h, --help', 'print this help')
+    .commandsGroup('Other commands:')
     .helpCommand('help [command]', 'print help for a command')
+    .configureHelp(HELP_LAYOUT)
     .showSuggestionAfterError()
     .exitOverride()
     .configureOutput({
@@ -101,6 +107,8 @@ export async function runProgram(typed: readonly string[], actions: Actions, scr
       status = ended;
     },
   );
+  addOldOptions(program);
+  arrangeHelp(program);
   addSettings(program, process.env, await fileReader(words), (text) => screen.out(text));
   if (words.includes('master')) {
     const { masterHelp } = await import('./lab/master-help.js');
@@ -111,7 +119,7 @@ export async function runProgram(typed: readonly string[], actions: Actions, scr
   const command = commandNamed(words[0]);
   const tell = (error: BaristaError): void => {
     const name = command?.name() ?? '';
-    const help = `\`barista ${`${name} `.trimStart()}--help\` says more.`;
+    const help = `See \`barista ${`${name} `.trimStart()}--help\`.`;
     const told = withNearestFile(error);
     screen.error(describeFailure('barista: ', told.code === 'ERR_OPTION' ? told.advised(help) : advisedAt(name, told)));
   };

@@ -11,9 +11,10 @@ export interface TlsWords {
 }
 
 const CERTIFICATES = {
-  replica: "the replica's certificate, or a folder of `barista certs init`; with it the server speaks TLS alone",
-  replicas: 'a folder of `barista certs init`, with a certificate for each replica; they speak TLS alone',
-  user: 'your certificate, for replicas that speak TLS',
+  replica:
+    "the replica's certificate, or a directory created by `barista certs init`; the server then accepts only TLS",
+  replicas: 'a directory created by `barista certs init`, with a certificate per replica; they then accept only TLS',
+  user: 'your client certificate, for replicas that use TLS',
 } as const;
 
 /** Returns the option for the certificate of a replica, of several replicas, or of a user. */
@@ -26,7 +27,7 @@ export function tlsKeyOption(): Option {
 }
 
 export function tlsCaOption(): Option {
-  return new Option('--tls-ca <file>', 'the certificate of the authority (default: ca.crt beside the other)');
+  return new Option('--tls-ca <file>', 'the CA certificate (default: ca.crt beside the certificate)');
 }
 
 /** Returns the certificates that the options name; null if they name none. */
@@ -45,9 +46,9 @@ export function tlsOfReplicas(words: TlsWords): TlsOptions | null {
   const tls = tlsOf(words);
   if (tls === null || isFolder(tlsCert)) return tls;
   const message =
-    `each replica needs a certificate of its own, and --tls-cert ${tlsCert} is no folder of certificates`.replace(
+    `each replica needs its own certificate, but --tls-cert ${tlsCert} is not a certificate directory`.replace(
       '  ',
       ' ',
     );
-  throw new BaristaError('ERR_OPTION', message, { advice: 'Make one: barista certs init DIR --replicas 1,2,3' });
+  throw new BaristaError('ERR_OPTION', message, { advice: 'Create one: barista certs init DIR --replicas 1,2,3' });
 }

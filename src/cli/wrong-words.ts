@@ -45,25 +45,25 @@ function answerOf(program: Command, command: Command | undefined, thrown: Comman
   const said = thrown.message.replace(/^error: /, '').replace(/\n\(Did you mean .+\?\)$/s, '');
   if (command === undefined) return strangeCommand(program, said);
   const name = command.name();
-  const help = `\`barista ${name} --help\` has all options.`;
+  const help = `\`barista ${name} --help\` lists all options.`;
   switch (thrown.code) {
     case 'commander.excessArguments':
       return tooManyWords(command);
     case 'commander.missingArgument': {
-      const missing = /'(.+)'$/.exec(said)?.[1] ?? 'a word';
+      const missing = /'(.+)'$/.exec(said)?.[1] ?? 'an argument';
       const choice = choiceOf(missing);
-      const what = choice === null ? `its ${missing}` : `a word: ${choice}`;
-      return { message: `${name} lacks ${what}`, advice: `Type: ${usageOf(command)}` };
+      const what = choice === null ? `${missing}` : `one of ${choice}`;
+      return { message: `${name} requires ${what}`, advice: `Usage: ${usageOf(command)}` };
     }
     case 'commander.unknownOption': {
       const flag = /^unknown option '(.*)'$/s.exec(said)?.[1] ?? '';
       const valued = command.options.find(({ long }) => long != null && flag.startsWith(`${long}=`));
       if (valued?.long != null) {
-        return { message: `${valued.long} takes no value`, advice: `It says: ${valued.description}.` };
+        return { message: `${valued.long} takes no value`, advice: `Its meaning: ${valued.description}.` };
       }
       const known = command.options.flatMap(({ long, hidden }) => (long == null || hidden ? [] : [long]));
       const nearest = flag.startsWith('--') ? nearestOf(flag, [...known, '--help']) : null;
-      const dashed = `Before a word that begins with "-" write "--", after all options: barista ${name} ... -- ${flag}`;
+      const dashed = `To pass an argument that starts with "-", put "--" before it, after all options: barista ${name} ... -- ${flag}`;
       return {
         message: `${name} has no option ${quoted(flag)}${nearest === null ? '' : `; did you mean ${nearest}?`}`,
         advice: flag.startsWith('--') || command.registeredArguments.length === 0 ? help : dashed,
@@ -78,20 +78,25 @@ function answerOf(program: Command, command: Command | undefined, thrown: Comman
       const [, word = '', place = 'it', reason = said] =
         /^command-argument value '(.*?)' is invalid for argument '(.+?)'\. (.*)$/s.exec(said) ?? [];
       const message =
-        choiceOf(place) === null ? `${name}: ${place} cannot be ${quoted(word)}` : `${name} has no ${quoted(word)}`;
+        choiceOf(place) === null
+          ? `${name}: ${place} cannot be ${quoted(word)}`
+          : `${name} has no action ${quoted(word)}`;
       return { message, advice: reason };
     }
     case 'commander.missingMandatoryOptionValue': {
       const flags = /'(.+)'/.exec(said)?.[1] ?? '';
-      return { message: `${name} lacks ${flags}`, advice: `It says ${meaningOf(command, flags)}. ${help}` };
+      return { message: `${name} requires ${flags}`, advice: `It specifies ${meaningOf(command, flags)}. ${help}` };
     }
     case 'commander.optionMissingArgument': {
       const flags = /'(.+)'/.exec(said)?.[1] ?? '';
-      return { message: `${longOf(flags)} lacks its value`, advice: `Type: ${flags}, ${meaningOf(command, flags)}.` };
+      return {
+        message: `${longOf(flags)} requires a value`,
+        advice: `Usage: ${flags} (${meaningOf(command, flags)}).`,
+      };
     }
     case 'commander.conflictingOption': {
       const [one = '', other = ''] = [...said.matchAll(/'(.+?)'/g)].map(([, flags = '']) => longOf(flags));
-      return { message: `${one} and ${other} exclude each other`, advice: 'Leave one of them out.' };
+      return { message: `${one} and ${other} cannot be used together`, advice: 'Remove one of them.' };
     }
     default:
       return { message: said, advice: help };
@@ -111,7 +116,7 @@ function strangeCommand(program: Command, said: string): Answer {
   const meant = ELSEWHERE.get(word.toLowerCase()) ?? nearestOf(word, names);
   const command = program.commands.find((known) => known.name() === meant || known.aliases().includes(meant ?? ''));
   return {
-    message: `there is no command ${quoted(word)}`,
+    message: `unknown command ${quoted(word)}`,
     advice: command === undefined ? all : `Did you mean ${usageOf(command)}? ${all}`,
   };
 }
@@ -122,15 +127,15 @@ function tooManyWords(command: Command): Answer {
   const taken = registeredArguments.length;
   const name = command.name();
   const names = registeredArguments.map((argument) => argument.name()).join(' and ');
-  const counted = taken === 0 ? 'no words' : `${taken} ${taken === 1 ? 'word' : 'words'}, ${names},`;
-  const message = `${name} takes ${counted} and was given ${args.length}`;
-  if (taken === 0) return { message, advice: `Type: ${usageOf(command)}` };
+  const counted = taken === 0 ? 'no arguments' : `${taken} ${taken === 1 ? 'argument' : 'arguments'}, ${names},`;
+  const message = `${name} takes ${counted} but was given ${args.length}`;
+  if (taken === 0) return { message, advice: `Usage: ${usageOf(command)}` };
   const words = [...args.slice(0, taken - 1), args.slice(taken - 1).join(' ')];
   const meant = words.map(inShell).join(' ');
   const isShort = meant.length <= 200;
   return {
     message,
-    advice: `Put quotes around words that belong together${isShort ? `: barista ${name} ${meant}` : '.'}`,
+    advice: `Quote an argument that contains spaces${isShort ? `: barista ${name} ${meant}` : '.'}`,
   };
 }
 
@@ -153,5 +158,5 @@ function longOf(flags: string): string {
 }
 
 function meaningOf(command: Command, flags: string): string {
-  return command.options.find((option: Option) => option.flags === flags)?.description ?? 'what it needs';
+  return command.options.find((option: Option) => option.flags === flags)?.description ?? 'a required value';
 }

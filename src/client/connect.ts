@@ -8,7 +8,7 @@ import type { Bundles } from './bundle/library.js';
 import { RoutedStore } from './bundle/routed-store.js';
 import { EndpointPool } from './endpoint-pool.js';
 import type { GroupCallOptions } from './group/call-options.js';
-import { foundGroup } from './group/found-group.js';
+import { initGroup } from './group/found-group.js';
 import type { Group } from './group/group.js';
 import { ATTEMPT_MS, CONNECT_MS, ENDPOINTS_MAX } from './limits.js';
 import { checkedMs, checkOptions, Deadline, type OptionNames } from './session/arguments.js';
@@ -69,6 +69,8 @@ export interface Client extends Sessions, Bundles, AsyncDisposable {
    * still starting. This is done once: rejects with ERR_GROUP if the group is founded already. If replicas were restored
    * from a backup or moved, the group resumes from their data.
    */
+  initGroup(options?: GroupCallOptions): Promise<void>;
+  /** @deprecated Use `initGroup`. */
   foundGroup(options?: GroupCallOptions): Promise<void>;
   /** Ends the client. Calls in progress fail with ERR_CLOSED. No timer and no connection is left. */
   close(): Promise<void>;
@@ -119,13 +121,17 @@ class RemoteClient extends RoutedStore<EndpointPool> implements Client {
     }));
   }
 
-  async foundGroup(options: GroupCallOptions = {}): Promise<void> {
-    checkOptions(options, { timeoutMs: true, signal: true }, 'foundGroup');
+  async initGroup(options: GroupCallOptions = {}): Promise<void> {
+    checkOptions(options, { timeoutMs: true, signal: true }, 'initGroup');
     const deadline = new Deadline(options.timeoutMs ?? CONNECT_MS, options.signal);
-    await this.route.reachAll('foundGroup', deadline);
-    await foundGroup(this.route.endpoints, deadline);
+    await this.route.reachAll('initGroup', deadline);
+    await initGroup(this.route.endpoints, deadline);
     // Its members take a moment to find a leader.
     await this.group.tree.get('/', { ...options, timeoutMs: deadline.leftMs });
+  }
+
+  foundGroup(options?: GroupCallOptions): Promise<void> {
+    return this.initGroup(options);
   }
 
   async close(): Promise<void> {

@@ -27,7 +27,7 @@ export class DumpFile {
     const lock = lockOf(path);
     if (lock !== 'held') return new DumpFile(path, lock);
     throw new BaristaError('ERR_OUTPUT', `another dump is writing ${path}`, {
-      advice: 'Wait for it, or name another file.',
+      advice: 'Wait for it to finish, or choose another file.',
     });
   }
 

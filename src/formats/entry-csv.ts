@@ -118,13 +118,17 @@ function columnsNumbered(line: TextLine, form: CsvForm, known: string | null): C
   const fitting = known === null ? SEPARATORS.filter((separator) => line.text.includes(separator)) : [known];
   const [separator, another] = fitting;
   if (separator === undefined || another !== undefined) {
-    const what = separator === undefined ? 'it has one column' : 'it is not clear what separates its columns';
-    throw badLine(line.number, what, 'Say it: --separator ";", for instance, or --separator tab.');
+    const what = separator === undefined ? 'it has one column' : 'cannot detect the column separator';
+    throw badLine(line.number, what, 'Specify it, for example: --separator ";" or --separator tab.');
   }
   const count = fieldsOf(line.text, separator).length;
   const [key, value] = [Number(form.keyColumn ?? 1) - 1, Number(form.valueColumn ?? 2) - 1];
   if (!(key in Array(count).fill(0) && value in Array(count).fill(0))) {
-    throw badLine(line.number, `it has ${count} columns`, 'Without a header --key and --value take numbers, from 1.');
+    throw badLine(
+      line.number,
+      `it has ${count} columns`,
+      'Without a header, --key and --value take column numbers, starting at 1.',
+    );
   }
   return { separator, count, key, value, base64: -1, until: -1, isSpaced: false };
 }
@@ -145,7 +149,7 @@ function withoutHeader([first]: readonly TextLine[], { keyColumn, valueColumn, s
   return badLine(
     first?.number ?? 1,
     `no header names the columns ${names}${by}${has}`,
-    'Say which columns they are: --key NAME --value NAME; or --no-header if the first line is data already.',
+    'Specify the columns with --key NAME --value NAME, or use --no-header if the first line is data.',
   );
 }
 
@@ -154,8 +158,8 @@ function* parsed(text: string, from: number, columns: Columns): Generator<Entry>
     // Spreadsheets write empty rows.
     if (fields.every((field) => field === '') || (fields.length === 1 && fields[0]?.trim() === '')) continue;
     if (fields.length > columns.count && fields.slice(columns.count).some((field) => field !== '')) {
-      const what = `it has ${fields.length} columns, where the first line has ${columns.count}`;
-      throw badLine(line, what, `Put a value that holds ${quoted(columns.separator)} in quotes.`);
+      const what = `it has ${fields.length} columns, but the first line has ${columns.count}`;
+      throw badLine(line, what, `Quote values that contain ${quoted(columns.separator)}.`);
     }
     // Only `dump` writes a column `base64`.
     const exact = columns.base64 < 0 ? (field: string): string => field : fromText;
@@ -213,9 +217,9 @@ function* recordsOf(text: string, from: number, { separator, isSpaced }: Columns
   if (error === null) return;
   // An extra quote is noticed at the next one, which may be many lines below the record that has it.
   if (error.code === 'CSV_QUOTE_NOT_CLOSED' || from + error.lines - 1 > line) {
-    const what = 'a field that begins with a quote does not end with one';
-    throw badLine(line, what, 'Close it, or leave both out.', error);
+    const what = 'a quoted field has no closing quote';
+    throw badLine(line, what, 'Close the quote, or remove it.', error);
   }
-  const advice = 'Put the whole field in quotes, and write each quote in it twice: "5"" pipe".';
-  throw badLine(line, 'a quote stands within a field', advice, error);
+  const advice = 'Quote the whole field, and double each quote inside it: "5"" pipe".';
+  throw badLine(line, 'a field contains an unescaped quote', advice, error);
 }

@@ -2,9 +2,9 @@ import { badLine, type Entry, entryFrom } from './entry.js';
 import type { CsvForm } from './entry-csv.js';
 import { compactJson, fieldSource } from './json-source.js';
 
-const EXAMPLE = 'A line is written like {"key":"table-4","value":"two espressos"}.';
+const EXAMPLE = 'Expected a line such as {"key":"table-4","value":"two espressos"}.';
 const OF_SEVERAL_LINES =
-  "Each line holds one object: `jq -c '.[]' FILE` makes such lines of an array, `jq -c . FILE` of objects.";
+  "Each line must be one object. Convert an array with `jq -c '.[]' FILE`, or multi-line objects with `jq -c . FILE`.";
 
 /** The fields that `dump` writes beside the key. */
 const ENTRY_FIELDS: ReadonlySet<string> = new Set(['value', 'base64', 'until']);
@@ -16,8 +16,7 @@ export function jsonEntry(line: number, text: string, form: Pick<CsvForm, 'keyCo
   const key = object.key(keyColumn ?? 'key');
   if (valueColumn !== null && valueColumn !== 'value') {
     const value = object.value(valueColumn);
-    if (value === undefined)
-      throw badLine(line, `it has no ${valueColumn}`, 'Name the field of the values with --value.');
+    if (value === undefined) throw badLine(line, `it has no ${valueColumn}`, 'Specify the value field with --value.');
     return entryFrom(line, { key, value, base64: undefined, until: object.text('until') });
   }
   if (keyColumn !== null && valueColumn === null && object.isDocument(keyColumn)) {
@@ -42,10 +41,15 @@ class JsonLine {
     try {
       parsed = JSON.parse(source);
     } catch (thrown) {
-      throw badLine(number, 'it is no JSON', /^\s*(\[|\{\s*$)/.test(source) ? OF_SEVERAL_LINES : EXAMPLE, thrown);
+      throw badLine(
+        number,
+        'it is not valid JSON',
+        /^\s*(\[|\{\s*$)/.test(source) ? OF_SEVERAL_LINES : EXAMPLE,
+        thrown,
+      );
     }
     if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) {
-      throw badLine(number, 'it is no JSON object', Array.isArray(parsed) ? OF_SEVERAL_LINES : EXAMPLE);
+      throw badLine(number, 'it is not a JSON object', Array.isArray(parsed) ? OF_SEVERAL_LINES : EXAMPLE);
     }
     this.#number = number;
     this.#source = source;
@@ -63,13 +67,13 @@ class JsonLine {
   key(name: string): string {
     const field = this.#field(name);
     if (field === undefined) {
-      throw badLine(this.#number, `it has no ${name}`, `${EXAMPLE} --key names another field for the keys.`);
+      throw badLine(this.#number, `it has no ${name}`, `${EXAMPLE} To use another key field, pass --key.`);
     }
     if (typeof field === 'string') return field;
     if (typeof field === 'number') return fieldSource(this.#source, name);
     const { $oid: objectId } = field as { readonly $oid?: unknown };
     if (typeof objectId === 'string') return objectId;
-    throw badLine(this.#number, `its ${name} is neither text nor a number`, 'Name another field with --key.');
+    throw badLine(this.#number, `${name} must be a string or a number`, 'Specify another field with --key.');
   }
 
   /** The text of a string, or the JSON of any other value. */
@@ -81,12 +85,12 @@ class JsonLine {
   text(name: string): string | undefined {
     const field = this.#field(name);
     if (field === undefined || typeof field === 'string') return field;
-    throw badLine(this.#number, `its ${name} is no text`, 'Put it in quotes.');
+    throw badLine(this.#number, `${name} must be a string`, 'Put it in quotes.');
   }
 
   #field(name: string): unknown {
     const field = Object.hasOwn(this.#fields, name) ? this.#fields[name] : undefined;
     if (field !== null) return field;
-    throw badLine(this.#number, `its ${name} is null`, 'Leave out the line, or write "" for an empty value.');
+    throw badLine(this.#number, `${name} is null`, 'Remove the line, or use "" for an empty value.');
   }
 }

@@ -18,7 +18,7 @@ export const ENTRY_BYTES_MAX = 8 * 1024 * 1024;
 
 /** Advice for a file in an unknown code page. Its bytes do not tell which: é and й are the same byte in two of them. */
 const WHICH_ENCODING =
-  'Say which encoding it has: --encoding windows-1252 for what spreadsheets and older programs write in Western Europe and America.';
+  'Specify the encoding. Spreadsheets and older programs in Western Europe and America use --encoding windows-1252.';
 
 /**
  * Yields the entries of a file or a stream in order, several at a time, with only a part of the file in memory. Throws
@@ -66,7 +66,7 @@ function refusal(line: number, error: BaristaError): BaristaError {
   const { message, advice, reason } = error;
   if (reason === 'not-utf8') return badLine(line, 'it is not UTF-8', WHICH_ENCODING);
   const isUnmarked = reason === 'unmarked-utf16';
-  return badLine(line, message, isUnmarked ? 'Say --encoding utf-16le, or utf-16be.' : advice, error);
+  return badLine(line, message, isUnmarked ? 'Use --encoding utf-16le or utf-16be.' : advice, error);
 }
 
 async function* following(first: TextPage, rest: AsyncIterable<TextPage>): AsyncGenerator<TextPage> {
@@ -101,9 +101,9 @@ async function* decodedFrom(chunks: AsyncIterable<Uint8Array>, encoding: string)
     try {
       return Buffer.from(decoder.decode(chunk, { stream: chunk !== undefined }));
     } catch (thrown) {
-      throw new BaristaError('ERR_SYNTAX', `it is not ${encoding} throughout`, {
+      throw new BaristaError('ERR_SYNTAX', `it is not valid ${encoding}`, {
         cause: thrown,
-        advice: 'Say --encoding with the one that it has, or leave it out for UTF-8.',
+        advice: 'Specify the correct --encoding, or omit it for UTF-8.',
       });
     }
   };

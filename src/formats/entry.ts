@@ -23,17 +23,18 @@ const MOMENT = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/;
 
 /** Converts the fields of an entry. Throws ERR_SYNTAX, ERR_INVALID_KEY or ERR_INVALID_VALUE, which name the line. */
 export function entryFrom(line: number, { key, value, base64, until }: EntryText): Entry {
-  if (value !== undefined && base64 !== undefined) throw badLine(line, 'it has both a value and base64', 'Keep one.');
+  if (value !== undefined && base64 !== undefined)
+    throw badLine(line, 'it has both a value and base64', 'Remove one of them.');
   const bytes = base64 === undefined ? Buffer.from(value ?? '') : Buffer.from(base64, 'base64');
   if (base64 !== undefined && bytes.toString('base64').replace(/=+$/, '') !== base64.replace(/=+$/, '')) {
-    throw badLine(line, 'its base64 is damaged', 'Write it as `base64 FILE` does, without line ends.');
+    throw badLine(line, 'its base64 is invalid', 'Use standard base64 without line breaks.');
   }
   const wrong = checkKey(key) ?? checkValue(bytes);
   if (wrong !== null) throw wrong.told(`line ${line}: ${wrong.message}`, wrong.code, 'invalid-line');
   const untilMs = until === undefined ? null : MOMENT.test(until) ? Date.parse(until) : Number.NaN;
   if (Number.isNaN(untilMs)) {
-    const what = `until is ${JSON.stringify(until)}, which is no moment`;
-    throw badLine(line, what, 'Write it with its time zone, like 2030-01-31T08:00:00Z.');
+    const what = `"until" is not an RFC 3339 timestamp: ${JSON.stringify(until)}`;
+    throw badLine(line, what, 'Include the time zone, as in 2030-01-31T08:00:00Z.');
   }
   return { line, key, value: bytes, untilMs };
 }

@@ -108,7 +108,7 @@ export class ScriptBytes implements ScriptSource {
     return line;
   }
 
-  #refused(reason: ErrorReason, message: string, advice = 'Break it into several.'): ScriptLine {
+  #refused(reason: ErrorReason, message: string, advice = 'Split it into several lines.'): ScriptLine {
     return {
       kind: 'refused',
       number: this.#number,
@@ -126,9 +126,9 @@ export class ScriptBytes implements ScriptSource {
   /** Stops reading an input that has no lines, and may have no end. */
   #abandon(): void {
     this.#ended = true;
-    const message = `the line has no end within ${DROPPED_BYTES_MAX} more bytes, so the rest is not read`;
+    const message = `the line does not end within another ${DROPPED_BYTES_MAX} bytes, so the rest was not read`;
     this.#unreadable = new BaristaError('ERR_SYNTAX', message, {
-      advice: 'Name a text file.',
+      advice: 'Specify a text file.',
       reason: 'line-too-long',
     });
     void this.#chunks.return?.().catch(() => undefined);

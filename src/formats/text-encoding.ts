@@ -24,13 +24,13 @@ const FORMS: readonly Form[] = [
   {
     mark: [0x1f, 0x8b],
     encoding: null,
-    what: 'it is packed by gzip',
-    advice: 'Unpack it: zcat FILE, and - for the file here.',
+    what: 'it is compressed with gzip',
+    advice: 'Pipe it through zcat, and pass - as the file.',
   },
   {
     mark: [0x50, 0x4b, 3, 4],
     encoding: null,
-    what: 'it is a zip archive, as word processors and spreadsheets write',
+    what: 'it is a zip archive, such as a word processor or spreadsheet file',
     advice: 'Save it as plain text, or a table as CSV, in UTF-8.',
   },
 ];
@@ -91,7 +91,7 @@ function decoderOf(head: Buffer): ((chunk?: Uint8Array) => Uint8Array) | null {
     try {
       return Buffer.from(chunk === undefined ? decoder.decode() : decoder.decode(chunk, { stream: true }));
     } catch (thrown) {
-      throw unreadable('it is not UTF-16 throughout, as its byte-order mark says', TO_UTF8, thrown);
+      throw unreadable('it has a UTF-16 byte-order mark, but is not valid UTF-16', TO_UTF8, thrown);
     }
   };
 }

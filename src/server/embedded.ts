@@ -92,7 +92,7 @@ export interface OpenOptions {
   readonly tls?: TlsOptions;
   /**
    * The group that the replica takes part in, besides its own store. Needs `listen`. Found the group once, with
-   * `client.foundGroup()` or `barista group found`. Default: none.
+   * `client.initGroup()` or `barista group init`. Default: none.
    */
   readonly group?: string;
   /**

@@ -81,7 +81,7 @@ test('a signed backup is restored where that signature is demanded, and another 
   const words = ['restore', backup, '--data-dir', join(folder, 'data'), '--signed-ca', join(certs, 'ca.crt')];
   expect(await runHere([...words, '--signed-by', 'user-ann'])).toMatchObject({
     status: 1,
-    error: expect.stringMatching(/replica-hub signed the bundle, and not user-ann\n.*Nothing was taken/),
+    error: expect.stringMatching(/replica-hub signed the bundle, and not user-ann\n.*Nothing was imported/),
   });
   expect(readdirSync(folder).sort()).toEqual(['b', 'certs']);
   const { out, status } = await runHere([...words, '--signed-by', 'user-ann', '--signed-by', 'replica-hub']);
@@ -133,7 +133,7 @@ test('what cannot be restored changes nothing', async () => {
     [['part', '--data-dir', data], /^barista: ERR_BUNDLE_GAP: .*part has only what was new since/],
     [['missing', '--data-dir', data], /^barista: ERR_BUNDLE: cannot read .*it is not there/],
     [['whole', '--data-dir', used], /^barista: ERR_OPTION: .*used is not empty: it has notes/],
-    [['whole'], /^barista: ERR_OPTION: restore lacks its TIME@ID#INCARNATION/],
+    [['whole'], /^barista: ERR_OPTION: restore requires TIME@ID#INCARNATION/],
   ]) {
     const [name, ...rest] = words;
     const { status, error } = await runHere(['restore', join(folder, name), ...rest]);

@@ -288,7 +288,7 @@ describe('restore', () => {
     });
     expect(await barista(['restore', 'k', '9@s#1', '--at', at])).toMatchObject({
       status: 1,
-      error: expect.stringContaining('barista: ERR_DEP: no replica that answered has the write 9@s#1'),
+      error: expect.stringContaining('barista: ERR_DEP: no responding replica has the write 9@s#1'),
     });
     for (const wrong of ['1', '1@s', '1@s#0', 'x@s#1', '99999999999999999@s#1']) {
       expect(await barista(['restore', 'k', wrong, '--at', at])).toMatchObject({ status: 2, out: '' });
@@ -305,7 +305,7 @@ describe('put, get and delete', () => {
     expect(await barista(['get', 'table-4', '--at', at])).toMatchObject({
       status: 1,
       out: '',
-      error: 'barista: ERR_KEY: the replica has no "table-4"\n  Put it first, or ask a replica that has it already.\n',
+      error: 'barista: ERR_KEY: key "table-4" not found\n  Write it first, or query a replica that has received it.\n',
     });
   });
 
@@ -341,15 +341,12 @@ describe('put, get and delete', () => {
   });
 
   test.each([
-    [
-      ['put k'],
-      'ERR_SYNTAX: operation 1: "put k" has a word too few\n  Nothing was written. Write it as: put KEY VALUE',
-    ],
+    [['put k'], 'ERR_SYNTAX: operation 1: "put k" has too few arguments\n  Nothing was written. Usage: put KEY VALUE'],
     [
       ['delete k l'],
-      'ERR_SYNTAX: operation 1: "delete k l" has a word too many\n  Nothing was written. Write it as: delete KEY',
+      'ERR_SYNTAX: operation 1: "delete k l" has too many arguments\n  Nothing was written. Usage: delete KEY',
     ],
-    [['put k v', 'get k'], 'ERR_SYNTAX: operation 2: there is no operation "get"'],
+    [['put k v', 'get k'], 'ERR_SYNTAX: operation 2: unknown operation "get"'],
     [['increment k one'], 'ERR_SYNTAX: operation 1: increment cannot add "one"'],
     [['put "k v'], 'ERR_SYNTAX: operation 1: column 5: the quote " is never closed'],
     [['put k v', 'delete k'], 'ERR_BATCH: the batch writes "k" twice'],
@@ -463,7 +460,7 @@ describe('put, get and delete', () => {
     expect(await barista(['get', 'k', '--at', NOBODY])).toMatchObject({
       status: 1,
       error: expect.stringMatching(
-        /^barista: ERR_CONN: .*127\.0\.0\.1:1.*\n {2}Nothing was done\. Check the address, or start one there/,
+        /^barista: ERR_CONN: .*127\.0\.0\.1:1.*\n {2}Nothing was done\. Check the address, or start a replica there/,
       ),
     });
     const { at, hang } = await startProcess('s');
@@ -473,7 +470,7 @@ describe('put, get and delete', () => {
       error: expect.stringContaining(`${at} did not answer put within 200 ms`),
     });
     expect((await barista(['increment', 'k', '--timeout', '200ms', '--at', at])).error).toContain(
-      'look with `barista history "k"` before you run this again',
+      'check with `barista history "k"` before you retry',
     );
     expect((await barista(['increment', 'k', '--at', NOBODY])).error).toContain('Nothing was done.');
   });
@@ -576,7 +573,7 @@ describe('link and unlink', () => {
     expect(early).toMatchObject({
       status: 0,
       out: '',
-      error: expect.stringMatching(/^barista: hub does not answer at /),
+      error: expect.stringMatching(/^barista: hub does not respond at /),
     });
     expect((await barista(['status', '--at', a.at])).out).toContain(`link hub=${NOBODY} ERR_CONN`);
   });
@@ -943,33 +940,33 @@ describe('the words', () => {
   });
 
   test.each([
-    ['get k', 'Say --at HOST:PORT, or set BARISTA_AT'],
-    ['get k --at h', 'An address is written HOST:PORT'],
-    ['get k --at h:65536', 'Ports go from 1 to 65535'],
-    ['get k --at ::1:7070', 'An address is written HOST:PORT'],
-    ['get --at h:1', 'get lacks its KEY'],
+    ['get k', 'Use --at HOST:PORT, or set BARISTA_AT'],
+    ['get k --at h', 'Expected HOST:PORT'],
+    ['get k --at h:65536', 'Expected a port from 1 to 65535'],
+    ['get k --at ::1:7070', 'Expected HOST:PORT'],
+    ['get --at h:1', 'get requires KEY'],
     ['get k l --at h:1', "barista get 'k l'"],
-    ['put k --at h:1', 'put lacks its VALUE'],
-    ['put k v --replicated 0 --at h:1', 'It takes a whole number from 1'],
+    ['put k --at h:1', 'put requires VALUE'],
+    ['put k v --replicated 0 --at h:1', 'Expected an integer from 1'],
     ['get k --stable --at h:1', 'get has no option "--stable"'],
-    ['increment k 1.5 --at h:1', 'It takes a whole number, like 12 or -1'],
+    ['increment k 1.5 --at h:1', 'Expected an integer of at most 15 digits'],
     ['get k --at h:1 --timeout 2', 'A duration needs a unit'],
     ['get k --at h:1 --rw', 'did you mean --raw?'],
-    ['limits --help', 'there is no command "limits"'],
-    ['help limits', 'there is no command "limits"'],
-    ['user ad ann --at h:1', 'user has no "ad"'],
+    ['limits --help', 'unknown command "limits"'],
+    ['help limits', 'unknown command "limits"'],
+    ['user ad ann --at h:1', 'user has no action "ad"'],
     ['user list --read --at h:1', 'user list has no option --read'],
     ['user change ann --no-token --at h:1', 'user change has no option --no-token'],
-    ['group add s2 --at h:1', 'group add takes an address, and not "s2"'],
+    ['group add s2 --at h:1', 'group add takes an address, not "s2"'],
     ['group status --witness --at h:1', 'group status has no option --witness'],
-    ['group replace s2 --at h:1', 'group replace needs --by'],
-    ['tree get locks --at h:1', 'paths begin with /, and "locks" does not'],
+    ['group replace s2 --at h:1', 'group replace requires --by'],
+    ['tree get locks --at h:1', 'the path "locks" must start with /'],
     ['tree create /a --if-version 1 --at h:1', 'tree create has no option --if-version'],
-    ['store --at h:1 --at h:2', 'store speaks to one replica, and was given 2'],
-    ['link s2 --at h:1', 'A peer is written ID=HOST:PORT'],
-    ['retire --at h:1', 'retire lacks its ID'],
-    ['compact b --at h:1', 'compact takes no words and was given 1'],
-    ['link =h:2 --at h:1', 'A peer is written ID=HOST:PORT'],
+    ['store --at h:1 --at h:2', 'store takes one replica address, but was given 2'],
+    ['link s2 --at h:1', 'Expected ID=HOST:PORT'],
+    ['retire --at h:1', 'retire requires ID'],
+    ['compact b --at h:1', 'compact takes no arguments but was given 1'],
+    ['link =h:2 --at h:1', 'Expected ID=HOST:PORT'],
     ['statsu', 'Did you mean barista status?'],
   ])('that are wrong end with status 2 and what would be right: %s', async (words, message) => {
     const { status, error, asked } = await ask(...words.split(' '));

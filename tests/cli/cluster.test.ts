@@ -66,10 +66,10 @@ test('the printed commands reach the replicas of a group that answer older clien
 });
 
 test.each([
-  [['--metadr'], '--metadr needs --group'],
-  [['--resqlite', '--group'], '--resqlite needs --sql'],
-  [['--resqlite', '--group', '--sql', '--tls-cert', '.'], '--resqlite and --tls-cert exclude each other'],
-  [['--metadr', '--group', '--tls-cert', '.'], '--metadr and --tls-cert exclude each other'],
+  [['--metadr'], '--metadr requires --group'],
+  [['--resqlite', '--group'], '--resqlite requires --sql'],
+  [['--resqlite', '--group', '--sql', '--tls-cert', '.'], '--resqlite and --tls-cert cannot be used together'],
+  [['--metadr', '--group', '--tls-cert', '.'], '--metadr and --tls-cert cannot be used together'],
 ])('a cluster does not start with %j', async (words, why) => {
   const { said, ended } = cluster('1', ...words);
   expect(await ended).toEqual([2, null]);

@@ -104,7 +104,9 @@ test.skipIf(!isLong || !isInstalled('zsh'))(
 
 test('every command that help lists can be completed', async () => {
   const { out } = await run(['--help']);
-  const listed = [...out.matchAll(/^ {2}([a-z][\w-]*)(?:\|\w+)? /gm)].map(([, name]) => name);
+  const listed = [...out.slice(out.indexOf('\nOptions:')).matchAll(/^ {2}([a-z][\w-]*)(?:\|\w+)? /gm)].map(
+    ([, name]) => name,
+  );
   expect(found((await run(['complete', 'bash', '--', ''])).out)).toEqual([...listed].sort());
   expect(listed.length).toBeGreaterThan(25);
 });

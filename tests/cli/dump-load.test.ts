@@ -56,15 +56,15 @@ onlyShort('a load that met a bad line goes on there once it is mended', async ()
   writeFileSync(file, `${lines(300)}{"key":"late"\n${lines(2, 'w')}`);
   const cut = await run(['load', 'shop.jsonl', '--at', at], { cwd });
   expect(cut).toMatchObject({ status: 1, out: '' });
-  expect(cut.error).toMatch(/^barista: ERR_SYNTAX: shop.jsonl, line 301: it is no JSON\n/);
-  expect(cut.error).toContain('Loaded are 300 entries, to line 300. Run the same command again: it goes on there.');
+  expect(cut.error).toMatch(/^barista: ERR_SYNTAX: shop.jsonl, line 301: it is not valid JSON\n/);
+  expect(cut.error).toContain('Loaded 300 entries (through line 300). Run the command again to resume.');
 
   // Somebody changes what is loaded; that is not undone.
   await run(['put', 'k9', 'changed', '--at', at]);
   writeFileSync(file, readFileSync(file, 'utf8').replace('"late"', '"late","value":"x"}'));
   const rest = await run(['load', 'shop.jsonl', '--at', at], { cwd });
   expect(rest).toMatchObject({ status: 0, out: 'entries 303\n' });
-  expect(rest.error).toContain('300 entries were loaded before');
+  expect(rest.error).toContain('300 entries were already loaded');
   const value = async (key) => (await run(['get', key, '--at', at])).out;
   expect([await value('k9'), await value('late'), await value('k0')]).toEqual(['changed\n', 'x\n', 'w0\n']);
 
@@ -72,11 +72,11 @@ onlyShort('a load that met a bad line goes on there once it is mended', async ()
   writeFileSync(file, `${lines(300)}{"key":"late"\n`);
   await run(['load', 'shop.jsonl', '--at', at], { cwd });
   const elsewhere = await run(['load', 'shop.jsonl', '--at', other], { cwd });
-  expect(elsewhere.error).toContain('the replica does not hold what was loaded: beginning again');
+  expect(elsewhere.error).toContain('the replica does not have the loaded entries: starting over');
   expect((await run(['keys', '--at', other])).out.split('\n')).toHaveLength(301);
   // Nor is what was changed in the file.
   writeFileSync(file, lines(300, 'new'));
-  expect((await run(['load', 'shop.jsonl', '--at', other], { cwd })).error).toContain('the file was changed there');
+  expect((await run(['load', 'shop.jsonl', '--at', other], { cwd })).error).toContain('the file has changed');
   expect((await run(['get', 'k0', '--at', other])).out).toBe('new0\n');
 });
 
@@ -118,7 +118,7 @@ test.runIf(isLong)('a dump that was killed goes on where it stood', async () => 
   const wasCut = !existsSync(join(cwd, 'all.jsonl'));
   const rest = await run(['dump', 'all.jsonl', '--at', at], { cwd });
   expect(rest.status).toBe(0);
-  if (wasCut && existsSync(progress)) expect(rest.error).toContain('entries were written before');
+  if (wasCut && existsSync(progress)) expect(rest.error).toContain('resuming after');
   expect(jsonIn(readFileSync(join(cwd, 'all.jsonl'), 'utf8')).map(({ key }) => key)).toEqual(
     Array.from({ length: 1_000 }, (_, i) => `${i}`).sort(),
   );
@@ -154,11 +154,9 @@ onlyShort('a dump whose replica went away has all of it when it goes on', async 
   await run(['load', '--at', at], { input });
   const away = await reachedUntil(at, 3_000_000);
   const cut = await start(['dump', 'all.jsonl', '--timeout', '500ms', '--at', away], { cwd });
-  expect(Buffer.from(cut.stderr).toString()).toMatch(
-    /entries are written. Run the same command again: it goes on there\.\n$/,
-  );
+  expect(Buffer.from(cut.stderr).toString()).toMatch(/entries. Run the command again to resume\.\n$/);
   const rest = await run(['dump', 'all.jsonl', '--at', at], { cwd });
-  expect(rest.error).toContain('entries were written before');
+  expect(rest.error).toContain('resuming after');
   const keys = jsonIn(readFileSync(join(cwd, 'all.jsonl'), 'utf8')).map(({ key }) => key);
   expect(keys).toEqual(Array.from({ length: 6_000 }, (_, i) => `${i}`).sort());
 });
@@ -208,12 +206,12 @@ onlyShort('a dump outlasts the state that it began with', async () => {
 onlyShort.each([
   [['load', 'missing.csv'], 2, 'missing.csv'],
   [['load', '.'], 2, 'it is a folder'],
-  [['load', ''], 2, 'the name of the file is empty'],
+  [['load', ''], 2, 'the file name is empty'],
   [['dump', '/dev/null/x'], 1, 'a part of the path is a file, not a folder'],
-  [['dump', '/dev/null'], 2, '/dev/null is no file'],
+  [['dump', '/dev/null'], 2, '/dev/null is not a file'],
   [['dump', 'no/such/folder'], 1, 'there is no folder no/such'],
   [['load', '--encoding', 'latin-x'], 2, 'windows-1252'],
-  [['load', '--separator', 'ab'], 2, 'It takes one character'],
+  [['load', '--separator', 'ab'], 2, 'Expected one character'],
 ])('what cannot be is refused: %j', async (words, status, error) => {
   const at = await replica();
   const ended = await run([...words, '--at', at], { cwd: folder(), input: '' });

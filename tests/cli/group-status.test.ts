@@ -31,10 +31,10 @@ const report = (state, ...others) => ({ state, answers: new Map([state, ...other
 test('a group that works is told in a line for each member', () => {
   const state = { ...leading, progress: leading.progress.map((one) => ({ ...one, index: 5_000 })) };
   expect(groupStatusLines(report(state, stateOf(2), stateOf(3)))).toEqual([
-    'group shop, agreed up to 5000',
-    '  a  h:1  voter  leads',
-    '  b  h:2  voter  holds 5000',
-    '  c  h:3  voter  holds 5000',
+    'group shop, applied index 5000',
+    '  a  h:1  voter  leader',
+    '  b  h:2  voter  match index 5000',
+    '  c  h:3  voter  match index 5000',
   ]);
 });
 
@@ -42,10 +42,10 @@ test.each([
   [
     'that is away',
     [],
-    'c does not answer, silent for 70 s: start it, or if it is lost for good: barista group replace',
+    'c does not respond, last seen 70 s ago: start it, or if it is permanently lost: barista group replace',
   ],
   ['that lost its data', [stateOf(3, { id: null })], 'c has lost its data: barista group replace c --by h:3'],
-  ['without room on its disk', [stateOf(3, { fault: 'ERR_STORAGE' })], 'c takes no part, since its disk is full'],
+  ['without room on its disk', [stateOf(3, { fault: 'ERR_STORAGE' })], 'c is inactive because its disk is full'],
   ['without its databases', [stateOf(3, { copying: ['shop', 'till'] })], 'c is copying shop, till from another member'],
   ['with a slow disk', [stateOf(3, { flushMs: 300 })], 'c has a slow disk'],
   ['that is far behind', [stateOf(3)], 'c is 4100 entries behind'],
@@ -60,19 +60,19 @@ test('a group without a majority says for whom it waits, and where to rescue it'
   const { leader, waitsFor, notices } = groupStatusJson(report(alone));
   expect({ leader, waitsFor }).toEqual({ leader: null, waitsFor: ['a', 'b'] });
   expect(notices[0]).toBe(
-    'the group takes no changes: it waits for a, b. If a majority is lost for good: barista group rescue --at h:3',
+    'the group has no quorum and rejects writes: it is waiting for a, b. If a majority is permanently lost: barista group rescue --at h:3',
   );
 });
 
 test('a rescue is refused while the group can go on, or where another member holds more', () => {
   const alone = stateOf(3, { leader: null });
-  expect(rescuePlan(alone, report(alone)).plan.join('\n')).toContain('lost: the changes on which a and b agreed');
-  expect(() => rescuePlan(alone, report(alone, stateOf(2, { leader: null })))).toThrow('goes on by itself');
-  expect(() => rescuePlan(stateOf(3), report(leading, stateOf(3)))).toThrow('goes on by itself');
+  expect(rescuePlan(alone, report(alone)).plan.join('\n')).toContain('lost: any writes that a and b committed');
+  expect(() => rescuePlan(alone, report(alone, stateOf(2, { leader: null })))).toThrow('has a quorum');
+  expect(() => rescuePlan(stateOf(3), report(leading, stateOf(3)))).toThrow('has a quorum');
   const five = [...members, { ...members[0], number: 4, replica: 'd' }, { ...members[0], number: 5, replica: 'e' }];
   const low = stateOf(3, { leader: null, members: five, last: 10 });
   const high = stateOf(2, { leader: null, members: five, last: 11 });
-  expect(() => rescuePlan(low, report(low, high))).toThrow('b holds more than c');
+  expect(() => rescuePlan(low, report(low, high))).toThrow('b is more up to date than c');
   // A leader that was cut off may have a long log on which nobody agreed.
   const later = { ...low, lastEpoch: 2 };
   expect(rescuePlan(later, report(later, { ...high, lastEpoch: 1 })).id).toBe('x');

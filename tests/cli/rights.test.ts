@@ -26,24 +26,24 @@ async function refused(words, message, advice = '') {
 }
 
 test('limits of a replica that nobody knows are given ahead, and are not taken away', async () => {
-  await refused('limit hut --revoke', 'ERR_UNKNOWN_ID: replica hub knows no replica hut, only itself');
-  await refused('limit hut --lift', 'knows no replica hut', 'Nothing was changed. Check the id.');
+  await refused('limit hut --revoke', 'ERR_UNKNOWN_ID: replica hub does not know replica hut, only itself');
+  await refused('limit hut --lift', 'does not know replica hut', 'Nothing was changed. Check the ID.');
   expect((await barista('user list')).out).toBe('');
   expect(await barista('limit hut --to hut/')).toMatchObject({
     status: 0,
-    error: expect.stringMatching(/knows no replica hut, .*; the limits count when it comes\n.*replicate "hut\/"/),
+    error: expect.stringMatching(/does not know replica hut, .*; the limits apply when it joins\n.*replicate "hut\/"/),
   });
-  expect((await barista('limit hut --revoke')).error).toBe('barista: the rights of replica hut: nothing\n');
-  expect((await barista('limit hub --to a/')).error).toBe('barista: the rights of replica hub: replicate "a/"\n');
+  expect((await barista('limit hut --revoke')).error).toBe('barista: permissions of replica hut: nothing\n');
+  expect((await barista('limit hub --to a/')).error).toBe('barista: permissions of replica hub: replicate "a/"\n');
 });
 
 test('a prefix of bundles or administration is refused, with the reason', async () => {
-  await refused('user add ann --admin order/', '"order/" is another word', '--admin take none: bundles and replicas');
-  await refused('user add ann --replicate=order/', '--replicate takes no value', 'bundles, which hold all keys');
-  await refused('user add --read ann', 'needs the name of the user', 'barista user add ann');
+  await refused('user add ann --admin order/', 'unexpected argument "order/"', '--admin take no prefix');
+  await refused('user add ann --replicate=order/', '--replicate takes no value', 'covers all keys');
+  await refused('user add --read ann', 'requires a user name', 'barista user add ann');
   expect((await barista('user add ann --admin --replicate --read order/ --no-token')).status).toBe(0);
   expect((await barista('user list ann')).out).toBe('user ann: read "order/", replicate all, admin\n');
-  await refused('user list ben', 'nobody of the name ben');
+  await refused('user list ben', 'no user or replica named ben');
 });
 
 test('exact permissions are validated, listed, and kept when only the token changes', async () => {

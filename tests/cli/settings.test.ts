@@ -179,12 +179,12 @@ test('commands that speak to replicas find them in the file', async () => {
 });
 
 test.each([
-  ['prot: 7\n', 'till.yaml, line 1: there is no setting "prot"; did you mean "port"?'],
-  ['id: a\n\nport: 99999\n', 'till.yaml, line 3: port is "99999". Ports go from 1 to 65535'],
+  ['prot: 7\n', 'till.yaml, line 1: unknown setting "prot"; did you mean "port"?'],
+  ['id: a\n\nport: 99999\n', 'till.yaml, line 3: port is "99999". Expected a port from 1 to 65535'],
   ['id: a\nid: b\n', 'till.yaml, line 2: Map keys must be unique'],
-  ['id: a\nport:\n', 'till.yaml, line 2: port has neither a value'],
-  ['port 7\n', 'till.yaml, line 1: there is no setting\n  A setting is written like port: 7070.'],
-  ['id: a\nnew-incarnation: perhaps\n', 'till.yaml, line 2: new-incarnation is "perhaps". It takes true or false.'],
+  ['id: a\nport:\n', 'till.yaml, line 2: port must have a value'],
+  ['port 7\n', 'till.yaml, line 1: expected a setting\n  Expected a setting such as port: 7070.'],
+  ['id: a\nnew-incarnation: perhaps\n', 'till.yaml, line 2: new-incarnation is "perhaps". Expected true or false.'],
 ])('a mistake is told with its line: %j', async (config, message) => {
   const { status, said } = await run(withFile('server'), { config });
   expect(status).toBe(2);
@@ -193,7 +193,7 @@ test.each([
 
 test('a mistake in the environment is told with its name', async () => {
   const { said } = await run(['server', '--id', 'a'], { env: { BARISTA_CLOCK: 'hybird' } });
-  expect(said).toContain('BARISTA_CLOCK: clock is "hybird". It takes logical or hybrid; did you mean "hybrid"?');
+  expect(said).toContain('BARISTA_CLOCK: clock is "hybird". Expected logical or hybrid; did you mean "hybrid"?');
   // Kubernetes sets it where a service has that name.
   expect(
     await run(['server', '--id', 'a'], { env: { BARISTA_CLOCK: '', BARISTA_PORT: 'tcp://10.0.0.1:7070' } }),

@@ -227,6 +227,6 @@ test('it says why it cannot tell', async () => {
     status: 2,
     result: 'unknown',
     replicas: ['a#1', 'b#1'],
-    error: expect.stringMatching(/replica c is not compared: ERR_CONN/),
+    error: expect.stringMatching(/skipped replica c: ERR_CONN/),
   });
 });

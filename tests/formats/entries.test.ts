@@ -121,12 +121,12 @@ describe('a file reads the same', () => {
 });
 
 test.each([
-  [CSV.slice(0, 60), 'ERR_SYNTAX line 3: a field that begins with a quote does not end with one'],
-  ['key,value\na,5" pipe\n', 'ERR_SYNTAX line 2: a quote stands within a field'],
+  [CSV.slice(0, 60), 'ERR_SYNTAX line 3: a quoted field has no closing quote'],
+  ['key,value\na,5" pipe\n', 'ERR_SYNTAX line 2: a field contains an unescaped quote'],
   // The parser notices an extra quote at the next one, or at the end.
-  ['key,value\na,"b\nc,d\ne,f\n', 'ERR_SYNTAX line 2: a field that begins with a quote does not end with one'],
-  ['key,value\na,"b\nc,"d"\n', 'ERR_SYNTAX line 2: a field that begins with a quote does not end with one'],
-  ['key,value\na,b,c\n', 'ERR_SYNTAX line 2: it has 3 columns, where the first line has 2'],
+  ['key,value\na,"b\nc,d\ne,f\n', 'ERR_SYNTAX line 2: a quoted field has no closing quote'],
+  ['key,value\na,"b\nc,"d"\n', 'ERR_SYNTAX line 2: a quoted field has no closing quote'],
+  ['key,value\na,b,c\n', 'ERR_SYNTAX line 2: it has 3 columns, but the first line has 2'],
   ['key,value\na\n', 'ERR_SYNTAX line 2: it has no value'],
   ['key,value\n,b\n', 'ERR_INVALID_KEY line 2: the key is empty'],
   [
@@ -134,16 +134,16 @@ test.each([
     'ERR_INVALID_VALUE line 2: the value takes 1,048,577 bytes, and a value has at most 1,048,576',
   ],
   ['id,name\n1,espresso\n', 'ERR_SYNTAX line 1: no header names the columns "key" and "value": "id,name"'],
-  ['key,base64\na,/w=!\n', 'ERR_SYNTAX line 2: its base64 is damaged'],
-  ['key,value,until\na,b,tomorrow\n', 'ERR_SYNTAX line 2: until is "tomorrow", which is no moment'],
+  ['key,base64\na,/w=!\n', 'ERR_SYNTAX line 2: its base64 is invalid'],
+  ['key,value,until\na,b,tomorrow\n', 'ERR_SYNTAX line 2: "until" is not an RFC 3339 timestamp: "tomorrow"'],
   [cp1252('key,value\na,caf\xe9\n'), 'ERR_SYNTAX line 2: it is not UTF-8'],
   [Buffer.from(CSV, 'utf16le'), 'ERR_SYNTAX line 1: it seems to be UTF-16, but has no byte-order mark'],
   ['{"key":"a"}\n', 'ERR_SYNTAX line 1: it has no value'],
-  ['{"key":["a"],"value":12}\n', 'ERR_SYNTAX line 1: its key is neither text nor a number'],
-  ['{"key":"a","base64":12}\n', 'ERR_SYNTAX line 1: its base64 is no text'],
-  ['{"key":"a","value":null}\n', 'ERR_SYNTAX line 1: its value is null'],
-  ['\n{"key":"a","value":"b"\n', 'ERR_SYNTAX line 2: it is no JSON'],
-  ['[{"key":"a","value":"b"}]\n', 'ERR_SYNTAX line 1: it is no JSON object'],
+  ['{"key":["a"],"value":12}\n', 'ERR_SYNTAX line 1: key must be a string or a number'],
+  ['{"key":"a","base64":12}\n', 'ERR_SYNTAX line 1: base64 must be a string'],
+  ['{"key":"a","value":null}\n', 'ERR_SYNTAX line 1: value is null'],
+  ['\n{"key":"a","value":"b"\n', 'ERR_SYNTAX line 2: it is not valid JSON'],
+  ['[{"key":"a","value":"b"}]\n', 'ERR_SYNTAX line 1: it is not a JSON object'],
   ['{"value":"b"}\n', 'ERR_SYNTAX line 1: it has no key'],
 ])('what cannot be read is told with its line: %#', async (file, error) => {
   // Pieces of 7 bytes are in vain for a mebibyte.
@@ -159,9 +159,7 @@ test('what stands before a line that cannot be read is read', async () => {
 });
 
 test('what separates columns without a header is not guessed', async () => {
-  expect(await read('a;b,c\n', { header: false })).toEqual([
-    'ERR_SYNTAX line 1: it is not clear what separates its columns',
-  ]);
+  expect(await read('a;b,c\n', { header: false })).toEqual(['ERR_SYNTAX line 1: cannot detect the column separator']);
   expect(await read('a;b,c\n', { header: false, separator: ';' })).toEqual([['a', 'b,c']]);
 });
 
@@ -228,6 +226,6 @@ test('the records before one with a quote too many are read', async () => {
   expect(await read('key,value\na,"1\n2"\nb,2\nc,"3\nd,4\n')).toEqual([
     ['a', '1\n2'],
     ['b', '2'],
-    'ERR_SYNTAX line 5: a field that begins with a quote does not end with one',
+    'ERR_SYNTAX line 5: a quoted field has no closing quote',
   ]);
 });

@@ -89,9 +89,9 @@ describe('the bytes of a script', () => {
     ['it is UTF-32', Uint8Array.of(0xff, 0xfe, 0, 0, 0x61, 0, 0, 0)],
     ['it seems to be UTF-16, but has no byte-order mark', utf16(SCRIPT, false)],
     ['it seems to be UTF-16, but has no byte-order mark', utf16(SCRIPT, true)],
-    ['it is not UTF-16 throughout, as its byte-order mark says', Uint8Array.of(0xff, 0xfe, 0x61, 0, 0, 0xd8, 0x61, 0)],
-    ['it is packed by gzip', Uint8Array.of(0x1f, 0x8b, 8, 0)],
-    ['it is a zip archive, as word processors and spreadsheets write', bytes('PK\x03\x04')],
+    ['it has a UTF-16 byte-order mark, but is not valid UTF-16', Uint8Array.of(0xff, 0xfe, 0x61, 0, 0, 0xd8, 0x61, 0)],
+    ['it is compressed with gzip', Uint8Array.of(0x1f, 0x8b, 8, 0)],
+    ['it is a zip archive, such as a word processor or spreadsheet file', bytes('PK\x03\x04')],
   ])('say what they are that no line can be read of: %s', async (what, all) => {
     expect(await linesOf(all)).toEqual([`1 refused: ${what}`]);
   });

@@ -107,7 +107,8 @@ describe('barista master', () => {
       expect(status).toBe(0);
       for (const { name } of COMMANDS) expect(out).toContain(`\n  ${name}`);
       for (const word of ['--world', 'Exit status', 'XDG_STATE_HOME', 'Examples']) expect(out).toContain(word);
-      for (const usage of [...SETTING_USAGES, ...ACTION_USAGES]) expect(out).toContain(`\n    ${usage}`);
+      for (const usage of [...SETTING_USAGES, ...ACTION_USAGES])
+        expect(out.replaceAll(/\n {4}(?! )/g, ' ')).toContain(`\n  ${usage}`);
     }
   });
 });
@@ -202,25 +203,25 @@ describe('wrong words', () => {
     ['mastr', 'Did you mean barista master [SCRIPT]?'],
     ['master --wrld x', 'master has no option "--wrld"; did you mean --world?'],
     ['master --world simulatd', 'did you mean "simulated"?'],
-    ['master --world', '--world lacks its value'],
+    ['master --world', '--world requires a value'],
     ['master --tie-break HIGHER', 'did you mean "higher"?'],
     ['master --anti-entropy 250', 'A duration needs a unit: "250ms" or "250s"?'],
-    ['master --anti-entropy soon', 'A duration is written like 250ms'],
-    ['master --anti-entropy 0ms', 'Durations go from 1ms to 1h'],
-    ['master --timeout 2h', 'Durations go from 1ms to 1h'],
+    ['master --anti-entropy soon', 'Expected a duration such as 250ms'],
+    ['master --anti-entropy 0ms', 'Expected a duration from 1ms to 1h'],
+    ['master --timeout 2h', 'Expected a duration from 1ms to 1h'],
     ['master --guarantees read-my-writes', 'did you mean "read-your-writes"?'],
-    ['master --guarantees none,all', '"none" stands alone'],
-    ['master --base-port 65536', 'Ports go from 1 to 65535'],
-    ['master a b', 'master takes 1 word, SCRIPT, and was given 2'],
-    ['server', 'server lacks --id <id>'],
-    ['server --id s1 --port -1', 'Ports go from 1 to 65535; 0'],
-    ['server --id s1 --peer s2:6263', 'A peer is written ID=HOST:PORT'],
-    ['server --id s1 --peer s2=h:1 --peer s2=h:2', '"s2" is named twice'],
-    ['master --retry-window 8761h', 'Retry windows go from 0ms to 8760h'],
+    ['master --guarantees none,all', '"none" cannot be combined'],
+    ['master --base-port 65536', 'Expected a port from 1 to 65535'],
+    ['master a b', 'master takes 1 argument, SCRIPT, but was given 2'],
+    ['server', 'server requires --id <id>'],
+    ['server --id s1 --port -1', 'Expected a port from 1 to 65535, or 0'],
+    ['server --id s1 --peer s2:6263', 'Expected ID=HOST:PORT'],
+    ['server --id s1 --peer s2=h:1 --peer s2=h:2', '"s2" is specified twice'],
+    ['master --retry-window 8761h', 'Expected a retry window from 0ms to 8760h'],
     ['server --id s1 --retry-window 10', 'A duration needs a unit: "10ms" or "10s"?'],
-    ['server --id s1 --incarnation 2 --new-incarnation', '--new-incarnation and --incarnation exclude each other'],
-    ['repair', 'repair lacks its DIR'],
-    ['server --id s1 --incarnation 0', 'Incarnations are whole numbers from 1'],
+    ['server --id s1 --incarnation 2 --new-incarnation', '--new-incarnation and --incarnation cannot be used together'],
+    ['repair', 'repair requires DIR'],
+    ['server --id s1 --incarnation 0', 'Expected a positive integer'],
   ])('end with status 2 and what would be right: %s', async (words, message) => {
     const { status, error, asked } = await barista(...words.split(' '));
     expect(error).toContain('barista: ERR_OPTION: ');

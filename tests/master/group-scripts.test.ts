@@ -68,7 +68,7 @@ async function play(lines, seed) {
   const options = { guarantees: [], timeoutMs: 2_000, clock: 'logical', antiEntropyMs: null };
   const cluster = new LinkedCluster(new SimulatedWorld(SPEC, true, seed), options);
   const report = (line, { code, message }) => {
-    expect(message).not.toContain('does not settle');
+    expect(message).not.toContain('did not converge');
     said.push(`${line}: ${code}`);
   };
   const runner = new Runner(cluster, output, report, (line, text) => said.push(`${line}: ${text}`));

@@ -47,8 +47,8 @@ describe('the prompt', () => {
     expect(cluster.events).toEqual(['put c k=v', 'get c k', 'get c none']);
     expect(shown()).toContain('barista> ');
     expect(shown()).toContain('k:v\n');
-    expect(shown()).toContain('ERR_UNKNOWN_COMMAND: there is no command "hepl"; did you mean "help"?');
-    expect(shown()).toContain('ERR_SYNTAX: get takes 2 words, and was given 1');
+    expect(shown()).toContain('ERR_UNKNOWN_COMMAND: unknown command "hepl"; did you mean "help"?');
+    expect(shown()).toContain('ERR_SYNTAX: get takes 2 arguments, but was given 1');
     expect(shown()).toContain('ERR_SYNTAX: column 5');
     expect(remembered).toHaveLength(7);
   });

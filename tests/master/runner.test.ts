@@ -180,7 +180,7 @@ describe('the runner', () => {
     expect(told).toEqual([
       '1 ERR_START: no room',
       '3 ERR_DUPLICATE_ID: s3 is taken',
-      '4 ERR_SYNTAX: get takes 2 words, and was given 1',
+      '4 ERR_SYNTAX: get takes 2 arguments, but was given 1',
       '5 ERR_CONN: nobody there',
     ]);
     expect(printed).toEqual(['k:ERR_KEY']);
@@ -196,12 +196,12 @@ describe('the runner', () => {
   });
 
   it.each([
-    ['Put c k v', 'there is no command "Put"; did you mean "put"?'],
-    ['joinserver s', 'there is no command "joinserver"; did you mean "joinServer"?'],
-    ['brakeConection a b', 'there is no command "brakeConection"; did you mean "breakConnection"?'],
-    ['help', 'there is no command "help"'],
-    ['constructor', 'there is no command "constructor"'],
-    ['"" c', 'there is no command ""'],
+    ['Put c k v', 'unknown command "Put"; did you mean "put"?'],
+    ['joinserver s', 'unknown command "joinserver"; did you mean "joinServer"?'],
+    ['brakeConection a b', 'unknown command "brakeConection"; did you mean "breakConnection"?'],
+    ['help', 'unknown command "help"'],
+    ['constructor', 'unknown command "constructor"'],
+    ['"" c', 'unknown command ""'],
   ])('names the nearest to a command it does not know: %s', async (line, message) => {
     expect(await run(new RecordingCluster(), [line])).toMatchObject({
       status: 2,
@@ -214,14 +214,14 @@ describe('the runner', () => {
   });
 
   it.each([
-    ['get c a key', 'get takes 2 words, and was given 3'],
-    ['put c k', 'put takes 3 words, and was given 2'],
-    ['put c', 'put takes 3 words, and was given 1'],
-    ['stabilize now', 'stabilize takes no words, and was given 1'],
-    ['pause', 'pause takes 1 word, and was given 0'],
-    ['breakConnection a', 'breakConnection takes 2 words, and was given 1'],
-    ['sleep 1s', 'sleep cannot wait for "1s"'],
-    ['sleep 2147483648', 'sleep cannot wait for "2147483648"'],
+    ['get c a key', 'get takes 2 arguments, but was given 3'],
+    ['put c k', 'put takes 3 arguments, but was given 2'],
+    ['put c', 'put takes 3 arguments, but was given 1'],
+    ['stabilize now', 'stabilize takes no arguments, but was given 1'],
+    ['pause', 'pause takes 1 argument, but was given 0'],
+    ['breakConnection a', 'breakConnection takes 2 arguments, but was given 1'],
+    ['sleep 1s', 'invalid sleep duration "1s"'],
+    ['sleep 2147483648', 'invalid sleep duration "2147483648"'],
   ])('says what a command takes: %s', async (line, message) => {
     expect((await run(new RecordingCluster(), [line])).told).toEqual([`1 ERR_SYNTAX: ${message}`]);
   });
@@ -250,7 +250,7 @@ describe('the runner', () => {
       'check',
     ]);
     expect(told).toEqual([
-      '6 ERR_SYNTAX: at takes at least 2 words, and was given 1',
+      '6 ERR_SYNTAX: at takes at least 2 arguments, but was given 1',
       '7 ERR_UNKNOWN_ID: at 10 put: the simulation has nobody called c',
     ]);
     expect(status).toBe(1);

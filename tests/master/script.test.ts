@@ -59,11 +59,11 @@ describe('a line of a script', () => {
     ["get c 'a b", "column 7: the quote ' is never closed"],
     ['get c "a\\', 'column 7: the quote " is never closed'],
     ['get c "a"b', 'column 10: a closing quote must be followed by white space'],
-    ['get ☕😀 "\\x"', 'column 9: \\x is not an escape of JSON'],
-    ['get c "\\u12g4"', 'column 8: \\u is not an escape of JSON'],
-    ['get c "\\ud800"', 'column 7: half of a surrogate pair is not text'],
-    ['get c k # why\rget c l', 'column 14: a carriage return within a comment: have all lines end alike'],
-    ['put c k "a\\q"', 'column 11: \\q is not an escape of JSON'],
+    ['get ☕😀 "\\x"', 'column 9: \\x is not a valid JSON escape'],
+    ['get c "\\u12g4"', 'column 8: \\u is not a valid JSON escape'],
+    ['get c "\\ud800"', 'column 7: the string contains an unpaired surrogate'],
+    ['get c k # why\rget c l', 'column 14: a comment contains a carriage return: use consistent line endings'],
+    ['put c k "a\\q"', 'column 11: \\q is not a valid JSON escape'],
   ])('is refused with the column: %j', (line, message) => {
     expect(messageOf(line)).toBe(message);
   });

@@ -113,7 +113,7 @@ describe('a master', () => {
     master.stdin.end();
     const { exitCode, stderr } = await master;
     expect(exitCode).toBe(1);
-    expect(stderr).toMatch(/^barista: ERR_DIED: replica 2 ended by SIGKILL/m);
+    expect(stderr).toMatch(/^barista: ERR_DIED: replica 2 was terminated by SIGKILL/m);
     expect(stderr).toMatch(/^line 11: ERR_DIED/m);
   });
 

@@ -72,7 +72,7 @@ export async function restoreLines(
   const postgres = baseBackupOf(group);
   const postgresFlag = postgres === null ? '' : ` --postgres (PostgreSQL ${postgres.version})`;
   const flags = printable(`--group ${group.name}${group.databases.size > 0 ? ' --sql' : ''}${postgresFlag}`);
-  return [...lines, `next start the replicas with ${flags}, then run: barista group found --at HOST:PORT,HOST:PORT`];
+  return [...lines, `next start the replicas with ${flags}, then run: barista group init --at HOST:PORT,HOST:PORT`];
 }
 
 function contentLines({ principals, group, signer }: BackupContents): readonly string[] {
@@ -101,11 +101,11 @@ function baseBackupOf({ postgres }: GroupContents): Exclude<GroupContents['postg
 function warnIfUnconfirmed({ group }: BackupContents): void {
   if (group === null) return;
   if (!group.isConfirmed) {
-    const warning = `group ${group.name} had no quorum when it was backed up, so the backup may lack acknowledged writes`;
+    const warning = `group ${group.name} had no quorum when it was backed up, so the backup may be missing acknowledged writes`;
     tell(printable(`warning: ${warning}`));
   }
   if (baseBackupOf(group)?.isConfirmed === false)
-    tell('warning: PostgreSQL had no primary when it was backed up, so the backup may lack acknowledged commits');
+    tell('warning: PostgreSQL had no primary when it was backed up, so the backup may be missing acknowledged commits');
 }
 
 /** Shows the progress of `work` in a terminal. If a signal stops the process, `undo` runs first. */

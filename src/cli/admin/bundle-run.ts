@@ -67,13 +67,13 @@ export function readingOf({ decrypt, signedBy, signedCa }: BundleReadingWords, t
   const passphrase = passphraseIn(decrypt);
   if (signedBy === undefined) {
     if (signedCa === undefined) return { passphrase };
-    const advice = 'Add --signed-by any, or the names of those whose signature you take.';
-    throw new BaristaError('ERR_OPTION', '--signed-ca demands no signature', { advice });
+    const advice = 'Add --signed-by with the signers that you trust, or --signed-by any.';
+    throw new BaristaError('ERR_OPTION', '--signed-ca requires --signed-by', { advice });
   }
   const ca = signedCa ?? (tls === null ? undefined : authorityFileOf(tls));
   if (ca === undefined) {
-    const advice = 'Name the file of the authority that issued their certificates: --signed-ca ca.crt.';
-    throw new BaristaError('ERR_OPTION', '--signed-by needs the certificate of an authority', { advice });
+    const advice = "Specify the CA that issued the signers' certificates: --signed-ca ca.crt.";
+    throw new BaristaError('ERR_OPTION', '--signed-by requires a CA certificate', { advice });
   }
   return { passphrase, signed: demandOf(signedBy.includes('any') ? { ca } : { ca, by: signedBy }) };
 }

@@ -14,22 +14,25 @@ export interface CertsRequest {
 const DAYS_MAX = 36_500;
 
 const HELP = `
-init makes the authority of a cluster, and a certificate for each replica and user. add makes one more, later.
+init creates the certificate authority (CA) of a cluster, and a certificate for
+each replica and user. add issues another certificate later.
 
-Files, each certificate NAME.crt with its private key NAME.key, which only you may read:
-  ca             the authority. Everybody needs ca.crt. Keep ca.key apart: who has it can be anybody in the cluster
-  replica-ID     for the machine of the replica
-  user-NAME      for the user
+Each certificate NAME.crt has a private key NAME.key, readable only by you:
+  ca           the CA. Every replica and user needs ca.crt. Store ca.key
+               offline: anyone who has it can impersonate any user or replica
+  replica-ID   for the replica's machine
+  user-NAME    for the user
 
-Nothing is ever overwritten. To replace a certificate, move it and its key away, and add it again. Servers read the new files
-without a restart.
+Existing files are never overwritten. To replace a certificate, move it and its
+key away and add it again. Servers reload the files without a restart.
 
 Exit status:
-  0  done
-  2  a wrong option, or a file that is there already
+  0  success
+  2  invalid option, or a file already exists
 
 Examples:
-  barista certs init certs --cluster shop --replicas till-1,till-2,hub --users alice
+  barista certs init certs --cluster shop --replicas till-1,till-2,hub \\
+      --users alice
   barista certs add certs replica till-3
   barista certs add certs user ben --days 30
 `;
@@ -44,22 +47,26 @@ interface Options {
 export function addCertsCommand(program: Command, run: (request: CertsRequest) => Promise<void>): void {
   program
     .command('certs')
-    .summary('make certificates, so that replicas speak TLS')
-    .description('Makes the certificates with which the replicas and users of a cluster know each other.')
-    .argument('<init|add>', 'init makes a folder of certificates, add one more in it', oneOf(['init', 'add']))
-    .argument('<DIR>', 'the folder')
-    .argument('[KIND]', 'of add: replica or user', oneOf(['replica', 'user']))
-    .argument('[NAME]', 'of add: the id of the replica, or the name of the user', id)
-    .addOption(new Option('--cluster <name>', 'of init: the cluster (default: "default")').argParser(id))
-    .addOption(new Option('--replicas <ids>', 'of init: the replicas (default: "1,2,3")').argParser(names))
-    .addOption(new Option('--users <names>', 'of init: the users (default: none)').argParser(names))
+    .summary('create TLS certificates for replicas and users')
+    .description('Creates the certificates that authenticate the replicas and users of a cluster.')
+    .argument(
+      '<init|add>',
+      'init creates a certificate directory; add issues one more certificate',
+      oneOf(['init', 'add']),
+    )
+    .argument('<DIR>', 'the certificate directory')
+    .argument('[KIND]', 'for add: replica or user', oneOf(['replica', 'user']))
+    .argument('[NAME]', 'for add: the replica ID or user name', id)
+    .addOption(new Option('--cluster <name>', 'for init: the cluster (default: "default")').argParser(id))
+    .addOption(new Option('--replicas <ids>', 'for init: the replicas (default: "1,2,3")').argParser(names))
+    .addOption(new Option('--users <names>', 'for init: the users (default: none)').argParser(names))
     .addOption(
-      new Option('--days <n>', 'for how long the certificates are valid').argParser(count(DAYS_MAX)).default(730),
+      new Option('--days <n>', 'the validity period of the certificates').argParser(count(DAYS_MAX)).default(730),
     )
     .addHelpText('after', HELP)
     .action(async (action: 'init' | 'add', folder: string, kind?: Member['kind'], name?: string, options?: Options) => {
       const { cluster, replicas, users, days } = options as Options;
-      if (folder === '') throw new BaristaError('ERR_OPTION', 'the name of the folder is empty');
+      if (folder === '') throw new BaristaError('ERR_OPTION', 'the directory name is empty');
       if (action === 'init') {
         if (kind !== undefined) throw misplaced(`certs init takes its names as options: --${kind}s ${name ?? 'NAME'}`);
         const members = [
@@ -69,9 +76,9 @@ export function addCertsCommand(program: Command, run: (request: CertsRequest) =
         return run({ folder, cluster: cluster ?? 'default', members, days });
       }
       if (kind === undefined || name === undefined)
-        throw misplaced('certs add needs a name: add DIR replica|user NAME');
+        throw misplaced('certs add requires a name: add DIR replica|user NAME');
       if (cluster !== undefined || replicas !== undefined || users !== undefined) {
-        throw misplaced('certs add makes one certificate, of the cluster of the folder: --days is its only option');
+        throw misplaced('certs add uses the cluster of the directory, and takes only the option --days');
       }
       return run({ folder, cluster: null, members: [{ kind, name }], days });
     });
@@ -85,6 +92,6 @@ function misplaced(message: string): BaristaError {
 function names(text: string): readonly string[] {
   const all = text.split(',').map((word) => id(word.trim()));
   const twice = all.find((name, at) => all.indexOf(name) !== at);
-  if (twice !== undefined) throw new InvalidArgumentError(`${JSON.stringify(twice)} is named twice.`);
+  if (twice !== undefined) throw new InvalidArgumentError(`${JSON.stringify(twice)} is specified twice.`);
   return all;
 }

@@ -17,12 +17,14 @@ export function makeCertificates({ folder, cluster, members, days }: CertsReques
   const made = members.map((member) => `  ${pathOf(member)}`);
   return [
     cluster === null
-      ? 'Made, with its key beside it:'
-      : `${folder} has the certificates of cluster ${own}, each with its key beside it:`,
-    ...(cluster === null ? made : [`  ${word(join(folder, 'ca.crt'))}, the authority`, ...made]),
-    ...(cluster === null ? [] : ['', `Keep ca.key apart: with it anybody can make certificates. All need ca.crt.`]),
+      ? 'Created, with its private key beside it:'
+      : `Created certificates for cluster ${own} in ${folder}, each with its private key beside it:`,
+    ...(cluster === null ? made : [`  ${word(join(folder, 'ca.crt'))}, the certificate authority`, ...made]),
+    ...(cluster === null
+      ? []
+      : ['', 'Store ca.key offline: anyone who has it can issue certificates. Every replica and user needs ca.crt.']),
     '',
-    'Type next:',
+    'Next steps:',
     ...(replica === undefined
       ? []
       : [`  ${barista()} server --id ${word(replica.name)}${named} --port 7070 --tls-cert ${pathOf(replica)}`]),

@@ -16,5 +16,7 @@ export async function strangerNote(replica: ReplicaConnection, timeoutMs: number
   if (known.has(id as ReplicaId) || names.has(id)) return null;
   const own = replicaIdOf(origin);
   const others = [...names].filter((name) => name !== givenNameOf(own)).sort();
-  return printable(`replica ${own} knows no replica ${id}, only ${others.length === 0 ? 'itself' : others.join(', ')}`);
+  return printable(
+    `replica ${own} does not know replica ${id}, only ${others.length === 0 ? 'itself' : others.join(', ')}`,
+  );
 }

@@ -4,6 +4,7 @@ import { refuseReservedName } from '../../base/principal.js';
 import { databaseNameError } from '../../group/machine/database-name.js';
 import { wrongPath } from '../../group/machine/tree-path.js';
 import { refuseIdleOptions } from '../deeds.js';
+import { HELP_LAYOUT } from '../help.js';
 import { addCommand, onAction, PRINTING_HELP, type Run, SILENT_HELP } from '../kv/client-command.js';
 import type { GrantWords } from '../kv/client-request.js';
 import { id, oneOf, RepeatedOption, ttl } from '../option-values.js';
@@ -11,38 +12,49 @@ import { id, oneOf, RepeatedOption, ttl } from '../option-values.js';
 const DEEDS = ['add', 'change', 'remove', 'list', 'reissue'] as const;
 
 const USER_HELP = `
-add gives a user rights, and prints a token, the only time it is shown. The user calls with that, or with a certificate. change
-replaces the rights that there are, if it names any. remove takes all away, at once where the replicas hear of it.
+add grants permissions to a user and prints a token, which is shown only once.
+The user authenticates with the token or a certificate. change replaces the
+permissions, if any are given. remove revokes them all, effective at each
+replica as soon as it receives the change.
 
-Rights are signed with the key of the authority and travel as writes do, so any replica takes them, and none can make them up. The
-key stays on this machine.
+Permissions are signed with the CA key and replicate like writes, so any replica
+accepts them and none can forge them. The key stays on this machine.
 
---read and --write each take their own prefix, and cover all keys without one. A prefix also covers the keys, tree paths and
-database names of a group that start with it. The -database and -tree options name exactly one database or subtree.
+--read and --write each take their own prefix, and cover all keys without one. A
+prefix also covers the group keys, tree paths and database names that start with
+it. The -database and -tree options name exactly one database or subtree.
 
-reissue signs the permissions of all users and replicas, or of NAME, with a new authority. Tokens stay valid. --tls-ca must
-have the old authority and the new one.
+reissue signs the permissions of all users and replicas, or of NAME, with a new
+CA. Tokens stay valid. --tls-ca must contain both the old CA and the new one.
 
-list needs --authority or the role admin. It prints a line each: user or replica, its name, and its rights; with NAME those of that name. With --json:
-  {"kind": "user" | "replica", "name": string, "read": [PREFIX], "write": [PREFIX], "replicate": [PREFIX], "admin": [PREFIX],
-   "expires": number | null, in Unix milliseconds, "note": string | null}          "" is the prefix of all keys
-and, where they apply, "readDatabases", "writeDatabases", "readSubtrees", "writeSubtrees" and "trusted": false.
+list requires --authority or the admin role. It prints one line per user or
+replica, or only those named NAME: kind, name and permissions. With --json:
+  {"kind": "user" | "replica", "name": string, "read": [PREFIX],
+   "write": [PREFIX], "replicate": [PREFIX], "admin": [PREFIX],
+   "expires": number | null, "note": string | null}
+"expires" is in Unix milliseconds, and the prefix "" covers all keys. Where they
+apply, there are also "readDatabases", "writeDatabases", "readSubtrees",
+"writeSubtrees" and "trusted": false.
 ${PRINTING_HELP}
 Examples:
-  barista user add ann --read order/ --write order/ --authority certs --at 127.0.0.1:7070 > ann.token
-  barista user add app --write-database shop --read-tree /config --authority certs --at 127.0.0.1:7070 > app.token
+  barista user add ann --read order/ --write order/ --authority certs \\
+      --at 127.0.0.1:7070 > ann.token
+  barista user add app --write-database shop --read-tree /config \\
+      --authority certs --at 127.0.0.1:7070 > app.token
   barista user change ann --read --authority certs --at 127.0.0.1:7070
   barista user remove ann --authority certs --at 127.0.0.1:7070
   barista user list --authority certs --at 127.0.0.1:7070
-  barista user reissue --authority new-certs --tls-ca both.crt --at 127.0.0.1:7070`;
+  barista user reissue --authority new-certs --tls-ca both.crt \\
+      --at 127.0.0.1:7070`;
 
 const LIMIT_HELP = `
-Without limits a replica may write everything. Others take from one with limits only its own writes under these prefixes, and
-those of replicas whose limits lie within its own. It holds all data all the same, and clients can read it there.
-Limits do not restrict a member of a group within that group.
+By default a replica may write every key. From a limited replica, peers accept
+only its own writes under the given prefixes, and writes of replicas whose
+limits lie within its own. It still holds all data, and clients can read it
+there. Limits do not restrict a group member within its group.
 
---revoke is for a replica that was stolen: nobody exchanges anything with it any more. \`barista retire\` has the others
-no longer wait for it.
+Use --revoke for a stolen replica: its peers stop syncing with it. Then run
+\`barista retire\`, so that they stop waiting for it.
 ${SILENT_HELP}
 Examples:
   barista limit till-3 --to till/3/ --authority certs --at 127.0.0.1:7070
@@ -54,28 +66,31 @@ const collected = (text: string, before: readonly string[] = []): readonly strin
 /** Adds the commands for the rights of users and replicas. */
 export function addRightsCommands(program: Command, run: Run): void {
   const user = addCommand(program, 'user', 'first')
-    .summary('give users rights, and take them away')
-    .description('Says who may do what in a cluster whose replicas have certificates.')
-    .argument('<add|change|remove|list|reissue>', 'what to do', oneOf(DEEDS))
+    .summary('grant and revoke user permissions')
+    .description('Manages user permissions in a cluster that uses TLS certificates.')
+    .argument('<add|change|remove|list|reissue>', 'the action', oneOf(DEEDS))
     .argument('[NAME]', 'the user', id)
     .addOption(authorityOption())
-    .addOption(roleOption('read', 'the user may read keys that begin with PREFIX; without it all. May be repeated'))
-    .addOption(roleOption('write', 'the same for writing'))
-    .addOption(exactOption('--read-database <name>', 'the user may query this SQL database', databaseName))
-    .addOption(exactOption('--write-database <name>', 'the user may query, change and drop it', databaseName))
-    .addOption(exactOption('--read-tree <path>', 'the user may read this node and all nodes below it', subtree))
-    .addOption(exactOption('--write-tree <path>', 'the same for writing', subtree))
-    .option('--replicate', 'the user may export and import bundles, which hold all keys, and so takes no PREFIX')
-    .option('--admin', 'the user may link, retire and stop replicas, which hold all keys, and so takes no PREFIX')
-    .addOption(new Option('--for <duration>', 'for how long, like 12h (default: until it is changed)').argParser(ttl))
+    .addOption(roleOption('read', 'allow reading keys that start with PREFIX (default: all keys); may be repeated'))
+    .addOption(roleOption('write', 'like the previous option, but allow writing'))
+    .addOption(exactOption('--read-database <name>', 'allow querying this SQL database', databaseName))
+    .addOption(
+      exactOption('--write-database <name>', 'allow querying, changing and dropping this SQL database', databaseName),
+    )
+    .addOption(exactOption('--read-tree <path>', 'allow reading this node and its descendants', subtree))
+    .addOption(exactOption('--write-tree <path>', 'like the previous option, but allow writing', subtree))
+    .option('--replicate', 'allow exporting and importing bundles; covers all keys')
+    .option('--admin', 'allow linking, retiring and stopping replicas; covers all keys')
+    .addOption(new Option('--for <duration>', 'the validity period, such as 12h (default: no expiry)').argParser(ttl))
     .option('--note <text>', 'a note for audits')
-    .option('--new-token', 'of change: print a new token; the one before is not valid any more')
-    .option('--no-token', 'of add: make no token, for a user with a certificate')
-    .option('--json', 'of list: a line of JSON for each')
+    .option('--new-token', 'for change: print a new token and invalidate the old one')
+    .option('--no-token', 'for add: do not create a token, for a user with a certificate')
+    .option('--json', 'for list: print JSON')
     .addHelpText('after', USER_HELP)
     .allowExcessArguments()
     // The descriptions say already that an option without a prefix stands for all keys.
     .configureHelp({
+      ...HELP_LAYOUT,
       optionDescription: (option) => new Help().optionDescription(option).replace(' (preset: "")', ''),
     });
   onAction<readonly [(typeof DEEDS)[number], string?]>(user, 'first', run, ([deed, name], options) => {
@@ -97,8 +112,8 @@ export function addRightsCommands(program: Command, run: Run): void {
     const [, , strange] = user.args;
     if (strange !== undefined) {
       const advice =
-        'A prefix stands right after --read or --write. --replicate and --admin take none: bundles and replicas hold all keys.';
-      throw new BaristaError('ERR_OPTION', `user takes one NAME, and ${JSON.stringify(strange)} is another word`, {
+        'Put a prefix directly after --read or --write. --replicate and --admin take no prefix: they cover all keys.';
+      throw new BaristaError('ERR_OPTION', `user takes one NAME; unexpected argument ${JSON.stringify(strange)}`, {
         advice,
       });
     }
@@ -106,8 +121,8 @@ export function addRightsCommands(program: Command, run: Run): void {
     if (deed === 'list') return { kind: 'user', deed, name: name ?? null, authority, json: options['json'] === true };
     if (deed === 'reissue') return { kind: 'user', deed, name: name ?? null, authority: needed(authority) };
     if (name === undefined) {
-      const advice = `Name the user before the options: barista user ${deed} ann`;
-      throw new BaristaError('ERR_OPTION', `user ${deed} needs the name of the user`, { advice });
+      const advice = `Put the user name before the options: barista user ${deed} ann`;
+      throw new BaristaError('ERR_OPTION', `user ${deed} requires a user name`, { advice });
     }
     const change = { kind: 'user', name, authority: needed(authority), note: textOf(options['note']) } as const;
     if (deed === 'remove') return { ...change, deed };
@@ -116,8 +131,8 @@ export function addRightsCommands(program: Command, run: Run): void {
     const grants = { read, write, replicate, admin, readDatabase, writeDatabase, readTree, writeTree };
     const isNamed = Object.values(grants).some((role) => role !== undefined);
     if (deed === 'add' && !isNamed) {
-      const advice = 'Name some: --read, --write PREFIX, --write-database NAME, --admin, --replicate.';
-      throw new BaristaError('ERR_OPTION', `user add gives ${name} no rights`, { advice });
+      const advice = 'Specify at least one: --read, --write PREFIX, --write-database NAME, --admin, --replicate.';
+      throw new BaristaError('ERR_OPTION', `user add grants ${name} no permissions`, { advice });
     }
     const isNew = deed === 'add' ? options['token'] !== false : options['newToken'] === true;
     const forMs = (options['for'] as number | undefined) ?? null;
@@ -125,20 +140,20 @@ export function addRightsCommands(program: Command, run: Run): void {
   });
 
   const limit = addCommand(program, 'limit', 'first')
-    .summary('limit what a replica may write, or revoke its rights')
-    .description('Limits what a replica may write, in a cluster whose replicas have certificates.')
+    .summary("restrict or revoke a replica's write permission")
+    .description('Restricts the keys that a replica may write, in a cluster that uses TLS certificates.')
     .argument('<ID>', 'the replica', id)
     .addOption(authorityOption())
     .addOption(
-      new RepeatedOption('--to <prefix>', 'it may write keys that begin so; may be repeated').argParser(collected),
+      new RepeatedOption('--to <prefix>', 'allow writing keys with this prefix; may be repeated').argParser(collected),
     )
-    .option('--revoke', 'it may write nothing, and nobody speaks to it')
-    .option('--lift', 'it may write everything')
+    .option('--revoke', 'deny all writes and connections of the replica')
+    .option('--lift', 'remove all limits')
     .option('--note <text>', 'a note for audits')
     .addHelpText('after', LIMIT_HELP);
   onAction(limit, 'first', run, ([replica = ''], { to, revoke, lift, authority, note }) => {
     if ([to, revoke, lift].filter((one) => one !== undefined).length !== 1) {
-      throw new BaristaError('ERR_OPTION', 'limit takes --to PREFIX, --revoke or --lift: one of them');
+      throw new BaristaError('ERR_OPTION', 'limit requires exactly one of --to PREFIX, --revoke and --lift');
     }
     const prefixes = (to as readonly string[] | undefined) ?? (lift === true ? [''] : []);
     return { kind: 'limit', replica, prefixes, authority: needed(textOf(authority)), note: textOf(note) };
@@ -146,7 +161,7 @@ export function addRightsCommands(program: Command, run: Run): void {
 }
 
 function authorityOption(): Option {
-  return new Option('--authority <dir>', 'the folder of `barista certs init`, with the key of the authority');
+  return new Option('--authority <dir>', 'the directory created by `barista certs init`, with the CA key');
 }
 
 function roleOption(role: string, help: string): Option {
@@ -168,14 +183,14 @@ function databaseName(text: string): string {
 function subtree(text: string): string {
   const path = text.replace(/(?<=[^/])\/$/, '');
   const wrong = path === '/' ? null : wrongPath(path);
-  if (wrong !== null) throw new InvalidArgumentError(`The path ${wrong}. Write it like /config/app.`);
+  if (wrong !== null) throw new InvalidArgumentError(`The path ${wrong}. Example: /config/app.`);
   return path;
 }
 
 function needed(authority: string | null): string {
   if (authority !== null) return authority;
-  const advice = 'Name the folder that `barista certs init` made: --authority DIR.';
-  throw new BaristaError('ERR_OPTION', 'rights are signed with the key of the authority', { advice });
+  const advice = 'Specify the directory created by `barista certs init`: --authority DIR.';
+  throw new BaristaError('ERR_OPTION', 'the CA key is required to sign permissions', { advice });
 }
 
 function textOf(option: unknown): string | null {

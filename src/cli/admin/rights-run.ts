@@ -37,7 +37,8 @@ type LimitTask = Extract<ClientTask, { kind: 'limit' }>;
 /** The record in effect for a subject, with its signed value. */
 type Listed = StoredRecord & { readonly value: Uint8Array };
 
-const REISSUE_ADVICE = 'Run barista user reissue, with --tls-ca FILE where FILE has the old authority and the new one.';
+const REISSUE_ADVICE =
+  'Run barista user reissue with --tls-ca FILE, where FILE contains both the old CA and the new one.';
 const PAGE_ENTRIES = 1_000;
 const NAMES_SHOWN_MAX = 10;
 const SECRET_BYTES = 24;
@@ -75,8 +76,8 @@ export async function manageUsers(
   if (task.deed === 'list' || task.deed === 'reissue') {
     const named = [...records.values()].filter(({ record }) => task.name === null || record.name === task.name);
     if (task.name !== null && named.length === 0) {
-      throw new BaristaError('ERR_OPTION', `nobody of the name ${printable(task.name)} has ever had rights`, {
-        advice: 'See who has some: barista user list.',
+      throw new BaristaError('ERR_OPTION', `no user or replica named ${printable(task.name)} has a permission record`, {
+        advice: 'To list users, run: barista user list.',
       });
     }
     return task.deed === 'list'
@@ -89,23 +90,25 @@ export async function manageUsers(
   const isThere = before !== undefined && !isEmpty(before.grants);
   const shown = printable(name);
   if (task.deed === 'add' && isThere) {
-    const advice = `Change the rights: barista user change ${shown}, or remove the user first.`;
-    throw new BaristaError('ERR_OPTION', `user ${shown} has rights already: ${describeGrants(before)}`, { advice });
+    const advice = `Run barista user change ${shown}, or remove the user first.`;
+    throw new BaristaError('ERR_OPTION', `user ${shown} already has permissions: ${describeGrants(before)}`, {
+      advice,
+    });
   }
   // Replicas may still trust the authority that signed it, so such a user can be removed.
   const isUnverified = stored?.isTrusted === false;
   if (task.deed === 'change' && isUnverified) {
-    const message = `the permissions of user ${shown} were signed by another authority`;
+    const message = `the permissions of user ${shown} were signed by another CA`;
     throw new BaristaError('ERR_OPTION', message, { advice: REISSUE_ADVICE });
   }
   if (task.deed !== 'add' && !isThere && !isUnverified) {
-    const advice = `See who has some: barista user list. To give some: barista user add ${shown}.`;
-    throw new BaristaError('ERR_OPTION', `user ${shown} has no rights`, { advice });
+    const advice = `To list users, run: barista user list. To add this one: barista user add ${shown}.`;
+    throw new BaristaError('ERR_OPTION', `user ${shown} has no permissions`, { advice });
   }
   if (task.deed === 'remove') {
     const none = { grants: NO_GRANTS, token: null, expires: null, note: task.note };
     await write(replica, timeoutMs, task.authority, 'user', name, before, none);
-    tell(`user ${shown} has no rights any more`);
+    tell(`revoked all permissions of user ${shown}`);
     return [];
   }
   const token = task.newToken ? `${name}:${randomBytes(SECRET_BYTES).toString('base64url')}` : null;
@@ -115,12 +118,12 @@ export async function manageUsers(
     expires: task.forMs === null ? (task.grants === null ? (before?.expires ?? null) : null) : Date.now() + task.forMs,
     note: task.note,
   });
-  tell(`the rights of user ${shown}: ${describeGrants(record)}`);
+  tell(`permissions of user ${shown}: ${describeGrants(record)}`);
   if (task.grants?.read?.includes('') === true && task.grants.write?.includes('') === false) {
     tell('--read without a prefix covers all keys; to restrict it, repeat the prefix after --read');
   }
   if (token === null) return [];
-  tell('this is the token, which is not shown again; a file with it is for --token-file:');
+  tell('the token is shown only once; save it in a file for --token-file:');
   return [token];
 }
 
@@ -142,13 +145,9 @@ async function reissue(
     .map(({ record }) => subjectKey(record.kind, record.name));
   if (unverified.length === 0) return [];
   const names = `${unverified.slice(0, NAMES_SHOWN_MAX).join(', ')}${unverified.length > NAMES_SHOWN_MAX ? ', ...' : ''}`;
-  throw new BaristaError(
-    'ERR_OPTION',
-    `no trusted authority signed the records of ${names}, so they were not reissued`,
-    {
-      advice: `${REISSUE_ADVICE} Or replace them: barista user add, barista user remove, barista limit.`,
-    },
-  );
+  throw new BaristaError('ERR_OPTION', `no trusted CA signed the records of ${names}, so they were not reissued`, {
+    advice: `${REISSUE_ADVICE} Or replace them: barista user add, barista user remove, barista limit.`,
+  });
 }
 
 /** Changes the limits of a replica. `strange` says that nobody knows one of that id; null if one is known. */
@@ -164,10 +163,10 @@ export async function limitReplica(
   if (strange !== null && stored === undefined) {
     const isRevoked = task.prefixes.length === 0;
     if (isRevoked || task.prefixes.includes('')) {
-      const advice = `Nothing was changed. Check the id.${isRevoked ? ' To lock out one that has yet to come, limit it first: --to PREFIX.' : ''}`;
+      const advice = `Nothing was changed. Check the ID.${isRevoked ? ' To lock out a replica that has not joined yet, limit it first: --to PREFIX.' : ''}`;
       throw new BaristaError('ERR_UNKNOWN_ID', strange, { advice });
     }
-    tell(`${strange}; the limits count when it comes`);
+    tell(`${strange}; the limits apply when it joins`);
   }
   const record = await write(replica, timeoutMs, task.authority, 'replica', task.replica, before, {
     grants: { ...NO_GRANTS, replicate: task.prefixes },
@@ -175,7 +174,7 @@ export async function limitReplica(
     expires: null,
     note: task.note,
   });
-  tell(`the rights of replica ${printable(task.replica)}: ${describeGrants(record)}`);
+  tell(`permissions of replica ${printable(task.replica)}: ${describeGrants(record)}`);
 }
 
 /** Reads the records that count, by kind and name. */
@@ -185,8 +184,8 @@ async function readRecords(
   tls: ClientTlsOptions | null,
 ): Promise<ReadonlyMap<string, Listed>> {
   if (tls === null) {
-    const advice = 'Name --authority DIR or --tls-cert FILE. Replicas without certificates serve everybody.';
-    throw new BaristaError('ERR_OPTION', 'only replicas with certificates know users', { advice });
+    const advice = 'Specify --authority DIR or --tls-cert FILE. Replicas without certificates have no access control.';
+    throw new BaristaError('ERR_OPTION', 'users require replicas with certificates', { advice });
   }
   const { token: _, ...files } = tls;
   const { signers } = loadCredentials(files);
@@ -196,7 +195,8 @@ async function readRecords(
   for (let after: string | null = null; ; ) {
     const request = { ...position, after };
     const page: ScanReply<Uint8Array> = await promised((done) => replica.scan(request, timeoutMs, done));
-    if (page.kind === 'missing') throw new BaristaError('ERR_DEP', 'the replica lacks what was read before');
+    if (page.kind === 'missing')
+      throw new BaristaError('ERR_DEP', 'the replica is missing writes that an earlier read returned');
     for (const { key, value } of page.entries) {
       const stored = storedRecord(key, value, null, signers);
       if (stored !== null) records.push({ value, ...stored });
@@ -231,8 +231,8 @@ async function submit(
 ): Promise<void> {
   const value = signRecord(record, authority.key);
   if (value.length > RECORD_BYTES_MAX) {
-    const message = `the permissions take ${value.length} bytes, where ${RECORD_BYTES_MAX} are allowed`;
-    throw new BaristaError('ERR_OPTION', message, { advice: 'Name fewer prefixes, or shorten the note.' });
+    const message = `the permissions take ${value.length} bytes; the limit is ${RECORD_BYTES_MAX}`;
+    throw new BaristaError('ERR_OPTION', message, { advice: 'Use fewer prefixes, or shorten the note.' });
   }
   const request = {
     client: randomUUID() as ClientId,

@@ -50,7 +50,7 @@ export async function verify(
   let isWhole = true;
   const miss = (where: string, thrown: unknown): void => {
     isWhole = false;
-    process.stderr.write(describeFailure(`barista: ${where} is not compared: `, adviced(toBaristaError(thrown))));
+    process.stderr.write(describeFailure(`barista: skipped ${where}: `, adviced(toBaristaError(thrown))));
   };
   try {
     const open = (address: Address): ReplicaConnection => {
@@ -63,8 +63,8 @@ export async function verify(
     if (replicas.length < 2) {
       const message = replicas.length === 0 ? 'no replica can be compared' : 'there is only one replica to compare';
       const advice = isWhole
-        ? 'Name the others too: --at HOST:PORT, once for each.'
-        : 'The lines above say why the others are left out.';
+        ? 'Specify the other replicas with one --at HOST:PORT each.'
+        : 'The lines above explain why the others were skipped.';
       process.stderr.write(describeFailure('barista: ', new BaristaError('ERR_OPTION', message, { advice })));
       return UNKNOWN;
     }
@@ -88,7 +88,7 @@ export async function verify(
     await show(json ? [formatJson(report)] : format(report));
     if (comparison.different !== null) return DIFFERENT;
     if (!comparison.isWhole) {
-      const message = 'the comparison was given up, since a replica lacks writes on thousands of keys';
+      const message = 'the comparison was aborted: a replica is missing writes on thousands of keys';
       process.stderr.write(describeFailure('barista: ', adviced(new BaristaError('ERR_BEHIND', message))));
     }
     return report.isWhole ? EQUAL : UNKNOWN;
@@ -147,7 +147,7 @@ async function comparable(
     const cluster = reached[0]?.status.terms.cluster;
     try {
       if (status.terms.cluster !== cluster) {
-        const message = `it belongs to cluster ${status.terms.cluster}, and the first one to ${cluster}`;
+        const message = `it belongs to cluster ${status.terms.cluster}, but the first replica belongs to ${cluster}`;
         throw new BaristaError('ERR_CLUSTER_MISMATCH', message);
       }
       // This asks for no key, to see whether the replica answers at all.
@@ -183,7 +183,7 @@ function adviced(error: BaristaError): BaristaError {
       return error.advised('Run this again when it has caught up: `barista status` shows its progress.');
     case 'ERR_CONN':
     case 'ERR_TIMEOUT':
-      return error.advised('Name an address at which it can be reached from here with --at, or run this again later.');
+      return error.advised('Use --at to specify an address that is reachable from here, or retry later.');
     default:
       return error;
   }

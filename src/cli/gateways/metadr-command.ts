@@ -4,11 +4,13 @@ import type { TlsOptions } from '../../net/tls/options.js';
 import { host } from '../option-values.js';
 
 const SHELL_HELP = `
-Without a script it reads commands at a prompt: create, set, get, list, remove, echo, help, exit. It speaks to the server that is
-named, and to no other: name the one that leads. Its output is that of metaDR's shell, byte by byte; docs/reference/gateways/metadr.md has more.
+Without a script, reads commands at a prompt: create, set, get, list, remove,
+echo, help, exit. It connects only to the given server, so specify the leader.
+The output is byte-identical to that of metaDR's shell. See
+docs/reference/gateways/metadr.md.
 
 Exit status:
-  0  the script or the input has ended, whatever its commands said
+  0  the script or input ended, even if commands failed
   1  no server, no such script, or the connection was lost
 
 Examples:
@@ -20,10 +22,8 @@ Examples:
 export function addMetadrCommand(program: Command, run: (words: readonly string[]) => Promise<void>): void {
   program
     .command('metadr')
-    .summary("metaDR's shell, for its scripts")
-    .description(
-      "Runs the commands of metaDR's shell against a server that answers its clients (barista server --metadr).",
-    )
+    .summary('run a metaDR-compatible shell')
+    .description('Runs metaDR shell commands against a server started with --metadr.')
     .usage('HOST:PORT [SCRIPT]')
     .argument('[words...]', 'the address of the server, and the path of a script')
     .addHelpText('after', SHELL_HELP)
@@ -40,8 +40,10 @@ export interface MetadrServerRequest {
 }
 
 const SERVER_HELP = `
-The file has the keys ClientPort, ReplicationPort, EndPoints and Recovering. Replica 0 begins the group and leads first; the leader
-adds the others as they come, and one that restarts. docs/reference/gateways/metadr.md has more.
+The file has the keys ClientPort, ReplicationPort, EndPoints and Recovering.
+Replica 0 initializes the group and is its first leader. The leader adds the
+other replicas when they start or restart. See
+docs/reference/gateways/metadr.md.
 
 Example:
   barista metadr-server config0.cfg`;
@@ -50,15 +52,15 @@ Example:
 export function addMetadrServerCommand(program: Command, run: (request: MetadrServerRequest) => Promise<void>): void {
   program
     .command('metadr-server')
-    .summary("run one of metaDR's servers from its configuration file")
-    .description("Runs a replica as one of metaDR's configuration files says, and answers metaDR's clients.")
+    .summary('run a metaDR-compatible server')
+    .description('Runs a replica from a metaDR configuration file, and serves metaDR clients.')
     .argument('[CONFIG]', 'the configuration file')
     .option(
       '--host <host>',
       'the address to listen on (default: 127.0.0.1, or 0.0.0.0 if EndPoints names other machines)',
       host,
     )
-    .option('--data-dir <dir>', 'where to keep the data; without it the replica forgets everything when it ends')
+    .option('--data-dir <dir>', 'the data directory; without it, data is kept in memory and lost on exit')
     .addHelpText('after', SERVER_HELP)
     .action((path: string | undefined, options: { readonly host?: string; readonly dataDir?: string }) =>
       run({ path: path ?? null, host: options.host ?? null, dataDir: options.dataDir ?? null }),
@@ -68,11 +70,11 @@ export function addMetadrServerCommand(program: Command, run: (request: MetadrSe
 /** Throws if a replica cannot answer metaDR's clients as it is started. */
 export function checkMetadr(hasGroup: boolean, tls: TlsOptions | null): void {
   if (!hasGroup) {
-    const advice = "Say --group too: metaDR's clients work on the tree of a group.";
-    throw new BaristaError('ERR_OPTION', '--metadr needs --group', { advice });
+    const advice = 'Add --group: metaDR clients use the tree of a group.';
+    throw new BaristaError('ERR_OPTION', '--metadr requires --group', { advice });
   }
   if (tls !== null) {
-    const advice = 'Leave one of them out: the clients of metaDR speak plain text, and show no certificate.';
-    throw new BaristaError('ERR_OPTION', '--metadr and --tls-cert exclude each other', { advice });
+    const advice = 'Remove one of them: metaDR clients do not support TLS.';
+    throw new BaristaError('ERR_OPTION', '--metadr and --tls-cert cannot be used together', { advice });
   }
 }

@@ -55,7 +55,7 @@ export async function runMetadrServer(
   const members = new Members(config);
   const log = openLog(`${self}`, { level: 'warn', inWords: process.stderr.isTTY === true });
   const { address } = await listenToMetadr({ host: listenAt, port: clientPort }, members.tree(), log);
-  tell(`metaDR's clients are answered at ${nameAddress(address)}`);
+  tell(`serving metaDR clients at ${nameAddress(address)}`);
   void members.gather();
   return 0;
 }
@@ -93,7 +93,7 @@ class Members {
         const look = (): void => {
           if (this.#isReady) groupState(request, done);
           else if (performance.now() < until) setTimeout(look, LOOK_MS);
-          else done(fail(new BaristaError('ERR_TIMEOUT', 'no majority of the replicas has come')));
+          else done(fail(new BaristaError('ERR_TIMEOUT', 'a majority of the replicas has not started yet')));
         };
         look();
       },
@@ -109,7 +109,7 @@ class Members {
       } catch (thrown) {
         // The next look tries again.
         const why = messageOf(thrown);
-        if (why !== last) tell(`the group waits: ${why}`);
+        if (why !== last) tell(`the group is waiting: ${why}`);
         last = why;
       }
       await pause(LOOK_MS);

@@ -53,7 +53,7 @@ export async function runResqlite(words: readonly string[]): Promise<number> {
 async function read(path: string): Promise<string> {
   try {
     const text = await readUtf8(path, FILE_BYTES_MAX);
-    if (!isUtf8(text)) throw new Error('it is no text in UTF-8');
+    if (!isUtf8(text)) throw new Error('it is not valid UTF-8');
     return text.toString();
   } catch (thrown) {
     const { errno, syscall } = thrown as { readonly errno?: number; readonly syscall?: string };

@@ -8,38 +8,45 @@ import { count, oneOf, ttl } from '../option-values.js';
 const SUBCOMMANDS = ['put', 'get', 'list', 'delete', 'watch'] as const;
 
 const HELP = `
-These keys are committed by a quorum of the group. They are separate from its tree and from the store (barista put, barista keys).
+These keys are committed by a quorum of the group. They are separate from its
+tree and from the store (barista put, barista keys).
 
-  put KEY VALUE    set a key; with --ttl the group removes it after that time, unless it is written again
+  put KEY VALUE    set a key; with --ttl the group removes it after that time,
+                   unless it is written again
   get KEY          print the value
-  list [PREFIX]    print the keys that begin with PREFIX, one per line; with --values as KEY, a tab, and VALUE
+  list [PREFIX]    print the keys that begin with PREFIX, one per line; with
+                   --values as KEY, a tab, and VALUE
   delete KEY       remove a key
-  watch [PREFIX]   print a line for each change: VERSION KEY, with version 0 once the key is removed or has expired
+  watch [PREFIX]   print one line per change: VERSION KEY, with version 0 once
+                   the key is removed or has expired
 
-A value "-" is standard input. With --json, get and list --values print {"path", "value", "version", "created", "changed",
-"session"}, and "ttlMs" for a key that expires; list prints {"path"}, and watch {"path", "value", "version", "index"}.
+The value "-" reads standard input. With --json, get and list --values print
+{"path", "value", "version", "created", "changed", "session"}, plus "ttlMs" for
+a key that expires. list prints {"path"}, and watch prints {"path", "value",
+"version", "index"}.
 ${PRINTING_HELP}
 Examples:
-  barista group-keys put table/7 Ana --if-version 0 --ttl 15m --at 127.0.0.1:7070
+  barista group-keys put table/7 Ana --if-version 0 --ttl 15m \\
+      --at 127.0.0.1:7070
   barista group-keys list table/ --values --at 127.0.0.1:7070`;
 
 export function addGroupKeysCommand(program: Command, run: Run): void {
   const command = addCommand(program, 'group-keys', 'first', [5_000, '5s'])
-    .summary('read and change the keys of a group')
-    .description('Works on the strongly consistent keys of a group.')
-    .argument('<put|get|list|delete|watch>', 'what to do', oneOf(SUBCOMMANDS))
+    .summary('read and write the keys of a group')
+    .description('Reads and writes the strongly consistent keys of a group.')
+    .argument('<put|get|list|delete|watch>', 'the action', oneOf(SUBCOMMANDS))
     .argument('[KEY]', 'the key, or a prefix')
-    .argument('[VALUE]', 'the value; "-" takes the bytes of standard input')
-    .option('--ttl <duration>', 'of put: the time to live, like 90s or 24h; default: the key does not expire', ttl)
+    .argument('[VALUE]', 'the value; "-" reads standard input')
+    .option('--ttl <duration>', 'for put: the time to live, like 90s or 24h; default: the key does not expire', ttl)
     .addOption(
       new Option(
         '--if-version <n>',
-        'of put and delete: only if the key has this version; 0: only if it is absent',
+        'for put and delete: only if the key has this version; 0: only if it is absent',
       ).argParser(count(Number.MAX_SAFE_INTEGER, 0)),
     )
-    .option('--values', 'of list: also print the values')
-    .option('--here', 'read what the replica has, also without a majority')
-    .option('--json', 'of get, list and watch: a line of JSON each')
+    .option('--values', 'for list: also print the values')
+    .option('--here', "read the replica's local copy, which may be stale but needs no quorum")
+    .option('--json', 'for get, list and watch: print JSON lines')
     .addHelpText('after', HELP);
   onAction<readonly [GroupKeysTask['deed'], string?, string?]>(command, 'first', run, ([deed, key, value], options) => {
     const isPrefix = deed === 'list' || deed === 'watch';

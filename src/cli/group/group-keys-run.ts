@@ -20,7 +20,7 @@ export async function* groupKeysOutput(
   await using client = await libraryClient(request);
   const keys = client.group.keys.withCodec(binary);
   const writing = { timeoutMs, ...(task.version === null ? {} : { version: task.version }) };
-  const reading = { timeoutMs, at: task.isHere ? 'here' : 'current' } as const;
+  const reading = { timeoutMs, read: task.isHere ? 'here' : 'current' } as const;
   const listing = { limit: PAGE_KEYS, ...reading };
   switch (deed) {
     case 'put':
@@ -50,7 +50,7 @@ export async function* groupKeysOutput(
       }
       return;
     case 'watch':
-      for await (const event of keys.watch(path, { deep: true })) {
+      for await (const event of keys.watch(path, { recursive: true })) {
         yield `${json ? eventJson(event) : `${event.version} ${printable(event.path)}`}\n`;
       }
   }

@@ -26,12 +26,12 @@ export function rescuePlan(own: GroupStatus, { state, answers }: GroupReport): R
   };
   const self = members.find((member) => member.number === number);
   if (id === null || self === undefined)
-    return refuse(`this replica is no member of group ${group}`, 'Ask one that is.');
-  if (self.part === 'witness') return refuse('a witness holds no data', 'Name another member with --at.');
+    return refuse(`this replica is not a member of group ${group}`, 'Specify a member with --at.');
+  if (self.part === 'witness') return refuse('a witness holds no data', 'Specify another member with --at.');
   const present = members.filter((member) => answers.get(member.number)?.id === id);
   const counted = members.filter(({ part }) => part !== 'learner');
   if (state.leader !== null || present.filter(({ part }) => part !== 'learner').length > counted.length / 2) {
-    return refuse(`a majority of group ${group} is there, and goes on by itself`, 'Look at barista group status.');
+    return refuse(`group ${group} has a quorum and does not need a rescue`, 'See barista group status.');
   }
   const last = endOf(own);
   const better = present.find(({ number: other, part }) => {
@@ -39,16 +39,19 @@ export function rescuePlan(own: GroupStatus, { state, answers }: GroupReport): R
     return state !== undefined && part !== 'witness' && isBehind(last, endOf(state));
   });
   if (better !== undefined) {
-    return refuse(`${better.replica} holds more than ${self.replica}`, `Type --at ${nameAddress(better.address)}`);
+    return refuse(
+      `${better.replica} is more up to date than ${self.replica}`,
+      `Use --at ${nameAddress(better.address)}`,
+    );
   }
   const others = members.filter((member) => member !== self).map(({ replica }) => replica);
   return {
     id,
     plan: [
-      `a rescue has group ${group} go on from ${self.replica} alone`,
-      `  kept: all that ${self.replica} holds, which is the log up to ${last.index}`,
-      `  lost: the changes on which ${others.join(' and ')} agreed without ${self.replica}, if there are any`,
-      `  no members any more: ${others.join(', ')}. If one still runs somewhere, stop it first: what it agrees on is lost`,
+      `a rescue makes ${self.replica} the only member of group ${group}`,
+      `  kept: all data of ${self.replica}, which is the log up to index ${last.index}`,
+      `  lost: any writes that ${others.join(' and ')} committed without ${self.replica}`,
+      `  removed members: ${others.join(', ')}. Stop any that still run: what they commit will be lost`,
     ],
   };
 }

@@ -4,7 +4,7 @@ import { type Address, nameAddress } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
 import { givenNameOf, replicaIdOf } from '../../base/ids.js';
 import { assert, type Done, promised } from '../../base/outcome.js';
-import { foundGroup } from '../../client/group/found-group.js';
+import { initGroup } from '../../client/group/found-group.js';
 import { Deadline } from '../../client/session/arguments.js';
 import {
   DORMANT_ADVICE,
@@ -61,13 +61,13 @@ export async function groupLines(request: ClientRequest, task: GroupTask): Promi
   const work = new GroupWork(request);
   try {
     switch (task.deed) {
-      case 'found':
+      case 'init':
         return await work.found();
       case 'status':
         return await work.status(task.json);
       case 'add':
         return [...(await work.add(singleAddress(task.member ?? ''), task.part)), ...(await work.untilQuorumChanges())];
-      case 'lead':
+      case 'move-leader':
         return await work.lead(task.member ?? '');
       case 'rescue':
         return await work.rescue(task.isSure);
@@ -124,7 +124,10 @@ export class GroupWork {
       const roles = states.map(({ postgres }) => postgres?.role);
       if (roles.includes('serves') && roles.every((role) => role === 'serves' || role === 'follows')) return;
       if (Date.now() > until) {
-        throw new BaristaError('ERR_TIMEOUT', `PostgreSQL does not serve: its members are ${roles.join(', ')}`);
+        throw new BaristaError(
+          'ERR_TIMEOUT',
+          `PostgreSQL is not available: the roles of its members are ${roles.join(', ')}`,
+        );
       }
       await pause();
     }
@@ -134,9 +137,9 @@ export class GroupWork {
   async found(order?: OrderName): Promise<readonly string[]> {
     const { at, timeoutMs } = this.#request;
     const replicas = at.map((address) => ({ address, connection: this.#to(address) }));
-    const group = await foundGroup(replicas, new Deadline(timeoutMs, undefined), order);
+    const group = await initGroup(replicas, new Deadline(timeoutMs, undefined), order);
     const leader = await this.#leader();
-    return [`group ${group} has ${at.length} members; ${leader.replica} leads`];
+    return [`group ${group} has ${at.length} members; ${leader.replica} is the leader`];
   }
 
   async untilLeader(): Promise<void> {
@@ -167,8 +170,9 @@ export class GroupWork {
     const until = Date.now() + this.#request.timeoutMs;
     for (let asked = 0; ; await pause()) {
       const leader = await this.#leader();
-      if (leader.number === number) return [`${replica} leads group ${group}`];
-      if (Date.now() > until) throw new BaristaError('ERR_TIMEOUT', `${leader.replica} still leads group ${group}`);
+      if (leader.number === number) return [`${replica} is the leader of group ${group}`];
+      if (Date.now() > until)
+        throw new BaristaError('ERR_TIMEOUT', `${leader.replica} is still the leader of group ${group}`);
       if (Date.now() - asked < LEAD_AGAIN_MS) continue;
       asked = Date.now();
       // The leader may have changed by now, or have yet to begin.
@@ -183,7 +187,7 @@ export class GroupWork {
     const { address, own } = await this.#bestOfAll();
     const report = await this.#finder.report(own);
     const { plan, id } = rescuePlan(own, report);
-    if (!isSure) return [...plan, 'Nothing was changed. To do it, type the same with --yes.'];
+    if (!isSure) return [...plan, 'Nothing was changed. To proceed, run the command again with --yes.'];
     const { dormant } = own;
     if (dormant === undefined) await this.#ask(address, 'rescue', { id, newId: randomUUID() });
     else {
@@ -192,8 +196,8 @@ export class GroupWork {
     }
     const leader = await this.#leader();
     return [
-      `group ${own.group} goes on from ${leader.replica} alone`,
-      'Add others, each empty or as it is: barista group add HOST:PORT',
+      `${leader.replica} is now the only member of group ${own.group}`,
+      'Add more members, with or without their old data: barista group add HOST:PORT',
     ];
   }
 
@@ -220,11 +224,11 @@ export class GroupWork {
     // An earlier command may have ended before the member had caught up.
     if (known?.part === 'learner' && part === 'voter' && (await this.#stateAt(address)).number === known.number) {
       await this.promote(known);
-      return [`replica ${known.replica} takes part in group ${state.group}`];
+      return [`replica ${known.replica} joined group ${state.group}`];
     }
     if (known !== undefined) {
-      const message = `replica ${added.replica} is a member already`;
-      throw new BaristaError('ERR_GROUP', message, { advice: 'Remove it first, if it has lost its data.' });
+      const message = `replica ${added.replica} is already a member`;
+      throw new BaristaError('ERR_GROUP', message, { advice: 'If it has lost its data, remove it first.' });
     }
     const joiner = await this.#checkJoiner(state, address);
     if (joiner.id !== null && joiner.id === state.id) await this.#resetRemoved(address, joiner.id, joiner.number);
@@ -233,7 +237,7 @@ export class GroupWork {
     await this.#ask(address, 'found', { group, id: id ?? '', number, members, order });
     await this.#change((others) => (others.some((other) => other.number === number) ? others : [...others, added]));
     if (part === 'voter') await this.promote(added);
-    return [`replica ${added.replica} takes part in group ${group}`];
+    return [`replica ${added.replica} joined group ${group}`];
   }
 
   /** Returns the state of a replica that is to join. Throws if it cannot take part in the group. */
@@ -260,8 +264,8 @@ export class GroupWork {
     const leader = await this.#leader();
     await this.#ask(leader.address, 'confirm', undefined);
     if ((await this.#stateAt(leader.address)).members.some((member) => member.number === number)) {
-      const advice = 'Remove it first, if it has lost its data.';
-      throw new BaristaError('ERR_GROUP', `the replica at ${nameAddress(address)} is a member already`, { advice });
+      const advice = 'If it has lost its data, remove it first.';
+      throw new BaristaError('ERR_GROUP', `the replica at ${nameAddress(address)} is already a member`, { advice });
     }
     await this.#ask(address, 'leave', id);
   }
@@ -273,8 +277,8 @@ export class GroupWork {
     await this.#checkJoiner(state, address);
     const { replica } = await this.#memberAt(address, 0, 'learner');
     if (replica === member || !members.some((other) => other.replica === replica)) return;
-    const advice = 'Nothing was changed. Name a replica that is no member.';
-    throw new BaristaError('ERR_GROUP', `replica ${replica} is a member already`, { advice });
+    const advice = 'Nothing was changed. Specify a replica that is not a member.';
+    throw new BaristaError('ERR_GROUP', `replica ${replica} is already a member`, { advice });
   }
 
   /** Counts a learner as a voter once it holds what the others hold, so that the group never waits for it. */
@@ -284,8 +288,8 @@ export class GroupWork {
         const index = progress.find((other) => other.number === number)?.index ?? 0;
         return members.some((other) => other.number === number) && index >= applied;
       },
-      `replica ${replica} is catching up, and is not counted yet`,
-      `To have it counted: barista group add ${nameAddress(address)}. For longer, say --timeout.`,
+      `replica ${replica} is still catching up, and is not a voter yet`,
+      `To promote it, run: barista group add ${nameAddress(address)}. To wait longer, use --timeout.`,
     );
     await this.#change((members) =>
       members.map((member) => (member.number === number ? { ...member, part: 'voter' } : member)),
@@ -296,7 +300,7 @@ export class GroupWork {
     const { members, group, postgres } = await this.#stateOfLeader();
     memberNamed(replica, members, group);
     if (!members.some((other) => other.replica !== replica && other.part === 'voter')) {
-      const advice = 'Add another one first: barista group add HOST:PORT.';
+      const advice = 'Add another member first: barista group add HOST:PORT.';
       throw new BaristaError('ERR_GROUP', `replica ${replica} is the last member that has data`, { advice });
     }
     const handedOver = postgres === undefined ? [] : await this.#releasePostgres(replica);
@@ -304,7 +308,7 @@ export class GroupWork {
     const isServed = postgres === undefined || hasPrimary(await this.#pollPostgres(hasPrimary));
     return [
       ...handedOver,
-      `replica ${replica} is no member of group ${group} any more`,
+      `replica ${replica} was removed from group ${group}`,
       ...(isServed ? [] : ['PostgreSQL has no primary yet: see barista group status']),
     ];
   }
@@ -329,8 +333,8 @@ export class GroupWork {
       if (successor === undefined) return [];
       return new PostgresOperator(this, peers, Date.now() + this.#request.timeoutMs).switchOver(successor);
     }
-    const message = `replica ${replica} has the PostgreSQL database, and these voters do not follow yet: ${awaited.join(', ')}`;
-    const advice = 'Nothing was changed. Wait until barista group status shows that they follow, or remove them first.';
+    const message = `replica ${replica} has the PostgreSQL database, and these voters are not standbys yet: ${awaited.join(', ')}`;
+    const advice = 'Nothing was changed. Wait until barista group status shows them as standbys, or remove them first.';
     throw new BaristaError('ERR_GROUP', message, { advice });
   }
 
@@ -352,7 +356,7 @@ export class GroupWork {
     for (let index = 0; ; ) {
       await this.#until(
         ({ applied, last = index }) => applied >= Math.min(index, last),
-        'the group has yet to agree on the change',
+        'the membership change is not committed yet',
       );
       const { address } = await this.#leader();
       const { members } = await this.#stateAt(address);
@@ -370,7 +374,7 @@ export class GroupWork {
   async #until(
     isDone: (state: GroupStatus) => boolean,
     waitsFor: string,
-    advice = 'It may still come: look with barista group status. For longer, say --timeout.',
+    advice = 'It may still be committed: see barista group status. To wait longer, use --timeout.',
   ): Promise<void> {
     const until = Date.now() + this.#request.timeoutMs;
     while (!isDone(await this.#stateOfLeader())) {
@@ -402,8 +406,10 @@ export class GroupWork {
           const { members, leader, group, id, dormant, number: asked } = await this.#promptStateAt(address);
           if (id === null) {
             const advice =
-              dormant === undefined ? 'Found it with all its replicas: barista group found.' : DORMANT_ADVICE;
-            throw new BaristaError('ERR_GROUP', `group ${group} is not founded at ${nameAddress(address)}`, { advice });
+              dormant === undefined ? 'Initialize it with all its replicas: barista group init.' : DORMANT_ADVICE;
+            throw new BaristaError('ERR_GROUP', `group ${group} is not initialized at ${nameAddress(address)}`, {
+              advice,
+            });
           }
           this.#isHeard = true;
           const found = members.find(({ number }) => number === leader);
@@ -414,8 +420,8 @@ export class GroupWork {
         }
       }
       if (!this.#isHeard || Date.now() > until) {
-        const advice = '`barista group status` says whom it waits for, and what to do if they are lost.';
-        const message = 'the group has no leader: a majority of its members must run';
+        const advice = '`barista group status` shows which members are unavailable, and what to do if they are lost.';
+        const message = 'the group has no leader: a majority of its members must be running';
         throw last ?? new BaristaError('ERR_CONN', message, { advice });
       }
       await pause();
@@ -460,7 +466,7 @@ export function memberNamed(replica: string, members: readonly GroupMember[], gr
   const member = members.find((each) => each.replica === replica);
   if (member !== undefined) return member;
   const known = members.map((each) => each.replica).join(', ');
-  throw new BaristaError('ERR_GROUP', `replica ${replica} is no member of group ${group}`, {
+  throw new BaristaError('ERR_GROUP', `replica ${replica} is not a member of group ${group}`, {
     advice: `Its members are ${known}.`,
   });
 }

@@ -53,13 +53,13 @@ export function groupStatusLines(report: GroupReport): readonly string[] {
     const origin = dormant.isBackup ? 'a backup' : 'a copied data directory';
     return [`group ${group} has dormant data here, from ${origin}`, `notice  ${DORMANT_ADVICE}`];
   }
-  if (id === null) return [`group ${group} is not founded here yet: see barista group --help`];
+  if (id === null) return [`group ${group} is not initialized on this replica: see barista group --help`];
   const { members, notices } = summaryOf(report);
   return [
-    `group ${group}, agreed up to ${applied}${order === undefined ? '' : `, order ${order}`}`,
+    `group ${group}, applied index ${applied}${order === undefined ? '' : `, order ${order}`}`,
     ...members.map(({ number, replica, address, part, isLeader, holds, behind, trouble }) => {
       const lag = behind === null || behind === 0 ? '' : `, ${behind} behind`;
-      const place = isLeader ? 'leads' : holds === null ? '' : `holds ${holds}${lag}`;
+      const place = isLeader ? 'leader' : holds === null ? '' : `match index ${holds}${lag}`;
       const sql = describePostgres(report.answers.get(number)?.postgres);
       const facts = [place, trouble === 'far behind' ? null : trouble, sql].filter(
         (fact) => fact !== null && fact !== '',
@@ -166,13 +166,15 @@ function noticeOfLeader(
 ): readonly string[] {
   if (leader !== null) return [];
   const counted = members.filter(({ part }) => part !== 'learner').length;
-  if (waitsFor.length < counted / 2) return ['no member leads: a new leader is found within a second or two'];
+  if (waitsFor.length < counted / 2) return ['there is no leader: an election usually takes a second or two'];
   const [best] = members
     .filter(({ replica, part }) => part !== 'witness' && !waitsFor.includes(replica))
     .sort((a, b) => (isBehind(endOf(answers.get(a.number)), endOf(answers.get(b.number))) ? 1 : -1));
   const rescue =
-    best === undefined ? '' : ` If a majority is lost for good: barista group rescue --at ${nameAddress(best.address)}`;
-  return [`the group takes no changes: it waits for ${waitsFor.join(', ')}.${rescue}`];
+    best === undefined
+      ? ''
+      : ` If a majority is permanently lost: barista group rescue --at ${nameAddress(best.address)}`;
+  return [`the group has no quorum and rejects writes: it is waiting for ${waitsFor.join(', ')}.${rescue}`];
 }
 
 /** Reports a member that runs, but with an address or an order that keeps it out of the group. */
@@ -202,31 +204,33 @@ function noticeOf(
   { replica, address, part, isLeader, trouble, behind, silentMs, copying }: MemberReport,
   hasLeader: boolean,
 ): readonly string[] {
-  const since = silentMs === null ? '' : `, silent for ${Math.round(silentMs / 1_000)} s`;
+  const since = silentMs === null ? '' : `, last seen ${Math.round(silentMs / 1_000)} s ago`;
   const replace = (by: string): string => `barista group replace ${replica} --by ${by}`;
-  const orReplace = hasLeader ? `, or if it is lost for good: ${replace('HOST:PORT')}` : '';
+  const orReplace = hasLeader ? `, or if it is permanently lost: ${replace('HOST:PORT')}` : '';
   switch (trouble) {
     case null:
       if (part !== 'learner') return [];
-      return [`${replica} is not counted yet: barista group add ${nameAddress(address)} waits until it is`];
+      return [
+        `${replica} is not a voter yet: barista group add ${nameAddress(address)} promotes it when it has caught up`,
+      ];
     case 'no answer':
       if (isLeader || (silentMs ?? ALIVE_MS) < ALIVE_MS) {
         return [
-          `${replica} does not answer at ${nameAddress(address)}, but its peers receive its messages: check the address and the firewall`,
+          `${replica} does not respond at ${nameAddress(address)}, but its peers receive its messages: check the address and the firewall`,
         ];
       }
-      return [`${replica} does not answer${since}: start it${orReplace}`];
+      return [`${replica} does not respond${since}: start it${orReplace}`];
     case 'lost':
       return [`${replica} has lost its data${hasLeader ? `: ${replace(nameAddress(address))}` : ''}`];
     case 'disk fails':
       return [
-        `${replica} takes no part, since its disk is full or broken, and goes on by itself once that works: see barista status --at ${nameAddress(address)}`,
+        `${replica} is inactive because its disk is full or failing, and rejoins automatically when the disk works: see barista status --at ${nameAddress(address)}`,
       ];
     case 'copying':
-      return [`${replica} is copying ${copying.join(', ')} from another member: its log says what that waits for`];
+      return [`${replica} is copying ${copying.join(', ')} from another member: see its log for progress`];
     case 'disk is slow':
-      return [`${replica} has a slow disk: a leader whose disk takes 1.5 seconds resigns`];
+      return [`${replica} has a slow disk: a leader steps down if a disk write takes 1.5 seconds`];
     case 'far behind':
-      return [`${replica} is ${behind} entries behind: if that number does not fall, look at its network and disk`];
+      return [`${replica} is ${behind} entries behind: if the lag does not decrease, check its network and disk`];
   }
 }

@@ -28,7 +28,7 @@ export async function holdNode(
   };
   new GracefulShutdown(end).onSignals();
   const tree = session.tree.withCodec(binary);
-  const held = await tree.create(path, value, { timeoutMs, numbered: isNumbered, ephemeral: true });
+  const held = await tree.create(path, value, { timeoutMs, sequential: isNumbered, ephemeral: true });
   if (whileRuns === null) {
     await show(`${printable(held.path)}\n`);
     // Nothing else keeps the process running.

@@ -16,10 +16,10 @@ export async function* treeOutput(
   await using client = await libraryClient(request);
   const tree = client.group.tree.withCodec(binary);
   const version = task.version === null ? {} : { version: task.version };
-  const reading = { timeoutMs, at: task.isHere ? 'here' : 'current' } as const;
+  const reading = { timeoutMs, read: task.isHere ? 'here' : 'current' } as const;
   switch (deed) {
     case 'create': {
-      const created = await tree.create(path, value, { timeoutMs, numbered: isNumbered });
+      const created = await tree.create(path, value, { timeoutMs, sequential: isNumbered });
       if (isNumbered) yield `${printable(created.path)}\n`;
       return;
     }
@@ -44,7 +44,7 @@ export async function* treeOutput(
       return;
     }
     case 'watch':
-      for await (const event of tree.watch(path, { deep: true }))
+      for await (const event of tree.watch(path, { recursive: true }))
         yield `${json ? eventJson(event) : eventLine(event)}\n`;
   }
 }

@@ -12,7 +12,7 @@ interface Options extends TlsWords {
   readonly timeout: number;
   readonly replicated?: number;
   readonly stable?: boolean;
-  readonly patience?: number;
+  readonly replicationTimeout?: number;
 }
 
 export type Run = (request: ClientRequest) => Promise<void>;
@@ -24,31 +24,31 @@ export type Run = (request: ClientRequest) => Promise<void>;
 type Audience = 'first' | 'nearest' | 'each' | 'one';
 
 const AT_HELP: Readonly<Record<Audience, string>> = {
-  first: 'a replica; may be repeated, they are tried in that order',
-  nearest: 'a replica; may be repeated, the nearest that answers is asked',
-  each: 'a replica; may be repeated',
-  one: 'the replica',
+  first: 'a replica address; may be repeated, tried in order',
+  nearest: 'a replica address; may be repeated, the nearest available one is used',
+  each: 'a replica address; may be repeated',
+  one: 'the replica address',
 };
 
 export const SILENT_HELP = `
 Exit status:
-  0  done
-  1  a replica cannot be reached, or refuses
-  2  a wrong option
+  0  success
+  1  a replica is unreachable or rejected the request
+  2  invalid option
 
 Environment:
-  BARISTA_AT  the replicas, if there is no --at; several addresses have commas between
+  BARISTA_AT  the default for --at, as a comma-separated list
 `;
 
 export const PRINTING_HELP = `
 Exit status:
-  0    done
-  1    a replica cannot be reached, or refuses
-  2    a wrong option
-  141  nobody reads the results
+  0    success
+  1    a replica is unreachable or rejected the request
+  2    invalid option
+  141  broken pipe
 
 Environment:
-  BARISTA_AT  the replicas, if there is no --at; several addresses have commas between
+  BARISTA_AT  the default for --at, as a comma-separated list
 `;
 
 export function addCommand(
@@ -59,14 +59,13 @@ export function addCommand(
 ): Command {
   return program
     .command(name)
-    .helpGroup('Commands that speak to running replicas:')
     .addOption(
       new Option('--at <HOST:PORT>', AT_HELP[audience]).argParser<readonly Address[]>((text, before) =>
         addresses(text, before),
       ),
     )
     .addOption(
-      new Option('--timeout <duration>', 'how long a replica may be silent before the command gives it up')
+      new Option('--timeout <duration>', 'how long to wait for a replica to respond')
         .argParser(duration)
         .default(...timeout),
     )
@@ -76,7 +75,7 @@ export function addCommand(
     .addOption(
       new Option(
         '--token-file <file>',
-        'the token of a user, in place of a certificate; needs --tls-ca (- is standard input)',
+        'authenticate with a user token instead of a certificate; requires --tls-ca ("-" is standard input)',
       ),
     );
 }
@@ -91,7 +90,9 @@ export function addWriteCommand(program: Command, name: ClientTask['kind'], audi
     )
     .option('--stable', 'wait until every replica of the cluster has the write')
     .addOption(
-      new Option('--patience <duration>', 'how long to wait for that').argParser(duration).default(60_000, '1m'),
+      new Option('--replication-timeout <duration>', 'how long to wait for --replicated or --stable')
+        .argParser(duration)
+        .default(60_000, '1m'),
     );
 }
 
@@ -99,8 +100,8 @@ export function addWriteCommand(program: Command, name: ClientTask['kind'], audi
 async function withToken(tls: TlsOptions | null, { tokenFile, tlsCert }: Options): Promise<ClientTlsOptions | null> {
   if (tokenFile !== undefined) {
     if (tls === null) {
-      const advice = 'Name the certificate of the authority: --tls-ca ca.crt.';
-      throw new BaristaError('ERR_OPTION', 'a token is sent only to replicas that speak TLS', { advice });
+      const advice = 'Specify the CA certificate: --tls-ca ca.crt.';
+      throw new BaristaError('ERR_OPTION', 'a token can be sent only over TLS', { advice });
     }
     const { secretIn } = await import('../admin/secret-file.js');
     return { ...tls, token: secretIn(tokenFile, 'token') };
@@ -129,19 +130,24 @@ export async function runAt<Words extends readonly unknown[] = readonly string[]
   run: Run,
   taskOf: (words: Words, options: Readonly<Record<string, unknown>>) => ClientTask,
 ): Promise<void> {
-  const { at = [], timeout: timeoutMs, replicated = 0, stable = false, patience = 0 } = command.opts<Options>();
+  const {
+    at = [],
+    timeout: timeoutMs,
+    replicated = 0,
+    stable = false,
+    replicationTimeout = 0,
+  } = command.opts<Options>();
   if (at.length === 0) {
-    const advice =
-      'Say --at HOST:PORT, or set BARISTA_AT. `barista cluster` starts three replicas to try, and says where.';
-    throw new BaristaError('ERR_OPTION', `${command.name()} needs a replica to speak to`, { advice });
+    const advice = 'Use --at HOST:PORT, or set BARISTA_AT. To start three local replicas, run `barista cluster`.';
+    throw new BaristaError('ERR_OPTION', `${command.name()} requires a replica address`, { advice });
   }
   if (audience === 'one' && at.length > 1) {
-    const message = `${command.name()} speaks to one replica, and was given ${at.length}`;
+    const message = `${command.name()} takes one replica address, but was given ${at.length}`;
     throw new BaristaError('ERR_OPTION', message, {
-      advice: 'Give one address with --at, which replaces those of BARISTA_AT.',
+      advice: 'Specify one address with --at, which overrides BARISTA_AT.',
     });
   }
-  const goal = replicated === 0 && !stable ? null : { replicas: replicated, stable, patienceMs: patience };
+  const goal = replicated === 0 && !stable ? null : { replicas: replicated, stable, patienceMs: replicationTimeout };
   await run({
     at,
     timeoutMs,

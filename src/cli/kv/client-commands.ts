@@ -11,40 +11,46 @@ import { addConflictCommands } from './conflict-commands.js';
 import { addFileCommands, addStoreCommands } from './store-commands.js';
 
 const WRITES_HELP = `
-Prints nothing. If a replica does not answer the command tries the next one, and the write takes effect at most once.
-Running the command again is another write.
+Prints nothing. If a replica does not respond, the command tries the next one,
+and the write is applied at most once. Running the command again is a new write.
 
-The command ends when a replica has accepted the write, and has it on disk if it was started with --data-dir. With
---replicated or --stable it waits until others have it, too. If they do not within --patience it ends with ERR_TIMEOUT and
-status 1, and the write stands all the same.
+The command returns when one replica has accepted the write (on disk, if it has
+a --data-dir). With --replicated or --stable it also waits for replication. If
+--replication-timeout expires, it fails with ERR_TIMEOUT and status 1, but the
+write remains accepted.
 `;
 
 const TTL_HELP = `
-A time to live begins when a replica accepts the write, and ends at all replicas together, as exactly as their clocks agree.
-Commands that change the value, like increment, keep it; another put replaces it. With --clock logical each millisecond is one
-accept time.
+A time to live starts when a replica accepts the write, and expires at all
+replicas together, within their clock skew. Commands that modify the value, such
+as increment, keep it; another put replaces it. With --clock logical, each
+millisecond is one clock tick.
 `;
 
 const MERGE_HELP = `
-Every replica has the procedures first-wins@1, keep-both@1, highest@1, lowest@1, json-merge-patch@1, add-to-list@1 and
-first-free-slot@1; and if-there@1 and unless-there@1, which write the value if all keys of --reads are there, or none of them
-is. json-merge-patch-existing@1 patches like json-merge-patch@1, but leaves an absent or deleted key absent. A server has
-others with --procedures. docs/reference/guarantees.md describes each.
+The built-in procedures are first-wins@1, keep-both@1, highest@1, lowest@1,
+json-merge-patch@1, json-merge-patch-existing@1, add-to-list@1,
+first-free-slot@1, if-there@1 and unless-there@1. The last two write the value
+if all keys of --reads exist, or if none does. json-merge-patch-existing@1
+leaves an absent or deleted key absent. A server loads more with --procedures.
+See docs/reference/guarantees.md.
 `;
 
 const ORDER_HELP = `
-The command changes the value where its write stands in the order of all writes, so one that arrives late from another
-replica may change the result. If the value is not of the right kind, or the result would be too large, the write has no effect:
-the command says so on standard error, and ends with status 0.
+The operation is applied at its position in the global write order, so a write
+that arrives late from another replica may change the result. If the value has
+the wrong type or the result would be too large, the write has no effect: the
+command prints a warning on standard error and exits with status 0.
 `;
 
 const LOG_HELP = `
-Prints a line for each write: TIME@ID#INCARNATION CLIENT:CLIENT_TIME OPERATION. An OPERATION is one of
-  put KEY:VALUE                       put KEY:VALUE for 90000ms
-  delete KEY                          putIfAbsent KEY:VALUE
-  increment KEY:NUMBER                merge KEY:VALUE with PROCEDURE
-  append KEY:VALUE                    total KEY:VALUE         (the result of folded operations)
-  setAdd KEY:MEMBER                   setRemove KEY:MEMBER
+Prints one line per write: TIME@ID#INCARNATION CLIENT:CLIENT_TIME OPERATION.
+OPERATION is one of:
+  put KEY:VALUE           put KEY:VALUE for 90000ms
+  delete KEY              putIfAbsent KEY:VALUE
+  increment KEY:NUMBER    merge KEY:VALUE with PROCEDURE
+  append KEY:VALUE        total KEY:VALUE (the result of compacted operations)
+  setAdd KEY:MEMBER       setRemove KEY:MEMBER
 `;
 
 /** Adds the commands that speak to running replicas. */
@@ -78,33 +84,34 @@ function expectationOf(
 function addChangeCommands(program: Command, run: Run): void {
   const increment = addWriteCommand(program, 'increment')
     .summary('add to a number')
-    .description('Adds to the decimal number that a key holds at a replica; a key that is absent counts as 0.')
+    .description('Adds an integer to the decimal number stored under a key. An absent key counts as 0.')
     .argument('<KEY>', 'the key of the number')
-    .argument('[N]', 'a whole number', change, 1)
+    .argument('[N]', 'an integer', change, 1)
     .addHelpText('after', WRITES_HELP + ORDER_HELP + SILENT_HELP)
     .addHelpText('after', '\nExamples:\n  barista increment stock/espresso 12\n  barista increment stock/espresso -1');
   onAction<readonly [string, number]>(increment, 'first', run, ([key, by]) => ({ kind: 'increment', key, by }));
 
   const append = addWriteCommand(program, 'append')
-    .summary('add to the end of a value')
-    .description('Puts bytes after those of a value at a replica; a key that is absent counts as empty.')
+    .summary('append to a value')
+    .description('Appends bytes to the value of a key. An absent key counts as empty.')
     .argument('<KEY>', 'the key of the value')
-    .argument('<VALUE>', 'the text to add; "-" adds the bytes of standard input')
+    .argument('<VALUE>', 'the text to append; "-" reads standard input')
     .addHelpText('after', WRITES_HELP + ORDER_HELP + SILENT_HELP)
     .addHelpText('after', "\nExample:\n  barista append table-4 ', one ristretto'");
   onAction(append, 'first', run, ([key = '', value = '']) => ({ kind: 'append', key, value: valueOrigin(value) }));
 
   const merge = addWriteCommand(program, 'merge')
-    .summary('write a value, or merge it with the present one')
+    .summary('write a value, or merge it with the current one')
     .description(
-      'Writes a value if the key holds the expected one. Else a merge procedure makes one value of both, at every replica alike. ' +
-        'Without --expects and --expects-absent the procedure always decides.',
+      'Writes a value if the key has the expected value. Otherwise a merge procedure combines both values, ' +
+        'with the same result at every replica. Without --expects or --expects-absent, the procedure always ' +
+        'runs.',
     )
     .argument('<KEY>', 'the key to write')
-    .argument('<VALUE>', 'the value; "-" takes the bytes of standard input')
-    .requiredOption('--with <procedure>', 'the merge procedure, like keep-both@1')
-    .option('--expects <value>', 'the value that the key is expected to hold')
-    .addOption(new Option('--expects-absent', 'the key is expected to be absent').conflicts('expects'))
+    .argument('<VALUE>', 'the value; "-" reads standard input')
+    .requiredOption('--with <procedure>', 'the merge procedure, such as keep-both@1')
+    .option('--expects <value>', 'the expected current value')
+    .addOption(new Option('--expects-absent', 'expect the key to be absent').conflicts('expects'))
     .addOption(readsOption())
     .addHelpText('after', MERGE_HELP + WRITES_HELP + ORDER_HELP + SILENT_HELP)
     .addHelpText(
@@ -112,8 +119,10 @@ function addChangeCommands(program: Command, run: Run): void {
       `
 Examples:
   barista merge table-4/bill 12.50 --with highest@1
-  barista merge table-4 'window seat' --expects 'two espressos' --with keep-both@1
-  barista merge room/atlas '{"who": "ana", "slots": ["mon-9", "mon-10"]}' --with first-free-slot@1
+  barista merge table-4 'window seat' --expects 'two espressos' \\
+      --with keep-both@1
+  barista merge room/atlas '{"who": "ana", "slots": ["mon-9", "mon-10"]}' \\
+      --with first-free-slot@1
   barista merge order/7 'two espressos' --with if-there@1 --reads table/4`,
     );
   onAction(merge, 'first', run, ([key = '', value = ''], options) => ({
@@ -128,7 +137,7 @@ Examples:
   const addToSet = addWriteCommand(program, 'add-to-set')
     .summary('add a member to a set')
     .description(
-      'Adds a member to the set that a key holds at a replica: a JSON array of strings, ascending, each once. An absent key ' +
+      'Adds a member to the set stored under a key: a sorted JSON array of unique strings. An absent key ' +
         'counts as the empty set.',
     )
     .argument('<KEY>', 'the set')
@@ -139,7 +148,7 @@ Examples:
 
   const removeFromSet = addWriteCommand(program, 'remove-from-set')
     .summary('remove a member from a set')
-    .description('Removes a member from the set that a key holds at a replica, whether it is there or not.')
+    .description('Removes a member from the set stored under a key. A missing member is not an error.')
     .argument('<KEY>', 'the set')
     .argument('<MEMBER>', 'the member to remove')
     .addHelpText('after', WRITES_HELP + ORDER_HELP + SILENT_HELP)
@@ -149,20 +158,22 @@ Examples:
 
 function addBatch(program: Command, run: Run): void {
   const batch = addWriteCommand(program, 'batch')
-    .summary('write several keys at once')
-    .description('Writes several keys at a replica as one atomic write: readers see all of it or nothing.')
-    .argument('[OPERATION...]', 'an operation; without any, each line of standard input is one')
+    .summary('write several keys atomically')
+    .description('Writes several keys atomically: readers see all of the batch or none of it.')
+    .argument('[OPERATION...]', 'an operation (default: one per line of standard input)')
     .addHelpText(
       'after',
       `
-An operation is written as in a script of barista master, without its client:
+Operations are written as in a barista master script, without the client:
   ${OPERATION_FORMS.map(({ usage }) => usage).join('\n  ')}
-Values and members are the rest of the line; words with spaces, and values that begin or end with one, stand in quotes: a
-JSON string in "", anything in ''. Blank lines, and lines that begin with #, are passed over. A batch writes 1 to 128 keys, each
-once, and takes at most 1 MiB.
+A value or member is the rest of the line. Quote arguments that contain spaces,
+and values with leading or trailing spaces: "..." is a JSON string, and '...' is
+literal. Blank lines and lines that start with # are skipped. A batch writes 1
+to 128 keys, each once, and is at most 1 MiB.
 ${WRITES_HELP}${SILENT_HELP}
 Examples:
-  barista batch 'put order/7 two espressos' 'increment stock/espresso -2' --at 127.0.0.1:7070
+  barista batch 'put order/7 two espressos' 'increment stock/espresso -2' \\
+      --at 127.0.0.1:7070
   barista batch --replicated 2 < order.txt`,
     );
   onAction<readonly [readonly string[]]>(batch, 'first', run, ([operations]) => ({ kind: 'batch', operations }));
@@ -174,9 +185,9 @@ function addDataCommands(program: Command, run: Run): void {
     .summary('write a value')
     .description('Writes the value of a key at a replica.')
     .argument('<KEY>', 'the key to write')
-    .argument('<VALUE>', 'its value; "-" takes the bytes of standard input')
-    .option('--if-absent', 'write only if the key is absent; else the write has no effect, which is no failure')
-    .option('--ttl <duration>', 'how long the value stays, like 90s or 24h; default: until another write', ttl)
+    .argument('<VALUE>', 'its value; "-" reads standard input')
+    .option('--if-absent', 'write only if the key is absent; an existing key is not an error')
+    .option('--ttl <duration>', 'the time to live, such as 90s or 24h (default: no expiry)', ttl)
     .addHelpText('after', TTL_HELP + WRITES_HELP + SILENT_HELP)
     .addHelpText(
       'after',
@@ -197,22 +208,26 @@ Examples:
 
   const get = addCommand(program, 'get', 'first')
     .summary('read a value')
-    .description('Reads the value of a key at a replica, and prints it with a line end after it.')
+    .description('Prints the value of a key, followed by a newline.')
     .argument('<KEY>', 'the key to read')
-    .option('--raw', 'print the bytes of the value and nothing else')
+    .option('--raw', 'print the exact bytes, without a newline')
     .addOption(new Option('--json', 'print the key and the value as a line of JSON').conflicts('raw'))
     .addHelpText(
       'after',
       `
-A terminal shows control characters as \\u001b, and a value that is not UTF-8 as 0x and hexadecimal digits. Files and pipes
-get the value as it is, and a line end; with --raw without it.
+In a terminal, control characters are shown as \\u001b, and a value that is not
+UTF-8 as 0x and hexadecimal digits. Files and pipes receive the exact value and
+a newline, which --raw omits.
 
-With --json: {"key": string, "value": string}. Bytes that are no UTF-8 text are "base64" instead of "value"; "until" is the moment at
-which the value expires, like "2030-01-31T08:00:00.000Z", if it does.
+With --json: {"key": string, "value": string}. A value that is not UTF-8 is in
+"base64" instead of "value". If the value expires, "until" has the time, such as
+"2030-01-31T08:00:00.000Z".
 
-Each command is a session of its own: after a read at one replica, another one may still show an older value.
+Each command is a separate session: after a read at one replica, another replica
+may still return an older value.
 
-If the key is absent the command says ERR_KEY on standard error, and ends with status 1.
+If the key is absent, the command prints ERR_KEY on standard error and exits
+with status 1.
 ${PRINTING_HELP}
 Examples:
   barista get table-4 --at 127.0.0.1:7070
@@ -228,7 +243,7 @@ Examples:
   const remove = addWriteCommand(program, 'delete')
     .alias('del')
     .summary('delete a key')
-    .description('Deletes a key at a replica, whether it is there or not.')
+    .description('Deletes a key. A missing key is not an error.')
     .argument('<KEY>', 'the key to delete')
     .addHelpText('after', WRITES_HELP + SILENT_HELP)
     .addHelpText('after', '\nExample:\n  barista delete table-4 --at 127.0.0.1:7070');
@@ -239,34 +254,41 @@ Examples:
 
 function addWatch(program: Command, run: Run): void {
   const watch = addCommand(program, 'watch', 'nearest')
-    .summary('print changes as they come')
-    .description('Prints each change to the keys that begin with PREFIX, as it reaches a replica, until you end it.')
-    .argument('[PREFIX]', 'the beginning of the keys; without it all keys', '')
-    .option('--from <where>', '"now"; "start", to print all keys first; or a cursor that --json printed', 'now')
-    .option('--json', 'a line of JSON for each change')
+    .summary('stream changes to keys')
+    .description('Prints each change to the keys that start with PREFIX as it reaches a replica, until interrupted.')
+    .argument('[PREFIX]', 'the key prefix (default: all keys)', '')
+    .option('--from <where>', '"now"; "start", to print all keys first; or a cursor from --json', 'now')
+    .option('--json', 'print one JSON line per change')
     .addHelpText(
       'after',
       `
-Prints the present value of the key for each change: KEY:VALUE, or KEY:ERR_KEY if the key is absent. A value that is not UTF-8
-is printed as 0x and hexadecimal digits, control characters as \\n, \\u001b, ... Each change is printed once. A value that expires
-is no change.
+Prints the current value of the key for each change: KEY:VALUE, or KEY:ERR_KEY
+if it is absent. A value that is not UTF-8 is printed as 0x and hexadecimal
+digits, and control characters are escaped. Each change is printed once. Expiry
+of a value is not reported.
 
-If the replica does not answer, the watch goes on at another one that has as much, or when the replica is back. It ends after
-a minute in vain.
+If the replica stops responding, the watch resumes at another replica that is up
+to date, or when the replica returns. It fails after a minute without one.
 
-With --json the first line is {"cursor": string}: where the watch began. Then for each change:
-  {"key": string, "value": string | null, "time": number, "id": string, "incarnation": number, "client": string,
-   "stands": boolean, "standing": {"time": number, "id": string, "incarnation": number}, "reordered": boolean,
+With --json, the first line is {"cursor": string}, the starting position. Then,
+for each change:
+  {"key": string, "value": string | null, "time": number, "id": string,
+   "incarnation": number, "client": string,
+   "stands": boolean, "standing": {"time": number, "id": string,
+   "incarnation": number}, "reordered": boolean,
    "lost": string | null, "expires": number | null, "cursor": string}
-  value      the present value; null if the key is absent. Bytes that are no UTF-8 text are 0x and hexadecimal digits, and
-             "base64" has them, too
-  expires    the accept time from which on the value is gone; null if it stays
+  value      the current value; null if the key is absent. A value that is not
+             UTF-8 is in hexadecimal (0x...), and also in "base64"
+  expires    the timestamp at which the value expires; null if it does not
   time, id, incarnation, client
-             the stamp of the write, and the client that wrote
-  stands     false if a later write overwrote it: "standing", which the value comes from
-  reordered  true if it came late, and stands before a write on its key that was printed already
-  lost       the value that it set, if it does not stand
-  cursor     goes on after this change with --from, here or at another replica, without a gap or a repeat
+             the ID of the write, and the client that made it
+  stands     false if a later write overwrote it; "standing" is the write that
+             determines the value
+  reordered  true if it arrived late and is ordered before a write on its key
+             that was already printed
+  lost       the value that it wrote, if it was overwritten
+  cursor     pass to --from to resume after this change at any replica, without
+             gaps or duplicates
 ${PRINTING_HELP}
 Examples:
   barista watch table- --at 127.0.0.1:7070
@@ -282,47 +304,58 @@ Examples:
 
 function addVerify(program: Command, run: Run): void {
   const verify = addCommand(program, 'verify', 'each', [30_000, '30s'])
-    .summary('check that replicas hold the same')
+    .summary('check that replicas have the same data')
     .description(
-      'Compares all keys and values of replicas, while they serve: of those named, and of all that they are linked with.',
+      'Compares all keys and values of the given replicas and all replicas linked with them, while they stay online.',
     )
     .addOption(
-      new Option('--patience <duration>', 'how long to wait until each replica has what others had at the beginning')
+      new Option(
+        '--replication-timeout <duration>',
+        'how long to wait for each replica to receive the writes that existed at the start',
+      )
         .argParser(duration)
         .default(10_000, '10s'),
     )
-    .option('--json', 'a line of JSON')
+    .option('--json', 'print JSON')
     .addHelpText(
       'after',
       `
-Replicas send digests of their keys and values, and no values. Prints a fact a line:
-  replica ID#INCARNATION           a line for each replica that was compared
+Replicas send digests, not values. Prints one fact per line:
+  replica ID#INCARNATION  one line per compared replica
   lacks ID#INCARNATION ORIGIN after TIME
-                                   a replica lacks later writes of ORIGIN, which did not reach it within --patience
-  moving NUMBER                    keys that were not compared, since writes on them had not reached all replicas yet
-  keys NUMBER                      keys of the first replica
-  traffic NUMBER                   bytes that the command has sent and received
-and then, unless it cannot be told,
-  equal up to TIME                 no key differs, and all replicas have all writes up to then
-  equal but for what some lack     no key differs where all replicas have the same writes
-or the first key that differs though they have, and the last write on it at each replica:
+                          later writes of ORIGIN did not reach this replica
+                          within --replication-timeout
+  moving NUMBER           keys skipped because writes on them are still
+                          replicating
+  keys NUMBER             keys at the first replica
+  traffic NUMBER          bytes sent and received
+Then, unless the result is unknown:
+  equal up to TIME        no key differs, and all replicas have all writes up to
+                          TIME
+  equal but for what some lack
+                          no key differs where the replicas have the same writes
+or the first key that differs, and its last write at each replica:
   different KEY
   shown ID#INCARNATION TIME@ID#INCARNATION|absent
 
 With --json:
-  {"result": "equal" | "different" | "unknown", "replicas": [string], "upTo": number | null,
-   "lacks": [{"replica": string, "origin": string, "after": number}], "moving": number, "keys": number,
+  {"result": "equal" | "different" | "unknown", "replicas": [string],
+   "upTo": number | null,
+   "lacks": [{"replica": string, "origin": string, "after": number}],
+   "moving": number, "keys": number,
    "sent": number, "received": number,
-   "different": {"key": string, "shown": [{"replica": string, "stamp": {"time": number, "id": string,
-                 "incarnation": number} | null}]} | null}
+   "different": {"key": string, "shown": [{"replica": string,
+    "stamp": {"time": number, "id": string,
+    "incarnation": number} | null}]} | null}
 
 Exit status:
   0  equal
   1  different
-  2  it cannot be told: a replica cannot be reached, is of an earlier version, or takes over what it missed; or a wrong option
+  2  unknown: a replica is unreachable, runs an earlier version, or is
+     installing a snapshot; or an invalid option
 
 Environment:
-  BARISTA_AT  the replicas, if there is no --at; several addresses have commas between
+  BARISTA_AT  the default for --at, as a comma-separated list
 
 Example:
   barista verify --at 127.0.0.1:7070`,
@@ -330,60 +363,69 @@ Example:
   onAction(verify, 'each', run, (_words, options) => ({
     kind: 'verify',
     json: options['json'] === true,
-    patienceMs: Number(options['patience']),
+    patienceMs: Number(options['replicationTimeout']),
   }));
 }
 
 function addOperatorCommands(program: Command, run: Run): void {
   const status = addCommand(program, 'status', 'each')
-    .summary('show what a replica is, holds and is linked with')
-    .description('Shows what replicas are, hold and are linked with.')
-    .option('--json', 'a line of JSON for each replica')
+    .summary('show the state and links of replicas')
+    .description('Shows the identity, settings, replication progress and links of replicas.')
+    .option('--json', 'print one JSON line per replica')
     .addHelpText(
       'after',
       `
-Prints a fact a line, its name first; several replicas have a blank line between them:
+Prints one fact per line, with a blank line between replicas:
   replica ID#INCARNATION
   cluster NAME
   protocol VERSION
-  tie-break higher, or lower
-  clock logical, or hybrid
-  retry-window DURATION           for how long a client may send an operation again
-  history pruned|whole            whether merges may read other keys: see --history of the server
-  horizon DURATION|never          how long compaction waits for absent members: see --horizon of the server
-  writes NUMBER                   live ones in its log
-  base TIME                       writes up to here are folded into its store, and left the log; 0: none are
-  stable TIME                     every member holds all writes up to here, as far as it knows; 0: it cannot tell
-  waits-for ID#INCARNATION        a line for each member whose report keeps writes from being stable
-  unmet PEER                      a line for each peer, by id or address, that was never reached. Until then no write is stable,
-                                  unless some were folded already
-  retired ID#INCARNATION          a line for each retired replica
-  lacks NAME@VERSION              a line for each merge procedure that writes here wait for: see --procedures
-  seen ID#INCARNATION:TIME        a line for each member: the last of its writes that the replica knows
-  link ID=HOST:PORT CODE          a line for each link: why the last pull from there failed, or "-"
-  one-way ID out|in               for each link that only one side can connect over: this replica, or the other; that side
-                                  carries the writes of both
+  tie-break higher|lower
+  clock logical|hybrid
+  retry-window DURATION     how long a client may retry an operation
+  history pruned|whole      log retention; see barista server --history
+  horizon DURATION|never    how long compaction waits for absent members; see
+                            barista server --horizon
+  writes NUMBER             live writes in the log
+  base TIME                 writes up to TIME are compacted; 0 if none are
+  stable TIME               every member is known to have all writes up to TIME;
+                            0 if unknown
+  waits-for ID#INCARNATION  each member that holds back the stable time
+  unmet PEER                each peer, by ID or address, that was never reached;
+                            until it is, no write is stable unless some are
+                            already compacted
+  retired ID#INCARNATION    each retired replica
+  lacks NAME@VERSION        each missing merge procedure that blocks writes; see
+                            barista server --procedures
+  seen ID#INCARNATION:TIME  the latest known write of each member
+  link ID=HOST:PORT CODE    each link, with the error of its last pull or "-"
+  one-way ID out|in         each link that only this replica (out) or the peer
+                            (in) can open; it carries writes both ways
   progress ID DONE of TOTAL writes, NUMBER/s
-                                  for each pull of several batches that is under way
-  drift ID ID#INCARNATION MS      for each pull that waits: from where, whose clock is ahead, and by how much
-  access anyone                   it listens beyond its machine without certificates: anyone who reaches it may read and write
-  certificates-end TIME           when the first of its certificates ends, like 2030-01-31T08:00:00.000Z
-  notice TEXT                     why writes that were accepted here do not reach other replicas, and what to do
+                            each multi-batch pull in progress
+  drift ID ID#INCARNATION MS
+                            each deferred pull: the peer, the replica whose
+                            clock is ahead, and by how much
+  access anyone             the replica is exposed without TLS: anyone who can
+                            reach it may read and write
+  certificates-end TIME     the earliest expiry of its certificates
+  notice TEXT               why local writes do not replicate, and what to do
 
 With --json:
-  {"id": string, "incarnation": number, "cluster": string, "protocol": number, "tieBreak": "higher" | "lower",
-   "clock": "logical" | "hybrid", "retryWindowMs": number, "history": "pruned" | "whole", "horizonMs": number | null,
-   "writes": number, "base": number, "stable": number, "waitsFor": [{"id": string, "incarnation": number}], "unmet": [string],
-   "retired": [{"id": string, "incarnation": number}],
-   "lacks": [string],
+  {"id": string, "incarnation": number, "cluster": string, "protocol": number,
+   "tieBreak": "higher" | "lower", "clock": "logical" | "hybrid",
+   "retryWindowMs": number, "history": "pruned" | "whole",
+   "horizonMs": number | null, "writes": number, "base": number,
+   "stable": number,
+   "waitsFor": [{"id": string, "incarnation": number}], "unmet": [string],
+   "retired": [{"id": string, "incarnation": number}], "lacks": [string],
    "seen": [{"id": string, "incarnation": number, "time": number}],
-   "links": [{"id": string, "host": string, "port": number, "lastError": string | null,
-              "drift": {"id": string, "incarnation": number, "aheadMs": number} | null,
-              "progress": {"done": number, "total": number, "perSecond": number} | null,
-              "oneWay": "out" | "in", absent unless only one side can connect}],
-   "notices": [string],            left out if there are none
-   "open": true,                   left out unless anyone who reaches it may read and write
-   "certificatesEnd": number}      in Unix milliseconds; left out without certificates
+   "links": [{"id": string, "host": string, "port": number,
+     "lastError": string | null, "oneWay": "out" | "in",
+     "drift": {"id": string, "incarnation": number, "aheadMs": number} | null,
+     "progress": {"done": number, "total": number, "perSecond": number} | null
+   }], "notices": [string], "open": true, "certificatesEnd": number}
+"oneWay", "notices", "open" (access anyone) and "certificatesEnd" (in Unix
+milliseconds) are omitted when they do not apply.
 ${PRINTING_HELP}
 Examples:
   barista status --at 127.0.0.1:7070 --at 127.0.0.1:7071
@@ -394,18 +436,19 @@ Examples:
   addVerify(program, run);
 
   const link = addCommand(program, 'link', 'one')
-    .summary('link a replica with another')
+    .summary('link two replicas so that they sync')
     .description(
-      'Links a replica with another, so that they exchange writes both ways; or gives a link another address. One command at ' +
-        'either of the two is enough, and only one of them must be able to connect to the other.',
+      'Links two replicas so that they sync in both directions, or changes the address of a link. Run it at ' +
+        'either replica. Only one of them needs to be able to connect to the other.',
     )
     .argument('<ID=HOST:PORT>', 'the other replica', singlePeer)
     .addHelpText(
       'after',
       `
-The link is kept with the replica's data (--data-dir), until "barista unlink". If the replica at the address has another id,
-nothing is linked. If nobody answers there yet, the command says so on standard error and ends with status 0: the link works as
-soon as the other replica runs.
+The link is stored in the replica's data directory until "barista unlink". If
+the replica at the address has another ID, no link is created. If nothing
+responds there yet, the command prints a warning and exits with status 0;
+syncing starts when the other replica does.
 ${SILENT_HELP}
 Example:
   barista link hub=127.0.0.1:7071 --at 127.0.0.1:7070`,
@@ -413,24 +456,26 @@ Example:
   onAction<readonly [Peer]>(link, 'one', run, ([peer]) => ({ kind: 'link', peer }));
 
   const unlink = addCommand(program, 'unlink', 'one')
-    .summary('cut the link of a replica with another')
-    .description('Cuts the link of a replica with another, until "barista link". It is no failure if there is none.')
+    .summary('remove the link between two replicas')
+    .description('Removes the link between two replicas, until "barista link". A missing link is not an error.')
     .argument('<ID>', 'the other replica', id)
     .addHelpText('after', `${SILENT_HELP}\nExample:\n  barista unlink hub --at 127.0.0.1:7070`);
   onAction(unlink, 'one', run, ([peer = '']) => ({ kind: 'unlink', peer }));
 
   const retire = addCommand(program, 'retire', 'one')
-    .summary('say that a replica will not return')
+    .summary('permanently remove a replica from the cluster')
     .description(
-      'Tells a replica, and through it all others, that another one will not return. Nobody waits for it any more, so the logs ' +
-        'let go of the writes that they kept for it.',
+      'Marks a replica as permanently gone. The other replicas stop waiting for it, and compact the writes ' +
+        'that they retained for it.',
     )
-    .argument('<ID>', 'the replica that is gone', id)
+    .argument('<ID>', 'the ID of the replica to retire', id)
     .addHelpText(
       'after',
       `
-Without this command the others stop waiting after the horizon (--horizon of the server). If the replica returns, it takes a
-new incarnation and sends the writes that only it has. They keep their timestamps, so they do not overwrite later writes.
+Without this command, the other replicas stop waiting after the server's
+--horizon. If the replica returns, it takes a new incarnation and sends the
+writes that only it has. They keep their timestamps, so they do not overwrite
+later writes.
 ${SILENT_HELP}
 Example:
   barista retire till-7 --at 127.0.0.1:7070`,
@@ -438,15 +483,16 @@ Example:
   onAction<readonly [string]>(retire, 'one', run, ([id]) => ({ kind: 'retire', id }));
 
   const compact = addCommand(program, 'compact', 'one')
-    .summary('shorten the log of a replica')
-    .description('Shortens the log of a replica: folds the writes that every member holds into its store.')
+    .summary('compact the write log of a replica')
+    .description('Compacts the log of a replica: moves the writes that every member has into its snapshot.')
     .addHelpText(
       'after',
       `
-Replicas do this by themselves, every ten seconds. Writes stay in the log while a client may send them again (--retry-window
-of the server), and while a member lacks them, up to the --horizon: "barista status" names it. Prints two lines:
-  base BEFORE AFTER     writes up to this accept time are folded into the store
-  writes BEFORE AFTER   live ones in the log
+Replicas compact automatically every ten seconds. A write stays in the log while
+a client may retry it (the server's --retry-window), and while a member is
+missing it, up to the --horizon. "barista status" lists such members. Prints:
+  base BEFORE AFTER     writes up to this timestamp are compacted
+  writes BEFORE AFTER   live writes in the log
 ${PRINTING_HELP}
 Example:
   barista compact --at 127.0.0.1:7070`,
@@ -455,7 +501,7 @@ Example:
 
   const log = addCommand(program, 'log', 'one')
     .summary('print the write log of a replica')
-    .description('Prints the write log of a replica, in the order of all writes.')
+    .description('Prints the write log of a replica, in global write order.')
     .addHelpText('after', `${LOG_HELP}${PRINTING_HELP}\nExample:\n  barista log --at 127.0.0.1:7070 | tail`);
   onAction(log, 'one', run, () => ({ kind: 'log' }));
 }

@@ -102,11 +102,11 @@ export function linkNote({ origin, links }: Status, peer: ReplicaId): string | n
   switch (link.lastError) {
     case 'ERR_CONN':
     case 'ERR_TIMEOUT':
-      return `${other} does not answer at ${where} yet. The link is kept, and works as soon as ${other} does.`;
+      return `${other} does not respond at ${where} yet. The link is saved, and syncing starts when ${other} responds.`;
     case 'ERR_NOT_LINKED':
-      return `${other} gives ${own} nothing, since it has no link back. Make it: barista link ${own}=HOST:PORT --at ${where}`;
+      return `${other} does not send writes to ${own}, because it has no link back. Run: barista link ${own}=HOST:PORT --at ${where}`;
     default:
-      return `the link is made, but ${own} gets nothing from ${other} yet: ${link.lastError}. ${adviceOf(link.lastError)}`;
+      return `the link was created, but ${own} cannot pull from ${other} yet: ${link.lastError}. ${adviceOf(link.lastError)}`;
   }
 }
 

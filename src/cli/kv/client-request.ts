@@ -134,7 +134,7 @@ export type ClientTask =
   /** Founds a group of the replicas, shows it, or changes its members: `member` is an address to add, or an id. */
   | {
       readonly kind: 'group';
-      readonly deed: 'found' | 'status' | 'add' | 'remove' | 'replace' | 'lead' | 'rescue';
+      readonly deed: 'init' | 'status' | 'add' | 'remove' | 'replace' | 'move-leader' | 'rescue';
       readonly member: string | null;
       readonly by: Address | null;
       readonly part: 'voter' | 'witness';

@@ -301,7 +301,7 @@ function lineOf(text: string, at: number): ScriptLine {
 }
 
 async function* standardInput(bytesMax: number): AsyncGenerator<Uint8Array> {
-  yield await readStandardInput(bytesMax, 'Divide it into several batches.');
+  yield await readStandardInput(bytesMax, 'Split it into several batches.');
 }
 
 /** Milliseconds that a put waits for the accept time of the replica. */
@@ -349,7 +349,7 @@ async function compact(request: ClientRequest): Promise<number> {
       if (done) continue;
       status = 1;
       const code = error?.code ?? 'ERR_TIMEOUT';
-      tell(BaristaError.of(code, `the pull from replica ${peer}: ${error?.message ?? 'it is still under way'}`));
+      tell(BaristaError.of(code, `the pull from replica ${peer}: ${error?.message ?? 'it is still in progress'}`));
     }
   });
   return status;
@@ -423,8 +423,8 @@ async function get(client: Client, { key, form }: Extract<ClientTask, { kind: 'g
   const reply = await client.get(key);
   if (reply.kind === 'missing') throw lacking(reply.missing);
   if (reply.kind === 'absent') {
-    const message = `the replica has no ${quoted(key)}`;
-    tell({ code: 'ERR_KEY', message, advice: 'Put it first, or ask a replica that has it already.' });
+    const message = `key ${quoted(key)} not found`;
+    tell({ code: 'ERR_KEY', message, advice: 'Write it first, or query a replica that has received it.' });
     return 1;
   }
   const { value, expires, endsAt = expires } = reply;
@@ -470,7 +470,7 @@ async function showEachStatus(request: ClientRequest, json: boolean): Promise<nu
 async function valueFrom(origin: ValueOrigin): Promise<Uint8Array> {
   return origin.kind === 'word'
     ? new TextEncoder().encode(origin.text)
-    : readStandardInput(DEFAULT_LIMITS.valueBytesMax, `A value has no more. ${TOO_LONG}`);
+    : readStandardInput(DEFAULT_LIMITS.valueBytesMax, `That is the maximum size of a value. ${TOO_LONG}`);
 }
 
 async function readStandardInput(bytesMax: number, advice: string): Promise<Uint8Array> {
@@ -496,7 +496,7 @@ async function readStandardInput(bytesMax: number, advice: string): Promise<Uint
 }
 
 function lacking(missing: VersionVector): BaristaError {
-  return new BaristaError('ERR_DEP', `no replica that answered holds what the session needs: ${missing}`);
+  return new BaristaError('ERR_DEP', `no responding replica has the writes that the session depends on: ${missing}`);
 }
 
 function tell(failure: Parameters<typeof describeFailure>[1]): void {

@@ -28,7 +28,8 @@ const WRITES: readonly Kind[] = [
 const ORDERS: readonly Kind[] = ['link', 'unlink', 'retire', 'compact', 'import', 'backup'];
 
 const NO_MEMBER =
-  'Name members of a group with --at. To begin one, start replicas with --group NAME, and then type `barista group found`.';
+  'Specify group members with --at. To create a group, start replicas with --group NAME, then run ' +
+  '`barista group init`.';
 
 const OF_COMMANDS: Readonly<Record<string, Readonly<Partial<Record<ErrorCode, string>>>>> = {
   batch: {
@@ -37,71 +38,78 @@ const OF_COMMANDS: Readonly<Record<string, Readonly<Partial<Record<ErrorCode, st
   },
   merge: {
     ERR_PROCEDURE:
-      'Check its name and version: `barista merge --help` lists those that every replica has. A server is given others with --procedures.',
-    ERR_PRUNED: 'Leave out --reads, or found a cluster whose servers are all started with --history whole.',
+      'Check its name and version: `barista merge --help` lists the built-in procedures. A server loads ' +
+      'others with --procedures.',
+    ERR_PRUNED: 'Omit --reads, or create a cluster whose servers are all started with --history whole.',
   },
   watch: {
-    ERR_TOKEN: 'Give --from "now", "start", or a cursor, copied whole as --json printed it.',
-    ERR_FOLDED:
-      'Begin again: --from start tells all that is there and then what changes; --from now only what changes.',
+    ERR_TOKEN: '--from takes "now", "start", or a complete cursor as printed by --json.',
+    ERR_FOLDED: 'Restart the watch: --from start prints all keys and then changes; --from now prints only changes.',
   },
   conflicts: {
-    ERR_TOKEN: 'Give --since "start", "now", a stamp like 12@s1#1, or a cursor, copied whole as --json printed it.',
-    ERR_FOLDED: 'Begin again, without --since.',
+    ERR_TOKEN: '--since takes "start", "now", a write ID such as 12@s1#1, or a complete cursor as printed by --json.',
+    ERR_FOLDED: 'Run the command again without --since.',
   },
   dismiss: {
-    ERR_DEP: 'Copy the stamp from `barista conflicts`. If it is right, the write has not reached this replica yet.',
+    ERR_DEP:
+      'Copy the write ID from `barista conflicts`. If it is correct, the write has not reached this replica yet.',
     ERR_GONE:
-      'Copy the key and the first stamp from `barista conflicts`. If they are not listed, nothing is left to do.',
+      'Copy the key and the first write ID from `barista conflicts`. If they are not listed, no action is needed.',
   },
   restore: {
-    ERR_DEP: 'Copy the stamp from `barista history KEY`. If it is right, the write has not come to this replica yet.',
+    ERR_DEP:
+      'Copy the write ID from `barista history KEY`. If it is correct, the write has not reached this replica yet.',
     ERR_GONE:
-      'Copy the stamp from `barista conflicts` or `barista history KEY`. If neither has it, put the value again.',
+      'Copy the write ID from `barista conflicts` or `barista history KEY`. If neither lists it, put the value again.',
   },
   'restore-data': {
-    ERR_STORAGE: 'Make room on the disk, or name a folder on another one. Then run this again: nothing was kept.',
+    ERR_STORAGE:
+      'Nothing was saved. Free disk space or choose a directory on another disk, then run the command again.',
   },
   group: { ERR_GROUP: NO_MEMBER },
   tree: {
     ERR_GROUP: NO_MEMBER,
-    ERR_INVALID_KEY: 'Paths are written like /locks/printer: names of up to 4,096 bytes together, each after one /.',
+    ERR_INVALID_KEY: 'A path looks like /locks/printer: each name follows one /, up to 4,096 bytes in total.',
   },
   sql: {
     ERR_GROUP:
-      'Start every member with --group NAME --sql, and found the group once: barista group found. Or name other members with --at.',
-    ERR_CLOSED: '`barista group status` says what ails the member. Or name others with --at.',
-    ERR_SQL_BUSY: 'Try again in a moment, or wait longer, as with --timeout 60s.',
-    ERR_OUTCOME: 'Look whether it is there before you repeat it. `barista group status` says whom the group waits for.',
+      'Start every member with --group NAME --sql, then run barista group init once. Or specify other members with --at.',
+    ERR_CLOSED: 'Check the member with `barista group status`, or specify other members with --at.',
+    ERR_SQL_BUSY: 'Retry shortly, or wait longer, for example with --timeout 60s.',
+    ERR_OUTCOME:
+      'Check whether it was applied before you retry it. `barista group status` shows which members are unavailable.',
   },
-  link: { ERR_IDENTITY: 'Name the other replica, and say with --at which one is to be linked with it.' },
+  link: { ERR_IDENTITY: 'Pass the other replica as the argument, and the replica to link it with as --at.' },
   retire: {
-    ERR_IDENTITY: 'Say --at with the address of another one.',
-    ERR_UNKNOWN_ID: 'The lines "seen" of `barista status` name the members.',
+    ERR_IDENTITY: 'Use --at with the address of another replica.',
+    ERR_UNKNOWN_ID: 'The "seen" lines of `barista status` list the members.',
   },
   import: {
-    ERR_CLUSTER_MISMATCH: 'Nothing was taken from it. Import it at a replica of its own cluster.',
-    ERR_IDENTITY: 'Start the replica with --new-incarnation, and import the bundle then.',
+    ERR_CLUSTER_MISMATCH: 'Nothing was imported. Import the bundle at a replica of its own cluster.',
+    ERR_IDENTITY: 'Start the replica with --new-incarnation, then import the bundle.',
   },
   server: {
     ERR_COPIED:
-      'To go on with this data, start it with --new-incarnation; and if the original is still in use, with another --id too.',
-    ERR_LOCKED: 'End the other process, or name another --data-dir.',
+      'To use this data, start it with --new-incarnation. If the original is still in use, also choose another --id.',
+    ERR_LOCKED: 'Stop the other process, or choose another --data-dir.',
     ERR_CORRUPT:
-      '`barista repair DIR` says what is damaged, and with --apply makes the directory usable: the replica then fetches from its peers what they hold.',
+      'Run `barista repair DIR` to see the damage. With --apply it keeps the data before the damage, and ' +
+      'the replica fetches the rest from its peers.',
   },
   master: {
     ERR_DEP:
-      'Have the replicas exchange their writes first: stabilize. Or link the client with one that has them: createConnection.',
+      'Sync the replicas first with stabilize, or link the client to an up-to-date replica with createConnection.',
     ERR_CONN:
-      'If a server is paused, resume it, or link the client with another: createConnection. The write may have taken effect: look before you repeat one that adds to what is there.',
+      'If a server is paused, resume it, or link the client to another with createConnection. The write may ' +
+      'have been applied: check before you retry one that is not idempotent.',
     ERR_NO_MAJORITY:
-      'Bring back enough of its members: createConnection, resume or restartServer. The change may have taken effect: look before you make it again.',
+      'Restore a quorum with createConnection, resume or restartServer. The write may have been applied: ' +
+      'check before you retry it.',
     ERR_PROCEDURE:
       'Check its name and version, or run the script with the module that exports it: barista master --procedures FILE',
     ERR_PRUNED: 'Run the script with: barista master --history whole',
   },
-  repair: { ERR_LOCKED: 'End the replica first: only a directory that nobody uses can be checked.' },
+  repair: { ERR_LOCKED: 'Stop the replica first: a directory that is in use cannot be checked.' },
 };
 
 /** Adds advice to the failure of a command that speaks to no replica. */
@@ -122,21 +130,21 @@ function doubt(task: ClientTask, at: ClientRequest['at'], error: BaristaError): 
   if (at.length === 1 && address !== undefined && isUnsent(error) && DialError.isFor(error, address)) {
     const isHere = ['127.0.0.1', '::1', 'localhost'].includes(address.host);
     const start = isHere
-      ? `start one there: barista server --id NAME --port ${address.port}`
+      ? `start a replica there: barista server --id NAME --port ${address.port}`
       : 'start a replica there.';
     return `Nothing was done. Check the address, or ${start}`;
   }
   if (task.kind === 'tree' || task.kind === 'group-keys') {
     const change = ['create', 'set', 'remove', 'put', 'delete'].includes(task.deed);
-    const look = `The change may stand all the same: look with \`barista ${task.kind} get ${quoted(task.path)}\`.`;
-    return `\`barista group status\` says whom the group waits for.${change ? ` ${look}` : ''}`;
+    const look = `The write may still have been applied: check with \`barista ${task.kind} get ${quoted(task.path)}\`.`;
+    return `\`barista group status\` shows which members are unavailable.${change ? ` ${look}` : ''}`;
   }
   const first =
     error.code === 'ERR_STORAGE'
-      ? 'Make room on the disk of the replica, or mend it.'
-      : 'Check that a replica runs there.';
-  if (ORDERS.includes(task.kind)) return `${first} Then run this again: to do it twice does no harm.`;
-  if (!WRITES.includes(task.kind)) return `${first} If it needs longer, say so with --timeout.`;
+      ? "Free space on the replica's disk, or repair it."
+      : 'Check that a replica is running there.';
+  if (ORDERS.includes(task.kind)) return `${first} Then run the command again; it is idempotent.`;
+  if (!WRITES.includes(task.kind)) return `${first} To wait longer, use --timeout.`;
   const look = 'key' in task ? `\`barista history ${quoted(task.key)}\`` : '`barista log`';
-  return `${first} The write may stand all the same: look with ${look} before you run this again, which would be another write.`;
+  return `${first} The write may still have been applied: check with ${look} before you retry, because a retry is a new write.`;
 }

@@ -57,5 +57,5 @@ export async function resolve(
 
 function lacking({ missing }: Missing): BaristaError {
   const stamps = missing.map(nameStamp).join(', ');
-  return new BaristaError('ERR_DEP', `no replica that answered has the write ${stamps}`);
+  return new BaristaError('ERR_DEP', `no responding replica has the write ${stamps}`);
 }

@@ -49,7 +49,7 @@ export async function* chunksOf(
       if (!(thrown instanceof BaristaError) || thrown.code !== 'ERR_SNAPSHOT') throw thrown;
       const next = await session.scan({ cursor: current.cursor });
       if (next.kind === 'missing') throw thrown;
-      tell('too much changes meanwhile for a dump of one state: what follows is as it is by now');
+      tell('the snapshot expired because too much changed: the rest of the dump shows current values');
       rest = next;
     }
     if (entries > 0) yield { text, entries, lastKey, cursor: current.cursor };
@@ -57,6 +57,8 @@ export async function* chunksOf(
     entries = 0;
   }
   if (lasting > 0) {
-    tell(`${formatCount(lasting)} entries expire, but not at a time of day: the cluster has a logical clock`);
+    tell(
+      `${formatCount(lasting)} entries have an expiry that cannot be dumped, because the cluster uses a logical clock`,
+    );
   }
 }

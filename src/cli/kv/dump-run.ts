@@ -45,7 +45,7 @@ export async function* dumpText(request: ClientRequest, task: DumpTask): AsyncGe
     }
   } catch (thrown) {
     if (!(thrown instanceof BaristaError) || lastKey === null) throw thrown;
-    throw furtherAdvised(thrown, `The same command with --after ${quoted(lastKey)} prints what follows.`);
+    throw furtherAdvised(thrown, `To resume, run the command again with --after ${quoted(lastKey)}.`);
   }
   return undefined;
 }
@@ -61,7 +61,7 @@ export async function dumpTo(path: string, request: ClientRequest, task: DumpTas
   const kept = progress.read(isDumped);
   const earlier = kept?.form === form && file.size >= kept.bytes ? await goingOn(client, request, kept) : null;
   if (kept !== null && earlier !== null) {
-    tell(`${formatCount(kept.entries)} entries were written before: going on behind them, with what is there by now`);
+    tell(`resuming after ${formatCount(kept.entries)} entries, with current values`);
   }
   const session = earlier?.session ?? client.session({ codec: binary, timeoutMs: callMs(request) });
   const scan = earlier?.scan ?? (await beginScan(session, rangeOf(task)));
@@ -77,7 +77,7 @@ export async function dumpTo(path: string, request: ClientRequest, task: DumpTas
   };
   const stands = (): string =>
     place.entries > 0 && keptNow(progress, dumped)
-      ? `${formatCount(place.entries)} entries are written. Run the same command again: it goes on there.`
+      ? `Wrote ${formatCount(place.entries)} entries. Run the command again to resume.`
       : 'Run the same command again.';
   const line = new TerminalLine(process.stderr);
   const leaveSignals = whenStopped(() => {
@@ -159,6 +159,6 @@ function targetOf(path: string): string {
   } catch (thrown) {
     throw newFileError('ERR_OUTPUT', thrown, path);
   }
-  const advice = 'Name a file, or leave it out for standard output.';
-  throw new BaristaError('ERR_OPTION', `${path} is no file`, { advice });
+  const advice = 'Specify a file, or omit it to write to standard output.';
+  throw new BaristaError('ERR_OPTION', `${path} is not a file`, { advice });
 }

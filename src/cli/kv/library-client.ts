@@ -46,5 +46,5 @@ export function callMs({ timeoutMs }: Pick<ClientRequest, 'timeoutMs'>): number 
 export async function beginScan<V>(session: Session<V>, options: ScanOptions): Promise<Scan<V>> {
   const scan = await session.scan(options);
   if (scan.kind === 'scan') return scan;
-  throw new BaristaError('ERR_DEP', 'the replica lacks what was read before');
+  throw new BaristaError('ERR_DEP', 'the replica is missing writes that an earlier read returned');
 }

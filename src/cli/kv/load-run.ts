@@ -41,18 +41,18 @@ const BEGINNING: Place = { entries: 0, checksum: 0, line: 0 };
  */
 export async function load(request: ClientRequest, task: LoadTask): Promise<readonly string[]> {
   const isFile = task.path !== null && checkFile(task.path);
-  if (task.path === null && process.stdin.isTTY) tell('reading what you type; Ctrl-D ends it');
+  if (task.path === null && process.stdin.isTTY) tell('reading from the terminal; press Ctrl-D to finish');
   await using client = await libraryClient(request);
   const progress = new FileProgress<Loaded>(task.fromLine === null && isFile ? task.path : null);
   const kept = progress.read(isLoaded);
   const earlier = kept === null ? null : await sessionOf(client, request, kept);
   if (kept !== null) {
     if (earlier !== null && (await beginsAlike(task, kept))) {
-      tell(`${formatCount(kept.entries)} entries were loaded before: going on behind line ${formatCount(kept.line)}`);
+      tell(`${formatCount(kept.entries)} entries were already loaded: resuming after line ${formatCount(kept.line)}`);
       return await loadFrom(kept, earlier, task, progress);
     }
-    const why = earlier === null ? 'the replica does not hold what was loaded' : 'the file was changed there';
-    tell(`an earlier load came to line ${formatCount(kept.line)}, but ${why}: beginning again`);
+    const why = earlier === null ? 'the replica does not have the loaded entries' : 'the file has changed';
+    tell(`an earlier load reached line ${formatCount(kept.line)}, but ${why}: starting over`);
     progress.forget();
   }
   const session = client.session({ codec: binary, timeoutMs: callMs(request) });
@@ -131,9 +131,9 @@ async function loadFrom(
     const { entries, line } = writer.written;
     if (entries === 0) return 'Nothing was loaded.';
     const again = progress.keepNow(loaded())
-      ? 'Run the same command again: it goes on there.'
-      : `To go on there run the command again with --from-line ${line + 1}.`;
-    return `Loaded are ${formatCount(entries)} entries, to line ${formatCount(line)}. ${again}`;
+      ? 'Run the command again to resume.'
+      : `To resume, run the command again with --from-line ${line + 1}.`;
+    return `Loaded ${formatCount(entries)} entries (through line ${formatCount(line)}). ${again}`;
   };
   const leaveSignals = whenStopped(() => {
     shown.end();
@@ -152,7 +152,11 @@ async function loadFrom(
         if (task.fromLine !== null && entry.line < task.fromLine) continue;
         const ttlMs = entry.untilMs === null ? null : entry.untilMs - Date.now();
         if (ttlMs !== null && ttlMs > TTL_MS_MAX) {
-          throw badLine(entry.line, 'it is to stay longer than ten years', 'Leave out until: then it stays for ever.');
+          throw badLine(
+            entry.line,
+            'it expires more than ten years from now',
+            'Omit "until" for a value that never expires.',
+          );
         }
         if (ttlMs !== null && ttlMs <= 0) {
           expired += 1;

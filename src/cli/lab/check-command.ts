@@ -15,28 +15,31 @@ interface Options {
 export function addCheckCommand(program: Command, run: (request: CheckRequest) => Promise<void>): Command {
   return program
     .command('check')
-    .summary('check a recorded history against all that Barista promises')
+    .summary('check a recorded history for consistency violations')
     .description(
-      'Checks a record of what clients did and replicas showed, and says where it breaks a promise. `barista sim --record FILE` records one; ' +
-        'docs/reference/formats/recorded-history.md says how to record your own.',
+      "Checks a recorded history of client operations and replica states against Barista's guarantees. " +
+        '`barista sim --record FILE` records one. The format is in ' +
+        'docs/reference/formats/recorded-history.md.',
     )
     .argument('<FILE>', 'the history; - for standard input')
     .addOption(proceduresOption())
     .addHelpText(
       'after',
       `
-Prints a line for each violation (the first 20 of each check), then how much each check looked at and found:
+Prints one line per violation (the first 20 of each check), then a summary:
   violation CHECK: WHAT
   history READS reads, WRITES writes, STATES states
   check             looked at  violations
   ...
-A check that looked at nothing has shown nothing: the history lacks what it needs. docs/reference/guarantees.md describes each check.
-For what clients asked of a group, "linearizable" says whether there was one copy, and one operation at a time;
-"serializable" says of transactions whether they took effect one after the other, each between its begin and its end.
+A check that examined nothing proves nothing: the history has no data for it.
+docs/reference/guarantees.md describes each check. For group operations,
+"linearizable" checks that they behaved like a single copy. "serializable"
+checks that transactions took effect one at a time, each between its start and
+its end.
 
 Exit status:
-  0  nothing is wrong
-  1  something is wrong
+  0  no violations
+  1  violations found
   2  the history cannot be read
 
 Examples:

@@ -38,9 +38,11 @@ export async function runCheck({ path, procedureFiles }: CheckRequest): Promise<
     const who = `client ${client}${others.length === 0 ? '' : ` and ${formatCount(others.length)} more`}`;
     const line = JSON.stringify({ type: 'session', client, guarantees: ['read-your-writes'] });
     process.stderr.write(
-      printable(`barista: no line says what the session of ${who} was promised, so that was not checked`),
+      printable(`barista: the history does not declare the session guarantees of ${who}, so they were not checked`),
     );
-    process.stderr.write(`\n  Add one before the client's first operation, like ${line}\n`);
+    process.stderr.write(`
+  Declare them before the client's first operation, for example ${line}
+`);
   }
   return report.ok ? SOUND : VIOLATED;
 }
@@ -51,7 +53,7 @@ async function checkStream(stream: Readable, merges: Merges): Promise<CheckRepor
   for await (const line of new ScriptBytes(stream, LINE_BYTES_MAX)) {
     if (line.kind === 'refused') {
       const { message } = line.error;
-      const advice = `${line.error.advice} docs/reference/formats/recorded-history.md says what a history holds.`;
+      const advice = `${line.error.advice} The format is in docs/reference/formats/recorded-history.md.`;
       const what = `the history cannot be read: line ${line.number}: ${message}`;
       throw new BaristaError('ERR_HISTORY', what, { cause: line.error, advice });
     }

@@ -39,44 +39,45 @@ const MEBIBYTE = 1024 * 1024;
 /** Adds the options of `barista sim` for an exhaustive search of a small world. */
 export function addExploreOptions(command: Command): Command {
   command
-    .addOption(new Option('--exhaustive', 'goes through every run of a small world instead, with the options below'))
+    .addOption(new Option('--exhaustive', 'explore every execution of a small model instead, with the options below'))
     .addOption(
-      new Option('--program <lines>', 'what a client does, like "put k, get k, delete k"; once for each client')
+      new Option(
+        '--program <lines>',
+        'the operations of one client, such as "put k, get k, delete k"; repeat for each client',
+      )
         .argParser(program)
         .default([], '"put k, get k, put k" and "delete k, get k"'),
     )
-    .addOption(new Option('--fault-count <n>', 'how many faults a run may have').argParser(upTo(100)).default(2))
+    .addOption(new Option('--fault-count <n>', 'the maximum number of faults per run').argParser(upTo(100)).default(2))
     .addOption(
       new Option(
         '--fault-kinds <list>',
-        'which: of a pull that is cut, a crash, a request of a client that is lost or late',
+        'the fault kinds: an interrupted pull, a crash, a lost or delayed client request',
       )
         .argParser(listOf(FAULT_KINDS))
         .default(['cut', 'crash'], 'cut,crash'),
     )
-    .addOption(new Option('--batch <n>', 'writes in a batch').argParser(count(100)).default(1))
+    .addOption(new Option('--batch <n>', 'writes per batch').argParser(count(100)).default(1))
+    .addOption(new Option('--pulls <n>', 'the maximum number of pulls in flight').argParser(count(100)).default(1))
     .addOption(
-      new Option('--pulls <n>', 'how many pulls may have a message under way at a time')
-        .argParser(count(100))
-        .default(1),
-    )
-    .addOption(
-      new Option('--attestations <n>', 'how many pulls may ask what the members attest, so that writes are folded')
+      new Option('--attestations <n>', 'the number of pulls that may request attestations, which enable compaction')
         .argParser(upTo(100))
         .default(0),
     )
-    .addOption(new Option('--lives', 'replicas also watch for copies of each other'))
+    .addOption(new Option('--lives', 'enable detection of cloned replicas'))
     .addOption(
-      new Option('--states-max <n>', 'ends at so many states').argParser(count(2 ** 32 - 2)).default(100_000_000),
+      new Option('--states-max <n>', 'stop after this many states').argParser(count(2 ** 32 - 2)).default(100_000_000),
     )
     .addOption(
-      new Option('--steps-max <n>', 'looks at runs of so many steps').argParser(count(1_000_000)).default(10_000),
+      new Option('--steps-max <n>', 'the maximum number of steps per run').argParser(count(1_000_000)).default(10_000),
     )
     .addOption(
-      new Option('--memory <mebibytes>', 'ends when states take so much').argParser(count(1_000_000)).default(4_096),
+      new Option('--memory <mebibytes>', 'stop when the states use this much memory')
+        .argParser(count(1_000_000))
+        .default(4_096),
     )
-    .addOption(new Option('--minutes-max <n>', 'ends after so long').argParser(span).default(60))
-    .addOption(new Option('--path <actions>', 'shows what happens in one run, as a violation names it'));
+    .addOption(new Option('--minutes-max <n>', 'stop after this duration').argParser(span).default(60))
+    .addOption(new Option('--path <actions>', 'replay one run, given the path printed with a violation'));
   formerly(command, '--reports', '--attestations');
   return command;
 }
@@ -97,12 +98,12 @@ export function exploreRequestOf(options: ExploreOptions, replicas: number | nul
   } = options;
   if (reports > 0 && faultKinds.includes('lose')) {
     throw new BaristaError('ERR_OPTION', 'with --attestations there is no retry window, so no request may be lost', {
-      advice: 'Leave one of them out: --attestations, or "lose" of --fault-kinds.',
+      advice: 'Remove --attestations, or remove "lose" from --fault-kinds.',
     });
   }
   if (replicas !== null && replicas > REPLICAS_MAX) {
-    const advice = `Say --replicas ${REPLICAS_MAX}, or fewer.`;
-    throw new BaristaError('ERR_OPTION', `an exhaustive search takes ${REPLICAS_MAX} replicas at most`, { advice });
+    const advice = `Use --replicas ${REPLICAS_MAX} or fewer.`;
+    throw new BaristaError('ERR_OPTION', `an exhaustive search supports at most ${REPLICAS_MAX} replicas`, { advice });
   }
   return {
     kind: 'exhaustive',
@@ -127,7 +128,7 @@ export function exploreRequestOf(options: ExploreOptions, replicas: number | nul
 function upTo(max: number): (text: string) => number {
   return (text) => {
     if (/^\d{1,9}$/.test(text) && Number(text) <= max) return Number(text);
-    throw new InvalidArgumentError(`It takes a whole number up to ${max}.`);
+    throw new InvalidArgumentError(`Expected an integer up to ${max}.`);
   };
 }
 
@@ -135,7 +136,7 @@ function upTo(max: number): (text: string) => number {
 function program(text: string, before: readonly (readonly Line[])[]): readonly (readonly Line[])[] {
   const lines = text.split(',').map((line): Line => {
     const [, kind, key] = /^\s*(put|delete|get)\s+(\S+)\s*$/.exec(line) ?? [];
-    if (key === undefined) throw new InvalidArgumentError('A line is "put KEY", "delete KEY" or "get KEY".');
+    if (key === undefined) throw new InvalidArgumentError('Each operation is "put KEY", "delete KEY" or "get KEY".');
     return { kind: kind as Line['kind'], key };
   });
   return [...before, lines];

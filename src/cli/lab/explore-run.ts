@@ -46,7 +46,7 @@ function showPath(world: WorldOptions, words: readonly string[], screen: SimScre
     for (const replica of replicas) screen.print(`  ${replica}`);
   }
   if (possible !== null) {
-    const what = `${words[steps.length]} cannot happen there; what can: ${possible.join(' ')}`;
+    const what = `step ${words[steps.length]} is not possible here; possible steps: ${possible.join(' ')}`;
     throw new BaristaError('ERR_OPTION', what);
   }
   screen.print(wrong === null ? 'violation none' : `violation ${wrong}`);

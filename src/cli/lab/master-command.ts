@@ -34,31 +34,31 @@ interface Options extends TlsWords {
 export function addMasterCommand(program: Command, run: (request: MasterRequest) => Promise<void>): Command {
   return program
     .command('master')
-    .summary('run a script of commands against a cluster, or a prompt')
+    .summary('run a test script against a temporary cluster')
     .description(
-      'Runs the commands of a script, one a line, against a cluster that it starts and ends, and prints what clients see.\n' +
-        'Without SCRIPT it reads standard input; in a terminal it prompts.',
+      'Starts a temporary cluster, runs a script with one command per line, and prints what the clients ' +
+        'see. Without SCRIPT, reads standard input, with a prompt in a terminal.',
     )
-    .argument('[SCRIPT]', 'the script\'s file; "-" is standard input')
+    .argument('[SCRIPT]', 'the script file; "-" is standard input')
     .addOption(
-      new Option('--world <world>', '"processes": each replica is a process; "simulated": all in one, on virtual time')
+      new Option('--world <world>', '"processes": one process per replica; "simulated": one process, on virtual time')
         .argParser(oneOf(['processes', 'simulated']))
         .default('processes' satisfies WorldName),
     )
     .addOption(
-      new Option('--tie-break <side>', 'on equal accept times, which replica id stands later and wins: higher or lower')
+      new Option('--tie-break <side>', 'which replica ID wins when timestamps are equal: higher or lower')
         .argParser(oneOf(['higher', 'lower']))
         .default('higher'),
     )
     .addOption(
-      new Option('--clock <clock>', 'what orders writes: "hybrid", the wall clock; "logical", a counter')
+      new Option('--clock <clock>', 'the clock that orders writes: "hybrid" (wall clock) or "logical" (counter)')
         .argParser(oneOf(['logical', 'hybrid']))
         .default('logical'),
     )
     .addOption(
       new Option(
         '--anti-entropy <duration>',
-        'how often replicas exchange writes, beside at once when there are new ones; "off": only when stabilize asks',
+        'the interval of periodic sync, in addition to immediate sync of new writes; "off": sync only on stabilize',
       )
         .argParser(durationOrOff)
         .default('off'),
@@ -66,7 +66,7 @@ export function addMasterCommand(program: Command, run: (request: MasterRequest)
     .addOption(
       new Option(
         '--max-drift <duration>',
-        'with the hybrid clock, how far ahead of its own a replica lets another be; "off": any',
+        'with the hybrid clock, how far ahead a peer\'s clock may be; "off": no limit',
       )
         .argParser(durationOrOff)
         .default(60_000, '1m'),
@@ -76,18 +76,13 @@ export function addMasterCommand(program: Command, run: (request: MasterRequest)
     .addOption(
       new Option(
         '--guarantees <list>',
-        `what sessions ask for: ${GUARANTEES.join(', ')}, with commas between; none; all`,
+        `the session guarantees, comma-separated: ${GUARANTEES.join(', ')}; or none, or all`,
       )
         .argParser(listOf(GUARANTEES))
         .default(DEFAULT_GUARANTEES, DEFAULT_GUARANTEES.join(',')),
     )
-    .addOption(
-      new Option('--base-port <port>', 'the first port for replicas; without it the system picks them').argParser(port),
-    )
-    .option(
-      '--data-dir <dir>',
-      'where replicas keep their data, each run in a folder of its own; without it they keep it in memory',
-    )
+    .addOption(new Option('--base-port <port>', 'the first replica port (default: free ports)').argParser(port))
+    .option('--data-dir <dir>', 'store replica data here, in one subdirectory per run (default: in memory)')
     .addOption(proceduresOption())
     .addOption(tlsCertOption('replicas'))
     .addOption(tlsCaOption())
@@ -96,19 +91,16 @@ export function addMasterCommand(program: Command, run: (request: MasterRequest)
         .argParser(duration)
         .default(2000, '2s'),
     )
-    .option(
-      '--record <file>',
-      'where what clients and replicas of the last simulation did is written, for `barista check`',
-    )
+    .option('--record <file>', 'write the history of the last simulation to this file, for `barista check`')
     .action(async (script: string | undefined, options: Options) => {
       const tls = tlsOfReplicas(options);
       if (tls !== null && options.world === 'simulated') {
-        const message = 'simulated replicas have no connections that certificates could secure';
-        throw new BaristaError('ERR_OPTION', message, { advice: 'Leave out --tls-cert, or --world simulated.' });
+        const message = 'simulated replicas do not support TLS';
+        throw new BaristaError('ERR_OPTION', message, { advice: 'Remove --tls-cert or --world simulated.' });
       }
       if (options.record !== undefined && options.world !== 'simulated') {
-        const advice = 'Add --world simulated. The script plans one with simulate, at and check.';
-        throw new BaristaError('ERR_OPTION', '--record records simulations alone', { advice });
+        const advice = 'Add --world simulated. The script defines a simulation with simulate, at and check.';
+        throw new BaristaError('ERR_OPTION', '--record works only with simulations', { advice });
       }
       await run({
         ...(options.record === undefined ? {} : { historyFile: options.record }),

@@ -51,11 +51,8 @@ export function runReport({ file, seed, largest }: ReportRequest, screen: SimScr
 function methodOf(seed: number, largest: number): readonly string[] {
   const { clients, thinkMs, keys, writes, roams } = VISITORS;
   return [
-    `barista sim --report FILE --seed ${seed} --largest ${largest} gives the same figures. The replicas are real, time and network are simulated. ` +
-      `Replicas exchange writes as soon as there are some, and every ${formatDuration(ANTI_ENTROPY_MS)} in any case. Where nothing else is said ` +
-      `a message takes ${WAN.minMs} to ${WAN.maxMs} ms.`,
-    `13 replicas serve ${clients} clients, each with read-your-writes and monotonic-reads and an operation every ${formatDuration(thinkMs)} on average, on ` +
-      `${keys} shared keys. ${percent(writes)} of the operations write, and before ${percent(roams)} of them the client goes to another replica.`,
-    `Replicas are linked in these ways. ${TOPOLOGY_NAMES.map((name) => `${TOPOLOGIES[name].called}: ${TOPOLOGIES[name].about}`).join('. ')}.`,
+    `barista sim --report FILE --seed ${seed} --largest ${largest} gives the same figures. The replicas are real, time and network are simulated. Replicas sync immediately after a write, and every ${formatDuration(ANTI_ENTROPY_MS)}. Unless stated otherwise, a message takes ${WAN.minMs} to ${WAN.maxMs} ms.`,
+    `13 replicas serve ${clients} clients, each with read-your-writes and monotonic-reads and an operation every ${formatDuration(thinkMs)} on average, on ${keys} shared keys. ${percent(writes)} of the operations write, and before ${percent(roams)} of them the client switches to another replica.`,
+    `The topologies are: ${TOPOLOGY_NAMES.map((name) => `${TOPOLOGIES[name].called}: ${TOPOLOGIES[name].about}`).join('. ')}.`,
   ];
 }

@@ -38,47 +38,38 @@ const SEARCHES = ['seeds', 'minutes'];
 export function addSimCommand(program: Command, run: (request: SimRequest) => Promise<void>): Command {
   const command = program
     .command('sim')
-    .summary('run replicas and clients on virtual time, with faults, and check what they did')
+    .summary('run deterministic simulations with fault injection')
     .description(
-      'Runs replicas and clients in one process, on virtual time, with the faults that a seed decides; then checks that they ' +
-        'kept every promise. --seeds or --minutes search for a seed that fails.',
+      'Runs replicas and clients in one process on virtual time, injects faults chosen by a seed, and ' +
+        'checks every guarantee. --seeds and --minutes search for a failing seed.',
     )
-    .addOption(new Option('--seed <n>', 'the run with this seed').argParser(seed).default(1).conflicts(SEARCHES))
-    .addOption(new Option('--replicas <n>', 'how many replicas').argParser(count(100)).default(5))
-    .addOption(new Option('--clients <n>', 'how many clients').argParser(count(10_000)).default(20))
-    .addOption(new Option('--hours <h>', 'virtual time, like 1 or 0.25').argParser(span).default(1))
+    .addOption(new Option('--seed <n>', 'run this seed').argParser(seed).default(1).conflicts(SEARCHES))
+    .addOption(new Option('--replicas <n>', 'the number of replicas').argParser(count(100)).default(5))
+    .addOption(new Option('--clients <n>', 'the number of clients').argParser(count(10_000)).default(20))
+    .addOption(new Option('--hours <h>', 'the virtual duration, such as 1 or 0.25').argParser(span).default(1))
     .addOption(
-      new Option('--think <ms>', 'how long a client thinks between two operations, on average')
+      new Option('--think <ms>', 'the mean pause between two operations of a client')
         .argParser(count(3_600_000))
         .default(THINK_MS),
     )
     .addOption(
-      new Option('--read-share <percent>', 'how many of 100 operations read (default: each run draws it)').argParser(
+      new Option('--read-share <percent>', 'the percentage of reads (default: random per run)').argParser(
         count(100, 0),
       ),
     )
     .addOption(
-      new Option('--faults <list>', 'the faults that may come, with commas between; none; all')
+      new Option('--faults <list>', 'the faults to inject, comma-separated; or none, or all')
         .argParser(listOf(FAULT_NAMES))
         .default(FAULT_NAMES, 'all'),
     )
     .addOption(
       new Option(
         '--small-limits',
-        'do after a few writes what replicas else do after thousands: fold, divide and forget',
+        'lower internal limits, so that compaction, batch splitting and eviction happen after a few writes',
       ).conflicts(['exhaustive', 'report']),
     )
-    .addOption(
-      new Option('--group', 'the replicas also agree as a group, which clients ask beside their stores').conflicts(
-        'report',
-      ),
-    )
-    .addOption(
-      new Option('--sql', 'the same, and the group keeps an SQL database, which clients use too').conflicts([
-        'exhaustive',
-        'report',
-      ]),
-    )
+    .addOption(new Option('--group', 'also run a group, and send it client operations').conflicts('report'))
+    .addOption(new Option('--sql', 'like --group, with an SQL database').conflicts(['exhaustive', 'report']))
     .addOption(
       new Option(
         '--postgres',
@@ -98,39 +89,33 @@ export function addSimCommand(program: Command, run: (request: SimRequest) => Pr
       ]),
     )
     .addOption(
-      new Option('--order <way>', 'the same, with this way to change the leader: raft, as servers do it, vr or paxos')
+      new Option('--order <way>', 'like --group, with this election protocol: raft (the server default), vr or paxos')
         .argParser(oneOf(GROUP_ORDERS))
         .conflicts('report'),
     )
-    .addOption(
-      new Option('--record <file>', 'where what clients and replicas did is written, for `barista check`').conflicts(
-        SEARCHES,
-      ),
-    )
+    .addOption(new Option('--record <file>', 'write the history to this file, for `barista check`').conflicts(SEARCHES))
     .addOption(proceduresOption().conflicts('exhaustive'))
-    .addOption(new Option('--seeds <n>', 'searches so many seeds').argParser(count(1_000_000_000)))
-    .addOption(new Option('--minutes <n>', 'searches for so long, like 60 or 0.5').argParser(span))
-    .addOption(new Option('--first-seed <n>', 'where the search begins (default: 1)').argParser(seed))
+    .addOption(new Option('--seeds <n>', 'search this many seeds').argParser(count(1_000_000_000)))
+    .addOption(new Option('--minutes <n>', 'search for this long, such as 60 or 0.5').argParser(span))
+    .addOption(new Option('--first-seed <n>', 'the first seed of the search (default: 1)').argParser(seed))
     .addOption(
-      new Option('--jobs <n>', 'how many seeds the search runs at once (default: as many as cores)').argParser(
-        count(256),
-      ),
+      new Option('--jobs <n>', 'the number of seeds to run in parallel (default: one per core)').argParser(count(256)),
     )
-    .option('--out <dir>', 'where the scripts of failing seeds go', 'tests/lab/sim/seeds')
+    .option('--out <dir>', 'the directory for the scripts of failing seeds', 'tests/lab/sim/seeds')
     .addOption(
-      new Option('--shrink-runs <n>', 'how many smaller plans are tried to shrink a failing one')
+      new Option('--shrink-runs <n>', 'the maximum number of attempts to shrink a failing run')
         .argParser(count(1_000_000))
         .default(1000),
     )
-    .addOption(new Option('--shrink-minutes <n>', 'and for how long at most').argParser(span).default(10))
+    .addOption(new Option('--shrink-minutes <n>', 'the time limit for shrinking').argParser(span).default(10))
     .addOption(
       new Option(
         '--report <file>',
-        'writes what users see when links are down, bad or many, for several topologies, as a page of HTML',
+        'write an HTML report of what clients see under partitions, slow links and large topologies',
       ).conflicts([...SEARCHES, 'exhaustive', 'record']),
     )
     .addOption(
-      new Option('--largest <n>', 'how many replicas the largest fleet of the report has')
+      new Option('--largest <n>', "the number of replicas in the report's largest cluster")
         .argParser(count(1_000))
         .default(100),
     )
@@ -185,50 +170,62 @@ function requestOf(options: Options): SimRequest {
   if (firstSeed === undefined && jobs === undefined) {
     return { kind: 'run', ...common, seed, historyFile: record ?? null };
   }
-  const advice = 'Say how many seeds to search, with --seeds or --minutes.';
-  throw new BaristaError('ERR_OPTION', '--first-seed and --jobs are for a search', { advice });
+  const advice = 'Set the size of the search with --seeds or --minutes.';
+  throw new BaristaError('ERR_OPTION', '--first-seed and --jobs apply only to a search', { advice });
 }
 
 const HELP = `
-Prints a fact a line:
-  seed SEED ok                      or "failed"; of a search: "seeds COUNT from FIRST to LAST" and "failed SEED, ..."
-  hash HASH                         over all that happened and when: runs of the same are the same
-  world ...                         of one seed: the settings that it drew, which \`barista master --help\` explains
-  time VIRTUAL in REAL, ...         how much virtual time passed, with that until all agreed, and how much faster than real time
-  operations COUNT, ...             of clients, by how they ended; of a search also how many a minute of processor time,
-                                    with all that its threads did: drawing, running, checking, compiling, shrinking
-  faults COUNT: ...                 that took effect, by kind
-  checked ...                       how much each check looked at; docs/reference/guarantees.md says what each one verifies
-  agreement after COUNT rounds      of anti-entropy, once the faults were over
-  violation CHECK: WHAT             a line for each thing that was wrong
-  script FILE: COUNT actions        for each seed that failed: what it was shrunk to
-A script is replayed by: barista master --world simulated FILE
+Prints one fact per line:
+  seed SEED ok                  or "failed"; for a search: "seeds COUNT from
+                                FIRST to LAST" and "failed SEED, ..."
+  hash HASH                     a hash of all events; identical runs have the
+                                same hash
+  world ...                     for one seed: the chosen settings, explained by
+                                \`barista master --help\`
+  time VIRTUAL in REAL, ...     the virtual time, including convergence, and the
+                                speed-up over real time
+  operations COUNT, ...         client operations by outcome; for a search, also
+                                the rate per minute of total CPU time
+  faults COUNT: ...             injected faults by kind
+  checked ...                   how much each check examined; see
+                                docs/reference/guarantees.md
+  agreement after COUNT rounds  anti-entropy rounds until convergence, after the
+                                last fault
+  violation CHECK: WHAT         one line per violation
+  script FILE: COUNT actions    the shrunk script of each failing seed
+To replay a script: barista master --world simulated FILE
 
-With --group the line of operations also has what clients asked of the group: agreed and refused changes, and how often they looked
-and were told of a change. --exhaustive with --group or --order goes through every run of small groups, up to --steps-max events.
+With --group, the operations line also counts committed and rejected group
+writes, reads and watch events. --exhaustive with --group or --order explores
+every execution of small groups, up to --steps-max events.
 
-In some runs clients write with the ready merge procedures. With --procedures they write with those of a module instead, and take
-values from the list "samples" of each. A procedure that gives different results for the same conflict fails a check. Its scripts are
-replayed with --procedures, too.
+In some runs, clients write with the built-in merge procedures. With
+--procedures they use those of a module instead, with values from each
+procedure's "samples". A nondeterministic procedure fails a check. Replay such
+scripts with --procedures too.
 
-Faults: each comes in some runs, and then so often an hour. Faults that --faults names come in every run, also those of 0 %.
+Faults, with the share of runs that include each and its rate per hour. Faults
+named by --faults occur in every run, including those listed at 0 %.
 ${FAULT_NAMES.map((name) => `  ${name.padEnd(24)}${Math.round(FAULTS[name].inRun * 100)} % of runs, ${FAULTS[name].perHour} an hour`).join('\n')}
 
 Exit status:
-  0    nothing was wrong
+  0    no violations
   1    a seed failed
-  2    an option is wrong
-  130  Ctrl-C ended it, after a summary
+  2    invalid option
+  130  interrupted by Ctrl-C, after a summary
 
 Examples:
   barista sim --seed 7 --replicas 5 --clients 20 --hours 1 --faults all
   barista sim --seeds 1000 --jobs 2
-  barista sim --minutes 60 --first-seed 100000 --faults crash,power,partition-bridge
+  barista sim --minutes 60 --first-seed 100000 \\
+      --faults crash,power,partition-bridge
   barista sim --seeds 100 --procedures ./procedures.js
   barista sim --group --seeds 100 --clients 5
   barista sim --sql --seeds 20 --clients 5 --replicas 3 --hours 0.1
   barista sim --postgres --seeds 1000
   barista sim --exhaustive --order paxos --steps-max 12
   barista sim --report report.html --largest 1000
-  barista sim --exhaustive --program "put k, put k" --program "put k" --fault-count 1
-  barista sim --exhaustive --fault-count 0 --path "do:c1:r1 ask:r2:r1 answer:r2:r1 take:r2:r1"`;
+  barista sim --exhaustive --program "put k, put k" --program "put k" \\
+      --fault-count 1
+  barista sim --exhaustive --fault-count 0 \\
+      --path "do:c1:r1 ask:r2:r1 answer:r2:r1 take:r2:r1"`;

@@ -28,9 +28,12 @@ function samplesOf(procedure: AnyProcedure): MergeSamples {
   if (!Number.isInteger(reads) || reads < 0 || reads > READS_MAX) {
     throw new BaristaError(
       'ERR_OPTION',
-      `${name} has ${reads} as its "reads": how many other keys are named with it, up to ${READS_MAX}`,
+      `${name} has "reads": ${reads}; expected the number of other keys that it reads, up to ${READS_MAX}`,
     );
   }
   if (texts.length > 0 && texts.length === values.length) return { procedure: name, values: texts, reads };
-  throw new BaristaError('ERR_OPTION', `${name} has no "samples", texts or JSON that clients of the simulation write`);
+  throw new BaristaError(
+    'ERR_OPTION',
+    `${name} has no "samples": the strings or JSON values that simulated clients write`,
+  );
 }

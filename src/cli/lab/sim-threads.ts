@@ -31,7 +31,7 @@ export class SimThread implements SimRunner {
       const onExit = (): void =>
         settle(() => {
           if (this.#stopped) resolve(null);
-          else reject(new BaristaError('ERR_INTERNAL', `the thread that ran seed ${task.seed} ended`));
+          else reject(new BaristaError('ERR_INTERNAL', `the thread that ran seed ${task.seed} exited`));
         });
       const settle = (answer: () => void): void => {
         worker.off('message', onMessage);

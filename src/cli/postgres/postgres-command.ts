@@ -7,14 +7,18 @@ import { oneOf } from '../option-values.js';
 const ACTIONS = ['switchover', 'pause', 'resume', 'restart', 'adopt'] as const;
 
 const HELP = `
-Each action waits for its effect, at most for --timeout. barista group status shows the roles.
+Each action waits until it has taken effect, up to --timeout. barista group
+status shows the roles.
 
   switchover ID   make this standby the primary, without losing a commit
-  pause           suspend automatic failover and automatic rebuilds, for maintenance
+  pause           suspend automatic failover and automatic rebuilds, for
+                  maintenance
   resume          end the pause
-  restart ID      restart the PostgreSQL of this member in place; a primary stays the primary
-  adopt ID        make the data directory of this member the database of the group. The other members set their data aside and
-                  copy it. Without --yes it only prints what would happen
+  restart ID      restart the PostgreSQL of this member in place; a primary
+                  stays the primary
+  adopt ID        make the data directory of this member the database of the
+                  group. The other members set their data aside and copy it.
+                  Without --yes it only prints what would happen
 ${PRINTING_HELP}
 Examples:
   barista postgres switchover 2 --at 127.0.0.1:7070
@@ -23,16 +27,16 @@ Examples:
 /** Adds the command that operates the PostgreSQL of a group. */
 export function addPostgresCommand(program: Command, run: Run): void {
   const command = addCommand(program, 'postgres', 'each', [60_000, '1m'])
-    .summary('switch over, pause or restart the PostgreSQL of a group')
+    .summary('manage the PostgreSQL servers of a group')
     .description('Operates the PostgreSQL servers of a group whose members were started with --postgres.')
-    .argument(`<${ACTIONS.join('|')}>`, 'what to do', oneOf(ACTIONS))
-    .argument('[ID]', 'the id of a replica')
-    .option('--yes', 'of adopt: do it')
+    .argument(`<${ACTIONS.join('|')}>`, 'the action', oneOf(ACTIONS))
+    .argument('[ID]', 'a replica ID')
+    .option('--yes', 'for adopt: perform the change')
     .addHelpText('after', HELP);
   onAction<readonly [(typeof ACTIONS)[number], string?]>(command, 'each', run, ([action, member], options) => {
     const takesMember = action !== 'pause' && action !== 'resume';
     if (takesMember === (member === undefined)) {
-      throw new BaristaError('ERR_OPTION', `postgres ${action} takes ${takesMember ? 'ID' : 'no more words'}`, {
+      throw new BaristaError('ERR_OPTION', `postgres ${action} takes ${takesMember ? 'ID' : 'no more arguments'}`, {
         advice: 'See barista postgres --help.',
       });
     }

@@ -65,4 +65,5 @@ export function isQuorumChanging(report: GroupReport): boolean {
 }
 
 export const QUORUM_CHANGING =
-  'PostgreSQL has not applied the change of members yet, which needs new members to follow: stop no other member until it has';
+  'PostgreSQL has not applied the membership change yet, because new members are not standbys yet: do ' +
+  'not stop another member until it has';

@@ -36,7 +36,7 @@ export class PostgresOperator {
 
   async setPaused(isPaused: boolean): Promise<readonly string[]> {
     const via = this.#peers.find(({ hasLeader }) => hasLeader);
-    if (via === undefined) throw refusal('no member that answers runs PostgreSQL');
+    if (via === undefined) throw refusal('no responding member runs PostgreSQL');
     await this.#send(via, { action: isPaused ? 'pause' : 'resume' });
     await this.#until(via, 'not all members have applied the change', (peers) => {
       const connected = peers.filter(({ hasLeader }) => hasLeader);
@@ -59,7 +59,7 @@ export class PostgresOperator {
       if (!(thrown instanceof BaristaError) || thrown.code === 'ERR_GROUP' || thrown.code === 'ERR_DENIED')
         throw thrown;
       const advice = (await this.#withdraw(member))
-        ? 'The request is withdrawn, but a handover that has started will finish: see barista group status.'
+        ? 'The request was withdrawn, but a handover that has started will finish: see barista group status.'
         : 'The request could not be withdrawn, and may still take effect: see barista group status.';
       throw BaristaError.of(thrown.code, thrown.message, { advice, cause: thrown });
     }
@@ -97,7 +97,7 @@ export class PostgresOperator {
       return [
         `${replica}: its data directory becomes the database of the group, without the commits that only others have`,
         ...rest,
-        'All sessions end. Nothing was changed. To do it, type the same with --yes.',
+        'All sessions will be closed. Nothing was changed. To proceed, run the command again with --yes.',
       ];
     }
     await this.#send(target, { action: 'adopt', member });

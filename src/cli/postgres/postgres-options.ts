@@ -4,19 +4,19 @@ import type { TlsOptions } from '../../net/tls/options.js';
 /** Throws if PostgreSQL is asked for, and the replicas take part in no group. */
 export function checkPostgres(hasGroup: boolean): void {
   if (hasGroup) return;
-  const advice = 'Add --group: the group agrees on the replica whose PostgreSQL leads.';
-  throw new BaristaError('ERR_OPTION', '--postgres needs a group', { advice });
+  const advice = 'Add --group: the group elects the PostgreSQL primary.';
+  throw new BaristaError('ERR_OPTION', '--postgres requires --group', { advice });
 }
 
 /** Throws if there is no PostgreSQL that could answer clients of Barista SQL. */
 export function checkBaristaSql(hasPostgres: boolean, tls: TlsOptions | null): void {
   if (tls !== null) {
-    const advice = 'Leave out --tls-cert, or --barista-sql.';
-    throw new BaristaError('ERR_OPTION', 'clients of Barista SQL are answered in plain text alone', { advice });
+    const advice = 'Remove --tls-cert or --barista-sql.';
+    throw new BaristaError('ERR_OPTION', 'Barista SQL clients do not support TLS', { advice });
   }
   if (hasPostgres) return;
-  const advice = 'Add --group and --postgres: a PostgreSQL carries out the statements.';
-  throw new BaristaError('ERR_OPTION', '--barista-sql needs --postgres', { advice });
+  const advice = 'Add --group and --postgres: PostgreSQL executes the statements.';
+  throw new BaristaError('ERR_OPTION', '--barista-sql requires --postgres', { advice });
 }
 
 /** Returns the files of the certificate for PostgreSQL's clients; undefined if neither is named. */
@@ -26,6 +26,6 @@ export function postgresCertificateOf(
 ): { readonly cert: string; readonly key: string } | undefined {
   if (cert !== undefined && key !== undefined) return { cert, key };
   if (cert === undefined && key === undefined) return undefined;
-  const advice = 'Name both. They may be the same file.';
-  throw new BaristaError('ERR_OPTION', '--postgres-tls-cert and --postgres-tls-key need each other', { advice });
+  const advice = 'Specify both. They may be the same file.';
+  throw new BaristaError('ERR_OPTION', '--postgres-tls-cert and --postgres-tls-key must be used together', { advice });
 }

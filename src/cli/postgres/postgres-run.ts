@@ -24,7 +24,7 @@ export async function postgresLines(
     if (action === 'pause' || action === 'resume') return await operator.setPaused(action === 'pause');
     const { number } = memberNamed(member ?? '', members, group);
     const target = peers.find((peer) => peer.number === number);
-    if (target === undefined) throw refusal(`replica ${member} does not answer, or runs no PostgreSQL`);
+    if (target === undefined) throw refusal(`replica ${member} does not respond, or does not run PostgreSQL`);
     if (action === 'switchover') return await operator.switchOver(target);
     if (action === 'restart') return await operator.restart(target);
     const others = members.filter((other) => other.number !== number && other.part !== 'witness');

@@ -17,10 +17,10 @@ export function describePostgres(postgres: PostgresState | undefined): string | 
 }
 
 function describeRole({ role, behind }: PostgresState): string {
-  if (role === 'serves') return 'PostgreSQL leads';
+  if (role === 'serves') return 'PostgreSQL primary';
   if (role !== 'follows') return 'PostgreSQL is not ready';
-  if (behind === undefined) return 'PostgreSQL follows';
-  return `PostgreSQL follows, ${behind.bytes} bytes and ${(behind.ms / 1_000).toFixed(1)} s behind`;
+  if (behind === undefined) return 'PostgreSQL standby';
+  return `PostgreSQL standby, ${behind.bytes} bytes and ${(behind.ms / 1_000).toFixed(1)} s behind`;
 }
 
 export function postgresJson(host: string, postgres: PostgresState | undefined): object {

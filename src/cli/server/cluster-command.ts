@@ -40,10 +40,14 @@ export interface ClusterRequest {
 export const CLUSTER_REPLICAS_MAX = 50;
 
 const HELP = `
-Prints where each replica listens and commands to try, and runs until Ctrl-C, a signal, or the end of the process that started
-it. With --json it prints one line instead: {"replicas":[{"id":"1","at":"127.0.0.1:PORT"}, ...]}; with --group
-also "leader", the id of the replica that leads, and with --metadr, --postgres, --postgres-direct, --barista-sql and --resqlite
-the address for those clients, like "metadr":"127.0.0.1:PORT", for each replica.
+Prints the address of each replica and commands to try. Runs until Ctrl-C, a
+signal, or the exit of its parent process.
+
+With --json, prints one line instead:
+  {"replicas":[{"id":"1","at":"127.0.0.1:PORT"}, ...]}
+--group adds "leader", the ID of the leader. --metadr, --postgres,
+--postgres-direct, --barista-sql and --resqlite add the address for those
+clients to each replica, such as "metadr":"127.0.0.1:PORT".
 
 Examples:
   barista cluster 3
@@ -54,44 +58,38 @@ Examples:
 export function addClusterCommand(program: Command, run: (request: ClusterRequest) => Promise<void>): void {
   program
     .command('cluster')
-    .summary('run several linked replicas on this machine, to try things')
-    .description('Starts replicas 1, 2, 3 and so on, linked with each other, and ends them with itself.')
-    .argument('[N]', 'how many replicas', count(CLUSTER_REPLICAS_MAX), 3)
+    .summary('run a local cluster for development')
+    .description('Starts linked replicas with the IDs 1, 2, 3 and so on, and stops them on exit.')
+    .argument('[N]', 'the number of replicas', count(CLUSTER_REPLICAS_MAX), 3)
     .addOption(
-      new Option('--base-port <port>', 'the port of replica 1; the others listen on those that follow').argParser(port),
+      new Option('--base-port <port>', 'the port of replica 1; the others use the following ports').argParser(port),
     )
-    .option('--data-dir <dir>', 'where to keep their data; without it they forget when they end')
+    .option('--data-dir <dir>', 'the data directory; without it, data is kept in memory and lost on exit')
     .addOption(tlsCertOption('replicas'))
     .addOption(tlsCaOption())
-    .option('--group', 'also found a group of them, whose tree and keys a majority agrees on')
+    .option('--group', 'also initialize a Raft group, with a strongly consistent tree and keys')
     .addOption(orderOption())
-    .option('--sql', 'with --group, also keep SQL databases')
-    .option('--metadr', "with --group, also answer metaDR's clients, each replica on a free port")
-    .option(
-      '--postgres',
-      'with --group, run a PostgreSQL that survives a replica, and answer its clients at each replica',
-    )
-    .option('--postgres-direct', 'with --postgres, also let each PostgreSQL serve clients itself, on a free port')
-    .option('--resqlite', "with --sql, also answer ReSqlite's clients, each replica on a free port")
-    .option(
-      '--barista-sql',
-      'with --postgres, also answer programs written for Barista SQL, each replica on a free port',
-    )
+    .option('--sql', 'with --group, also host SQL databases')
+    .option('--metadr', 'with --group, also serve metaDR clients, on a free port per replica')
+    .option('--postgres', 'with --group, run PostgreSQL with automatic failover, and a proxy at each replica')
+    .option('--postgres-direct', 'with --postgres, also accept direct connections to each PostgreSQL, on a free port')
+    .option('--resqlite', 'with --sql, also serve ReSqlite clients, on a free port per replica')
+    .option('--barista-sql', 'with --postgres, also serve Barista SQL clients, on a free port per replica')
     .option('--json', 'print one line of JSON, for programs')
     .addHelpText('after', HELP)
     .action(async (replicas: number, options: Readonly<Record<string, unknown>>) => {
       const tls = tlsOfReplicas(options);
       if (options['sql'] === true && options['group'] !== true) {
-        const advice = 'Type barista cluster 3 --group --sql.';
-        throw new BaristaError('ERR_OPTION', '--sql needs --group', { advice });
+        const advice = 'Run barista cluster 3 --group --sql.';
+        throw new BaristaError('ERR_OPTION', '--sql requires --group', { advice });
       }
       if (options['order'] !== undefined) checkOrder(options['group'] === true);
       if (options['metadr'] === true) checkMetadr(options['group'] === true, tls);
       if (options['resqlite'] === true) checkResqlite(options['sql'] === true, tls);
       if (options['postgres'] === true) checkPostgres(options['group'] === true);
       if (options['postgresDirect'] === true && options['postgres'] !== true) {
-        const advice = 'Type barista cluster 3 --group --postgres --postgres-direct.';
-        throw new BaristaError('ERR_OPTION', '--postgres-direct needs --postgres', { advice });
+        const advice = 'Run barista cluster 3 --group --postgres --postgres-direct.';
+        throw new BaristaError('ERR_OPTION', '--postgres-direct requires --postgres', { advice });
       }
       if (options['baristaSql'] === true) checkBaristaSql(options['postgres'] === true, tls);
       await run({

@@ -54,8 +54,8 @@ interface Running {
 export async function runCluster(request: ClusterRequest): Promise<void> {
   const { dataDir } = request;
   if (dataDir !== null && existsSync(join(dataDir, 'replica.json'))) {
-    const advice = 'Name another folder: a cluster keeps the data of each of its replicas in a folder in it.';
-    throw new BaristaError('ERR_OPTION', `${dataDir} holds the data of a replica`, { advice });
+    const advice = 'Choose another directory: a cluster creates one subdirectory per replica in it.';
+    throw new BaristaError('ERR_OPTION', `${dataDir} is the data directory of a single replica`, { advice });
   }
   const running: Running[] = [];
   const shutdown = new GracefulShutdown(async () => {
@@ -95,7 +95,7 @@ export async function runCluster(request: ClusterRequest): Promise<void> {
     );
     for (const { id, exited } of running) {
       void exited.then((how) => {
-        if (!shutdown.begun) process.stderr.write(`barista: replica ${id} ended ${how}; the others go on\n`);
+        if (!shutdown.begun) process.stderr.write(`barista: replica ${id} exited ${how}; the others keep running\n`);
       });
     }
     await Promise.all(running.map(({ exited }) => exited));
@@ -111,8 +111,10 @@ function start(n: number, request: ClusterRequest): Running {
   const id = String(n);
   const port = basePort === null ? 0 : basePort + n - 1;
   if (port > 65_535) {
-    const advice = 'Say a lower --base-port.';
-    throw new BaristaError('ERR_OPTION', `replica ${id} would need port ${port}, and ports end at 65535`, { advice });
+    const advice = 'Use a lower --base-port.';
+    throw new BaristaError('ERR_OPTION', `replica ${id} would need port ${port}, but the highest port is 65535`, {
+      advice,
+    });
   }
   const data = dataDir === null ? [] : ['--data-dir', join(dataDir, id)];
   const words = [
@@ -139,8 +141,8 @@ function start(n: number, request: ClusterRequest): Running {
   });
   child.stdin.on('error', () => {});
   const exited = new Promise<string>((resolve) => {
-    child.once('error', ({ message }) => resolve(`before it ran: ${message}`));
-    child.once('exit', (code, signal) => resolve(signal === null ? `with status ${code}` : `by ${signal}`));
+    child.once('error', ({ message }) => resolve(`during startup: ${message}`));
+    child.once('exit', (code, signal) => resolve(signal === null ? `with status ${code}` : `on ${signal}`));
   });
   return { id, process: child, exited };
 }
@@ -171,7 +173,7 @@ async function addressOf({ id, process, exited }: Running): Promise<Listening | 
     };
   }
   if (said.event === 'failed') return null;
-  throw new BaristaError('ERR_START', `replica ${id} did not start: it ended ${await exited}`);
+  throw new BaristaError('ERR_START', `replica ${id} did not start: it exited ${await exited}`);
 }
 
 async function linkAll(
@@ -229,8 +231,8 @@ function describe(
   const resqlite = replicas.at(-1)?.resqlite;
   return [
     replicas.length === 1
-      ? 'One replica runs on this machine:'
-      : `${replicas.length} linked replicas run on this machine:`,
+      ? 'One replica is running on this machine:'
+      : `${replicas.length} linked replicas are running on this machine:`,
     ...replicas.map(({ id, at, metadr, postgres, postgresDirect, resqlite, baristaSql }) => {
       const doors = Object.entries({
         metaDR: metadr,
@@ -247,13 +249,13 @@ function describe(
     `  ${barista()} put table-4 'two espressos' --at ${first}`,
     `  ${barista()} get table-4 --at ${last}`,
     `  ${barista()} status --at ${second}`,
-    ...(group ? [`  ${barista()} tree create /first 'agreed by all' --at ${last}`] : []),
+    ...(group ? [`  ${barista()} tree create /first 'hello' --at ${last}`] : []),
     ...(sql ? [`  ${barista()} sql --at ${last}`] : []),
     ...(metadr === undefined ? [] : [`  ${barista()} metadr ${metadr}`]),
     ...(resqlite === undefined ? [] : [`  ${barista()} resqlite -server=${resqlite}`]),
     ...(postgres === null ? [] : [`  psql -h ${postgres.host} -p ${postgres.port} -U postgres`]),
     '',
-    'Ctrl-C ends them.',
+    'Press Ctrl-C to stop.',
     '',
   ].join('\n');
 }

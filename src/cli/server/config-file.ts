@@ -14,7 +14,7 @@ export interface FileSetting {
 
 const CONFIG_BYTES_MAX = 256 * 1024;
 
-const EXAMPLE = 'A setting is written like port: 7070.';
+const EXAMPLE = 'Expected a setting such as port: 7070.';
 
 /** Reads a configuration file. Values stay text, so that the parser of an option treats them as on the command line. */
 export function readConfigFile(path: string): readonly FileSetting[] {
@@ -36,7 +36,7 @@ export function readConfigFile(path: string): readonly FileSetting[] {
   const [error] = errors;
   if (error !== undefined) throw wrong(placeOf(error.pos[0]), error.message, error);
   if (contents === null) return [];
-  if (!isMap(contents)) throw wrong(placeOf(contents.range[0]), 'there is no setting');
+  if (!isMap(contents)) throw wrong(placeOf(contents.range[0]), 'expected a setting');
   for (const map of [contents, ...contents.items.map(({ value }) => value)]) {
     const names = new Set<string | null>();
     for (const { key } of isMap(map) ? map.items : []) {
@@ -49,7 +49,7 @@ export function readConfigFile(path: string): readonly FileSetting[] {
     const name = textOf(key);
     const texts = value === null ? null : textsOf(value);
     if (name === null || texts === null)
-      throw wrong(where, `${name ?? 'a setting'} has neither a value nor a list of them`);
+      throw wrong(where, `${name ?? 'a setting'} must have a value or a list of values`);
     return { name, texts, where };
   });
 }

@@ -8,34 +8,38 @@ export interface RepairRequest {
 export function addRepairCommand(program: Command, run: (request: RepairRequest) => Promise<void>): Command {
   return program
     .command('repair')
-    .summary('check the data directory of a replica, or make a damaged one usable')
-    .description(
-      'Checks the data directory of a replica that does not run, and changes nothing. --apply makes a damaged one usable again.',
-    )
+    .summary('check or repair a data directory')
+    .description('Checks the data directory of a stopped replica without changing it. With --apply, repairs it.')
     .argument('<DIR>', 'the --data-dir of the server')
-    .option('--apply', 'keep what stands before the first damage, and set the rest aside')
+    .option('--apply', 'keep the data before the first corruption, and set the rest aside')
     .addHelpText(
       'after',
       `
-Prints a fact a line:
+Prints one fact per line:
   replica ID#INCARNATION
   table KEYS keys, WRITES writes    or "table damaged: WHY"
-  segment NAME BYTES bytes          a line for each of the log; "SOUND of BYTES bytes": what --apply keeps of it
-  damage FILE, offset OFFSET: WHY   the first in the log
+  segment NAME BYTES bytes          one line per log segment; "SOUND of BYTES
+                                    bytes" shows how much --apply keeps
+  damage FILE, offset OFFSET: WHY   the first corruption in the log
 and with --apply, if there was damage:
-  aside FILE                        a line for each file that was set aside; nothing is removed
+  aside FILE                        one line per file that was set aside;
+                                    nothing is removed
   renewed ID#INCARNATION            the new incarnation of the replica
 
-Writes after the damage may be gone from this replica, also acknowledged ones. So it goes on under a new incarnation, and
-fetches from its peers everything that they hold.
+Writes after the corruption may be lost from this replica, including
+acknowledged ones. It therefore continues under a new incarnation, and fetches
+all data from its peers.
 
-A damaged table is set aside whole. The log holds only what came after it. So unless the log goes back to the very beginning,
-the replica starts empty, and fetches everything from its peers. The table has no checksums: damage within a value is not found.
+A corrupt table is set aside entirely. The log contains only later writes, so
+unless it was never compacted, the replica starts empty and fetches all data
+from its peers. The table has no checksums: corruption within a value is not
+detected.
 
 Exit status:
-  0  sound
-  1  damaged; with --apply: it was, and can be used again
-  2  it cannot be checked or repaired: a replica uses it, it is no data directory, or replica.json is damaged
+  0  no corruption
+  1  corrupt; with --apply: repaired
+  2  cannot be checked or repaired: it is in use, is not a data directory, or
+     replica.json is corrupt
 
 Examples:
   barista repair /var/lib/barista

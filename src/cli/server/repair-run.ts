@@ -56,10 +56,10 @@ function adviceFor({ table, log, repaired }: RepairReport): string {
   const isEmpty = !keepsLog && (table.kind === 'damaged' || table.keys === 0);
   if (repaired !== null) {
     return isEmpty
-      ? 'repaired: the replica starts empty, and fetches from its peers what they hold'
-      : 'repaired: start the replica; it fetches from its peers what they hold';
+      ? 'repaired: the replica starts empty, and fetches its data from its peers'
+      : 'repaired: start the replica; it fetches missing data from its peers';
   }
   return isEmpty
-    ? 'damaged: nothing of it can be used; with --apply it is set aside, and the replica starts empty'
-    : 'damaged: with --apply what stands before the damage is kept, and the rest set aside';
+    ? 'damaged: no data is usable; --apply sets it aside, and the replica starts empty'
+    : 'damaged: --apply keeps the data before the damage, and sets the rest aside';
 }

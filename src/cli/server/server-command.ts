@@ -69,28 +69,31 @@ interface Options extends TlsWords {
 const HELP = `
 Examples:
   barista server --id bar --port 7070 --data-dir ./bar
-  barista server --id hall --port 7071 --data-dir ./hall --peer bar=127.0.0.1:7070
-  barista server --id bar --port 7070 --data-dir ./bar --group shop --postgres-port 5432`;
+  barista server --id hall --port 7071 --data-dir ./hall \\
+      --peer bar=127.0.0.1:7070
+  barista server --id bar --port 7070 --data-dir ./bar --group shop \\
+      --postgres-port 5432`;
 
 export function addServerCommand(program: Command, run: (options: ServerOptions) => Promise<void>): Command {
   return (
     program
       .command('server')
       .summary('run one replica')
-      .description('Runs one replica, until a signal ends it.')
-      .requiredOption('--id <id>', "the replica's name, unique in the cluster", id)
+      .description('Runs one replica until it receives a termination signal.')
+      .requiredOption('--id <id>', 'the replica ID, unique in the cluster', id)
       .option('--host <host>', 'the address to listen on', host, '127.0.0.1')
       .option('--port <port>', 'the port to listen on; 0 picks a free one', portOrAny, 0)
-      .option('--cluster <name>', 'replicas exchange writes only within one cluster', id, 'default')
+      .option('--cluster <name>', 'the cluster name; replicas sync only within one cluster', id, 'default')
       .option(
         '--incarnation <number>',
-        'tells this life of the storage from others under the id (default: from the time of the start)',
+        'the generation number that distinguishes this data directory from earlier ones with the same ID ' +
+          '(default: derived from the start time)',
         incarnation,
       )
       .addOption(
         new RepeatedOption(
           '--peer <ID=HOST:PORT>',
-          'a replica to exchange writes with, which is linked back unless --anti-entropy is off; may be repeated',
+          'a replica to sync with, in both directions unless --anti-entropy is off; may be repeated',
         )
           .argParser(peer)
           .default([], 'none'),
@@ -98,39 +101,36 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
       .addOption(
         new Option(
           '--advertise <HOST:PORT>',
-          'the address at which peers reach it, if it listens at another',
+          'the address that peers connect to, if it differs from the listening address',
         ).argParser(singleAddress),
       )
       .addOption(
-        new Option(
-          '--tie-break <side>',
-          'on equal accept times, which replica id stands later and wins: higher or lower',
-        )
+        new Option('--tie-break <side>', 'which replica ID wins when timestamps are equal: higher or lower')
           .argParser(oneOf(['higher', 'lower']))
           .default('higher'),
       )
       .addOption(
-        new Option('--clock <clock>', 'what orders writes: "hybrid", the wall clock; "logical", a counter')
+        new Option('--clock <clock>', 'the clock that orders writes: "hybrid" (wall clock) or "logical" (counter)')
           .argParser(oneOf(['logical', 'hybrid']))
           .default('hybrid'),
       )
       .addOption(
         new Option(
           '--anti-entropy <duration>',
-          'how often to ask the peers for writes, beside what they tell of at once; "off": only when told to',
+          'the interval of periodic sync, in addition to immediate sync of new writes; "off": sync only on request',
         )
           .argParser(durationOrOff)
           .default(1000, '1s'),
       )
       .option(
         '--heartbeat <duration>',
-        'how often an idle link is checked; lower it if a firewall or proxy drops idle connections sooner (default: 3m)',
+        'the heartbeat interval of an idle link; lower it if a firewall or proxy drops idle connections sooner (default: 3m)',
         duration,
       )
       .addOption(
         new Option(
           '--max-drift <duration>',
-          'with the hybrid clock, how far ahead of the wall clock a write may be stamped; others wait; "off": any',
+          'with the hybrid clock, defer writes whose timestamps are further ahead of the wall clock than this; "off": no limit',
         )
           .argParser(durationOrOff)
           .default(60_000, '1m'),
@@ -142,31 +142,28 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
         'how long compaction waits for absent replicas, in uptime, or "never"; stored, and applied to the whole cluster (default: unchanged; 30d in a new cluster)',
         horizon,
       )
-      .option('--data-dir <dir>', 'where to keep the data; without it the replica forgets everything when it ends')
-      .option(
-        '--group <name>',
-        'also take part in a group, whose tree and keys a majority agrees on; `barista group found` begins one',
-        id,
-      )
+      .option('--data-dir <dir>', 'the data directory; without it, data is kept in memory and lost on exit')
+      .option('--group <name>', 'also join this Raft group; `barista group init` initializes it', id)
       .addOption(orderOption())
-      .option('--sql', 'with --group, also keep the SQL databases of the group')
+      .option('--sql', 'with --group, also host SQL databases')
       .option(
         '--metadr <port>',
-        "with --group, answer metaDR's clients from the tree on this port, in plain text; 0 picks a free one",
+        'with --group, serve metaDR clients on this port, without TLS; 0 picks a free one',
         portOrAny,
       )
-      .option('--postgres', 'with --group, run a PostgreSQL beside the replica, which follows the one that leads')
+      .option('--postgres', 'with --group, run a PostgreSQL server as primary or standby, with automatic failover')
       .option(
         '--postgres-port <port>',
-        "answer PostgreSQL's clients on this port, whichever member leads; 0, the default of --postgres, picks a free one",
+        'proxy PostgreSQL clients on this port to the primary; 0, the default with --postgres, picks a free one',
         portOrAny,
       )
       .option(
         '--postgres-direct-port <port>',
-        "also let this member's PostgreSQL serve clients itself on this port: faster, with fewer guarantees; 0 picks a free one",
+        "also accept direct connections to this member's PostgreSQL on this port: faster, with fewer " +
+          'guarantees; 0 picks a free one',
         portOrAny,
       )
-      .option('--postgres-bin <dir>', "the folder of PostgreSQL's programs, if it is not found by itself")
+      .option('--postgres-bin <dir>', 'the directory of the PostgreSQL binaries (default: detected)')
       .option(
         '--postgres-tls-cert <file>',
         'require TLS at --postgres-port, and present this certificate chain, which names the host',
@@ -174,50 +171,49 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
       .option('--postgres-tls-key <file>', 'the key of that certificate')
       .option(
         '--resqlite <port>',
-        "with --sql, answer ReSqlite's clients from the database main on this port, in plain text; 0 picks a free one",
+        'with --sql, serve the database main to ReSqlite clients on this port, without TLS; 0 picks a free one',
         portOrAny,
       )
       .option(
         '--barista-sql <port>',
-        'with --postgres, answer programs written for Barista SQL on this port, in plain text; 0 picks a free one',
+        'with --postgres, serve Barista SQL clients on this port, without TLS; 0 picks a free one',
         portOrAny,
       )
-      .option('--barista-sql-json <port>', 'the same on another port, for programs that speak JSON', portOrAny)
+      .option('--barista-sql-json <port>', 'serve Barista SQL clients that use JSON on this port', portOrAny)
       .addOption(proceduresOption())
       .addOption(tlsCertOption('replica'))
       .addOption(tlsKeyOption())
       .addOption(tlsCaOption())
       .addOption(
-        new Option(
-          '--new-incarnation',
-          'needed once to open a copy, or a restored backup, of a data directory',
-        ).conflicts('incarnation'),
+        new Option('--new-incarnation', 'required once to open a copied or restored data directory').conflicts(
+          'incarnation',
+        ),
       )
       .option(
         '--metrics-port <port>',
-        'answer /metrics for Prometheus, /health, /ready, /primary and /replica over HTTP on this port; 0 picks a free one',
+        'serve /metrics for Prometheus, /health, /ready, /primary and /replica over HTTP on this port; 0 picks a free one',
         portOrAny,
       )
       .option('--metrics-host <host>', 'the address for --metrics-port to listen on', host, '127.0.0.1')
       .addOption(
-        new Option('--log-level <level>', 'the least that is logged: debug, info, warn; "off": nothing')
+        new Option('--log-level <level>', 'the minimum log level: debug, info, warn or off')
           .argParser(oneOf(LOG_LEVELS))
           .default('info'),
       )
-      .option('--json', 'say where it listens, and log, in JSON lines also in a terminal')
+      .option('--json', 'print the address and logs as JSON lines, even in a terminal')
       // These options are for programs that start replicas as child processes. The replicas end with them, and can be
       // distinguished from those of another run.
-      .addOption(new Option('--lifeline', 'end when standard input ends').hideHelp())
+      .addOption(new Option('--lifeline', 'exit when standard input closes').hideHelp())
       .addOption(new Option('--run-id <id>', 'the run this replica belongs to').argParser(id).hideHelp())
       .addHelpText('after', HELP)
       .action(async (options: Options, command: Command) => {
         if (options.metricsPort === undefined && command.getOptionValueSource('metricsHost') !== 'default') {
-          const advice = 'Add --metrics-port PORT, or leave --metrics-host out.';
-          throw new BaristaError('ERR_OPTION', '--metrics-host needs --metrics-port', { advice });
+          const advice = 'Add --metrics-port PORT, or remove --metrics-host.';
+          throw new BaristaError('ERR_OPTION', '--metrics-host requires --metrics-port', { advice });
         }
         if (options.sql === true && options.group === undefined) {
           const advice = 'Start it with --group NAME --sql.';
-          throw new BaristaError('ERR_OPTION', '--sql needs --group', { advice });
+          throw new BaristaError('ERR_OPTION', '--sql requires --group', { advice });
         }
         if (options.order !== undefined) checkOrder(options.group !== undefined);
         if (options.resqlite !== undefined) checkResqlite(options.sql === true, tlsOf(options));
@@ -266,8 +262,8 @@ function baristaSqlOf(options: Options): ServerOptions['baristaSql'] {
   if (baristaSql === undefined && baristaSqlJson === undefined) return undefined;
   checkBaristaSql(postgresOf(options) !== undefined, tlsOf(options));
   if (options.postgresTlsCert !== undefined) {
-    const advice = 'Leave out one of them: clients of Barista SQL are answered in plain text.';
-    throw new BaristaError('ERR_OPTION', '--barista-sql and --postgres-tls-cert exclude each other', { advice });
+    const advice = 'Remove one of them: Barista SQL clients do not support TLS.';
+    throw new BaristaError('ERR_OPTION', '--barista-sql and --postgres-tls-cert cannot be used together', { advice });
   }
   return { binary: baristaSql ?? null, json: baristaSqlJson ?? null };
 }
@@ -281,8 +277,8 @@ function postgresOf(options: Options): ServerOptions['postgres'] {
   // PostgreSQL binds its port last, when the replica has already announced that it listens.
   const others = [postgresPort, options.resqlite, options.baristaSql, options.baristaSqlJson];
   if (directPort !== undefined && directPort !== 0 && others.includes(directPort)) {
-    const advice = 'Give --postgres-direct-port a port of its own.';
-    throw new BaristaError('ERR_OPTION', `port ${directPort} is named twice`, { advice });
+    const advice = 'Use a separate port for --postgres-direct-port.';
+    throw new BaristaError('ERR_OPTION', `port ${directPort} is specified twice`, { advice });
   }
   return {
     port: postgresPort ?? 0,

@@ -2,6 +2,7 @@ import { type Command, CommanderError, InvalidArgumentError, Option } from 'comm
 import { BaristaError } from '../../base/errors.js';
 import { didYouMean } from '../../base/nearest.js';
 import { quoted } from '../../base/printable.js';
+import { OLD_OPTION_NAMES } from '../old-names.js';
 import { RepeatedOption } from '../option-values.js';
 import type { FileSetting } from './config-file.js';
 
@@ -16,7 +17,17 @@ const RUNNING = ['server', 'cluster'];
  * The settings of commands that speak to replicas. Their other options belong to one run, and are accepted only on the
  * command line.
  */
-const SHARED = ['at', 'timeout', 'replicated', 'stable', 'patience', 'tls-cert', 'tls-key', 'tls-ca', 'token-file'];
+const SHARED = [
+  'at',
+  'timeout',
+  'replicated',
+  'stable',
+  'replication-timeout',
+  'tls-cert',
+  'tls-key',
+  'tls-ca',
+  'token-file',
+];
 
 const YES = ['true', 'yes', '1'];
 const NO = ['false', 'no', '0'];
@@ -62,14 +73,14 @@ export function addSettings(
     const takeFile = (path: string): string => {
       const given = path === '' ? [] : readFile(path);
       for (const { name, where } of given) {
-        if (!known.has(name))
+        if (![...known].some((current) => namesOf(current).includes(name)))
           throw new BaristaError(
             'ERR_OPTION',
-            `${where}: there is no setting ${quoted(name)}${didYouMean(name, [...known])}`,
+            `${where}: unknown setting ${quoted(name)}${didYouMean(name, [...known])}`,
           );
       }
       for (const option of settings) {
-        const setting = given.find(({ name }) => name === nameOf(option));
+        const setting = namesOf(nameOf(option)).flatMap((wanted) => given.filter(({ name }) => name === wanted))[0];
         const source = command.getOptionValueSource(option.attributeName()) ?? 'default';
         if (setting !== undefined && source === 'default') set(command, option, setting, 'config');
       }
@@ -78,13 +89,13 @@ export function addSettings(
     command.addOption(
       new Option(
         '--config <file>',
-        'a file with settings, which variables such as BARISTA_AT are too (docs/reference/configuration.md)',
+        'read options from a YAML file; BARISTA_* environment variables also set options (docs/reference/configuration.md)',
       )
         .env('BARISTA_CONFIG')
         .argParser(takeFile),
     );
     if (RUNNING.includes(command.name())) {
-      command.option('--print-config', 'print the settings there are, and where each comes from, instead');
+      command.option('--print-config', 'print each setting and its source, then exit');
       // A replica needs an id, but a user who asks for the list of settings may not have one yet.
       command.on('option:print-config', () => {
         for (const option of settings) option.mandatory = false;
@@ -94,9 +105,11 @@ export function addSettings(
 
   program.hook('preSubcommand', (_program, command) => {
     for (const option of settingsOf(command)) {
-      const name = variableOf(option);
-      const text = env[name];
-      if (text === undefined || text === '' || isOfKubernetes(text)) continue;
+      const name = namesOf(nameOf(option))
+        .map(variableOf)
+        .find((variable) => (env[variable] ?? '') !== '');
+      const text = env[name ?? ''] ?? '';
+      if (name === undefined || isOfKubernetes(text)) continue;
       const texts = option instanceof RepeatedOption ? text.split(',').map((one) => one.trim()) : [text];
       set(command, option, { texts, where: name }, 'environment');
     }
@@ -126,9 +139,15 @@ function nameOf({ long }: Option): string {
   return (long ?? '').replace(/^--/, '');
 }
 
+/** Returns the names under which a setting is accepted, the current one first. */
+function namesOf(name: string): readonly string[] {
+  const old = OLD_OPTION_NAMES.get(name);
+  return old === undefined ? [name] : [name, old];
+}
+
 /** Returns the environment variable of an option, such as `BARISTA_DATA_DIR`. */
-function variableOf(option: Option): string {
-  return `BARISTA_${nameOf(option).toUpperCase().replaceAll('-', '_')}`;
+function variableOf(name: string): string {
+  return `BARISTA_${name.toUpperCase().replaceAll('-', '_')}`;
 }
 
 /**
@@ -165,7 +184,7 @@ function valueFrom(option: Option, parse: Parser, texts: readonly string[], wher
     if (option.isBoolean()) {
       if (YES.includes(text.toLowerCase())) return true;
       if (NO.includes(text.toLowerCase())) return undefined;
-      throw new InvalidArgumentError('It takes true or false.');
+      throw new InvalidArgumentError('Expected true or false.');
     }
     if (!(option instanceof RepeatedOption)) return parse(texts.join(','), option.defaultValue);
     return texts.reduce((before: unknown, one) => parse(one, before), option.defaultValue);

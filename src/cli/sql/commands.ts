@@ -14,35 +14,35 @@ interface Command {
 const WIDTH = 21;
 
 const LIST = [
-  { name: '.tables', words: '[LIKE]', does: "the tables and views, like 'order%'" },
-  { name: '.schema', words: '[TABLE]', does: 'the statements that made them' },
-  { name: '.indexes', words: '[TABLE]', does: 'the names of the indexes' },
+  { name: '.tables', words: '[LIKE]', does: "list tables and views, optionally LIKE 'order%'" },
+  { name: '.schema', words: '[TABLE]', does: 'print the CREATE statements' },
+  { name: '.indexes', words: '[TABLE]', does: 'list indexes' },
   {
     name: '.import',
     words: 'FILE TABLE',
-    does: `add the rows of a CSV file; --skip N leaves out lines,\n${' '.repeat(WIDTH + 2)}--decimal comma|point says how numbers are written`,
+    does: `import a CSV file; --skip N skips lines,\n${' '.repeat(WIDTH + 2)}--decimal comma|point sets the decimal mark`,
   },
-  { name: '.read', words: 'FILE', does: 'carry out the statements of a file' },
-  { name: '.mode', words: 'MODE', does: `how rows are printed:\n${' '.repeat(WIDTH + 2)}${MODES.join(', ')}` },
-  { name: '.headers', words: 'on|off', does: 'print the names of the columns' },
-  { name: '.nullvalue', words: 'TEXT', does: 'what is printed for NULL' },
+  { name: '.read', words: 'FILE', does: 'execute the statements of a file' },
+  { name: '.mode', words: 'MODE', does: `set the output mode:\n${' '.repeat(WIDTH + 2)}${MODES.join(', ')}` },
+  { name: '.headers', words: 'on|off', does: 'print column names' },
+  { name: '.nullvalue', words: 'TEXT', does: 'set the text printed for NULL' },
   {
     name: '.separator',
     words: 'TEXT',
-    does: 'what stands between values, also in files for .import',
+    does: 'set the column separator, also for .import',
   },
-  { name: '.once', words: 'FILE', does: 'write the next rows to a file' },
-  { name: '.output', words: '[FILE]', does: 'write all that follows to a file, or print it again' },
+  { name: '.once', words: 'FILE', does: 'write the next result to a file' },
+  { name: '.output', words: '[FILE]', does: 'redirect output to a file, or back to the screen' },
   { name: '.print', words: '[TEXT]', does: 'print a line' },
-  { name: '.timer', words: 'on|off', does: 'say how long each statement took' },
-  { name: '.bail', words: 'on', does: 'a text ends at its first error, also without this' },
-  { name: '.dump', words: '[LIKE]', does: 'print statements that make the tables and their rows' },
-  { name: '.backup', words: 'FILE', does: 'write a copy of the database, for sqlite3 too' },
-  { name: '.restore', words: 'FILE', does: 'replace the whole database by that in a file of SQLite' },
-  { name: '.databases', words: '', does: 'the databases of the group, with their sizes' },
-  { name: '.drop', words: 'DATABASE', does: 'remove a whole database, for everybody' },
+  { name: '.timer', words: 'on|off', does: 'print the duration of each statement' },
+  { name: '.bail', words: 'on', does: 'stop a script at its first error (always on)' },
+  { name: '.dump', words: '[LIKE]', does: 'print the schema and rows as SQL' },
+  { name: '.backup', words: 'FILE', does: 'save the database as an SQLite file' },
+  { name: '.restore', words: 'FILE', does: 'replace the database with an SQLite file' },
+  { name: '.databases', words: '', does: 'list the databases and their sizes' },
+  { name: '.drop', words: 'DATABASE', does: 'drop a database on all members' },
   { name: '.help', words: '', does: 'this' },
-  { name: '.quit', words: '', does: 'leave; so do .exit and Ctrl-D' },
+  { name: '.quit', words: '', does: 'exit; also .exit and Ctrl-D' },
   { name: '.exit', words: '', does: '' },
 ] as const satisfies readonly Command[];
 
@@ -51,32 +51,32 @@ export const COMMANDS: readonly Command[] = LIST;
 
 const NAMES = LIST.map(({ name }) => name);
 
-export const HELP = `Statements end with a semicolon, and may go over several lines.
-Commands stand on a line of their own:
-${COMMANDS.filter(({ does }) => does !== '')
+export const HELP = `Statements end with a semicolon and may span several lines.\nEach dot command goes on its own line:\n${COMMANDS.filter(
+  ({ does }) => does !== '',
+)
   .map(({ name, words, does }) => `  ${`${name} ${words}`.padEnd(WIDTH)}${does}\n`)
   .join('')}`;
 
 /** The advice for commands of sqlite3 that are not here. */
 const INSTEAD: Readonly<Record<string, string>> = {
-  '.cd': 'Name files with their folders.',
+  '.cd': 'Specify files by their full paths.',
   '.changes':
-    'Leave it out: the prompt says how many rows were changed. In a text: begin; update ...; select changes(); commit;',
-  '.clone': 'Type: .backup FILE',
-  '.echo': 'Leave it out, or print lines of your own with .print.',
-  '.eqp': 'Type: explain query plan SELECT ...;',
-  '.excel': 'Type .mode csv, and .once FILE before the statement.',
-  '.explain': 'Type: explain SELECT ...; or: explain query plan SELECT ...;',
+    'The prompt always prints the number of changed rows. In a script, use: begin; update ...; select changes(); commit;',
+  '.clone': 'Use: .backup FILE',
+  '.echo': 'Remove it, or print your own lines with .print.',
+  '.eqp': 'Use: explain query plan SELECT ...;',
+  '.excel': 'Use .mode csv and .once FILE before the statement.',
+  '.explain': 'Use: explain SELECT ...; or: explain query plan SELECT ...;',
   '.fullschema': 'Type: .schema',
   '.indices': 'Type: .indexes',
-  '.open': 'Leave with .quit, and type: barista sql DATABASE',
+  '.open': 'Exit with .quit, then run: barista sql DATABASE',
   '.parameter': 'Write the values into the statement.',
-  '.save': 'Type: .backup FILE',
-  '.shell': 'Leave with .quit, or use another terminal.',
-  '.show': 'Leave it out: .mode, .headers and others say anew what holds.',
-  '.system': 'Leave with .quit, or use another terminal.',
-  '.timeout': 'Leave it out, or say --timeout to barista sql.',
-  '.width': 'Leave it out: columns are as wide as their values. .mode lines shows long ones whole.',
+  '.save': 'Use: .backup FILE',
+  '.shell': 'Exit with .quit, or use another terminal.',
+  '.show': 'Remove it, and set each setting explicitly with .mode, .headers and so on.',
+  '.system': 'Exit with .quit, or use another terminal.',
+  '.timeout': 'Remove it, or pass --timeout to barista sql.',
+  '.width': 'Remove it: columns are sized to their values. .mode lines shows long values in full.',
 };
 
 /** Returns the command that stands on a line within a statement, which probably lacks its semicolon; null if none does. */
@@ -93,5 +93,5 @@ export function commandNamed(word: string): CommandName {
   const instead = INSTEAD[word];
   const near = instead !== undefined ? '' : didYouMean(word, NAMES);
   const advice = instead ?? '.help lists the commands.';
-  throw new BaristaError('ERR_OPTION', `there is no command ${word}${near}`, { advice });
+  throw new BaristaError('ERR_OPTION', `unknown command ${word}${near}`, { advice });
 }

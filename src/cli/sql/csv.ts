@@ -102,8 +102,8 @@ function written(parser: Parser, text: string | null): Promise<void> {
 }
 
 function unclosed(line: number, cause?: unknown): BaristaError {
-  const what = 'a field begins with a quote, and does not end with one';
-  return badLine(line, what, 'Close it, and write each quote within the field twice: "5"" pipe".', cause);
+  const what = 'a quoted field has no closing quote';
+  return badLine(line, what, 'Close the quote, and double each quote inside the field: "5"" pipe".', cause);
 }
 
 /** Yields the lines some at a time, from the first that is not empty. */
@@ -133,6 +133,6 @@ function separatorOf(bare: string, line: number, columns: number | null): string
   const fitting = present.filter((one) => bare.split(one).length === columns);
   const [found = ',', another] = fitting.length === 1 ? fitting : present;
   if (another === undefined) return found;
-  const advice = 'Say it first, as with: .separator ";"';
-  throw badLine(line, 'it is not clear what separates its values', advice);
+  const advice = 'Set the separator first, for example: .separator ";"';
+  throw badLine(line, 'cannot detect the column separator', advice);
 }

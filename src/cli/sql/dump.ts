@@ -27,7 +27,7 @@ interface Definition {
 export async function* dumpLines(query: Query, like: RegExp | null): AsyncGenerator<string, undefined> {
   const names = (await tableNamesOf(query)).filter((name) => like === null || like.test(name));
   if (like !== null && names.length === 0) {
-    throw new BaristaError('ERR_OPTION', 'there is no such table', { advice: 'Type: .tables' });
+    throw new BaristaError('ERR_OPTION', 'no such table', { advice: 'Type: .tables' });
   }
   const { rows } = await query(`select type, tbl_name, sql from sqlite_schema where sql is not null order by rowid`);
   const definitions = rows.map(([type, table, sql]) => ({ type: `${type}`, table: `${table}`, sql: `${sql}` }));

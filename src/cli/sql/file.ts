@@ -16,7 +16,7 @@ const REPEATS_MAX = 5;
 /** The longest excerpt of a statement in a message, in characters. */
 const EXCERPT_MAX = 200;
 
-const NOTHING_IMPORTED = 'Nothing of the file was imported.';
+const NOTHING_IMPORTED = 'No part of the file was imported.';
 
 /** The statements that answer no rows, unless they have `returning`. */
 const ROWLESS = /^(?:insert|replace|update|delete|create|drop|alter)\b/i;
@@ -183,9 +183,9 @@ class Loading {
   /** Says which changes stand after an error. */
   #standing(isWithin: boolean, hasMore: boolean): string {
     if (this.#isImport) return NOTHING_IMPORTED;
-    if (!isWithin) return this.#hasBegun || hasMore ? 'All before it took effect.' : 'Nothing was changed.';
+    if (!isWithin) return this.#hasBegun || hasMore ? 'All earlier statements were applied.' : 'Nothing was changed.';
     const from = this.#beginning === null ? '' : ` from line ${this.#beginning}`;
-    return `Nothing of the transaction${from} took effect.`;
+    return `The transaction${from} was rolled back.`;
   }
 }
 
@@ -203,8 +203,8 @@ function hintOn(statement: string): string {
   const [sign] = /[\u00a0\u2018-\u201f]/.exec(statement.replace(QUOTED, "''")) ?? [];
   if (sign === undefined) return '';
   return sign === '\u00a0'
-    ? '  It has a no-break space, as text from web pages does. Type a space instead.\n'
-    : `  It has the quotation mark ${sign} of a word processor. Type ' or " instead.\n`;
+    ? '  The statement contains a no-break space, as text copied from web pages often does. Replace it with a space.\n'
+    : `  The statement contains the typographic quote ${sign}. Replace it with ' or ".\n`;
 }
 
 /** Returns the part that begins at the place in the text of all. */

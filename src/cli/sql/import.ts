@@ -84,7 +84,7 @@ export class CsvImport {
     const target = into;
     if (target !== null) yield held.map((row) => this.#insert(row, target));
     if (into === null && existing === null) {
-      const advice = 'A new table needs a first line with the names of its columns.';
+      const advice = 'A new table requires a header line with the column names.';
       throw new BaristaError('ERR_SYNTAX', 'the file is empty', { advice });
     }
     yield [partOf(`RELEASE ${SAVEPOINT};`, 1)];
@@ -95,7 +95,7 @@ export class CsvImport {
   get outcome(): string {
     const rows = `${formatCount(this.#rows)} ${this.#rows === 1 ? 'row' : 'rows'} imported`;
     if (this.#made === null) return `${rows}\n`;
-    return `${rows} into the new table ${this.#options.table}(${this.#made.join(', ')}), all as TEXT. Make it first for numbers.\n`;
+    return `${rows} into the new table ${this.#options.table}(${this.#made.join(', ')}), all as TEXT. For numeric columns, create the table first.\n`;
   }
 
   /** Says what may not be as it was meant; empty if nothing. */
@@ -113,7 +113,7 @@ export class CsvImport {
     if (known.length === names.length) return known;
     const unknown = fields[names.indexOf(null)] ?? '';
     if (known.length > 0)
-      this.#doubt = `Line ${line} was taken for a row, since the table has no column ${JSON.stringify(unknown)}. --skip ${line} leaves it out.\n`;
+      this.#doubt = `Line ${line} was imported as a row, because the table has no column ${JSON.stringify(unknown)}. To skip it, use --skip ${line}.\n`;
     return null;
   }
 
@@ -121,7 +121,7 @@ export class CsvImport {
     const count = numeric.length;
     if (fields.slice(count).some((field) => field !== '')) {
       const what = `it has ${fields.length} values for ${count} ${count === 1 ? 'column' : 'columns'}`;
-      const advice = 'Put a value that has the separator in quotes; leave out lines above the header with --skip N.';
+      const advice = 'Quote values that contain the separator. To skip lines above the header, use --skip N.';
       throw badLine(line, what, advice);
     }
     if (fields.length < count && this.#shortRows++ === 0) this.#firstShort = line;

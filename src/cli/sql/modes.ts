@@ -15,9 +15,9 @@ export const NAMES_OF_SQLITE: ReadonlyMap<string, Mode> = new Map([
 export function modeNamed(word: string): Mode {
   const mode = MODES.find((one) => one === word) ?? NAMES_OF_SQLITE.get(word);
   if (mode !== undefined) return mode;
-  const advice = `Say one of ${MODES.join(', ')}.`;
+  const advice = `Use one of ${MODES.join(', ')}.`;
   const message =
-    word === '' ? '.mode lacks its MODE' : `there is no mode ${JSON.stringify(word)}${didYouMean(word, MODES)}`;
+    word === '' ? '.mode requires MODE' : `unknown mode ${JSON.stringify(word)}${didYouMean(word, MODES)}`;
   throw new BaristaError('ERR_OPTION', message, { advice });
 }
 

@@ -10,7 +10,7 @@ const FORMS: Readonly<Record<DecimalMark, RegExp>> = {
   '.': /^([+-]?)(\d*|[1-9]\d{0,2}(?:(?:,\d{3})+|(?: \d{3})+|(?:'\d{3})+)|[1-9]\d?(?:,\d\d)+,\d{3})(?:\.(\d+))?(e[+-]?\d+)?$/i,
   ',': /^([+-]?)(\d*|[1-9]\d{0,2}(?:(?:\.\d{3})+|(?: \d{3})+|(?:'\d{3})+))(?:,(\d+))?(e[+-]?\d+)?$/i,
 };
-const ADVICE = 'Name the decimal mark: .import --decimal comma FILE TABLE, or --decimal point.';
+const ADVICE = 'Specify the decimal mark: .import --decimal comma FILE TABLE, or --decimal point.';
 
 /** True for a declared type with a numeric affinity, unless it is one that programs use for dates, flags or documents. */
 export function isNumericType(type: string): boolean {

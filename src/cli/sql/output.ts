@@ -43,8 +43,8 @@ export class Output {
   /** Writes what follows to a file, which is made anew. */
   toFile(path: string, isOnce: boolean): void {
     if (/^[|-]/.test(path)) {
-      const advice = 'For a program: barista sql DATABASE -c TEXT | PROGRAM';
-      throw new BaristaError('ERR_OPTION', `${path} is no name of a file`, { advice });
+      const advice = 'To pipe into a program: barista sql DATABASE -c TEXT | PROGRAM';
+      throw new BaristaError('ERR_OPTION', `${path} is not a file name`, { advice });
     }
     this.toScreen();
     try {

@@ -44,8 +44,8 @@ export async function* withoutDatabase(chunks: AsyncIterable<Uint8Array>): Async
   let isFirst = true;
   for await (const chunk of chunks) {
     if (isFirst && Buffer.from(chunk.subarray(0, SQLITE_FILE.length)).toString('latin1') === SQLITE_FILE) {
-      const advice = 'To have it replace the whole database: barista sql DATABASE -c ".restore FILE"';
-      throw new BaristaError('ERR_SYNTAX', 'it is a database of SQLite, and no text', { advice });
+      const advice = 'To replace the whole database with it: barista sql DATABASE -c ".restore FILE"';
+      throw new BaristaError('ERR_SYNTAX', 'it is an SQLite database, not an SQL script', { advice });
     }
     isFirst = false;
     yield chunk;
@@ -70,8 +70,8 @@ class Cutter {
     const parts = this.#cut();
     this.#enough = this.#text.length > SHORT ? Math.min(2 * this.#text.length, STATEMENT_MAX + 1) : 0;
     if (this.#text.length <= STATEMENT_MAX) return parts;
-    const advice = 'Perhaps a quotation mark is missing there.';
-    throw new BaristaError('ERR_SYNTAX', `the statement in line ${this.#line} does not end`, { advice });
+    const advice = 'A closing quote may be missing.';
+    throw new BaristaError('ERR_SYNTAX', `the statement in line ${this.#line} is not terminated`, { advice });
   }
 
   /** Returns the last statement, which may lack its semicolon. */
@@ -116,8 +116,8 @@ class Cutter {
   /** Throws for a carriage return that ends a line of its file, and not the comment in it: SQLite would skip what follows. */
   #refuseHidden(blank: string): void {
     if (!blank.includes('\r') || !HIDING.test(blank.replace(/\/\*[\s\S]*?\*\//g, ''))) return;
-    const advice = 'Save the file with line feeds at the ends of its lines.';
-    throw new BaristaError('ERR_SYNTAX', `line ${this.#line}: a comment ends with a carriage return alone`, { advice });
+    const advice = 'Save the file with LF or CRLF line endings.';
+    throw new BaristaError('ERR_SYNTAX', `line ${this.#line}: a comment ends with a bare carriage return`, { advice });
   }
 
   #pass(from: number, to: number): void {

@@ -53,11 +53,11 @@ export async function runPrompt(options: PromptOptions): Promise<void> {
       if (isLeaving && text === '' && lines.typed === '') return lines.end();
       isLeaving = true;
       text = '';
-      say('\n(Ctrl-C again, or Ctrl-D, leaves)\n');
+      say('\n(press Ctrl-C again, or Ctrl-D, to exit)\n');
       lines.clear();
     },
   });
-  say(`Database ${printable(name)} of the group. ".help" lists the commands; Ctrl-D leaves.\n`);
+  say(`Connected to database ${printable(name)}. Type ".help" for commands, or Ctrl-D to exit.\n`);
   try {
     for (;;) {
       const sign = shell.isInTransaction ? '*' : '';
@@ -69,7 +69,7 @@ export async function runPrompt(options: PromptOptions): Promise<void> {
       history.add(line);
       // A command within quotes is a part of the text.
       if (commandWithin(`\n${line}`) !== null && splitSql(`${text}\n;`).some((part) => part.isComplete)) {
-        say('The statement has no semicolon yet. Type ; to carry it out, or Ctrl-C to drop it.\n');
+        say('The statement has no semicolon yet. Type ; to execute it, or Ctrl-C to discard it.\n');
         continue;
       }
       const command = text === '' ? commandIn(line) : null;
@@ -82,7 +82,7 @@ export async function runPrompt(options: PromptOptions): Promise<void> {
       const since = performance.now();
       const counting = setInterval(() => {
         const ms = performance.now() - since;
-        if (ms >= PATIENCE_MS) progress.show(() => `waiting for ${Math.round(ms / 1_000)} s; Ctrl-C ends it`);
+        if (ms >= PATIENCE_MS) progress.show(() => `waiting for ${Math.round(ms / 1_000)} s; press Ctrl-C to cancel`);
       }, COUNT_MS);
       try {
         if (command !== null && !(await shell.command(command))) break;
@@ -100,7 +100,7 @@ export async function runPrompt(options: PromptOptions): Promise<void> {
         // Lines that were pasted behind it may belong to it, and would count one by one.
         const dropped = isInterrupted || (wasWithin && !shell.isInTransaction) ? lines.drop() : 0;
         if (dropped > 0)
-          say(`  ${dropped === 1 ? 'The next line was' : `The next ${dropped} lines were`} not carried out.\n`);
+          say(`  ${dropped === 1 ? 'The next line was' : `The next ${dropped} lines were`} not executed.\n`);
       } finally {
         completion.forget();
         clearInterval(counting);

@@ -41,8 +41,8 @@ export async function runSql(
     },
     open: (file) => {
       if (file === '-' && statements === null && (path === null || path === '-')) {
-        const advice = 'Name a file, or give the statements with -c.';
-        throw new BaristaError('ERR_OPTION', 'standard input has the statements', { advice });
+        const advice = 'Specify a file, or pass the statements with -c.';
+        throw new BaristaError('ERR_OPTION', 'standard input is already used for the statements', { advice });
       }
       return { ...sourceAt(file), progress };
     },
@@ -58,8 +58,8 @@ export async function runSql(
       }
     } else await runText(shell, { ...sourceAt(path ?? '-'), progress });
     if (!isPrompt && shell.isInTransaction) {
-      const advice = 'Nothing of it took effect. End it with COMMIT;';
-      throw new BaristaError('ERR_TRANSACTION', 'the text ends within a transaction', { advice });
+      const advice = 'The transaction was rolled back. End it with COMMIT;';
+      throw new BaristaError('ERR_TRANSACTION', 'the script ends inside a transaction', { advice });
     }
   } finally {
     await shell.end().catch(() => undefined);

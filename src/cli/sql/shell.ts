@@ -171,8 +171,8 @@ export class SqlShell {
         return;
       case '.bail': {
         if (isOn(name, word)) return;
-        const advice = 'Leave it out. At the prompt you can go on after an error.';
-        throw new BaristaError('ERR_OPTION', 'a text always ends at its first error', { advice });
+        const advice = 'Remove it. Only the interactive prompt continues after an error.';
+        throw new BaristaError('ERR_OPTION', 'a script always stops at its first error', { advice });
       }
       case '.dump':
         return onCopy(database, { timeoutMs, signal }, async (query) => {
@@ -194,8 +194,8 @@ export class SqlShell {
       case '.drop': {
         this.#refuseWithin(name);
         if (await group.sql(given(name, word, 'DATABASE')).drop({ timeoutMs, signal })) return;
-        const advice = '.databases lists those that are there.';
-        throw new BaristaError('ERR_OPTION', `there is no database ${JSON.stringify(word)}`, { advice });
+        const advice = '.databases lists the existing databases.';
+        throw new BaristaError('ERR_OPTION', `database ${JSON.stringify(word)} does not exist`, { advice });
       }
       case '.help':
         return this.#print(HELP);
@@ -206,7 +206,7 @@ export class SqlShell {
   #refuseWithin(name: string): void {
     if (!this.isInTransaction) return;
     const advice = 'End it first: COMMIT; or ROLLBACK;';
-    throw new BaristaError('ERR_OPTION', `${name} does not work within a transaction`, { advice });
+    throw new BaristaError('ERR_OPTION', `${name} cannot be used inside a transaction`, { advice });
   }
 
   async #import(words: string): Promise<void> {
@@ -273,14 +273,14 @@ function decimalMarkOf(word: string | undefined): DecimalMark | null {
   if (['comma', ','].includes(unquoted(word))) return ',';
   if (['point', 'dot', '.'].includes(unquoted(word))) return '.';
   throw new BaristaError('ERR_OPTION', `--decimal takes comma or point, not ${word}`, {
-    advice: 'Type: .import --decimal comma FILE TABLE',
+    advice: 'Usage: .import --decimal comma FILE TABLE',
   });
 }
 
 function isOn(command: string, word: string): boolean {
   if (/^(?:on|yes|true|1)$/i.test(word)) return true;
   if (/^(?:off|no|false|0)$/i.test(word)) return false;
-  throw new BaristaError('ERR_OPTION', `${command} takes on or off`, { advice: `Type: ${command} on` });
+  throw new BaristaError('ERR_OPTION', `${command} takes on or off`, { advice: `Usage: ${command} on` });
 }
 
 function unquoted(word: string): string {
@@ -288,7 +288,7 @@ function unquoted(word: string): string {
 }
 
 function lacking(command: string, what: string): BaristaError {
-  return new BaristaError('ERR_OPTION', `${command} lacks its ${what}`, { advice: `Type: ${command} ${what}` });
+  return new BaristaError('ERR_OPTION', `${command} requires ${what}`, { advice: `Usage: ${command} ${what}` });
 }
 
 /** Returns the matcher of a pattern of SQL's `like`. */

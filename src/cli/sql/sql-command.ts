@@ -18,20 +18,24 @@ const TEXT =
 const NOT_TEXTS = ['sv', 'md', 'olumn'];
 
 const HELP = `
-Without a FILE it reads statements from standard input: at a terminal with a prompt, history and completion. The text may be what sqlite3
-writes with .dump. Its lines may also be commands, which .help lists: .tables, .schema, .import, .mode, .dump.
+Without FILE, reads statements from standard input, with a prompt, history and
+completion in a terminal. The output of sqlite3's .dump is valid input. Lines
+may also be dot commands, such as .tables, .schema, .import, .mode and .dump;
+.help lists them.
 
-A text is carried out up to the first error, which names the line and the statement. Statements that stand in no transaction count one
-by one; those between BEGIN and COMMIT all or not at all. If the group changes its leader meanwhile, a transaction begins again by itself.
+A script stops at its first error, and reports the line and statement.
+Statements outside a transaction commit individually; those between BEGIN and
+COMMIT commit atomically. If the leader changes, a transaction is retried
+automatically.
 
-The modes:
-  table     columns side by side; a terminal cuts long values
-  csv       with a header; NULL is an empty field, an empty text ""
+Output modes:
+  table     aligned columns; long values are truncated in a terminal
+  csv       with a header; NULL is an empty field, and an empty string is ""
   json      an array of objects for each statement
-  lines     a line for each value
-  list      values alone, with | between; tabs has tabs
-  markdown  a table for a text
-  insert    statements that add the rows to a table
+  lines     one line per value
+  list      values separated by |; the mode tabs uses tabs
+  markdown  a Markdown table
+  insert    INSERT statements
 A BLOB is printed as x'00ff'.
 ${PRINTING_HELP}
 Examples:
@@ -44,18 +48,16 @@ Examples:
 /** Adds the shell for the SQL databases of a group. */
 export function addSqlCommand(program: Command, run: Run): void {
   const sql = addCommand(program, 'sql', 'first', [5_000, '5s'])
-    .summary('work on an SQL database of a group')
-    .description('Carries out SQL on a database that every member of a group has (barista server --sql).')
-    .argument('[DATABASE]', 'the name of the database, which the first statement makes', DATABASE)
-    .argument('[FILE]', 'a file with statements; or a text of them, in quotes')
+    .summary('run SQL on a database of a group')
+    .description('Executes SQL on a database that is replicated across a group (barista server --sql).')
+    .argument('[DATABASE]', 'the database name; the first write creates it', DATABASE)
+    .argument('[FILE]', 'an SQL file, or quoted SQL statements')
     .addOption(
-      new RepeatedOption('-c, --command <text>', 'carry out this text instead; may be repeated').argParser(
+      new RepeatedOption('-c, --command <text>', 'execute these statements instead; may be repeated').argParser(
         (text: string, before: readonly string[] = []) => [...before, text],
       ),
     )
-    .addOption(
-      new Option('--mode <mode>', `how rows are printed: ${MODES.join(', ')}`).argParser(MODE).default('table'),
-    )
+    .addOption(new Option('--mode <mode>', `the output mode: ${MODES.join(', ')}`).argParser(MODE).default('table'))
     .addOption(new Option('--json', 'the same as --mode json').implies({ mode: 'json' }))
     .addOption(new Option('--csv', 'the same as --mode csv').implies({ mode: 'csv' }))
     .addHelpText('after', HELP);
@@ -63,24 +65,24 @@ export function addSqlCommand(program: Command, run: Run): void {
     const statements = (options['command'] as readonly string[] | undefined) ?? null;
     const [strange] = statements?.filter((text) => NOT_TEXTS.includes(text)) ?? [];
     if (strange !== undefined) {
-      const advice = 'Say how rows are printed with --mode, and give a text with -c.';
+      const advice = 'Set the output mode with --mode, and pass statements with -c.';
       throw new BaristaError('ERR_OPTION', `sql has no option -c${strange}`, { advice });
     }
     if (statements !== null && path !== undefined) {
-      const advice = `Leave one of them out, or type .read ${path} as the first line of the text.`;
-      throw new BaristaError('ERR_OPTION', 'sql takes a FILE or --command, and not both', { advice });
+      const advice = `Remove one of them, or put .read ${path} on the first line of --command.`;
+      throw new BaristaError('ERR_OPTION', 'sql takes FILE or --command, but not both', { advice });
     }
     if (path !== undefined && /\.[ct]sv$/i.test(path)) {
-      const advice = `To add its rows to a table: barista sql ${database} -c ".import ${path} TABLE"`;
-      throw new BaristaError('ERR_OPTION', `${path} has rows, and no statements`, { advice });
+      const advice = `To import its rows into a table: barista sql ${database} -c ".import ${path} TABLE"`;
+      throw new BaristaError('ERR_OPTION', `${path} contains rows, not SQL statements`, { advice });
     }
     if (/\s/.test(database)) {
-      const advice = 'Carry out a text with -c: barista sql -c TEXT';
-      throw new BaristaError('ERR_OPTION', `${JSON.stringify(database)} is no name of a database`, { advice });
+      const advice = 'Pass statements with -c: barista sql -c TEXT';
+      throw new BaristaError('ERR_OPTION', `${JSON.stringify(database)} is not a valid database name`, { advice });
     }
     if (/[./\\]/.test(database) && existsSync(database)) {
-      const advice = `Name the database first: barista sql DATABASE ${database}`;
-      throw new BaristaError('ERR_OPTION', `${database} is a file, and no database of the group`, { advice });
+      const advice = `Specify the database first: barista sql DATABASE ${database}`;
+      throw new BaristaError('ERR_OPTION', `${database} is a file, not a database of the group`, { advice });
     }
     const mode = options['mode'] as Mode;
     if (path !== undefined && TEXT.test(path) && !existsSync(path)) {

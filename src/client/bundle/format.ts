@@ -123,7 +123,7 @@ function noBundle(message: string): BaristaError {
 export function damaged(at: number, what: string): BaristaError {
   const message = `the bundle cannot be used, from byte ${at} on: ${what}`;
   return new BaristaError('ERR_BUNDLE', message, {
-    advice: 'Nothing was taken from it. Copy the file again, or export another.',
+    advice: 'Nothing was imported. Copy the file again, or export another.',
   });
 }
 

@@ -113,7 +113,7 @@ export function checkSignature(
 }
 
 function refusal(message: string, advice: string): Outcome<never> {
-  return fail(new BaristaError('ERR_BUNDLE', message, { advice: `Nothing was taken from it. ${advice}` }));
+  return fail(new BaristaError('ERR_BUNDLE', message, { advice: `Nothing was imported. ${advice}` }));
 }
 
 function certificatesOf({ signature }: Signed): readonly X509Certificate[] | string {

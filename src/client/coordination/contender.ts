@@ -140,7 +140,7 @@ export class Contender implements Lease {
       this.#stop.signal.addEventListener('abort', admission.leave);
       await admission.granted;
     }
-    const session = await queue.group.session(silenceMs === undefined ? first : { ...first, silenceMs });
+    const session = await queue.group.session(silenceMs === undefined ? first : { ...first, ttlMs: silenceMs });
     this.#session = session;
     session.signal.addEventListener('abort', () => this.#lose(session.signal.reason));
     const entry = await queue.join(session.tree.withCodec(binary), session.id, value, this.#calls);

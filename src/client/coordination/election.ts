@@ -20,7 +20,7 @@ export interface Leader<V> {
   readonly token: number;
 }
 
-const OPTIONS: OptionNames<ElectionOptions<unknown>> = { silenceMs: true, codec: true };
+const OPTIONS: OptionNames<ElectionOptions<unknown>> = { ttlMs: true, silenceMs: 'deprecated', codec: true };
 const CALL: OptionNames<GroupCallOptions> = { timeoutMs: true, signal: true };
 
 /**
@@ -37,7 +37,7 @@ export class Election<V = string> {
     checkOptions(options, OPTIONS, 'Election');
     this.#queue = new Queue(group, path);
     this.#codec = checkedCodec(options.codec ?? (utf8 as ValueCodec<unknown> as ValueCodec<V>));
-    this.#silenceMs = options.silenceMs;
+    this.#silenceMs = options.ttlMs ?? options.silenceMs;
     this.path = path;
   }
 

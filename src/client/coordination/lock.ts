@@ -5,10 +5,12 @@ import { Queue } from './queue.js';
 
 export interface LockOptions {
   /** The session timeout in milliseconds, from 1,000 to an hour: how long a dead holder blocks others. Default: 10,000. */
+  readonly ttlMs?: number;
+  /** @deprecated Use `ttlMs`. */
   readonly silenceMs?: number;
 }
 
-const OPTIONS: OptionNames<LockOptions> = { silenceMs: true };
+const OPTIONS: OptionNames<LockOptions> = { ttlMs: true, silenceMs: 'deprecated' };
 
 /**
  * A distributed mutex at a path of a group's tree. Waiters acquire it in the order in which they were queued. It is not
@@ -22,7 +24,7 @@ export class Lock {
   constructor(group: Group, path: string, options: LockOptions = {}) {
     checkOptions(options, OPTIONS, 'Lock');
     this.#queue = new Queue(group, path);
-    this.#silenceMs = options.silenceMs;
+    this.#silenceMs = options.ttlMs ?? options.silenceMs;
     this.path = path;
   }
 

@@ -48,7 +48,13 @@ export class Queue {
 
   /** Appends an entry through the tree of a session, and creates missing parents. */
   async join(tree: Tree<Uint8Array>, id: string, value: Uint8Array, options: GroupCallOptions): Promise<GroupChange> {
-    const entry = { kind: 'create', path: `${this.path}/lock-${id}-`, value, ephemeral: true, numbered: true } as const;
+    const entry = {
+      kind: 'create',
+      path: `${this.path}/lock-${id}-`,
+      value,
+      ephemeral: true,
+      sequential: true,
+    } as const;
     const queue = { kind: 'create', path: this.path, value: CREATED_ON_DEMAND } as const;
     // Other contenders create and remove the queue's node concurrently. Each repetition follows such a change.
     for (let exists = (await tree.get(this.path, options)) !== undefined; ; ) {

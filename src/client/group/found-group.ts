@@ -20,7 +20,7 @@ export interface ReachedReplica {
  * completes it. If replicas have dormant data, the group resumes from that.
  * The group gets the order that a replica was started with, or else `orderDefault`.
  */
-export async function foundGroup(
+export async function initGroup(
   replicas: readonly ReachedReplica[],
   deadline: Deadline,
   orderDefault: GroupStatus['order'] = 'raft',

@@ -58,12 +58,12 @@ const PAGE_ENTRIES = 1_000;
 const GETS_MAX = 32;
 
 const CALL: OptionNames<GroupCallOptions> = { timeoutMs: true, signal: true };
-const READ: OptionNames<GroupReadOptions> = { at: true, ...CALL };
+const READ: OptionNames<GroupReadOptions> = { read: true, at: 'deprecated', ...CALL };
 const CHANGE: OptionNames<GroupChangeOptions> = { version: true, ...CALL };
 const LIST: OptionNames<GroupListOptions> = { after: true, limit: true, values: true, ...READ };
 const PUT: OptionNames<KeysPutOptions> = { ttlMs: true, ...CHANGE };
 const SWAP: OptionNames<Omit<KeysPutOptions, 'version'>> = { ttlMs: true, ...CALL };
-const CREATE: OptionNames<CreateOptions> = { ephemeral: true, numbered: true, ...CALL };
+const CREATE: OptionNames<CreateOptions> = { ephemeral: true, sequential: true, numbered: 'deprecated', ...CALL };
 const PART: OptionNames<Record<string, unknown>> = {
   kind: true,
   path: true,
@@ -71,7 +71,8 @@ const PART: OptionNames<Record<string, unknown>> = {
   value: true,
   version: true,
   ephemeral: true,
-  numbered: true,
+  sequential: true,
+  numbered: 'deprecated',
   ttlMs: true,
 };
 
@@ -207,8 +208,8 @@ class GroupSpace<V> {
 
   /** Returns a function for reads that share one deadline. */
   #reader(what: string, options: GroupReadOptions): Reader {
-    const { timeoutMs = TIMEOUT_MS, signal, at = 'current' } = options;
-    checkNewness('at', at);
+    const { timeoutMs = TIMEOUT_MS, signal, at: deprecated = 'current', read: at = deprecated } = options;
+    checkNewness('read', at);
     const deadline = new Deadline(timeoutMs, signal);
     this.client.check();
     return (path, part) =>
@@ -274,10 +275,10 @@ export class GroupTree<V> extends GroupSpace<V> implements Tree<V> {
   #creation(
     path: string,
     value: V | undefined,
-    { ephemeral, numbered }: Pick<CreateOptions, 'ephemeral' | 'numbered'>,
+    { ephemeral, numbered, sequential = numbered }: Pick<CreateOptions, 'ephemeral' | 'sequential' | 'numbered'>,
   ): NodeChange {
     const bytes = value === undefined ? new Uint8Array() : this.encode(value);
-    return { kind: 'create', path, value: bytes, isEphemeral: ephemeral === true, isNumbered: numbered === true };
+    return { kind: 'create', path, value: bytes, isEphemeral: ephemeral === true, isNumbered: sequential === true };
   }
 }
 

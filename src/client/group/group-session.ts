@@ -20,7 +20,12 @@ const SIGNS = 4;
 const RETRY_MS = 50;
 
 const CALL: OptionNames<GroupCallOptions> = { timeoutMs: true, signal: true };
-const OPTIONS: OptionNames<GroupSessionOptions> = { silenceMs: true, timeoutMs: true, signal: true };
+const OPTIONS: OptionNames<GroupSessionOptions> = {
+  ttlMs: true,
+  silenceMs: 'deprecated',
+  timeoutMs: true,
+  signal: true,
+};
 
 /** Returns the group whose members the route reaches. */
 export function openGroup(route: Route): Group {
@@ -57,13 +62,13 @@ class LiveSession implements GroupSession {
 
   static async open(route: Route, options: GroupSessionOptions = {}): Promise<GroupSession> {
     checkOptions(options, OPTIONS, 'session');
-    const { silenceMs = SILENCE_MS, timeoutMs = TIMEOUT_MS, signal } = options;
-    if (!Number.isInteger(silenceMs) || silenceMs < SILENCE_MS_MIN || silenceMs > TIMEOUT_MS_MAX) {
+    const { silenceMs = SILENCE_MS, ttlMs = silenceMs, timeoutMs = TIMEOUT_MS, signal } = options;
+    if (!Number.isInteger(ttlMs) || ttlMs < SILENCE_MS_MIN || ttlMs > TIMEOUT_MS_MAX) {
       const allowed = `${SILENCE_MS_MIN} to ${TIMEOUT_MS_MAX} milliseconds are allowed`;
-      throw new BaristaError('ERR_OPTION', `silenceMs is ${silenceMs}, where ${allowed}`);
+      throw new BaristaError('ERR_OPTION', `ttlMs is ${ttlMs}, where ${allowed}`);
     }
-    const session = new LiveSession(route, silenceMs);
-    const action = { kind: 'open', timeoutMs: silenceMs } as const;
+    const session = new LiveSession(route, ttlMs);
+    const action = { kind: 'open', timeoutMs: ttlMs } as const;
     const deadline = new Deadline(timeoutMs, signal);
     const { result } = await session.#client.agree('session', action, deadline);
     if (result.kind === 'fault') {
@@ -71,7 +76,7 @@ class LiveSession implements GroupSession {
       throw new BaristaError('ERR_OVERLOADED', 'the group has too many open sessions', { advice });
     }
     // The group may count from the first attempt. After a slow or retried one, a heartbeat restarts the count.
-    if (session.#silentMs() > silenceMs / SIGNS) {
+    if (session.#silentMs() > ttlMs / SIGNS) {
       session.#silentMs = startStopwatch();
       await askMembers(route, 'keepSession', { client: session.id }, { what: 'session', deadline });
     }

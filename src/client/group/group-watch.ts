@@ -21,7 +21,13 @@ const KNOWN_MIN = 1_000;
  */
 const PREFETCH_MS = 250;
 
-const OPTIONS: OptionNames<GroupWatchOptions> = { deep: true, from: true, timeoutMs: true, signal: true };
+const OPTIONS: OptionNames<GroupWatchOptions> = {
+  recursive: true,
+  deep: 'deprecated',
+  from: true,
+  timeoutMs: true,
+  signal: true,
+};
 
 export interface WatchedSpace<V> {
   readonly route: Route;
@@ -34,14 +40,14 @@ export interface WatchedSpace<V> {
 
 export function openGroupWatch<V>(watched: WatchedSpace<V>, options: GroupWatchOptions): GroupWatch<V> {
   checkOptions(options, OPTIONS, 'watch');
-  const { deep = false, from = 'now', timeoutMs = WATCH_TIMEOUT_MS, signal } = options;
+  const { deep = false, recursive = deep, from = 'now', timeoutMs = WATCH_TIMEOUT_MS, signal } = options;
   if (from !== 'now' && from !== 'start' && !(Number.isSafeInteger(from) && from >= 0)) {
     const message = `from is ${JSON.stringify(from)}, where "now", "start" and the index of a change are allowed`;
     throw new BaristaError('ERR_OPTION', message);
   }
   // Checks both now, so that a wrong option fails at the call.
   new Deadline(timeoutMs, signal);
-  return new NodeWatch(watched, deep, from, timeoutMs, signal);
+  return new NodeWatch(watched, recursive, from, timeoutMs, signal);
 }
 
 class NodeWatch<V> implements GroupWatch<V> {
@@ -87,6 +93,10 @@ class NodeWatch<V> implements GroupWatch<V> {
     this.#beginning.catch(() => undefined);
   }
 
+  get cursor(): number | null {
+    return this.#place;
+  }
+
   get place(): number | null {
     return this.#place;
   }
@@ -106,7 +116,7 @@ class NodeWatch<V> implements GroupWatch<V> {
 
   async *[Symbol.asyncIterator](): AsyncGenerator<GroupEvent<V>, undefined> {
     if (this.#isIterated) {
-      throw new BaristaError('ERR_OPTION', 'a watch is gone through once: begin another from its place');
+      throw new BaristaError('ERR_OPTION', 'a watch can be iterated only once: start another from its cursor');
     }
     this.#isIterated = true;
     try {

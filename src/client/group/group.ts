@@ -9,6 +9,8 @@ export interface GroupReadOptions extends GroupCallOptions {
    * - `leader`: the answer is as new as the leader has it, which does not make sure that it still leads. It is quicker.
    * - `here`: the answer is as new as the member that is asked has it. It also comes while no majority is in reach.
    */
+  readonly read?: 'current' | 'leader' | 'here';
+  /** @deprecated Use `read`. */
   readonly at?: 'current' | 'leader' | 'here';
 }
 
@@ -47,6 +49,8 @@ export interface CreateOptions extends GroupCallOptions {
   /** True for a node that ends with its session. Only the tree of a session creates such nodes. Default: false. */
   readonly ephemeral?: boolean;
   /** True to put the next number of the parent behind the path, in ten digits. Default: false. */
+  readonly sequential?: boolean;
+  /** @deprecated Use `sequential`. */
   readonly numbered?: boolean;
 }
 
@@ -83,6 +87,8 @@ export type TreePart<V> =
       readonly path: string;
       readonly value?: V;
       readonly ephemeral?: boolean;
+      readonly sequential?: boolean;
+      /** @deprecated Use `sequential`. */
       readonly numbered?: boolean;
     }
   | { readonly kind: 'set' | 'put'; readonly path: string; readonly value: V; readonly version?: number }
@@ -103,11 +109,13 @@ export type KeysPart<V> =
 
 export interface GroupWatchOptions extends GroupCallOptions {
   /** True to be told of all nodes below the path too, or of all keys that begin with the text. Default: false. */
+  readonly recursive?: boolean;
+  /** @deprecated Use `recursive`. */
   readonly deep?: boolean;
   /**
    * - `now`, the default: changes from now on;
    * - `start`: first all that is there, parents first, and then changes;
-   * - the `index` of a change, or the `place` of a watch: all changes after it.
+   * - the `index` of a change, or the `cursor` of a watch: all changes after it.
    */
   readonly from?: 'now' | 'start' | number;
   /** Milliseconds without a member that can serve the watch, before it fails. Default: 60,000. */
@@ -130,6 +138,8 @@ export interface GroupEvent<V> {
  */
 export interface GroupWatch<V> extends AsyncIterable<GroupEvent<V>>, AsyncDisposable {
   /** The place behind the last change that the loop got, from which another watch goes on; null until it has begun. */
+  readonly cursor: number | null;
+  /** @deprecated Use `cursor`. */
   readonly place: number | null;
   /** Resolves when the watch has begun: changes that are made from then on are told. */
   begun(): Promise<void>;
@@ -196,6 +206,8 @@ export interface GroupSessionOptions extends GroupCallOptions {
    * Milliseconds of silence after which the group ends the session, from 1,000 to an hour. A new leader takes about a
    * second to be found. Default: 10,000.
    */
+  readonly ttlMs?: number;
+  /** @deprecated Use `ttlMs`. */
   readonly silenceMs?: number;
 }
 

@@ -52,7 +52,7 @@ const OTHER_NAMES: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** All names that the options may have. */
-export type OptionNames<Options> = Readonly<Record<keyof Options, true>>;
+export type OptionNames<Options> = Readonly<Record<keyof Options, true | 'deprecated'>>;
 
 /**
  * Throws ERR_OPTION if the options of `call` are not an object, or have a name that is not `known`. Otherwise a
@@ -64,10 +64,11 @@ export function checkOptions<Options>(options: Options, known: OptionNames<Optio
 }
 
 function checkStrange<Options>(call: string, options: object, name: string, known: OptionNames<Options>): void {
+  if (known[name as keyof Options] === 'deprecated') return;
   // Another library may have added the property to every object.
   if (!Object.hasOwn(options, name) && name in Object.prototype) return;
   if (options instanceof AbortSignal) throw wrong(`${call} takes a signal as an option: { signal }`);
-  const names = Object.keys(known);
+  const names = currentNames(known);
   throw wrong(`${call} has no option ${JSON.stringify(name)} (it has ${names.join(', ')})${meant(name, names)}`);
 }
 
@@ -671,3 +672,8 @@ export const set: ValueCodec<readonly string[]> = {
     return [...members];
   },
 };
+
+/** Returns the option names that messages may mention. */
+function currentNames(known: Readonly<Record<string, true | 'deprecated'>>): readonly string[] {
+  return Object.keys(known).filter((name) => known[name] === true);
+}

@@ -342,7 +342,7 @@ export type GroupService = {
 export const UNFOUNDED = 'is not founded here yet';
 
 export const DORMANT_ADVICE =
-  'If all members were moved or restored, resume the group from their data: barista group found --at HOST:PORT,HOST:PORT. ' +
+  'If all members were moved or restored, resume the group from their data: barista group init --at HOST:PORT,HOST:PORT. ' +
   'If the group is still running elsewhere, rejoin it: barista group replace ID --by HOST:PORT.';
 
 const refuse = (_: unknown, done: Done<never>): void =>

@@ -510,7 +510,7 @@ export class ServedGroup implements GroupService {
     const message = `group ${this.#parts.name} ${UNFOUNDED}`;
     const advice =
       this.#dormant === null
-        ? 'Found it once with all its replicas: client.foundGroup(), or barista group found --at HOST:PORT,HOST:PORT.'
+        ? 'Found it once with all its replicas: client.initGroup(), or barista group init --at HOST:PORT,HOST:PORT.'
         : DORMANT_ADVICE;
     done(fail(new BaristaError('ERR_GROUP', message, { advice, reason: 'not-bootstrapped' })));
   }

@@ -40,7 +40,7 @@ select 'd';`;
   await on.load('.once ~/home\nselect 1');
   expect(readFileSync(join(folder, 'home'), 'utf8')).toBe('1\n');
   expect(await new SqlCompletion(on.shell.query).complete('.read ~/h')).toEqual([['~/home'], '~/h']);
-  await expect(on.load('.once |less')).rejects.toThrow('|less is no name of a file');
+  await expect(on.load('.once |less')).rejects.toThrow('|less is not a file name');
   await expect(on.load(`.output ${folder}/none/x`)).rejects.toThrow(`there is no folder ${folder}/none`);
 });
 
@@ -64,15 +64,15 @@ select null, 1;
 });
 
 test.each([
-  ['.width 10', 'there is no command .width', 'Leave it out: columns are as wide'],
-  ['.save x', 'there is no command .save', 'Type: .backup FILE'],
+  ['.width 10', 'unknown command .width', 'Remove it: columns are sized'],
+  ['.save x', 'unknown command .save', 'Use: .backup FILE'],
   ['.tabels', 'did you mean ".tables"?', '.help lists the commands.'],
-  ['.d', 'there is no command .d', '.help lists the commands.'],
-  ['.bail off', 'a text always ends at its first error', 'Leave it out.'],
-  ['.headers', '.headers takes on or off', 'Type: .headers on'],
-  ['.import orders.csv', '.import lacks its FILE TABLE', 'Type: .import FILE TABLE'],
-  ['.mode', '.mode lacks its MODE', 'Say one of table, csv'],
-  ['.mode html', 'there is no mode "html"', 'Say one of table, csv'],
+  ['.d', 'unknown command .d', '.help lists the commands.'],
+  ['.bail off', 'a script always stops at its first error', 'Remove it.'],
+  ['.headers', '.headers takes on or off', 'Usage: .headers on'],
+  ['.import orders.csv', '.import requires FILE TABLE', 'Usage: .import FILE TABLE'],
+  ['.mode', '.mode requires MODE', 'Use one of table, csv'],
+  ['.mode html', 'unknown mode "html"', 'Use one of table, csv'],
 ])('%j says what to type instead', async (line, message, advice) => {
   const error = await on.shell.command(line).catch((thrown) => thrown);
   expect(error.message).toContain(message);
@@ -89,7 +89,7 @@ test('a command that takes long ends with Ctrl-C, and one that its own transacti
   await expect(restored).rejects.toThrow('aborted');
   await shell.enter('begin');
   for (const line of ['.restore a.db', '.drop shop'])
-    await expect(shell.command(line)).rejects.toThrow('does not work within a transaction');
+    await expect(shell.command(line)).rejects.toThrow('cannot be used inside a transaction');
 });
 
 test('every command is completed, with what it takes', async () => {

@@ -47,21 +47,21 @@ test('an error names line and statement, and says what stands', async () => {
   ).rejects.toMatchObject({
     code: 'ERR_SQL',
     message: 'a.sql, line 4: UNIQUE constraint failed: t.v',
-    advice: 'insert into t values(1);\n  All before it took effect.',
+    advice: 'insert into t values(1);\n  All earlier statements were applied.',
   });
   expect(await load('select v from t')).toBe('v\n1\n2\n');
   await expect(
     load('begin;\ninsert into t values(3);\ncommit;begin;\ninsert into t values(4);\nselec;\n'),
   ).rejects.toMatchObject({
     message: 'a.sql, line 5: near "selec": syntax error',
-    advice: 'selec;\n  Nothing of the transaction from line 3 took effect.',
+    advice: 'selec;\n  The transaction from line 3 was rolled back.',
   });
   expect(await load('select v from t')).toBe('v\n1\n2\n3\n');
 });
 
 test.for([
-  ['select\u00a01', 'It has a no-break space, as text from web pages does. Type a space instead.'],
-  ['select \u2018it\u2019', 'It has the quotation mark \u2018 of a word processor. Type \' or " instead.'],
+  ['select\u00a01', 'The statement contains a no-break space, as text copied from web pages often does. Replace it with a space.'],
+  ['select \u2018it\u2019', 'The statement contains the typographic quote \u2018. Replace it with \' or ".'],
   ["select '\u00a0\u201c', nothing", undefined],
 ])('an error points to a character that is hard to see: %j', async ([text, hint]) => {
   const error = await load(text).catch((thrown) => thrown);
@@ -107,7 +107,7 @@ test('an import that the group loses again and again has changed nothing, and sa
   const importing = new ShellOn(database, { 'c.csv': 'v\n3\n' });
   await expect(importing.load('.import c.csv t')).rejects.toMatchObject({
     message: 'c.csv, lines 1 to 2: the leader has changed',
-    advice: 'Nothing of the file was imported.',
+    advice: 'No part of the file was imported.',
   });
   expect(await importing.load('.tables')).toBe('');
 });
@@ -137,7 +137,7 @@ lines'), ('nul' || char(0) || 'x'), ('日本'); delete from a where id = 4;
   expect(await load("select rowid from f_x where f_x match 'index'", reopened)).toBe('rowid\n3\n');
   expect(await load('.dump k', other)).not.toContain('b c');
   expect(await load('.dump F%X', other)).toBe(await load('.dump f_x', other));
-  await expect(load('.dump nothing', other)).rejects.toThrow('there is no such table');
+  await expect(load('.dump nothing', other)).rejects.toThrow('no such table');
   expect(await load('.tables\n.tables %C\n.schema a', other)).toBe(`a
 b c
 f

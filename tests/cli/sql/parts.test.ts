@@ -81,7 +81,7 @@ test('a value of many megabytes takes time in proportion', async () => {
 });
 
 test('what is no text is refused with its name', async () => {
-  await expect(parts('SQLite format 3\0\u0010')).rejects.toThrow('it is a database of SQLite, and no text');
+  await expect(parts('SQLite format 3\0\u0010')).rejects.toThrow('it is an SQLite database, not an SQL script');
   await expect(parts('select 1;\nselect\n', Buffer.from('2,\n\xe9 ', 'latin1'))).rejects.toThrow('line 4 is not UTF-8');
-  await expect(parts(Buffer.from('1f8b0800', 'hex'))).rejects.toThrow('it is packed by gzip');
+  await expect(parts(Buffer.from('1f8b0800', 'hex'))).rejects.toThrow('it is compressed with gzip');
 });

@@ -80,7 +80,7 @@ test('lines that wait behind a lost transaction are not carried out alone', asyn
     'commit;',
     '\u0004',
   );
-  expect(shown).toContain('The next 2 lines were not carried out.');
+  expect(shown).toContain('The next 2 lines were not executed.');
   expect((await shell.query('select * from t')).rows).toEqual([]);
 
   let isLost = false;
@@ -96,7 +96,7 @@ test('lines that wait behind a lost transaction are not carried out alone', asyn
     return { ...transaction, exec };
   };
   const importing = await typed(shell, 'begin;', 'insert into t values(1);', '.import c.csv t', '\u0004');
-  expect(importing).toContain('Nothing of the file was imported.');
+  expect(importing).toContain('No part of the file was imported.');
   expect((await shell.query('select * from t')).rows).toEqual([]);
 });
 
@@ -124,7 +124,7 @@ test('the prompt says that it waits for a statement, until there is an answer', 
   await vi.waitFor(() => expect(fail).not.toBeNull());
   shown.length = 0;
   vi.advanceTimersByTime(4_000);
-  expect(shown).toEqual(['waiting for 3 s; Ctrl-C ends it', 'waiting for 4 s; Ctrl-C ends it']);
+  expect(shown).toEqual(['waiting for 3 s; press Ctrl-C to cancel', 'waiting for 4 s; press Ctrl-C to cancel']);
   fail(new BaristaError('ERR_NO_MAJORITY', 'the group has no leader in reach'));
   await vi.waitFor(() => expect(shown.at(-1)).toBe(''));
   vi.advanceTimersByTime(9_000);

@@ -6,23 +6,23 @@ import { run } from '../running.js';
 test.each([
   [
     ['select 1'],
-    'barista: ERR_OPTION: "select 1" is no name of a database\n  Carry out a text with -c: barista sql -c TEXT\n',
+    'barista: ERR_OPTION: "select 1" is not a valid database name\n  Pass statements with -c: barista sql -c TEXT\n',
   ],
   [
     ['package.json'],
-    'barista: ERR_OPTION: package.json is a file, and no database of the group\n  Name the database first: barista sql DATABASE package.json\n',
+    'barista: ERR_OPTION: package.json is a file, not a database of the group\n  Specify the database first: barista sql DATABASE package.json\n',
   ],
   [
     ['shop', 'dump.sql', '-c', 'select 1'],
-    'barista: ERR_OPTION: sql takes a FILE or --command, and not both\n  Leave one of them out, or type .read dump.sql as the first line of the text.\n',
+    'barista: ERR_OPTION: sql takes FILE or --command, but not both\n  Remove one of them, or put .read dump.sql on the first line of --command.\n',
   ],
   [
     ['shop', 'orders.csv'],
-    'barista: ERR_OPTION: orders.csv has rows, and no statements\n  To add its rows to a table: barista sql shop -c ".import orders.csv TABLE"\n',
+    'barista: ERR_OPTION: orders.csv contains rows, not SQL statements\n  To import its rows into a table: barista sql shop -c ".import orders.csv TABLE"\n',
   ],
   [
     ['shop', '-csv', '-c', 'select 1'],
-    'barista: ERR_OPTION: sql has no option -csv\n  Say how rows are printed with --mode, and give a text with -c.\n',
+    'barista: ERR_OPTION: sql has no option -csv\n  Set the output mode with --mode, and pass statements with -c.\n',
   ],
 ])('sql %j is refused before anybody is asked', async (words, error) => {
   expect(await run(['sql', ...words, '--at', '127.0.0.1:1'])).toEqual({ status: 2, out: '', error });

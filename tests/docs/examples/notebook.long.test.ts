@@ -41,7 +41,7 @@ test('observers who meet have what each of them wrote', async () => {
   writeFileSync(first, bytes.subarray(0, bytes.length - 3));
   await expect(notebook('cy', 'take', first)).rejects.toMatchObject({
     exitCode: 1,
-    stderr: expect.stringMatching(/^ERR_BUNDLE: .* Nothing was taken from it\./),
+    stderr: expect.stringMatching(/^ERR_BUNDLE: .* Nothing was imported\./),
   });
   expect(await notebook('cy', 'list')).toEqual(['']);
 });

@@ -96,7 +96,7 @@ test('a script may be as Windows saves it, and one that cannot be read is named'
   expect(await shell([at], lines)).toEqual([0, 'Client Shell\n> CREATED\n> v\n> > > REMOVED\n> ']);
   expect(await shell([at, folder])).toEqual([1, `${folder}: Illegal operation on a directory\n`]);
   writeFileSync(path, gzipSync(lines));
-  expect(await shell([at, path])).toEqual([1, `${path}: it is packed by gzip\n`]);
+  expect(await shell([at, path])).toEqual([1, `${path}: it is compressed with gzip\n`]);
 });
 
 test('at the prompt each line is asked for, also when nobody types', async () => {

@@ -138,7 +138,7 @@ test('the shell loads what sqlite3 dumps, and prints tables', async () => {
     1,
     '',
     expect.stringMatching(
-      /^barista: ERR_SQL: standard input, line 3: table orders already exists\n {2}CREATE TABLE orders\(.*\n {2}Nothing of the transaction from line 2 took effect.\n$/,
+      /^barista: ERR_SQL: standard input, line 3: table orders already exists\n {2}CREATE TABLE orders\(.*\n {2}The transaction from line 2 was rolled back.\n$/,
     ),
   ]);
   expect(await run(['sql', 'shop', '--mode', 'csv', '-c', 'pragma integrity_check'])).toEqual([
@@ -154,7 +154,7 @@ test('a dump, a backup and a file that is restored are the same database', async
   const [, dump] = await run(['sql', 'shop', '-c', '.dump']);
   expect(dump).toContain('INSERT INTO "orders" VALUES(1,\'espresso\',2.5);');
   expect(await run(['sql', 'shop', '-c', `.backup ${file}`])).toEqual([0, '']);
-  expect(await run(['sql', 'again', file])).toEqual([1, '', expect.stringContaining('it is a database of SQLite')]);
+  expect(await run(['sql', 'again', file])).toEqual([1, '', expect.stringContaining('it is an SQLite database')]);
   expect(await run(['sql', 'again', '-c', `.restore ${file}\n.dump`])).toEqual([0, dump]);
 });
 
@@ -162,7 +162,7 @@ test('a text that ends within a transaction changes nothing, and says so', async
   expect(await run(['sql', 'shop'], 'begin; delete from orders;')).toEqual([
     1,
     '',
-    expect.stringContaining('ERR_TRANSACTION: the text ends within a transaction'),
+    expect.stringContaining('ERR_TRANSACTION: the script ends inside a transaction'),
   ]);
   expect(await run(['sql', 'shop', '--mode', 'csv', '-c', 'select count(*) n from orders'])).toEqual([0, 'n\n3\n']);
   expect(await run(['sql', 'shop', '--mode', 'line', '-c', 'select count(*) n from orders'])).toEqual([0, 'n = 3\n']);

@@ -38,7 +38,7 @@ test.each(ORDER_NAMES)('a %s group that has lost two of three disks goes on from
   await barista('tree', 'create', '/table-4', 'ana', '--at', at('a'));
   await sql('a', 'create table orders(what text)');
   await sql('a', "insert into orders values ('tea')");
-  expect(await barista('group', 'rescue', '--at', at('c'))).toContain('a majority of group shop is there');
+  expect(await barista('group', 'rescue', '--at', at('c'))).toContain('group shop has a quorum');
 
   const before = await statusAt('c');
   await expect.poll(async () => (await statusAt('c')).members.every(({ behind }) => !behind)).toBe(true);
@@ -50,11 +50,11 @@ test.each(ORDER_NAMES)('a %s group that has lost two of three disks goes on from
   expect(stuck.notices[0]).toContain(`barista group rescue --at ${at('c')}`);
 
   const plan = await barista('group', 'rescue', '--at', at('c'));
-  expect(plan).toContain('lost: the changes on which a and b agreed without c');
+  expect(plan).toContain('lost: any writes that a and b committed without c');
   expect(plan).toContain('Nothing was changed');
   expect((await statusAt('c')).id).toBe(before.id);
 
-  expect(await barista('group', 'rescue', '--yes', '--at', at('c'))).toContain('group shop goes on from c alone');
+  expect(await barista('group', 'rescue', '--yes', '--at', at('c'))).toContain('c is now the only member of group shop');
   expect(await barista('tree', 'get', '/table-4', '--at', at('c'))).toBe('ana');
   expect(await barista('tree', 'create', '/table-5', 'ben', '--at', at('c'))).toBe('');
   await sql('c', "insert into orders values ('cake')");
@@ -65,7 +65,7 @@ test.each(ORDER_NAMES)('a %s group that has lost two of three disks goes on from
   await servers.restart('b');
   await expect.poll(async () => (await statusAt('b')).id, { timeout: 10_000 }).toBeNull();
   for (const id of ['a', 'b']) {
-    expect(await barista('group', 'add', at(id), '--at', at('c'))).toBe(`replica ${id} takes part in group shop`);
+    expect(await barista('group', 'add', at(id), '--at', at('c'))).toBe(`replica ${id} joined group shop`);
   }
   servers.kill('c');
   expect(await barista('tree', 'get', '/table-5', '--at', `${at('a')},${at('b')}`)).toBe('ben');

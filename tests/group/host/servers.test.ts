@@ -30,7 +30,7 @@ afterAll(() => servers.end());
 
 test('a group is founded once, agrees, outlives its leader, and replaces a member', async () => {
   expect(await barista('tree', 'create', '/config')).toContain('1 barista: ERR_GROUP');
-  expect(await barista('group', 'found')).toMatch(/^group shop has 3 members; [abc] leads$/);
+  expect(await barista('group', 'found')).toMatch(/^group shop has 3 members; [abc] is the leader$/);
   expect(await barista('group', 'found')).toContain('is founded already');
   expect(await barista('tree', 'create', '/config', 'green')).toBe('');
   expect(await barista('tree', 'set', '/config', 'blue', '--if-version', '7')).toContain('has another version, 1');
@@ -48,7 +48,7 @@ test('a group is founded once, agrees, outlives its leader, and replaces a membe
 
   await servers.restart(leader);
   const added = await servers.run('d', 0);
-  expect(await barista('group', 'replace', leader, '--by', added)).toContain('replica d takes part in group shop');
+  expect(await barista('group', 'replace', leader, '--by', added)).toContain('replica d joined group shop');
   const { members } = await status();
   expect(members.map(({ id, part }) => `${id} ${part}`).sort()).toEqual(
     ['a', 'b', 'c', 'd'].filter((id) => id !== leader).map((id) => `${id} voter`),
@@ -67,29 +67,29 @@ test('a member whose addition was cut short is counted once it is added again', 
   const partOf = (members) => members.find(({ id }) => id === 'e').part;
   const before = await status();
   expect(partOf(before.members)).toBe('learner');
-  expect(before.notices).toEqual([`e is not counted yet: barista group add ${address} waits until it is`]);
-  expect(await barista('group', 'add', address)).toBe('replica e takes part in group shop');
+  expect(before.notices).toEqual([`e is not a voter yet: barista group add ${address} promotes it when it has caught up`]);
+  expect(await barista('group', 'add', address)).toBe('replica e joined group shop');
   expect(partOf((await status()).members)).toBe('voter');
-  expect(await barista('group', 'add', address)).toContain('replica e is a member already');
-  expect(await barista('group', 'remove', 'e')).toContain('is no member');
+  expect(await barista('group', 'add', address)).toContain('replica e is already a member');
+  expect(await barista('group', 'remove', 'e')).toContain('was removed');
 });
 
 test('a removed member is added again, and its old log is set aside', async () => {
   const address = `127.0.0.1:${servers.running.get('e').port}`;
-  expect(await barista('group', 'add', address)).toBe('replica e takes part in group shop');
+  expect(await barista('group', 'add', address)).toBe('replica e joined group shop');
   expect(await barista('tree', 'get', '/config', '--here', '--at', address)).toBe('blue');
   expect(
     readdirSync(join(servers.folder, 'e'), { recursive: true }).filter((name) => name.endsWith('member.json')),
   ).toHaveLength(2);
-  expect(await barista('group', 'remove', 'e')).toContain('is no member');
+  expect(await barista('group', 'remove', 'e')).toContain('was removed');
 });
 
 test('the leadership is handed to a member that is there', async () => {
   const { leader, members } = await status();
   const { id } = members.find((member) => member.id !== leader);
-  expect(await barista('group', 'lead', id)).toBe(`${id} leads group shop`);
+  expect(await barista('group', 'lead', id)).toBe(`${id} is the leader of group shop`);
   expect((await status()).leader).toBe(id);
-  expect(await barista('group', 'lead', 'nobody')).toContain('replica nobody is no member of group shop');
+  expect(await barista('group', 'lead', 'nobody')).toContain('replica nobody is not a member of group shop');
 });
 
 test('a node is held while a command runs, and no longer', async () => {
@@ -127,7 +127,7 @@ test('a leader whose data directory is removed gives way, and says why', async (
     await barista('tree', 'set', '/config', 'red');
     return (await status()).notices;
   };
-  await expect.poll(change, { timeout: 30_000 }).toContainEqual(expect.stringMatching(`^${id} takes no part`));
+  await expect.poll(change, { timeout: 30_000 }).toContainEqual(expect.stringMatching(`^${id} is inactive`));
   await expect.poll(async () => (await status()).leader, { timeout: 30_000 }).not.toBe(id);
   expect(await barista('tree', 'set', '/config', 'white')).toBe('');
   expect(await barista('tree', 'get', '/config')).toBe('white');

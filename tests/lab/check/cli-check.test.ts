@@ -53,7 +53,7 @@ describe('barista check', () => {
   test('says if a history lacks what a session was promised', async () => {
     const { status, out, error } = await check(['-'], textOf(broken.filter(({ type }) => type !== 'session')));
     expect({ status, violations: out.match(/^violation/gm) }).toEqual({ status: 0, violations: null });
-    expect(error).toMatch(/session of client c .*not checked\n.*"type":"session","client":"c"/);
+    expect(error).toMatch(/session guarantees of client c, .*not checked\n.*"type":"session","client":"c"/);
     const none = { type: 'session', client: 'c', guarantees: [] } as const;
     expect(await check(['-'], textOf(broken.with(1, none)))).toMatchObject({ status: 0, error: '' });
   });

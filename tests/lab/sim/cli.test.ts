@@ -136,17 +136,17 @@ describe('the words of barista sim', () => {
   });
 
   it.each([
-    ['--seed x', 'Seeds go from 0 to 4294967295.'],
-    ['--seed 4294967296', 'Seeds go from 0 to 4294967295.'],
-    ['--replicas 0', 'It takes a whole number from 1 to 100.'],
-    ['--hours 0', 'It takes a number above 0, like 1 or 0.25.'],
-    ['--faults crahs', '"crahs" is none of loss, '],
+    ['--seed x', 'Expected a seed from 0 to 4294967295.'],
+    ['--seed 4294967296', 'Expected a seed from 0 to 4294967295.'],
+    ['--replicas 0', 'Expected an integer from 1 to 100.'],
+    ['--hours 0', 'Expected a positive number, such as 1 or 0.25.'],
+    ['--faults crahs', '"crahs" is not one of loss, '],
     ['--faults crahs', 'did you mean "crash"?'],
-    ['--seeds many', 'It takes a whole number from 1 to 1000000000.'],
-    ['--seed 7 --seeds 10', '--seed and --seeds exclude each other'],
-    ['--history h --minutes 1', '--record and --minutes exclude each other'],
-    ['--jobs 2', '--first-seed and --jobs are for a search'],
-    ['7', 'sim takes no words and was given 1'],
+    ['--seeds many', 'Expected an integer from 1 to 1000000000.'],
+    ['--seed 7 --seeds 10', '--seed and --seeds cannot be used together'],
+    ['--history h --minutes 1', '--record and --minutes cannot be used together'],
+    ['--jobs 2', '--first-seed and --jobs apply only to a search'],
+    ['7', 'sim takes no arguments but was given 1'],
   ])('are refused with what would be right: %s', async (words, message) => {
     const { status, error, requests } = await asked(...words.split(' '));
     expect({ status, requests }).toEqual({ status: 2, requests: [] });
@@ -157,7 +157,7 @@ describe('the words of barista sim', () => {
   it('are explained, each fault too', async () => {
     const { out, status } = await runHere(['sim', '--help']);
     expect(status).toBe(0);
-    for (const word of [...FAULT_NAMES, 'Exit status', 'Examples', 'replayed by']) expect(out).toContain(word);
+    for (const word of [...FAULT_NAMES, 'Exit status', 'Examples', 'To replay']) expect(out).toContain(word);
   });
 });
 
@@ -267,7 +267,7 @@ describe('simulate, at and check', () => {
       reject: false,
     });
     expect(exitCode).toBe(1);
-    expect(stderr.match(/ERR_OPTION: simulate, at and check need virtual time/g)).toHaveLength(3);
+    expect(stderr.match(/ERR_OPTION: simulate, at and check require virtual time/g)).toHaveLength(3);
   });
 
   it('run as a script: ok, and the same hash each time; another plan after a check', async () => {

@@ -84,7 +84,7 @@ describe('a plan as a script', () => {
     ],
     ['simulate tries d 1', 'ERR_UNKNOWN_ID: the simulation has nobody called d'],
     ['simulate replica ""', 'ERR_INVALID_ID: the id is empty'],
-    ['at 5', 'ERR_SYNTAX: at takes at least 2 words, and was given 1'],
+    ['at 5', 'ERR_SYNTAX: at takes at least 2 arguments, but was given 1'],
     ['at soon get c k', 'ERR_SYNTAX: "soon" is not a whole number from 0'],
     ['at 5 put c k', 'ERR_SYNTAX: put CLIENT KEY VALUE: VALUE is missing'],
     ['at 5 get c k v', 'ERR_SYNTAX: "v" is one word too many'],

@@ -200,7 +200,7 @@ import SqlDatabaseState = ttypes.SqlDatabaseState
 import SqlDatabases = ttypes.SqlDatabases
 
 /**
- * The methods for operators. Bind them to a trusted network: they can cut links and end the replica.
+ * The methods for operators. Expose them only to a trusted network: they can remove links and stop the replica.
  */
 declare class Client {
     private output: thrift.TTransport;
@@ -234,62 +234,64 @@ declare class Client {
     log(request: LogRequest, callback?: (error: ttypes.Failure, response: LogReply)=>void): void;
 
     /**
-     * Retires a replica's present incarnation.
+     * Retires a replica's current incarnation.
      */
     retire(request: RetireRequest): Promise<EmptyMessage>;
 
     /**
-     * Retires a replica's present incarnation.
+     * Retires a replica's current incarnation.
      */
     retire(request: RetireRequest, callback?: (error: ttypes.Failure, response: EmptyMessage)=>void): void;
 
     /**
-     * ERR_BEHIND while the replica takes over a base store, ERR_PROCEDURE if it lacks one that a value needs.
+     * ERR_BEHIND while the replica installs a snapshot; ERR_PROCEDURE if a value needs a merge procedure that it does not
+     * have.
      */
     digest(request: DigestRequest): Promise<DigestReply>;
 
     /**
-     * ERR_BEHIND while the replica takes over a base store, ERR_PROCEDURE if it lacks one that a value needs.
+     * ERR_BEHIND while the replica installs a snapshot; ERR_PROCEDURE if a value needs a merge procedure that it does not
+     * have.
      */
     digest(request: DigestRequest, callback?: (error: ttypes.Failure, response: DigestReply)=>void): void;
 
     /**
-     * Gives the next part of a bundle.
+     * Returns the next part of a bundle.
      */
     exportBatch(request: ExportRequest): Promise<ExportReply>;
 
     /**
-     * Gives the next part of a bundle.
+     * Returns the next part of a bundle.
      */
     exportBatch(request: ExportRequest, callback?: (error: ttypes.Failure, response: ExportReply)=>void): void;
 
     /**
-     * Begins an import. The replica asks for parts in its replies, as it would ask a peer.
+     * Starts an import. The replica asks for parts in its replies, as it would ask a peer.
      */
     beginImport(request: ImportRequest): Promise<ImportReply>;
 
     /**
-     * Begins an import. The replica asks for parts in its replies, as it would ask a peer.
+     * Starts an import. The replica asks for parts in its replies, as it would ask a peer.
      */
     beginImport(request: ImportRequest, callback?: (error: ttypes.Failure, response: ImportReply)=>void): void;
 
     /**
-     * Answers the last request of an import. The replica gives up an import if nothing of its next part arrives for 30 seconds.
+     * Replies to the last request of an import. The replica aborts an import after 30 seconds without data.
      */
     importBatch(request: ImportBatch): Promise<ImportReply>;
 
     /**
-     * Answers the last request of an import. The replica gives up an import if nothing of its next part arrives for 30 seconds.
+     * Replies to the last request of an import. The replica aborts an import after 30 seconds without data.
      */
     importBatch(request: ImportBatch, callback?: (error: ttypes.Failure, response: ImportReply)=>void): void;
 
     /**
-     * Ends the replica in order, after it answered.
+     * Shuts the replica down gracefully, after it has replied.
      */
     shutdown(request: EmptyMessage): Promise<EmptyMessage>;
 
     /**
-     * Ends the replica in order, after it answered.
+     * Shuts the replica down gracefully, after it has replied.
      */
     shutdown(request: EmptyMessage, callback?: (error: ttypes.Failure, response: EmptyMessage)=>void): void;
   }

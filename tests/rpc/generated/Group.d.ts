@@ -223,22 +223,22 @@ declare class Client {
     tell(request: TellRequest, callback?: (error: ttypes.Failure, response: TellReply)=>void): void;
 
     /**
-     * Answers with the place up to which a read must see the log to be current. Only the leader knows it.
+     * Returns the log index that a linearizable read must observe (the read index). Only the leader can answer.
      */
     confirm(request: EmptyMessage): Promise<LogPlace>;
 
     /**
-     * Answers with the place up to which a read must see the log to be current. Only the leader knows it.
+     * Returns the log index that a linearizable read must observe (the read index). Only the leader can answer.
      */
     confirm(request: EmptyMessage, callback?: (error: ttypes.Failure, response: LogPlace)=>void): void;
 
     /**
-     * Asks the leader to let another member lead, as soon as that one holds all that the leader does.
+     * Transfers leadership to another member, as soon as that member has caught up.
      */
     handOver(request: HandOverRequest): Promise<EmptyMessage>;
 
     /**
-     * Asks the leader to let another member lead, as soon as that one holds all that the leader does.
+     * Transfers leadership to another member, as soon as that member has caught up.
      */
     handOver(request: HandOverRequest, callback?: (error: ttypes.Failure, response: EmptyMessage)=>void): void;
 
@@ -247,12 +247,12 @@ declare class Client {
     goOnAlone(request: RescueRequest, callback?: (error: ttypes.Failure, response: EmptyMessage)=>void): void;
 
     /**
-     * Has a member give its part up for good, such as one whose group went on without it.
+     * Makes a member leave its group permanently, for example after the group was rescued without it.
      */
     leave(request: LeaveRequest): Promise<EmptyMessage>;
 
     /**
-     * Has a member give its part up for good, such as one whose group went on without it.
+     * Makes a member leave its group permanently, for example after the group was rescued without it.
      */
     leave(request: LeaveRequest, callback?: (error: ttypes.Failure, response: EmptyMessage)=>void): void;
 
@@ -265,12 +265,12 @@ declare class Client {
     backup(request: BackupRequest, callback?: (error: ttypes.Failure, response: BackupChunk)=>void): void;
 
     /**
-     * Answers when the command is accepted. `state` shows its effect.
+     * Returns when the command is accepted. `state` shows its effect.
      */
     controlPostgres(request: PostgresCommand): Promise<EmptyMessage>;
 
     /**
-     * Answers when the command is accepted. `state` shows its effect.
+     * Returns when the command is accepted. `state` shows its effect.
      */
     controlPostgres(request: PostgresCommand, callback?: (error: ttypes.Failure, response: EmptyMessage)=>void): void;
   }

@@ -214,22 +214,22 @@ declare class Client {
     put(request: PutRequest, callback?: (error: ttypes.Failure, response: WriteReply)=>void): void;
 
     /**
-     * Deletes a key (`delete` is a reserved word). Deleting what is absent is a write like any other.
+     * Deletes a key (`delete` is a reserved word). Deleting an absent key is an ordinary write.
      */
     remove(request: DeleteRequest): Promise<WriteReply>;
 
     /**
-     * Deletes a key (`delete` is a reserved word). Deleting what is absent is a write like any other.
+     * Deletes a key (`delete` is a reserved word). Deleting an absent key is an ordinary write.
      */
     remove(request: DeleteRequest, callback?: (error: ttypes.Failure, response: WriteReply)=>void): void;
 
     /**
-     * Does any operation, also those of `put` and `remove`.
+     * Executes any operation, including those of `put` and `remove`.
      */
     write(request: WriteRequest): Promise<WriteReply>;
 
     /**
-     * Does any operation, also those of `put` and `remove`.
+     * Executes any operation, including those of `put` and `remove`.
      */
     write(request: WriteRequest, callback?: (error: ttypes.Failure, response: WriteReply)=>void): void;
 
@@ -256,32 +256,32 @@ declare class Client {
     scan(request: ScanRequest, callback?: (error: ttypes.Failure, response: ScanReply)=>void): void;
 
     /**
-     * Answers when the replica holds what is needed, or when the budget is spent.
+     * Returns when the replica has the writes, or when the budget expires.
      */
     holds(request: HoldsRequest): Promise<HoldsReply>;
 
     /**
-     * Answers when the replica holds what is needed, or when the budget is spent.
+     * Returns when the replica has the writes, or when the budget expires.
      */
     holds(request: HoldsRequest, callback?: (error: ttypes.Failure, response: HoldsReply)=>void): void;
 
     /**
-     * Answers when the write has come as far as is asked, or when the budget is spent.
+     * Returns when the write has reached the requested state, or when the budget expires.
      */
     writeState(request: WriteStateRequest): Promise<WriteStateReply>;
 
     /**
-     * Answers when the write has come as far as is asked, or when the budget is spent.
+     * Returns when the write has reached the requested state, or when the budget expires.
      */
     writeState(request: WriteStateRequest, callback?: (error: ttypes.Failure, response: WriteStateReply)=>void): void;
 
     /**
-     * Answers when there is a change, or when the budget is spent. ERR_FOLDED if the watch cannot go on from its cursor.
+     * Returns when there is a change, or when the budget expires. ERR_FOLDED if the log was compacted past the cursor.
      */
     watch(request: WatchRequest): Promise<WatchReply>;
 
     /**
-     * Answers when there is a change, or when the budget is spent. ERR_FOLDED if the watch cannot go on from its cursor.
+     * Returns when there is a change, or when the budget expires. ERR_FOLDED if the log was compacted past the cursor.
      */
     watch(request: WatchRequest, callback?: (error: ttypes.Failure, response: WatchReply)=>void): void;
 
@@ -290,22 +290,22 @@ declare class Client {
     history(request: HistoryRequest, callback?: (error: ttypes.Failure, response: HistoryReply)=>void): void;
 
     /**
-     * ERR_BEHIND while the replica takes over a base store. Editions 1 and 2 answer ERR_FOLDED for an old cursor.
+     * ERR_BEHIND while the replica installs a snapshot. Editions 1 and 2 return ERR_FOLDED for an old cursor.
      */
     conflicts(request: ConflictsRequest): Promise<ConflictsReply>;
 
     /**
-     * ERR_BEHIND while the replica takes over a base store. Editions 1 and 2 answer ERR_FOLDED for an old cursor.
+     * ERR_BEHIND while the replica installs a snapshot. Editions 1 and 2 return ERR_FOLDED for an old cursor.
      */
     conflicts(request: ConflictsRequest, callback?: (error: ttypes.Failure, response: ConflictsReply)=>void): void;
 
     /**
-     * All further calls of the connection are those of the token's user. ERR_DENIED if the token is not valid.
+     * Authenticates all further calls on the connection as the token's user. ERR_DENIED if the token is invalid.
      */
     authenticate(request: AuthenticateRequest): Promise<AuthenticateReply>;
 
     /**
-     * All further calls of the connection are those of the token's user. ERR_DENIED if the token is not valid.
+     * Authenticates all further calls on the connection as the token's user. ERR_DENIED if the token is invalid.
      */
     authenticate(request: AuthenticateRequest, callback?: (error: ttypes.Failure, response: AuthenticateReply)=>void): void;
   }

@@ -210,22 +210,24 @@ declare class Client {
     constructor(output: thrift.TTransport, pClass: { new(trans: thrift.TTransport): thrift.TProtocol });
 
     /**
-     * Gives the next batch of writes that the requester lacks.
+     * Returns the next batch of writes that the requester lacks.
      */
     pull(request: PullRequest): Promise<PullBatch>;
 
     /**
-     * Gives the next batch of writes that the requester lacks.
+     * Returns the next batch of writes that the requester lacks.
      */
     pull(request: PullRequest, callback?: (error: ttypes.Failure, response: PullBatch)=>void): void;
 
     /**
-     * Has the recipient pull from the sender, over its own link, if it lacks any of it. Answers before it has pulled.
+     * Makes the recipient pull from the sender, over its own link, if it is missing any of the writes. Returns before the
+     * pull.
      */
     news(request: NewsRequest): Promise<EmptyMessage>;
 
     /**
-     * Has the recipient pull from the sender, over its own link, if it lacks any of it. Answers before it has pulled.
+     * Makes the recipient pull from the sender, over its own link, if it is missing any of the writes. Returns before the
+     * pull.
      */
     news(request: NewsRequest, callback?: (error: ttypes.Failure, response: EmptyMessage)=>void): void;
   }

@@ -200,7 +200,7 @@ import SqlDatabaseState = ttypes.SqlDatabaseState
 import SqlDatabases = ttypes.SqlDatabases
 
 /**
- * The SQL databases of the group. Any member takes any request.
+ * The SQL databases of the group. Any member accepts any request.
  */
 declare class Client {
     private output: thrift.TTransport;

@@ -215,12 +215,12 @@ declare class Client {
     openSession(request: SessionRequest, callback?: (error: ttypes.Failure, response: ChangeReply)=>void): void;
 
     /**
-     * Says that the client lives.
+     * Sends a heartbeat for a session.
      */
     keepSession(request: SessionClient): Promise<EmptyMessage>;
 
     /**
-     * Says that the client lives.
+     * Sends a heartbeat for a session.
      */
     keepSession(request: SessionClient, callback?: (error: ttypes.Failure, response: EmptyMessage)=>void): void;
 

@@ -10,7 +10,7 @@ import Int64 = require('node-int64');
 
 
 /**
- * Why a write changed nothing where it stands.
+ * The reason why a write had no effect.
  */
 declare enum NoEffectRule {
   REPEAT = 1,
@@ -21,7 +21,7 @@ declare enum NoEffectRule {
 }
 
 /**
- * How far a write has come, as far as the replica knows.
+ * The replication state of a write, as known to the replica.
  */
 declare enum Stage {
   RECEIVED = 1,
@@ -38,7 +38,7 @@ declare enum LossRule {
 }
 
 /**
- * Whether two writes were made apart.
+ * Whether two writes were concurrent.
  */
 declare enum Concurrent {
   YES = 1,
@@ -47,7 +47,7 @@ declare enum Concurrent {
 }
 
 /**
- * On equal accept times, which origin stands later in the total order and so wins.
+ * Which origin is ordered later, and so wins, when accept times are equal.
  */
 declare enum TieBreak {
   HIGHER = 1,
@@ -55,7 +55,7 @@ declare enum TieBreak {
 }
 
 /**
- * How accept times are made.
+ * The clock that assigns accept times.
  */
 declare enum ClockKind {
   LOGICAL = 1,
@@ -63,7 +63,7 @@ declare enum ClockKind {
 }
 
 /**
- * Whether a write may leave the log before it is folded.
+ * Whether a write may be dropped from the log before it is compacted.
  */
 declare enum HistoryKind {
   PRUNED = 1,
@@ -71,7 +71,7 @@ declare enum HistoryKind {
 }
 
 /**
- * How bytes stand in a message.
+ * The compression of bytes in a message.
  */
 declare enum Compression {
   NONE = 1,
@@ -115,7 +115,7 @@ declare enum NodeFault {
 }
 
 /**
- * How new the answer to a read must be.
+ * The consistency level of a read.
  */
 declare enum ReadAt {
   CURRENT = 1,
@@ -182,7 +182,7 @@ declare enum SqlReadAt {
 }
 
 /**
- * A replica in one life of its storage.
+ * One incarnation of a replica. A replica gets a new incarnation with new storage.
  */
 declare class Origin {
     public id: string;
@@ -192,7 +192,7 @@ declare class Origin {
   }
 
 /**
- * Orders a write the same everywhere: by accept time, then by origin.
+ * The ID of a write. Writes are totally ordered by accept time, then by origin.
  */
 declare class AcceptStamp {
     public acceptTime: Int64;
@@ -221,14 +221,14 @@ declare class PutOperation {
   }
 
 /**
- * Makes the key absent.
+ * Deletes the key.
  */
 declare class DeleteOperation {
   }
 
 /**
- * Adds to a number: a value of decimal digits, a minus before them if it is less than 0, no zeros before the first digit.
- * An absent key counts as 0. Takes no effect if the value is no such number, or the sum would not be within 2^53 - 1.
+ * Adds to a number, stored as decimal digits with an optional minus sign and no leading zeros. An absent key counts as
+ * 0. No effect if the value is not such a number, or if the magnitude of the sum would exceed 2^53 - 1.
  */
 declare class IncrementOperation {
     public by: Int64;
@@ -237,7 +237,7 @@ declare class IncrementOperation {
   }
 
 /**
- * Puts bytes after those of the value; an absent key counts as empty. Takes no effect if that came to more than 1 MiB.
+ * Appends bytes to the value. An absent key counts as empty. No effect if the result would exceed 1 MiB.
  */
 declare class AppendOperation {
     public bytes: Buffer;
@@ -246,9 +246,9 @@ declare class AppendOperation {
   }
 
 /**
- * Adds a member to a set: a value that is a JSON array of strings, in UTF-8. It is written without spaces, each member once,
- * ascending by code point, and read in any order and spacing. An absent key counts as empty. Takes no effect if the member is
- * there, the value is no such array, or would come to more than 1 MiB.
+ * Adds a member to a set, stored as a JSON array of strings in UTF-8. The array is written without spaces or
+ * duplicates, sorted by code point, and is read in any order and spacing. An absent key counts as empty. No effect if
+ * the member is present, the value is not such an array, or the result would exceed 1 MiB.
  */
 declare class SetAddOperation {
     public member: string;
@@ -257,7 +257,7 @@ declare class SetAddOperation {
   }
 
 /**
- * Removes a member from a set. Takes no effect if it is not there.
+ * Removes a member from a set. No effect if it is not present.
  */
 declare class SetRemoveOperation {
     public member: string;
@@ -275,7 +275,7 @@ declare class PutIfAbsentOperation {
   }
 
 /**
- * Sets the key to a value that stays for a time, or until something else is written.
+ * Sets the key to a value that expires, unless it is overwritten first.
  */
 declare class PutForOperation {
     public value: Buffer;
@@ -286,7 +286,7 @@ declare class PutForOperation {
   }
 
 /**
- * Does the same if the key is absent, or its value has expired.
+ * Like PutForOperation, but only if the key is absent or expired.
  */
 declare class PutIfAbsentForOperation {
     public value: Buffer;
@@ -297,9 +297,9 @@ declare class PutIfAbsentForOperation {
   }
 
 /**
- * Sets the key to a value if the writer finds there what it expects. Else a merge procedure makes a value of both, or leaves the key as it
- * is. If neither `expected` nor `expectsAbsent` is set the procedure always decides. A replica that lacks the procedure refuses the write
- * (ERR_PROCEDURE). See docs/reference/guarantees.md, "Merge procedures".
+ * Sets the key to a value if the current value is the expected one. Otherwise a merge procedure combines both values,
+ * or leaves the key unchanged. If neither `expected` nor `expectsAbsent` is set, the procedure always runs. A replica
+ * without the procedure rejects the write (ERR_PROCEDURE). See docs/reference/guarantees.md, "Merge procedures".
  */
 declare class MergeOperation {
     public procedure: string;
@@ -312,7 +312,7 @@ declare class MergeOperation {
   }
 
 /**
- * Sets the key to the result of operations that were folded. Only replicas make it.
+ * Sets the key to the result of compacted operations. Only replicas create it.
  */
 declare class TotalOperation {
     public value: Buffer;
@@ -321,7 +321,7 @@ declare class TotalOperation {
   }
 
 /**
- * Does the same with a value that expires at an accept time.
+ * Like TotalOperation, for a value that expires at an accept time.
  */
 declare class TotalUntilOperation {
     public value: Buffer;
@@ -331,8 +331,8 @@ declare class TotalUntilOperation {
   }
 
 /**
- * Says what a write does to its key; exactly one field is set. All but `put`, `putFor`, `remove` and the totals read the value where the
- * write has its place in the order. So they do the same at every replica.
+ * The effect of a write on its key; exactly one field is set. All but `put`, `putFor`, `remove` and the totals read the
+ * value as of the write's position in the total order, so the result is the same at every replica.
  */
 declare class Operation {
     public put?: PutOperation;
@@ -352,7 +352,7 @@ declare class Operation {
   }
 
 /**
- * A call that failed, with a code of docs/reference/errors.md.
+ * A failed call, with a code from docs/reference/errors.md.
  */
 declare class Failure extends Thrift.TException {
     public code: string;
@@ -378,7 +378,7 @@ declare class PutRequest {
   }
 
 /**
- * Makes a key absent. The fields are those of PutRequest.
+ * Deletes a key. The fields are those of PutRequest.
  */
 declare class DeleteRequest {
     public client: string;
@@ -415,8 +415,8 @@ declare class BatchPart {
   }
 
 /**
- * Writes several keys as one atomic write. It has one stamp, so reads of several keys show all of it or nothing, at every replica. A batch
- * that breaks a limit is refused with ERR_BATCH. The other fields are those of PutRequest.
+ * Writes several keys atomically under one stamp, so a multi-key read at any replica sees all of the batch or none of
+ * it. A batch that exceeds a limit is rejected with ERR_BATCH. The other fields are those of PutRequest.
  */
 declare class BatchRequest {
     public client: string;
@@ -429,7 +429,7 @@ declare class BatchRequest {
   }
 
 /**
- * ERR_DEP: the replica lacks something the session needs.
+ * ERR_DEP: the replica is missing writes that the session depends on.
  */
 declare class MissingReply {
     public missing: VectorEntry[];
@@ -492,8 +492,8 @@ declare class GetReply {
   }
 
 /**
- * Reads several keys as they are in one state, with all of a batch or nothing of it. A replica that takes over another's base
- * store, key by key, refuses with ERR_BEHIND meanwhile, unless it is one key.
+ * Reads several keys from one snapshot, which includes all or none of each batch. A replica that is installing a peer's
+ * snapshot rejects requests for more than one key with ERR_BEHIND.
  */
 declare class GetManyRequest {
     public keys: string[];
@@ -521,7 +521,7 @@ declare class Lookups {
   }
 
 /**
- * Exactly one field is set. Values of more than 8 MiB together are refused with ERR_FRAME_TOO_LARGE.
+ * Exactly one field is set. Values of more than 8 MiB together are rejected with ERR_FRAME_TOO_LARGE.
  */
 declare class GetManyReply {
     public values?: Lookups;
@@ -531,7 +531,7 @@ declare class GetManyReply {
   }
 
 /**
- * Asks for the next page of a range of keys, by their UTF-8 bytes. Refused with ERR_BEHIND as GetManyRequest is.
+ * Requests the next page of a key range, ordered by UTF-8 bytes. Rejected with ERR_BEHIND like GetManyRequest.
  */
 declare class ScanRequest {
     public atLeast?: string;
@@ -559,7 +559,7 @@ declare class ScanEntry {
   }
 
 /**
- * All of one state.
+ * A page that was read from one snapshot.
  */
 declare class ScanPage {
     public entries: ScanEntry[];
@@ -581,7 +581,7 @@ declare class ScanReply {
   }
 
 /**
- * Asks whether the replica holds something, and to wait until it does.
+ * Checks whether the replica has certain writes, and optionally waits for them.
  */
 declare class HoldsRequest {
     public needs: VectorEntry[];
@@ -598,7 +598,7 @@ declare class HoldsReply {
   }
 
 /**
- * Asks how far a write has come, and to wait until it has come further.
+ * Requests the replication state of a write, and optionally waits for it to advance.
  */
 declare class WriteStateRequest {
     public stamp: AcceptStamp;
@@ -610,7 +610,7 @@ declare class WriteStateRequest {
   }
 
 /**
- * How far a write has come, as far as the replica knows.
+ * The replication state of a write, as known to the replica.
  */
 declare class WriteStateReply {
     public holders: Origin[];
@@ -621,7 +621,7 @@ declare class WriteStateReply {
   }
 
 /**
- * The place of a watch. The client keeps it; a replica keeps nothing of a watch.
+ * The position of a watch. The client stores it; replicas keep no watch state.
  */
 declare class WatchCursor {
     public told: VectorEntry[];
@@ -633,7 +633,7 @@ declare class WatchCursor {
   }
 
 /**
- * Begins with the writes that the replica does not claim to hold yet.
+ * Starts with the writes that the replica's version vector does not cover yet.
  */
 declare class FromNow {
   }
@@ -650,7 +650,7 @@ declare class WatchFrom {
   }
 
 /**
- * Asks for the next changes.
+ * Requests the next changes.
  */
 declare class WatchRequest {
     public prefix?: string;
@@ -664,7 +664,7 @@ declare class WatchRequest {
   }
 
 /**
- * A write that takes effect. It is told once.
+ * A write that took effect. It is delivered once.
  */
 declare class WatchChange {
     public key: string;
@@ -700,7 +700,7 @@ declare class WatchReply {
   }
 
 /**
- * Asks for the writes on a key that the replica still holds.
+ * Requests the writes on a key that the replica still retains.
  */
 declare class HistoryRequest {
     public key: string;
@@ -723,13 +723,13 @@ declare class WriteName {
   }
 
 /**
- * The write has a part in what is under its key.
+ * The write contributes to the current value of its key.
  */
 declare class Stands {
   }
 
 /**
- * The write took effect, and the one that is named, which stands after it, overwrote it.
+ * The write took effect, and the named later write overwrote it.
  */
 declare class Overwritten {
     public by: WriteName;
@@ -738,7 +738,7 @@ declare class Overwritten {
   }
 
 /**
- * The write changed nothing where it stands.
+ * The write had no effect at its position in the total order.
  */
 declare class NoEffect {
     public rule: NoEffectRule;
@@ -748,7 +748,7 @@ declare class NoEffect {
   }
 
 /**
- * The fate cannot be told here: the write is, or rests on, a merge whose procedure the replica lacks.
+ * The outcome is unknown: the write is, or depends on, a merge whose procedure the replica does not have.
  */
 declare class UnknownFate {
     public lacks: string;
@@ -763,7 +763,7 @@ declare class Expired {
   }
 
 /**
- * The fate of a write among all that the replica holds of its key; exactly one field is set.
+ * The outcome of a write, given all writes on its key at the replica; exactly one field is set.
  */
 declare class Fate {
     public stands?: Stands;
@@ -789,7 +789,7 @@ declare class PastWrite {
   }
 
 /**
- * The value of the folded writes on a key.
+ * The value of the compacted writes on a key.
  */
 declare class PastBase {
     public stamp: AcceptStamp;
@@ -819,7 +819,7 @@ declare class HistoryReply {
   }
 
 /**
- * Says up to where conflicts were told. The client keeps it; a replica keeps nothing of it.
+ * The position in a list of conflicts. The client stores it; replicas keep no state for it.
  */
 declare class ConflictCursor {
     public told: VectorEntry[];
@@ -830,7 +830,7 @@ declare class ConflictCursor {
   }
 
 /**
- * Begins with all conflicts that are in the log.
+ * Starts with all conflicts that are in the log.
  */
 declare class FromStart {
   }
@@ -848,7 +848,7 @@ declare class ConflictsFrom {
   }
 
 /**
- * Asks for the next conflicts.
+ * Requests the next conflicts.
  */
 declare class ConflictsRequest {
     public prefix?: string;
@@ -893,7 +893,7 @@ declare class ConflictsReply {
   }
 
 /**
- * Says who calls, on a connection that is secured with TLS and has shown no certificate.
+ * Authenticates a TLS connection that presented no client certificate.
  */
 declare class AuthenticateRequest {
     public token: string;
@@ -908,13 +908,13 @@ declare class AuthenticateReply {
   }
 
 /**
- * Nothing to say. Not named `Empty`, as that is a reserved word in PHP.
+ * An empty message. It is not named `Empty`, which is a reserved word in PHP.
  */
 declare class EmptyMessage {
   }
 
 /**
- * The terms that all replicas of a cluster share. Peers with other terms refuse each other.
+ * The settings that all replicas of a cluster share. Peers with different settings reject each other.
  */
 declare class ClusterTerms {
     public protocol: number;
@@ -928,7 +928,7 @@ declare class ClusterTerms {
   }
 
 /**
- * Where an interrupted transfer stands.
+ * The position of an interrupted transfer.
  */
 declare class Resume {
     public received: VectorEntry[];
@@ -938,7 +938,7 @@ declare class Resume {
   }
 
 /**
- * Where the transfer of a base store stands.
+ * The position of a snapshot transfer.
  */
 declare class StoreCursor {
     public time: Int64;
@@ -948,7 +948,7 @@ declare class StoreCursor {
   }
 
 /**
- * Asks for the digest of the next `keysMax` keys after `after`, or from the first.
+ * Requests the digest of the next `keysMax` keys after `after`, or from the first.
  */
 declare class CompareRequest {
     public after?: string;
@@ -958,7 +958,7 @@ declare class CompareRequest {
   }
 
 /**
- * One step of anti-entropy: the requester says what it has, the responder keeps nothing between two steps.
+ * One step of anti-entropy. The requester sends its state; the responder is stateless between steps.
  */
 declare class PullRequest {
     public terms: ClusterTerms;
@@ -984,41 +984,46 @@ declare class PullRequest {
   }
 
 /**
- * Writes, packed. Uncompressed, the bytes are the format's version (one byte, 4), the number of writes (at most 65,536), and the
- * writes, with nothing between or after them.
+ * Packed writes. Uncompressed, the bytes are the format's version (one byte, 4), the number of writes (at most 65,536),
+ * and the writes, with nothing between or after them.
  * 
- *  - A `number` is 0 to 2^53 - 1: 7 bits a byte, lowest first, the high bit set in each byte but the last (unsigned LEB128).
+ *  - A `number` is 0 to 2^53 - 1: 7 bits a byte, lowest first, the high bit set in each byte but the last (unsigned
+ *    LEB128).
  *  - A `difference` d is the number 2d if d >= 0, and -2d - 1 if d < 0 (zigzag). It takes up to 54 bits.
- *  - A `string` is a number, its length in bytes, and so many bytes of UTF-8.
+ *  - A `string` is a number, its length in bytes, followed by that many bytes of UTF-8.
  * 
  * A write is, in this order:
  * 
- *  - its origin, a number: four times the origin's place; 1 more if edition 1 or 2 accepted the write a second time; 2 more if it is
- *    a part of a batch. Places are given from 0 in the order in which origins first come. A new origin has the next place, and follows: the id
- *    as a string, the incarnation as a number. The parts of a batch have the same stamp, client and client time, and follow each other,
- *    ascending by the keys' UTF-8 bytes.
- *  - its client, a number: the client's place, likewise. The id of a new one follows as a string.
- *  - the accept time, from 1: the difference to that of the write before, or to 0.
- *  - the client time: the difference to that of the client's write before, or to 0.
- *  - the key: how many bytes it shares with the beginning of the key before, a number; how many bytes follow, a number; those bytes.
- *  - the operation, a number: 0 makes the key absent; n + 2 sets it to the n bytes that follow; 1 is another operation: its kind, a
- *    number, how many bytes follow, a number, and those bytes.
+ *  - its origin, a number: four times the origin's index; plus 1 if edition 1 or 2 accepted the write a second time;
+ *    plus 2 if it is a part of a batch. Indexes are assigned from 0 in order of first appearance. A new origin has the
+ *    next index, followed by the id as a string, the incarnation as a number. The parts of a batch have the same stamp,
+ *    client and client time, and follow each other, ascending by the keys' UTF-8 bytes.
+ *  - its client, a number: the client's index, assigned likewise. The id of a new one follows as a string.
+ *  - the accept time, from 1: the difference from that of the previous write, or from 0.
+ *  - the client time: the difference from that of the client's previous write, or from 0.
+ *  - the key: how many bytes it shares with the start of the previous key, a number; how many bytes follow, a number;
+ *    those bytes.
+ *  - the operation, a number: 0 deletes the key; n + 2 sets it to the n bytes that follow; 1 is another operation: its
+ *    kind, a number, how many bytes follow, a number, and those bytes.
  * 
  * The bytes of another operation, by kind (all fixed sizes are big-endian):
  * 
- *  -  3 increment: the digits
- *  -  4 append, 5 setAdd, 6 setRemove, 7 putIfAbsent, 8 total: the bytes, the member or the value
- *  -  9 merge: the length of the procedure's name (1 byte) and the name; what it expects (1 byte: 0 nothing in particular, 1 an absent key,
- *       2 a value, whose length follows in 4 bytes, and then it); its value
- *  - 10 putFor, 11 putIfAbsentFor: the time to live in milliseconds (8 bytes), the accept time at which it expires (8 bytes), the value
+ *  - 3 increment: the digits
+ *  - 4 append, 5 setAdd, 6 setRemove, 7 putIfAbsent, 8 total: the bytes, the member or the value
+ *  - 9 merge: the length of the procedure's name (1 byte) and the name; what it expects (1 byte: 0 no expectation, 1 an
+ *    absent key, 2 a value, whose length follows in 4 bytes, and then its bytes); its value
+ *  - 10 putFor, 11 putIfAbsentFor: the time to live in milliseconds (8 bytes), the accept time at which it expires (8
+ *    bytes), the value
  *  - 12 totalUntil: the accept time at which it expires (8 bytes), the value
  *  - 13 a merge that reads other keys: how many (1 byte), each with its length (2 bytes), and then the bytes of a merge
  * 
- * An exact merge has 9 for the version in its procedure's name: json-merge-patch@9 stands for json-merge-patch@1, and so do highest@9,
- * lowest@9, add-to-list@9 and first-free-slot@9. It is applied without rounding numbers. Under version 1 each is applied as by a
- * replica of edition 1, in floating-point numbers. A replica that knows of a member of edition 1 accepts no exact merge.
+ * An exact merge has 9 for the version in its procedure's name: json-merge-patch@9 stands for json-merge-patch@1, and
+ * likewise highest@9, lowest@9, add-to-list@9 and first-free-slot@9. It is applied without rounding numbers. Under
+ * version 1 each is applied as by a replica of edition 1, in floating-point numbers. A replica that knows of a member
+ * of edition 1 accepts no exact merge.
  * 
- * Ids, keys, values and times have the same limits as elsewhere. Keys and values together, each key in full, take at most 16 MiB.
+ * Ids, keys, values and times have the same limits as elsewhere. Keys and values together, each key in full, take at
+ * most 16 MiB.
  */
 declare class PackedWrites {
     public compression: Compression;
@@ -1030,7 +1035,7 @@ declare class PackedWrites {
   }
 
 /**
- * Tells a replica and a peer that do not know each other which of them joins the other.
+ * Decides which of two replicas that do not know each other joins the other.
  */
 declare class Standing {
     public base: Int64;
@@ -1042,7 +1047,7 @@ declare class Standing {
   }
 
 /**
- * The next keys of a base store. It speaks for every key after `after` up to `upTo`.
+ * A page of a snapshot. It covers every key after `after` up to `upTo`.
  */
 declare class StorePage {
     public time: Int64;
@@ -1057,7 +1062,7 @@ declare class StorePage {
   }
 
 /**
- * How long a write waits for absent members before it is compacted. The setting that was made last prevails.
+ * How long compaction waits for absent members. The most recent setting wins.
  */
 declare class Horizon {
     public ms?: Int64;
@@ -1067,7 +1072,8 @@ declare class Horizon {
   }
 
 /**
- * Says that the accept times of `origin` after `after`, up to `upTo`, came from a wrong clock. Its writes there have new stamps.
+ * States that the accept times of `origin` after `after`, up to `upTo`, came from a wrong clock. Those writes have new
+ * stamps.
  */
 declare class Correction {
     public origin: Origin;
@@ -1092,7 +1098,7 @@ declare class Comparison {
   }
 
 /**
- * A member's report of itself, which others pass on. The one with the higher `clock` is newer.
+ * A member's report of its own state, which other members forward. The one with the higher `clock` is newer.
  */
 declare class Attestation {
     public origin: Origin;
@@ -1105,7 +1111,7 @@ declare class Attestation {
   }
 
 /**
- * All that a replica knows of the members beside their writes.
+ * A replica's knowledge of the members, apart from their writes.
  */
 declare class Report {
     public attestations: Attestation[];
@@ -1140,7 +1146,7 @@ declare class PullBatch {
   }
 
 /**
- * Asks every replica which of some writes it holds, since somebody waits to know. Neighbours pass it on.
+ * Asks every replica which of the given writes it has, on behalf of a waiting caller. Neighbours forward it.
  */
 declare class Survey {
     public id: Int64;
@@ -1151,7 +1157,7 @@ declare class Survey {
   }
 
 /**
- * A replica's answer to a survey. It goes back the way on which the survey came.
+ * A replica's reply to a survey. It returns along the path of the survey.
  */
 declare class SurveyAnswer {
     public survey: Int64;
@@ -1163,7 +1169,7 @@ declare class SurveyAnswer {
   }
 
 /**
- * A replica tells a neighbour that it holds something new.
+ * Notifies a neighbour of new writes.
  */
 declare class NewsRequest {
     public terms: ClusterTerms;
@@ -1192,7 +1198,7 @@ declare class LinkRequest {
   }
 
 /**
- * Cuts the link to a peer: nothing is asked of it and nothing answered to it. Idempotent.
+ * Removes the link to a peer: no requests are sent to it or accepted from it. Idempotent.
  */
 declare class UnlinkRequest {
     public peer: string;
@@ -1201,7 +1207,7 @@ declare class UnlinkRequest {
   }
 
 /**
- * Says that a replica will not return under its present incarnation, so that nobody waits for it any more.
+ * Declares that the current incarnation of a replica will not return, so that no replica waits for it.
  */
 declare class RetireRequest {
     public id: string;
@@ -1210,7 +1216,7 @@ declare class RetireRequest {
   }
 
 /**
- * An accept time that is further ahead of the replica's wall clock than it takes from others.
+ * An accept time that is further ahead of the replica's wall clock than its drift limit allows.
  */
 declare class Drift {
     public origin: Origin;
@@ -1220,7 +1226,7 @@ declare class Drift {
   }
 
 /**
- * How far a pull is.
+ * The progress of a pull.
  */
 declare class Progress {
     public done: Int64;
@@ -1246,7 +1252,7 @@ declare class LinkStatus {
   }
 
 /**
- * A replica's account of itself.
+ * The status of a replica.
  */
 declare class StatusReply {
     public origin: Origin;
@@ -1269,7 +1275,7 @@ declare class StatusReply {
   }
 
 /**
- * Pulls until nothing is left, from several neighbours at once.
+ * Pulls from several neighbours concurrently until nothing remains.
  */
 declare class StabilizeRequest {
     public peers?: string[];
@@ -1356,7 +1362,7 @@ declare class LogReply {
   }
 
 /**
- * One step of an export. It says all that the replica needs, which keeps nothing between two steps.
+ * One step of an export. The request carries all state; the replica is stateless between steps.
  */
 declare class ExportRequest {
     public since: VectorEntry[];
@@ -1377,7 +1383,7 @@ declare class ExportReply {
   }
 
 /**
- * Begins to give a bundle to a replica.
+ * Starts importing a bundle into a replica.
  */
 declare class ImportRequest {
     public terms: ClusterTerms;
@@ -1390,7 +1396,7 @@ declare class ImportRequest {
   }
 
 /**
- * Answers the last request of an import: with a batch, or with the reason why there is none.
+ * Replies to the last request of an import: with a batch, or with the reason why there is none.
  */
 declare class ImportBatch {
     public number: Int64;
@@ -1419,7 +1425,7 @@ declare class BundleHead {
   }
 
 /**
- * Says who made a bundle (docs/internals/protocol/bundles.md).
+ * The signature of a bundle (docs/internals/protocol/bundles.md).
  */
 declare class BundleSignature {
     public certificates: Buffer[];
@@ -1441,7 +1447,7 @@ declare class SectionChunk {
   }
 
 /**
- * Writes, in stamp order, that no part before it covers; or a part of the base store.
+ * Writes, in stamp order, that no part before it covers; or a part of the snapshot.
  */
 declare class BundlePart {
     public writes: PackedWrites;
@@ -1453,7 +1459,7 @@ declare class BundlePart {
   }
 
 /**
- * The last block of a bundle: the claims and the knowledge of its maker when the last part was cut.
+ * The last block of a bundle: the exporter's version vector and member knowledge when the last part was created.
  */
 declare class BundleEnd {
     public seen: VectorEntry[];
@@ -1469,8 +1475,8 @@ declare class BundleEnd {
   }
 
 /**
- * Asks for digests of what the replica shows, range of keys by range, to compare it with another replica. Each range begins after the end
- * of the one before. Values are not sent. A replica of release 0.1.0 does not know the method.
+ * Requests digests of the replica's visible data, by key range, for comparison with another replica. The ranges are
+ * contiguous. Values are not sent. Release 0.1.0 does not implement this method.
  */
 declare class DigestRequest {
     public after?: string;
@@ -1550,7 +1556,7 @@ declare class RemoveNode {
   }
 
 /**
- * Changes nothing, and has the other changes fail if the node has another version.
+ * Changes nothing, but fails the whole request if the node has another version.
  */
 declare class CheckNode {
     public path: string;
@@ -1611,7 +1617,7 @@ declare class ChangeReply {
   }
 
 /**
- * Begins a session, or changes its time-out. It ends when the client is silent for so long.
+ * Opens a session, or changes its timeout. The session expires after that long without a heartbeat.
  */
 declare class SessionRequest {
     public client: string;
@@ -1624,7 +1630,7 @@ declare class SessionRequest {
   }
 
 /**
- * Names the client of a session.
+ * Identifies the client of a session.
  */
 declare class SessionClient {
     public client: string;
@@ -1770,7 +1776,7 @@ declare class GroupState {
   }
 
 /**
- * Group data that was copied, or restored from a backup. It serves nobody until `Group.resume`.
+ * Group data that was copied, or restored from a backup. It is not served until `Group.resume`.
  */
 declare class DormantState {
     public id: string;
@@ -1806,7 +1812,7 @@ declare class FoundRequest {
   }
 
 /**
- * Replaces the members. A change adds or removes at most one that is counted.
+ * Replaces the member list. One change adds or removes at most one voting member.
  */
 declare class MembersRequest {
     public members: GroupMember[];
@@ -1821,7 +1827,7 @@ declare class HandOverRequest {
   }
 
 /**
- * Has a member go on alone, with all that it holds, when a majority of the group is lost for good.
+ * Forces a single-member group from one member's data, after a permanent loss of quorum.
  */
 declare class RescueRequest {
     public id: string;
@@ -1868,7 +1874,8 @@ declare class MemberProbe {
   }
 
 /**
- * Messages between members, in an encoding of their own: docs/internals/protocol/groups.md says how versions of it meet.
+ * Messages between members, in their own encoding. docs/internals/protocol/groups.md describes compatibility between
+ * versions.
  */
 declare class TellRequest {
     public id: string;
@@ -1953,7 +1960,7 @@ declare class SqlColumn {
   }
 
 /**
- * SQLite refuses a statement.
+ * SQLite rejects a statement.
  */
 declare class SqlRefusal {
     public message: string;
@@ -1972,7 +1979,7 @@ declare class SqlSessionState {
   }
 
 /**
- * Asks for a private connection at the leader, which keeps its state between calls. An empty SCRIPT closes it.
+ * Requests a private connection at the leader, which keeps its state between calls. An empty SCRIPT closes it.
  */
 declare class SqlSessionCall {
     public id: string;
@@ -1995,8 +2002,8 @@ declare class SqlAnswer {
   }
 
 /**
- * A request about an SQL database of the group. Sent again under its client time, at any member, it takes effect once,
- * and gets the first answer.
+ * A request to an SQL database of the group. A retry with the same sequence number, at any member, is applied once and
+ * returns the original reply.
  */
 declare class SqlRequest {
     public database: string;
@@ -2029,7 +2036,7 @@ declare class SqlReply {
   }
 
 /**
- * Asks a member for a piece of a copy of a database.
+ * Asks a member for a chunk of a copy of a database.
  */
 declare class SqlCopyRequest {
     public database: string;

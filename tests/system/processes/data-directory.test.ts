@@ -95,7 +95,7 @@ describe('a damaged data directory', () => {
     expect(refused.said.message).toMatch(new RegExp(`^${log}, offset \\d+: `));
 
     const found = await barista('repair', data);
-    expect(found).toMatchObject({ status: 1, error: expect.stringMatching(/^barista: damaged: with --apply /) });
+    expect(found).toMatchObject({ status: 1, error: expect.stringMatching(/^barista: damaged: --apply /) });
     expect(found.out).toContain(`\ndamage ${refused.said.message}`);
     expect(found.out).toContain(`replica ${before}\n`);
     expect(readFileSync(log).equals(bytes)).toBe(true);
@@ -128,7 +128,7 @@ describe('a damaged data directory', () => {
     writeFileSync(join(data, 'log', 'log-00000002'), '');
     const { said } = await start('a', 'data');
     expect(said.message).toBe(`${table}, offset 0: the file ends here`);
-    expect((await barista('repair', data)).error).toMatch(/^barista: damaged: nothing of it can be used/);
+    expect((await barista('repair', data)).error).toMatch(/^barista: damaged: no data is usable/);
     expect((await barista('repair', data, '--apply')).error).toMatch(/^barista: repaired: the replica starts empty/);
     const again = await start('a', 'data');
     expect((await barista('get', 'k', '--at', again.at)).error).toContain('ERR_KEY');

@@ -98,7 +98,7 @@ test('a replica that dies at its start is reported with its last words', async (
   const replica = current.start(current.open(), { command: misbehaving('dies-at-start'), log });
   const error = await failureOf(replica.ready);
   expect(error.code).toBe('ERR_START');
-  expect(error.message).toBe('replica 1 did not start: ended with status 3; its last words:\n  no bean, no coffee');
+  expect(error.message).toBe('replica 1 did not start: exited with status 3; its last output:\n  no bean, no coffee');
   expect(log.text).toBe('[1] no bean, no coffee\n');
   expect(await replica.exited).toMatchObject({ code: 3, signal: null, expected: false });
 });
@@ -139,7 +139,7 @@ test('a replica that dies by itself is reported with its last words', async () =
   await replica.ready;
   await replica.exited;
   expect(deaths).toMatchObject([
-    { code: 'ERR_DIED', message: 'replica 1 ended with status 7; its last words:\n  out of milk' },
+    { code: 'ERR_DIED', message: 'replica 1 exited with status 7; its last output:\n  out of milk' },
   ]);
   expect(() => replica.resume()).toThrow(expect.objectContaining({ code: 'ERR_DIED' }));
 });

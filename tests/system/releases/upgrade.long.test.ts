@@ -113,7 +113,7 @@ test.each([
     const { status, error } = await runHere(['verify', '--at', at(replicas[0])]);
     expect([status, error]).toEqual([
       2,
-      expect.stringMatching(/^barista: replica c#\d+ is not compared: .*\n {2}It runs an earlier version/),
+      expect.stringMatching(/^barista: skipped replica c#\d+: .*\n {2}It runs an earlier version/),
     ]);
   }
   isOver = true;

@@ -1,0 +1,59 @@
+import type { Command, HelpConfiguration } from 'commander';
+
+/** Help is 80 columns wide, in a terminal and in a pipe. */
+export const HELP_LAYOUT: HelpConfiguration = {
+  helpWidth: 80,
+  minWidthToWrap: 20,
+  subcommandTerm: (command) => command.name(),
+  argumentTerm: (argument) => (argument.name().includes('|') ? 'ACTION' : argument.name()),
+};
+
+const QUICK_START = `
+Quick start:
+  barista cluster 3 --base-port 7070    # start three local replicas
+  export BARISTA_AT=127.0.0.1:7070      # in another terminal
+  barista put greeting hello
+  barista get greeting`;
+
+/** The sections of `barista --help`, in the order in which a new user needs them. */
+const SECTIONS: Readonly<Record<string, readonly string[]>> = {
+  'Run replicas:': ['cluster', 'server', 'status'],
+  'Read and write keys (eventually consistent):': [
+    'put',
+    'get',
+    'delete',
+    'keys',
+    'store',
+    'watch',
+    'batch',
+    'increment',
+    'append',
+    'add-to-set',
+    'remove-from-set',
+    'merge',
+  ],
+  'Resolve conflicts:': ['conflicts', 'history', 'dismiss'],
+  'Use a Raft group (strongly consistent):': ['group', 'group-keys', 'tree', 'sql', 'postgres'],
+  'Back up and transfer data:': ['backup', 'restore', 'dump', 'load', 'export', 'import'],
+  'Maintain a cluster:': ['link', 'unlink', 'retire', 'verify', 'compact', 'log', 'repair'],
+  'Control access:': ['certs', 'user', 'limit'],
+  'Test and simulate:': ['master', 'sim', 'check'],
+  'Compatibility with other systems:': ['metadr', 'metadr-server', 'resqlite'],
+};
+
+/** Groups the commands of `barista --help` by task, below a quick start. */
+export function arrangeHelp(program: Command): void {
+  const order = Object.values(SECTIONS).flat();
+  const rank = (command: Command): number =>
+    order.includes(command.name()) ? order.indexOf(command.name()) : order.length;
+  for (const command of program.commands) {
+    const [heading = 'Other commands:'] =
+      Object.entries(SECTIONS).find(([, names]) => names.includes(command.name())) ?? [];
+    command.helpGroup(heading);
+  }
+  // Commander lists sections and commands in the order of this array.
+  (program.commands as Command[]).sort((a, b) => rank(a) - rank(b));
+  program
+    .description(`${program.description()}\n${QUICK_START}`)
+    .addHelpText('after', '\nRun "barista COMMAND --help" for the options and examples of a command.');
+}

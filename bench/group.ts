@@ -1,5 +1,5 @@
 import type { Address } from '../src/base/address.js';
-import { GroupWork } from '../src/cli/group/group-run.js';
+import { GroupWork } from '../src/client/group/group-admin.js';
 import { connect } from '../src/client/connect.js';
 import { binary } from '../src/client/session/arguments.js';
 import { openReplica } from '../src/server/embedded.js';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { BaristaError } from '../../src/base/errors.js';
-import { chunksOf } from '../../src/cli/kv/dump-chunks.js';
+import { chunksOf } from '../../src/formats/dump-chunks.js';
 import { lockFile } from '../../src/disk/node/file-lock.js';
 import { isLong, onlyShort } from '../support/length.js';
 import { done, jsonIn, replica, run, start } from './running.js';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { rescuePlan } from '../../src/cli/group/group-rescue.js';
+import { rescuePlan } from '../../src/client/group/rescue-plan.js';
 import { groupStatusJson, groupStatusLines } from '../../src/cli/group/group-status.js';
 
 const members = ['a', 'b', 'c'].map((replica, i) => ({

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { groupStatusJson, groupStatusLines } from '../../src/cli/group/group-status.js';
-import { awaitedBeforeRemoval } from '../../src/cli/postgres/postgres-members.js';
+import { awaitedBeforeRemoval } from '../../src/client/group/postgres-members.js';
 import { checkPostgresVersions } from '../../src/group/host/postgres-command.js';
 
 const members = ['a', 'b', 'c'].map((replica, i) => ({

@@ -11,7 +11,7 @@ import type { GroupCallName, GroupCalls, GroupStatus } from '../../group/host/ca
 import { isBehind, isSamePosition } from '../../group/raft/entry.js';
 import { ReplicaConnection } from '../../rpc/client.js';
 import { openLog } from '../../server/log.js';
-import { askGroup, GroupWork } from '../group/group-run.js';
+import { askGroup, GroupWork } from '../../client/group/group-admin.js';
 import { endOf } from '../group/group-status.js';
 import { tell } from '../tell.js';
 import type { MetadrServerRequest } from './metadr-command.js';

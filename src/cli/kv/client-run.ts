@@ -130,7 +130,7 @@ async function runTask(request: ClientRequest): Promise<number> {
     case 'compact':
       return compact(request);
     case 'group': {
-      const { groupLines } = await import('../group/group-run.js');
+      const { groupLines } = await import('../../client/group/group-admin.js');
       await showLines(await groupLines(request, task));
       return 0;
     }

@@ -10,8 +10,8 @@ import { whenStopped } from '../stopping.js';
 import { tell } from '../tell.js';
 import { TerminalLine } from '../terminal-line.js';
 import type { ClientRequest, ClientTask } from './client-request.js';
-import { chunksOf } from './dump-chunks.js';
-import { FileProgress } from './file-progress.js';
+import { chunksOf } from '../../formats/dump-chunks.js';
+import { FileProgress } from '../../formats/file-progress.js';
 import { beginScan, callMs, libraryClient } from './library-client.js';
 
 type DumpTask = Extract<ClientTask, { kind: 'dump' }>;

@@ -12,8 +12,8 @@ import { whenStopped } from '../stopping.js';
 import { tell } from '../tell.js';
 import { TerminalLine } from '../terminal-line.js';
 import type { ClientRequest, ClientTask } from './client-request.js';
-import { EntryWriter } from './entry-writer.js';
-import { FileProgress } from './file-progress.js';
+import { EntryWriter } from '../../formats/entry-writer.js';
+import { FileProgress } from '../../formats/file-progress.js';
 import { callMs, libraryClient } from './library-client.js';
 
 type LoadTask = Extract<ClientTask, { kind: 'load' }>;

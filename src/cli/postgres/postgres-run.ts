@@ -1,9 +1,9 @@
 import { BaristaError } from '../../base/errors.js';
 import { checkPostgresVersions } from '../../group/host/postgres-command.js';
-import { GroupWork, memberNamed } from '../group/group-run.js';
+import { GroupWork, memberNamed } from '../../client/group/group-admin.js';
 import type { ClientRequest, ClientTask } from '../kv/client-request.js';
-import { postgresPeersOf } from './postgres-members.js';
-import { PostgresOperator, refusal, SEE_STATUS } from './postgres-operator.js';
+import { postgresPeersOf } from '../../client/group/postgres-members.js';
+import { PostgresOperator, refusal, SEE_STATUS } from '../../client/group/postgres-operator.js';
 
 type PostgresTask = Extract<ClientTask, { kind: 'postgres' }>;
 

@@ -2,7 +2,7 @@ import { nameAddress } from '../../base/address.js';
 import { printable } from '../../base/printable.js';
 import type { PostgresState } from '../../group/host/calls.js';
 import type { GroupReport } from '../group/group-status.js';
-import { isQuorumChanging, postgresPeersOf, QUORUM_CHANGING } from './postgres-members.js';
+import { isQuorumChanging, postgresPeersOf, QUORUM_CHANGING } from '../../client/group/postgres-members.js';
 
 /* The part of `barista group status` that describes PostgreSQL. */
 

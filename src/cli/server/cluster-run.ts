@@ -202,7 +202,7 @@ async function leaderOf(
   addresses: readonly Address[],
   { tls, postgres }: ClusterRequest,
 ): Promise<string> {
-  const { GroupWork } = await import('../group/group-run.js');
+  const { GroupWork } = await import('../../client/group/group-admin.js');
   // The certificate of a replica may do everything there.
   const tlsAt = (at: string): TlsOptions | null =>
     tls && optionsOfReplica(tls, replicas.find((replica) => replica.at === at)?.id ?? '1');

@@ -2,7 +2,7 @@ import { BaristaError } from '../../base/errors.js';
 import { formatCount } from '../../base/printable.js';
 import { badLine } from '../../formats/entry.js';
 import { fromText } from '../../formats/entry-text.js';
-import { type CsvRow, csvRows } from './csv.js';
+import { type CsvRow, csvRows } from '../../formats/csv-rows.js';
 import { type DecimalMark, isNumericType, NumberReader } from './numbers.js';
 import type { TextPart } from './parts.js';
 import { literalOf, nameInSql, type Query, tableNamed } from './schema.js';

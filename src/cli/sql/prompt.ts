@@ -5,7 +5,7 @@ import { SqlError, type SqlPart, splitSql } from '../../client/library.js';
 import { describeFailure } from '../failure.js';
 import { advisedAt } from '../kv/command-advice.js';
 import type { History } from '../lab/history.js';
-import { TerminalInput } from '../line-input.js';
+import { TerminalInput } from '../../formats/line-input.js';
 import type { TerminalLine } from '../terminal-line.js';
 import { commandWithin } from './commands.js';
 import { SqlCompletion } from './completion.js';

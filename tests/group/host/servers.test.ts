@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { execa } from 'execa';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { GroupWork } from '../../../src/cli/group/group-run.js';
+import { GroupWork } from '../../../src/client/group/group-admin.js';
 import { runHere } from '../../cli/here.js';
 import { CLI } from '../../support/barista.js';
 import { Servers } from './servers.js';

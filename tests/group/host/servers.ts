@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { execa } from 'execa';
 import { promised } from '../../../src/base/outcome.js';
-import { GroupWork } from '../../../src/cli/group/group-run.js';
+import { GroupWork } from '../../../src/client/group/group-admin.js';
 import { ReplicaConnection } from '../../../src/rpc/client.js';
 import { CLI } from '../../support/barista.js';
 import { freePort } from '../../support/ports.js';

@@ -1,7 +1,7 @@
 import { renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { GroupWork } from '../../../src/cli/group/group-run.js';
+import { GroupWork } from '../../../src/client/group/group-admin.js';
 import { MISSING } from './installed.js';
 import { Members } from './members.js';
 

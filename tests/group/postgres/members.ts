@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
 import pg from 'pg';
-import { GroupWork } from '../../../src/cli/group/group-run.js';
+import { GroupWork } from '../../../src/client/group/group-admin.js';
 import { Servers } from '../host/servers.js';
 import { Links } from './links.js';
 

@@ -1,8 +1,8 @@
 import { type AsyncCompleter, createInterface, type Interface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import type { ReadStream, WriteStream } from 'node:tty';
-import { ScriptBytes } from '../formats/script-bytes.js';
-import type { ScriptLine } from '../formats/script-source.js';
+import { ScriptBytes } from './script-bytes.js';
+import type { ScriptLine } from './script-source.js';
 
 /** Gives the lines that are typed, or those of a stream. */
 export interface LineInput {

@@ -1,6 +1,6 @@
-import { BATCH_BYTES_MAX, BATCH_PARTS_MAX } from '../../base/limits.js';
-import type { BatchPart, Session } from '../../client/library.js';
-import type { Entry } from '../../formats/entry.js';
+import { BATCH_BYTES_MAX, BATCH_PARTS_MAX } from '../base/limits.js';
+import type { BatchPart, Session } from '../client/library.js';
+import type { Entry } from './entry.js';
 
 /** The most batches in progress at a time. With values of 1 MiB each takes 1 MiB. */
 const BATCHES_MAX = 8;

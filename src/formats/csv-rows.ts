@@ -1,8 +1,8 @@
 import { type CsvError, type InfoRecord, type Options, type Parser, parse } from 'csv-parse';
-import type { BaristaError } from '../../base/errors.js';
-import { badLine } from '../../formats/entry.js';
-import { ScriptBytes } from '../../formats/script-bytes.js';
-import { withoutDatabase } from './parts.js';
+import type { BaristaError } from '../base/errors.js';
+import { badLine } from './entry.js';
+import { ScriptBytes } from './script-bytes.js';
+import { withoutDatabase } from '../cli/sql/parts.js';
 
 /** The longest row, in bytes: more than a statement may have. */
 const ROW_BYTES_MAX = 16 * 1024 * 1024;

@@ -1,5 +1,5 @@
 import { closeSync, fsyncSync, openSync, renameSync, rmSync, writeSync } from 'node:fs';
-import { readLimited } from '../../net/tls/limited-file.js';
+import { readLimited } from '../net/tls/limited-file.js';
 
 /** Milliseconds between saves of the state. After an interruption the work since the last one is repeated. */
 const KEPT_EVERY_MS = 1_000;

@@ -4,8 +4,8 @@ import { type Address, nameAddress } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
 import { givenNameOf, replicaIdOf } from '../../base/ids.js';
 import { assert, type Done, promised } from '../../base/outcome.js';
-import { initGroup } from '../../client/group/found-group.js';
-import { Deadline } from '../../client/session/arguments.js';
+import { initGroup } from './found-group.js';
+import { Deadline } from '../session/arguments.js';
 import {
   DORMANT_ADVICE,
   type GroupCallName,
@@ -20,8 +20,8 @@ import type { OrderName } from '../../group/raft/order.js';
 import type { Status } from '../../kv/core/messages/admin.js';
 import { secureDialer } from '../../net/secure-dialer.js';
 import { ReplicaConnection } from '../../rpc/client.js';
-import type { ClientRequest, ClientTask } from '../kv/client-request.js';
-import { singleAddress } from '../option-values.js';
+import type { ClientRequest, ClientTask } from '../../cli/kv/client-request.js';
+import { singleAddress } from '../../cli/option-values.js';
 import {
   awaitedBeforeRemoval,
   hasPrimary,
@@ -29,11 +29,11 @@ import {
   postgresPeersOf,
   QUORUM_CHANGING,
   successorOf,
-} from '../postgres/postgres-members.js';
-import { PostgresOperator } from '../postgres/postgres-operator.js';
-import { MemberFinder } from './group-members.js';
-import { asFormerMember, rescuePlan } from './group-rescue.js';
-import { endOf, type GroupReport, groupStatusJson, groupStatusLines } from './group-status.js';
+} from './postgres-members.js';
+import { PostgresOperator } from './postgres-operator.js';
+import { MemberFinder } from './member-finder.js';
+import { asFormerMember, rescuePlan } from './rescue-plan.js';
+import { endOf, type GroupReport, groupStatusJson, groupStatusLines } from '../../cli/group/group-status.js';
 
 type GroupTask = Extract<ClientTask, { kind: 'group' }>;
 

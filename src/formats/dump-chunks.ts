@@ -1,9 +1,9 @@
-import { BaristaError } from '../../base/errors.js';
-import { formatCount } from '../../base/printable.js';
-import type { Scan, Session } from '../../client/library.js';
-import { untilOf } from '../../formats/entry-json.js';
-import { entryText, type WrittenForm } from '../../formats/entry-text.js';
-import { tell } from '../tell.js';
+import { BaristaError } from '../base/errors.js';
+import { formatCount } from '../base/printable.js';
+import type { Scan, Session } from '../client/library.js';
+import { untilOf } from './entry-json.js';
+import { entryText, type WrittenForm } from './entry-text.js';
+import { tell } from '../cli/tell.js';
 
 /** The size, in characters, at which text is written. */
 const CHUNK_CHARS = 64 * 1024;

@@ -1,6 +1,6 @@
 import type { Address } from '../src/base/address.js';
-import { GroupWork } from '../src/client/group/group-admin.js';
 import { connect } from '../src/client/connect.js';
+import { GroupWork } from '../src/client/group/group-admin.js';
 import { binary } from '../src/client/session/arguments.js';
 import { openReplica } from '../src/server/embedded.js';
 import { type EtcdGroup, startEtcdGroup } from './etcd-group.js';

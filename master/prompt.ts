@@ -1,6 +1,6 @@
-import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
 import { BaristaError } from '../src/base/errors.js';
+import { TerminalInput } from '../src/formats/line-input.js';
 import type { Cluster } from './cluster.js';
 import type { Output } from './command.js';
 import { commandNamed, describeCommands, restAt } from './commands.js';
@@ -28,12 +28,14 @@ export interface PromptOptions {
 /** The most lines of history that are kept. */
 export const HISTORY_MAX = 1000;
 
+const PROMPT = 'barista> ';
+
 const WELCOME =
   'Barista script prompt. Tab completes commands; the arrow keys browse the history.\nType "help" for ' +
   'commands, and "exit" or Ctrl-D to exit.\n';
 
 /** Runs typed lines one by one until the user leaves. */
-export function runPrompt(options: PromptOptions): Promise<void> {
+export async function runPrompt(options: PromptOptions): Promise<void> {
   const { cluster, screen, output, report } = options;
   const runner = new Runner(
     cluster,
@@ -41,79 +43,53 @@ export function runPrompt(options: PromptOptions): Promise<void> {
     (_line, error) => report(error),
     (_line, text) => options.remark?.(text),
   );
-  const readline = createInterface({
+  let isInterrupted = false;
+  let hasLeft = false;
+  let leave = (): void => {};
+  const left = new Promise<void>((resolve) => {
+    leave = resolve;
+  });
+  const input = new TerminalInput({
     input: options.input,
     output: screen,
     terminal: options.terminal,
-    prompt: 'barista> ',
-    history: options.history.toReversed(),
+    history: options.history,
     historySize: HISTORY_MAX,
-    removeHistoryDuplicates: false,
-    completer: (line: string) => complete(line, cluster.ids()),
+    completer: (line, done) => done(null, complete(line, cluster.ids())),
+    onInterrupt: () => {
+      if (isInterrupted && input.typed === '') {
+        // A running command does not delay the exit.
+        hasLeft = true;
+        input.end();
+        return leave();
+      }
+      isInterrupted = true;
+      input.clear();
+      screen.write('\n(press Ctrl-C again, or Ctrl-D, to exit)\n');
+    },
   });
-
-  return new Promise((resolve, reject) => {
-    // Lines may arrive faster than they run: pasted, or typed during a long command.
-    let queue = Promise.resolve(true);
-    let waiting = 0;
-    let leaving = false;
-    let interrupted = false;
-
-    const runLine = async (line: string): Promise<boolean> => {
+  const runLines = async (): Promise<void> => {
+    for (let line = await input.ask(PROMPT); line !== null && !hasLeft; line = await input.ask(PROMPT)) {
+      if (line.trim() === '') continue;
+      isInterrupted = false;
+      options.remember(line);
       const words = wordsOf(line, report);
+      if (words[0] === 'exit' || words[0] === 'quit') return;
       if (words[0] === 'help') explain(words[1], screen, report);
-      else if (words[0] === 'exit' || words[0] === 'quit') return false;
       else if (words.length > 0) {
-        const goesOn = await runner.run(0, line);
+        const continues = await runner.run(0, line);
         await runner.settle();
         output.flush();
-        return goesOn;
+        if (!continues) return;
       }
-      return true;
-    };
-    const leave = (): void => {
-      leaving = true;
-      readline.close();
-      resolve();
-    };
-
-    readline.on('line', (line) => {
-      interrupted = false;
-      if (line.trim() !== '') options.remember(line);
-      waiting++;
-      queue = queue.then(async (goesOn) => {
-        if (!goesOn) return false;
-        if (!(await runLine(line))) {
-          leave();
-          return false;
-        }
-        if (--waiting === 0 && !leaving) readline.prompt();
-        return true;
-      });
-      queue.catch(reject);
-    });
-    readline.on('SIGINT', () => {
-      if (interrupted && readline.line === '') {
-        screen.write('\n');
-        leave();
-        return;
-      }
-      interrupted = true;
-      readline.write(null, { ctrl: true, name: 'e' });
-      readline.write(null, { ctrl: true, name: 'u' });
-      screen.write('\n(press Ctrl-C again, or Ctrl-D, to exit)\n');
-      if (waiting === 0) readline.prompt();
-    });
-    readline.on('close', () => {
-      if (leaving) return;
-      leaving = true;
-      if (options.terminal) screen.write('\n');
-      queue.then(() => resolve(), reject);
-    });
-
-    screen.write(WELCOME);
-    readline.prompt();
-  });
+    }
+  };
+  screen.write(WELCOME);
+  try {
+    await Promise.race([runLines(), left]);
+  } finally {
+    input.close();
+  }
 }
 
 const HELP =

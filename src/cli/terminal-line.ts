@@ -1,14 +1,18 @@
+import type { Writable } from 'node:stream';
+
+type Output = Writable & { readonly isTTY?: boolean };
+
 const SHOWN_EVERY_MS = 100;
 
 /**
  * Shows the progress of a command on a line of the terminal that is overwritten. Does nothing if there is no terminal.
  */
 export class TerminalLine {
-  readonly #stream: NodeJS.WriteStream;
+  readonly #stream: Output;
   #isShowing = false;
   #nextMs = 0;
 
-  constructor(stream: NodeJS.WriteStream) {
+  constructor(stream: Output) {
     this.#stream = stream;
   }
 

@@ -1,12 +1,10 @@
 import { type CsvError, type InfoRecord, type Options, type Parser, parse } from 'csv-parse';
-import type { BaristaError } from '../base/errors.js';
+import { declaredSeparator, hasSpacedFields, parserOptions, SEPARATORS, unclosedQuote } from './csv-dialect.js';
 import { badLine } from './entry.js';
 import { ScriptBytes } from './script-bytes.js';
-import { withoutDatabase } from '../cli/sql/parts.js';
 
 /** The longest row, in bytes: more than a statement may have. */
 const ROW_BYTES_MAX = 16 * 1024 * 1024;
-const SEPARATORS = [',', ';', '\t', '|'];
 const QUOTED = /"(?:[^"]|"")*"/g;
 
 export interface CsvRow {
@@ -36,15 +34,14 @@ export async function* csvRows(
   chunks: AsyncIterable<Uint8Array>,
   { separator, skip, columns }: CsvOptions,
 ): AsyncGenerator<readonly CsvRow[], undefined> {
-  const texts = textsOf(new ScriptBytes(withoutDatabase(chunks), ROW_BYTES_MAX), skip);
+  const texts = textsOf(new ScriptBytes(chunks, ROW_BYTES_MAX), skip);
   const { value: first } = await texts.next();
   if (first === undefined) return undefined;
   const [beginning = ''] = first.text.split('\n', 1);
-  const said = /^"?sep=(.)"?\r?$/i.exec(beginning)?.[1];
+  const said = declaredSeparator(beginning);
   const header = said === undefined ? beginning : (first.text.split('\n', 2)[1] ?? '');
   const bare = header.replace(QUOTED, '');
   const delimiter = separator ?? said ?? separatorOf(bare, first.line, columns);
-  const [, ...others] = bare.split(delimiter);
   let rows: CsvRow[] = [];
   /** The line behind the last row. */
   let next = first.line;
@@ -52,20 +49,16 @@ export async function* csvRows(
     next = first.line + lines;
     const line = raw.includes('"') ? next - record.join('').split('\n').length : next - 1;
     if (record.some((field) => field.startsWith('"') && !raw.includes(`"${field.replaceAll('"', '""')}"`)))
-      throw unclosed(line);
+      throw unclosedQuote(line);
     // Spreadsheets write empty rows.
     if (raw.includes('"') || record.some((field) => field.trim() !== ''))
       rows.push({ line, fields: record, separator: delimiter });
     return null;
   };
   const parser = parse({
-    delimiter,
-    record_delimiter: ['\r\n', '\n'],
-    relax_column_count: true,
+    ...parserOptions(delimiter, hasSpacedFields(bare, delimiter)),
     relax_quotes: true,
     skip_empty_lines: true,
-    // Spaces behind all separators belong to no field.
-    ltrim: others.length > 0 && others.every((name) => name.startsWith(' ')),
     max_record_size: ROW_BYTES_MAX,
     from_line: said === undefined ? 1 : 2,
     raw: true,
@@ -83,7 +76,7 @@ export async function* csvRows(
     yield await rowsOf(null);
   } catch (thrown) {
     const { code } = thrown as CsvError;
-    throw code === 'CSV_QUOTE_NOT_CLOSED' || code === 'CSV_MAX_RECORD_SIZE' ? unclosed(next, thrown) : thrown;
+    throw code === 'CSV_QUOTE_NOT_CLOSED' || code === 'CSV_MAX_RECORD_SIZE' ? unclosedQuote(next, thrown) : thrown;
   }
   return undefined;
 }
@@ -99,11 +92,6 @@ function written(parser: Parser, text: string | null): Promise<void> {
     if (text === null) parser.end(done);
     else parser.write(text, (error) => (error ? undefined : done()));
   });
-}
-
-function unclosed(line: number, cause?: unknown): BaristaError {
-  const what = 'a quoted field has no closing quote';
-  return badLine(line, what, 'Close the quote, and double each quote inside the field: "5"" pipe".', cause);
 }
 
 /** Yields the lines some at a time, from the first that is not empty. */

@@ -3,7 +3,6 @@ import { formatCount } from '../base/printable.js';
 import type { Scan, Session } from '../client/library.js';
 import { untilOf } from './entry-json.js';
 import { entryText, type WrittenForm } from './entry-text.js';
-import { tell } from '../cli/tell.js';
 
 /** The size, in characters, at which text is written. */
 const CHUNK_CHARS = 64 * 1024;
@@ -25,6 +24,7 @@ export async function* chunksOf(
   session: Pick<Session<Uint8Array>, 'scan'>,
   scan: Scan<Uint8Array>,
   form: WrittenForm & { readonly after: string | null },
+  warn: (text: string) => void,
 ): AsyncGenerator<Chunk> {
   let text = '';
   let entries = 0;
@@ -49,7 +49,7 @@ export async function* chunksOf(
       if (!(thrown instanceof BaristaError) || thrown.code !== 'ERR_SNAPSHOT') throw thrown;
       const next = await session.scan({ cursor: current.cursor });
       if (next.kind === 'missing') throw thrown;
-      tell('the snapshot expired because too much changed: the rest of the dump shows current values');
+      warn('the snapshot expired because too much changed: the rest of the dump shows current values');
       rest = next;
     }
     if (entries > 0) yield { text, entries, lastKey, cursor: current.cursor };
@@ -57,7 +57,7 @@ export async function* chunksOf(
     entries = 0;
   }
   if (lasting > 0) {
-    tell(
+    warn(
       `${formatCount(lasting)} entries have an expiry that cannot be dumped, because the cluster uses a logical clock`,
     );
   }

@@ -1,7 +1,7 @@
 import { type CsvError, parse } from 'csv-parse/sync';
 import { quoted } from '../base/printable.js';
-import { badLine, type Entry, entryFrom } from './entry.js';
-import { type TextLine, type TextPage, together } from './entry-reader.js';
+import { declaredSeparator, hasSpacedFields, parserOptions, SEPARATORS, unclosedQuote } from './csv-dialect.js';
+import { badLine, type Entry, entryFrom, type TextLine, type TextPage, together } from './entry.js';
 import { fromText } from './entry-text.js';
 
 export interface CsvForm {
@@ -14,7 +14,6 @@ export interface CsvForm {
   readonly separator: string | null;
 }
 
-const SEPARATORS = [',', ';', '\t', '|'];
 /** The most lines above the header, such as a title. */
 const ABOVE_HEADER_MAX = 20;
 /** The size, in characters, of the text that is parsed at a time. */
@@ -45,9 +44,9 @@ export async function* csvEntries(pages: AsyncIterable<TextPage>, form: CsvForm)
     for await (const page of withReturns(pages)) {
       for (const line of page) {
         if (columns === null) {
-          const said = /^"?sep=(.)"?\r?$/i.exec(line.text);
-          if (said !== null && above.length === 0) {
-            separator ??= said[1] ?? null;
+          const said = declaredSeparator(line.text);
+          if (said !== undefined && above.length === 0) {
+            separator ??= said;
             continue;
           }
           if (line.text.trim() === '') continue;
@@ -105,10 +104,7 @@ function columnsNamed({ text }: TextLine, form: CsvForm, known: string | null): 
       placeOf('base64'),
     ];
     if (key < 0 || (value < 0 && base64 < 0)) continue;
-    const isSpaced = text
-      .split(separator)
-      .slice(1)
-      .every((name) => name.startsWith(' '));
+    const isSpaced = hasSpacedFields(text, separator);
     return { separator, count: names.length, key, value, base64, until: placeOf('until'), isSpaced };
   }
   return null;
@@ -193,12 +189,7 @@ function* recordsOf(text: string, from: number, { separator, isSpaced }: Columns
     }
     return;
   }
-  const options = {
-    delimiter: separator,
-    record_delimiter: ['\r\n', '\n'],
-    relax_column_count: true,
-    ltrim: isSpaced,
-  };
+  const options = parserOptions(separator, isSpaced);
   let line = from;
   const numbered = (fields: readonly string[]): CsvRecord => {
     const record = { line, fields };
@@ -216,10 +207,7 @@ function* recordsOf(text: string, from: number, { separator, isSpaced }: Columns
   yield* records.map(numbered);
   if (error === null) return;
   // An extra quote is noticed at the next one, which may be many lines below the record that has it.
-  if (error.code === 'CSV_QUOTE_NOT_CLOSED' || from + error.lines - 1 > line) {
-    const what = 'a quoted field has no closing quote';
-    throw badLine(line, what, 'Close the quote, or remove it.', error);
-  }
+  if (error.code === 'CSV_QUOTE_NOT_CLOSED' || from + error.lines - 1 > line) throw unclosedQuote(line, error);
   const advice = 'Quote the whole field, and double each quote inside it: "5"" pipe".';
   throw badLine(line, 'a field contains an unescaped quote', advice, error);
 }

@@ -1,10 +1,8 @@
 import { BaristaError } from '../base/errors.js';
-import { badLine, type Entry } from './entry.js';
+import { badLine, type Entry, type EntryFormat, type TextLine, type TextPage, together } from './entry.js';
 import { type CsvForm, csvEntries } from './entry-csv.js';
 import { jsonEntry } from './entry-jsonl.js';
 import { ScriptBytes } from './script-bytes.js';
-
-export type EntryFormat = 'jsonl' | 'csv';
 
 export interface EntryForm extends CsvForm {
   /** The format; null: the content tells it. */
@@ -39,14 +37,6 @@ export async function* readEntries(
   }
 }
 
-export interface TextLine {
-  readonly number: number;
-  readonly text: string;
-}
-
-/** Lines that arrived together. */
-export type TextPage = readonly TextLine[];
-
 async function* textPages(lines: ScriptBytes): AsyncGenerator<TextPage> {
   do {
     const page: TextLine[] = [];
@@ -72,18 +62,6 @@ function refusal(line: number, error: BaristaError): BaristaError {
 async function* following(first: TextPage, rest: AsyncIterable<TextPage>): AsyncGenerator<TextPage> {
   yield first;
   yield* rest;
-}
-
-/** Yields entries as one array. If an entry cannot be read, it yields those before it and then throws. */
-export function* together(entries: Iterable<Entry>): Generator<readonly Entry[]> {
-  const gathered: Entry[] = [];
-  try {
-    for (const entry of entries) gathered.push(entry);
-  } catch (thrown) {
-    yield gathered;
-    throw thrown;
-  }
-  yield gathered;
 }
 
 async function* jsonEntries(pages: AsyncIterable<TextPage>, form: EntryForm): AsyncGenerator<readonly Entry[]> {

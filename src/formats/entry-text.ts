@@ -1,6 +1,6 @@
 import { printable } from '../base/printable.js';
+import type { EntryFormat } from './entry.js';
 import { type EntryFields, entryFields } from './entry-json.js';
-import type { EntryFormat } from './entry-reader.js';
 
 /** The form in which entries are written to a file. */
 export interface WrittenForm {

@@ -42,3 +42,25 @@ export function entryFrom(line: number, { key, value, base64, until }: EntryText
 export function badLine(line: number, message: string, advice: string, cause?: unknown): BaristaError {
   return new BaristaError('ERR_SYNTAX', `line ${line}: ${message}`, { advice, cause, reason: 'invalid-line' });
 }
+
+export type EntryFormat = 'jsonl' | 'csv';
+
+export interface TextLine {
+  readonly number: number;
+  readonly text: string;
+}
+
+/** Lines that arrived together. */
+export type TextPage = readonly TextLine[];
+
+/** Yields entries as one array. If an entry cannot be read, it yields those before it and then throws. */
+export function* together(entries: Iterable<Entry>): Generator<readonly Entry[]> {
+  const gathered: Entry[] = [];
+  try {
+    for (const entry of entries) gathered.push(entry);
+  } catch (thrown) {
+    yield gathered;
+    throw thrown;
+  }
+  yield gathered;
+}

@@ -1,6 +1,5 @@
 import { type AsyncCompleter, createInterface, type Interface } from 'node:readline';
-import type { Readable } from 'node:stream';
-import type { ReadStream, WriteStream } from 'node:tty';
+import type { Readable, Writable } from 'node:stream';
 import { ScriptBytes } from './script-bytes.js';
 import type { ScriptLine } from './script-source.js';
 
@@ -12,8 +11,12 @@ export interface LineInput {
 }
 
 export interface TerminalOptions {
-  readonly input: ReadStream;
-  readonly output: WriteStream;
+  readonly input: Readable;
+  readonly output: Writable;
+  /** False if the streams are not a terminal. Default: true. */
+  readonly terminal?: boolean;
+  /** The maximum number of lines in the history. Default: 30. */
+  readonly historySize?: number;
   /** The lines that were typed before, oldest first. */
   readonly history?: readonly string[];
   readonly completer?: AsyncCompleter;
@@ -28,8 +31,23 @@ export class TerminalInput implements LineInput {
   #waiting: ((line: string | null) => void) | null = null;
   #isClosed = false;
 
-  constructor({ input, output, history = [], completer, onInterrupt }: TerminalOptions) {
-    const readline = createInterface({ input, output, history: history.toReversed(), completer, terminal: true });
+  constructor({
+    input,
+    output,
+    terminal = true,
+    history = [],
+    historySize = 30,
+    completer,
+    onInterrupt,
+  }: TerminalOptions) {
+    const readline = createInterface({
+      input,
+      output,
+      history: history.toReversed(),
+      historySize,
+      completer,
+      terminal,
+    });
     this.#readline = readline;
     readline.on('line', (line) => {
       if (this.#waiting === null) this.#lines.push(line);
@@ -38,7 +56,7 @@ export class TerminalInput implements LineInput {
     readline.on('close', () => {
       if (this.#isClosed) return;
       this.#isClosed = true;
-      output.write('\n');
+      if (terminal) output.write('\n');
       this.#answer(null);
     });
     readline.on('SIGINT', () => (onInterrupt === undefined ? readline.close() : onInterrupt()));

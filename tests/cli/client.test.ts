@@ -898,7 +898,7 @@ describe('the words', () => {
 
   test('are read into a request', async () => {
     const { asked } = await ask(...'put k v --at h:1 --at [::1]:2,i:3 --timeout 1.5s'.split(' '));
-    expect(asked).toEqual([
+    expect(asked).toMatchObject([
       {
         at: [
           { host: 'h', port: 1 },
@@ -918,17 +918,17 @@ describe('the words', () => {
     ]);
     const change = async (line: string): Promise<unknown> =>
       (await ask(...`${line} --at h:1`.split(' '))).asked.map((request) => (request as ClientRequest).task)[0];
-    expect(await change('increment k -5')).toEqual({ kind: 'increment', key: 'k', by: -5 });
-    expect(await change('increment k')).toEqual({ kind: 'increment', key: 'k', by: 1 });
-    expect(await change('append k -')).toEqual({ kind: 'append', key: 'k', value: { kind: 'standard-input' } });
-    expect(await change('set-add k m')).toEqual({ kind: 'add-to-set', key: 'k', member: 'm' });
-    expect(await change('set-remove k m')).toEqual({ kind: 'remove-from-set', key: 'k', member: 'm' });
+    expect(await change('increment k -5')).toMatchObject({ kind: 'increment', key: 'k', by: -5 });
+    expect(await change('increment k')).toMatchObject({ kind: 'increment', key: 'k', by: 1 });
+    expect(await change('append k -')).toMatchObject({ kind: 'append', key: 'k', value: { kind: 'standard-input' } });
+    expect(await change('set-add k m')).toMatchObject({ kind: 'add-to-set', key: 'k', member: 'm' });
+    expect(await change('set-remove k m')).toMatchObject({ kind: 'remove-from-set', key: 'k', member: 'm' });
     expect(await change('put k v --if-absent --ttl 2m')).toMatchObject({ kind: 'put', ifAbsent: true, ttlMs: 120_000 });
-    expect(await change('batch')).toEqual({ kind: 'batch', operations: [] });
+    expect(await change('batch')).toMatchObject({ kind: 'batch', operations: [] });
     expect((await ask('batch', 'put k v w', 'delete l', '--at', 'h:1', '--stable')).asked).toMatchObject([
       { goal: { stable: true }, task: { kind: 'batch', operations: ['put k v w', 'delete l'] } },
     ]);
-    expect((await ask('link', 'a=b=[::1]:4', '--at', 'h:1')).asked).toEqual([
+    expect((await ask('link', 'a=b=[::1]:4', '--at', 'h:1')).asked).toMatchObject([
       {
         at: [{ host: 'h', port: 1 }],
         timeoutMs: 2000,

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { BaristaError } from '../../src/base/errors.js';
-import { chunksOf } from '../../src/formats/dump-chunks.js';
 import { lockFile } from '../../src/disk/node/file-lock.js';
+import { chunksOf } from '../../src/formats/dump-chunks.js';
 import { isLong, onlyShort } from '../support/length.js';
 import { done, jsonIn, replica, run, start } from './running.js';
 
@@ -192,8 +192,10 @@ onlyShort('a dump outlasts the state that it began with', async () => {
     },
   };
   const chunks = [];
+  const warnings = [];
   const form = { format: 'csv', separator: ',', after: null };
-  for await (const chunk of chunksOf(session, scanOf(['a', 'b'], true), form)) chunks.push(chunk);
+  for await (const chunk of chunksOf(session, scanOf(['a', 'b'], true), form, (text) => warnings.push(text)))
+    chunks.push(chunk);
   expect(chunks.map(({ text }) => text).join('')).toBe('a,v,,\nb,v,,\nc,v,,\nd,v,,\ne,v,,\n');
   expect(chunks.map(({ cursor, entries }) => [cursor, entries])).toEqual([
     ['b', 2],
@@ -201,6 +203,7 @@ onlyShort('a dump outlasts the state that it began with', async () => {
     ['e', 2],
   ]);
   expect(asked).toEqual(['b', 'c']);
+  expect(warnings).toHaveLength(2);
 });
 
 onlyShort.each([

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { rescuePlan } from '../../src/client/group/rescue-plan.js';
 import { groupStatusJson, groupStatusLines } from '../../src/cli/group/group-status.js';
+import { rescuePlan } from '../../src/client/group/rescue-plan.js';
 
 const members = ['a', 'b', 'c'].map((replica, i) => ({
   number: i + 1,

@@ -6,13 +6,15 @@ import type { ReplicaConnection } from '../../rpc/client.js';
 import { backUp } from '../../server/backup/back-up.js';
 import { type BackupContents, type GroupContents, verifyBackup } from '../../server/backup/contents.js';
 import { removeUnfinishedRestore, restoreData } from '../../server/backup/restore.js';
-import type { ClientTask } from '../kv/client-request.js';
+import type { ClientRequest } from '../kv/client-request.js';
+import { withReplica } from '../kv/connections.js';
+import { showLines } from '../standard-streams.js';
 import { whenStopped } from '../stopping.js';
 import { tell } from '../tell.js';
 import { TerminalLine } from '../terminal-line.js';
+import type { BundleReadingWords, BundleWritingWords } from './bundle-run.js';
 import { readingOf, signedLines, writingOf } from './bundle-run.js';
 
-type Task<Kind> = Extract<ClientTask, { kind: Kind }>;
 type OnProgress = (done: number, total: number, what: string) => void;
 
 const POSTGRES_OMITTED = 'omitted PostgreSQL';
@@ -21,7 +23,7 @@ const POSTGRES_OMITTED = 'omitted PostgreSQL';
 export async function backupLines(
   replica: ReplicaConnection,
   timeoutMs: number,
-  { path, keep, isStoreOnly, writing }: Task<'backup'>,
+  { path, keep, isStoreOnly, writing }: BackupTask,
 ): Promise<readonly string[]> {
   const options = { path, keep, isStoreOnly, timeoutMs, writing: writingOf(writing) };
   const { file, bytes, contents, omission, removed } = await withProgress(removeUnfinished, (onProgress) =>
@@ -42,7 +44,7 @@ export async function backupLines(
 
 /** Verifies a backup. Returns the lines to print. */
 export async function verifyLines(
-  { path, reading }: Task<'verify-backup'>,
+  { path, reading }: VerifyBackupTask,
   tls: TlsOptions | null,
 ): Promise<readonly string[]> {
   const contents = await verifyBackup(path, readingOf(reading, tls));
@@ -53,7 +55,7 @@ export async function verifyLines(
 
 /** Makes a data directory from a backup. Returns the lines to print. */
 export async function restoreLines(
-  { path, dataDir, id, isStoreOnly, reading }: Task<'restore-data'>,
+  { path, dataDir, id, isStoreOnly, reading }: RestoreDataTask,
   tls: TlsOptions | null,
 ): Promise<readonly string[]> {
   let isBegun = false;
@@ -119,3 +121,47 @@ async function withProgress<T>(undo: () => void, work: (onProgress: OnProgress) 
     restoreSignals();
   }
 }
+
+export async function handleBackup(request: ClientRequest, task: BackupTask): Promise<number> {
+  const { timeoutMs } = request;
+  return withReplica(request, async (replica) => {
+    await showLines(await backupLines(replica, timeoutMs, task));
+  });
+}
+
+export async function handleVerifyBackup(request: ClientRequest, task: VerifyBackupTask): Promise<number> {
+  await showLines(await verifyLines(task, request.tls));
+  return 0;
+}
+
+export async function handleRestoreData(request: ClientRequest, task: RestoreDataTask): Promise<number> {
+  await showLines(await restoreLines(task, request.tls));
+  return 0;
+}
+
+/** A backup. `path` is the file to write, or a folder; `keep` is the number of backups that stay there, null: all. */
+export type BackupTask = {
+  readonly kind: 'backup';
+  readonly path: string;
+  readonly keep: number | null;
+  readonly isStoreOnly: boolean;
+  readonly writing: BundleWritingWords;
+};
+
+/** Checks a backup, and connects to no replica. */
+export type VerifyBackupTask = {
+  readonly kind: 'verify-backup';
+  readonly path: string;
+  readonly reading: BundleReadingWords;
+};
+
+/** Makes a data directory of a backup, and speaks to no replica. */
+export type RestoreDataTask = {
+  readonly kind: 'restore-data';
+  readonly path: string;
+  readonly dataDir: string;
+  /** The id of the replica; null: that of the one which made the backup. */
+  readonly id: string | null;
+  readonly isStoreOnly: boolean;
+  readonly reading: BundleReadingWords;
+};

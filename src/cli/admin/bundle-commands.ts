@@ -1,9 +1,10 @@
 import { type Command, Option } from 'commander';
 import { BaristaError } from '../../base/errors.js';
 import { addCommand, onAction, PRINTING_HELP, type Run, runAt } from '../kv/client-command.js';
-import type { BundleReadingWords, BundleWritingWords } from '../kv/client-request.js';
+import { handledBy } from '../kv/client-request.js';
 import { count, RepeatedOption } from '../option-values.js';
 import { type TlsWords, tlsOf } from '../tls-options.js';
+import type { BundleReadingWords, BundleWritingWords } from './bundle-run.js';
 
 /** The default time limit. A part may have 1 MiB, and wait for a disk. */
 const TIMEOUT: readonly [number, string] = [30_000, '30s'];
@@ -57,12 +58,14 @@ Examples:
   barista export till-7 --since 'hub#1:1723000 till-7#1:1722000' \\
       --at 127.0.0.1:7070`,
     );
-  onAction(make, 'one', run, ([path = ''], { since, ...writing }) => ({
-    kind: 'export',
-    path,
-    since: typeof since === 'string' ? since : null,
-    writing,
-  }));
+  onAction(make, 'one', run, ([path = ''], { since, ...writing }) =>
+    handledBy(async () => (await import('./bundle-run.js')).handleExport, {
+      kind: 'export',
+      path,
+      since: typeof since === 'string' ? since : null,
+      writing,
+    }),
+  );
 
   addBackup(program, run);
 
@@ -89,7 +92,9 @@ Examples:
   barista import /media/stick/all --signed-by user-ann \\
       --signed-ca certs/ca.crt --at 127.0.0.1:7071`,
     );
-  onAction(take, 'one', run, ([path = ''], reading) => ({ kind: 'import', path, reading }));
+  onAction(take, 'one', run, ([path = ''], reading) =>
+    handledBy(async () => (await import('./bundle-run.js')).handleImport, { kind: 'import', path, reading }),
+  );
 }
 
 interface BackupOptions extends TlsWords, BundleReadingWords, BundleWritingWords {
@@ -154,13 +159,25 @@ Examples:
     const [path] = backup.processedArgs as [string];
     const { keep = null, storeOnly = false, verify, timeout: timeoutMs, ...words } = backup.opts<BackupOptions>();
     if (verify === true) {
-      const task = { kind: 'verify-backup', path, reading: words } as const;
+      const task = handledBy(async () => (await import('./backup-run.js')).handleVerifyBackup, {
+        kind: 'verify-backup',
+        path,
+        reading: words,
+      });
       return run({ at: [], timeoutMs, tls: tlsOf(words), goal: null, task });
     }
     if ([words.decrypt, words.signedBy, words.signedCa].some((word) => word !== undefined)) {
       const advice = 'Add --verify to check an existing backup.';
       throw new BaristaError('ERR_OPTION', '--decrypt, --signed-by and --signed-ca require --verify', { advice });
     }
-    await runAt(backup, 'one', run, () => ({ kind: 'backup', path, keep, isStoreOnly: storeOnly, writing: words }));
+    await runAt(backup, 'one', run, () =>
+      handledBy(async () => (await import('./backup-run.js')).handleBackup, {
+        kind: 'backup',
+        path,
+        keep,
+        isStoreOnly: storeOnly,
+        writing: words,
+      }),
+    );
   });
 }

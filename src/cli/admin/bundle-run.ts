@@ -19,14 +19,16 @@ import { authorityFileOf } from '../../net/tls/credentials.js';
 import type { TlsOptions } from '../../net/tls/options.js';
 import { loadSigner, type SignerName } from '../../net/tls/signer.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
-import type { BundleReadingWords, BundleWritingWords, ClientTask } from '../kv/client-request.js';
+import type { ClientRequest } from '../kv/client-request.js';
+import { withReplica } from '../kv/connections.js';
+import { showLines } from '../standard-streams.js';
 import { secretIn } from './secret-file.js';
 
 /** Exports a bundle from a replica. Returns the lines to print. */
 export async function makeBundle(
   replica: ReplicaConnection,
   timeoutMs: number,
-  { path, since, writing }: Extract<ClientTask, { kind: 'export' }>,
+  { path, since, writing }: ExportTask,
 ): Promise<readonly string[]> {
   const how = writingOf(writing);
   const vector = await vectorIn(since, how.passphrase);
@@ -39,7 +41,7 @@ export async function makeBundle(
 export async function takeBundle(
   replica: ReplicaConnection,
   timeoutMs: number,
-  { path, reading }: Extract<ClientTask, { kind: 'import' }>,
+  { path, reading }: ImportTask,
   tls: TlsOptions | null,
 ): Promise<readonly string[]> {
   const how = readingOf(reading, tls);
@@ -91,3 +93,41 @@ async function vectorIn(since: string | null, passphrase: string | null): Promis
   if (isVectorText(since)) return readVector(since);
   return (await promised<Bundle>((done) => inspectBundleIn(since, done, { passphrase }))).end.seen;
 }
+
+/** The options of a command that writes a bundle: files with a passphrase, and with the certificate of the signer. */
+export interface BundleWritingWords {
+  readonly encrypt?: string;
+  readonly sign?: string;
+}
+
+/** The options of a command that reads one. */
+export interface BundleReadingWords {
+  readonly decrypt?: string;
+  /** The holders of certificates whose signature is taken; `any` stands for all of the cluster. */
+  readonly signedBy?: readonly string[];
+  /** The file of the authority that issued them. */
+  readonly signedCa?: string;
+}
+
+export async function handleExport(request: ClientRequest, task: ExportTask): Promise<number> {
+  const { timeoutMs } = request;
+  return withReplica(request, async (replica) => {
+    await showLines(await makeBundle(replica, timeoutMs, task));
+  });
+}
+
+export async function handleImport(request: ClientRequest, task: ImportTask): Promise<number> {
+  const { timeoutMs } = request;
+  return withReplica(request, async (replica) => {
+    await showLines(await takeBundle(replica, timeoutMs, task, request.tls));
+  });
+}
+
+export type ExportTask = {
+  readonly kind: 'export';
+  readonly path: string;
+  readonly since: string | null;
+  readonly writing: BundleWritingWords;
+};
+
+export type ImportTask = { readonly kind: 'import'; readonly path: string; readonly reading: BundleReadingWords };

@@ -6,8 +6,9 @@ import { wrongPath } from '../../group/machine/tree-path.js';
 import { refuseIdleOptions } from '../deeds.js';
 import { HELP_LAYOUT } from '../help.js';
 import { addCommand, onAction, PRINTING_HELP, type Run, SILENT_HELP } from '../kv/client-command.js';
-import type { GrantWords } from '../kv/client-request.js';
+import { handledBy } from '../kv/client-request.js';
 import { id, oneOf, RepeatedOption, ttl } from '../option-values.js';
+import type { GrantWords } from './rights-run.js';
 
 const DEEDS = ['add', 'change', 'remove', 'list', 'reissue'] as const;
 
@@ -118,14 +119,28 @@ export function addRightsCommands(program: Command, run: Run): void {
       });
     }
     const authority = textOf(options['authority']);
-    if (deed === 'list') return { kind: 'user', deed, name: name ?? null, authority, json: options['json'] === true };
-    if (deed === 'reissue') return { kind: 'user', deed, name: name ?? null, authority: needed(authority) };
+    if (deed === 'list')
+      return handledBy(async () => (await import('./rights-run.js')).handleUser, {
+        kind: 'user',
+        deed,
+        name: name ?? null,
+        authority,
+        json: options['json'] === true,
+      });
+    if (deed === 'reissue')
+      return handledBy(async () => (await import('./rights-run.js')).handleUser, {
+        kind: 'user',
+        deed,
+        name: name ?? null,
+        authority: needed(authority),
+      });
     if (name === undefined) {
       const advice = `Put the user name before the options: barista user ${deed} ann`;
       throw new BaristaError('ERR_OPTION', `user ${deed} requires a user name`, { advice });
     }
     const change = { kind: 'user', name, authority: needed(authority), note: textOf(options['note']) } as const;
-    if (deed === 'remove') return { ...change, deed };
+    if (deed === 'remove')
+      return handledBy(async () => (await import('./rights-run.js')).handleUser, { ...change, deed });
     if (deed === 'add') refuseReservedName(name);
     const { read, write, replicate, admin, readDatabase, writeDatabase, readTree, writeTree } = options as GrantWords;
     const grants = { read, write, replicate, admin, readDatabase, writeDatabase, readTree, writeTree };
@@ -136,7 +151,13 @@ export function addRightsCommands(program: Command, run: Run): void {
     }
     const isNew = deed === 'add' ? options['token'] !== false : options['newToken'] === true;
     const forMs = (options['for'] as number | undefined) ?? null;
-    return { ...change, deed, grants: isNamed ? grants : null, forMs, newToken: isNew };
+    return handledBy(async () => (await import('./rights-run.js')).handleUser, {
+      ...change,
+      deed,
+      grants: isNamed ? grants : null,
+      forMs,
+      newToken: isNew,
+    });
   });
 
   const limit = addCommand(program, 'limit', 'first')
@@ -156,7 +177,13 @@ export function addRightsCommands(program: Command, run: Run): void {
       throw new BaristaError('ERR_OPTION', 'limit requires exactly one of --to PREFIX, --revoke and --lift');
     }
     const prefixes = (to as readonly string[] | undefined) ?? (lift === true ? [''] : []);
-    return { kind: 'limit', replica, prefixes, authority: needed(textOf(authority)), note: textOf(note) };
+    return handledBy(async () => (await import('./rights-run.js')).handleLimit, {
+      kind: 'limit',
+      replica,
+      prefixes,
+      authority: needed(textOf(authority)),
+      note: textOf(note),
+    });
   });
 }
 

@@ -1,123 +1,44 @@
-import { randomBytes, randomUUID } from 'node:crypto';
 import { BaristaError } from '../../base/errors.js';
-import type { ClientId } from '../../base/ids.js';
-import { endOfPrefix } from '../../base/key-prefix.js';
 import { promised } from '../../base/outcome.js';
-import { AUTHORITY_NAME } from '../../base/principal.js';
 import { printable } from '../../base/printable.js';
 import type { GroupStatus } from '../../group/host/calls.js';
-import type { WriteReply } from '../../kv/core/messages/messages.js';
-import type { ScanReply } from '../../kv/core/messages/read.js';
-import { authorityIn } from '../../net/tls/authority.js';
-import { loadCredentials } from '../../net/tls/credentials.js';
-import { type Issued, issue } from '../../net/tls/issue.js';
 import type { ClientTlsOptions } from '../../net/tls/options.js';
-import { subjectOf } from '../../net/tls/subject.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
-import { currentRecords, type StoredRecord, storedRecord, subjectKey } from '../../server/access/current-records.js';
+import type { StoredRecord } from '../../server/access/current-records.js';
 import {
-  type AccessRecord,
-  describeGrants,
-  type Grants,
-  isEmpty,
-  type Kind,
-  keyOf,
-  NO_GRANTS,
-  RECORD_BYTES_MAX,
-  RESERVED,
-} from '../../server/access/record.js';
-import { hashOfToken } from '../../server/access/rights.js';
-import { signRecord, verifyRecord } from '../../server/access/signature.js';
-import type { ClientTask, GrantWords } from '../kv/client-request.js';
+  changeUser,
+  credentialsOf,
+  limitReplica,
+  listRecords,
+  reissue,
+} from '../../server/access/manage-permissions.js';
+import { describeGrants, type Grants } from '../../server/access/record.js';
+import type { ClientRequest } from '../kv/client-request.js';
+import { withAny } from '../kv/connections.js';
+import { showLines } from '../standard-streams.js';
 import { tell } from '../tell.js';
 
-type UserTask = Extract<ClientTask, { kind: 'user' }>;
-type LimitTask = Extract<ClientTask, { kind: 'limit' }>;
-
-/** The record in effect for a subject, with its signed value. */
-type Listed = StoredRecord & { readonly value: Uint8Array };
-
-const REISSUE_ADVICE =
-  'Run barista user reissue with --tls-ca FILE, where FILE contains both the old CA and the new one.';
-const PAGE_ENTRIES = 1_000;
-const NAMES_SHOWN_MAX = 10;
-const SECRET_BYTES = 24;
-/** For how long the certificate is valid with which this command speaks to replicas. */
-const CERTIFICATE_MS = 3_600_000;
-
-/**
- * Returns the certificates with which a command speaks to replicas that changes rights: one of its own, which the
- * authority signs for the hour. It may read and write records of rights, and nothing else.
- */
-export function credentialsOf(
-  task: UserTask | LimitTask,
-  tls: ClientTlsOptions | null,
-  kind: Kind = 'user',
-): ClientTlsOptions | null {
-  if (task.authority === null) return tls;
-  const authority = authorityIn(task.authority);
-  const holder = { kind, name: AUTHORITY_NAME };
-  const { certificate, key } = issue(clusterOf(authority), holder, Date.now() + CERTIFICATE_MS, authority);
-  return {
-    cert: [certificate, ...authority.intermediates].join(''),
-    key: key.export({ type: 'pkcs8', format: 'pem' }).toString(),
-    ca: tls?.ca ?? authority.trusted.filter(({ ca }) => ca).join(''),
-  };
-}
-
-/** Does what a command says about users. Returns the lines to print. */
+/** Executes `barista user`. Returns the lines to print. */
 export async function manageUsers(
   replica: ReplicaConnection,
   timeoutMs: number,
   task: UserTask,
   tls: ClientTlsOptions | null,
 ): Promise<readonly string[]> {
-  const records = await readRecords(replica, timeoutMs, tls);
   if (task.deed === 'list' || task.deed === 'reissue') {
-    const named = [...records.values()].filter(({ record }) => task.name === null || record.name === task.name);
-    if (task.name !== null && named.length === 0) {
-      throw new BaristaError('ERR_OPTION', `no user or replica named ${printable(task.name)} has a permission record`, {
-        advice: 'To list users, run: barista user list.',
-      });
-    }
-    return task.deed === 'list'
-      ? named.map(task.json ? asJson : asLine)
-      : reissue(replica, timeoutMs, task.authority, named);
+    const records = await listRecords(replica, timeoutMs, task.name, tls);
+    if (task.deed === 'list') return records.map(task.json ? asJson : asLine);
+    await reissue(replica, timeoutMs, task.authority, records, tell);
+    return [];
   }
-  const { name } = task;
-  const stored = records.get(subjectKey('user', name));
-  const before = stored?.isTrusted === true ? stored.record : undefined;
-  const isThere = before !== undefined && !isEmpty(before.grants);
-  const shown = printable(name);
-  if (task.deed === 'add' && isThere) {
-    const advice = `Run barista user change ${shown}, or remove the user first.`;
-    throw new BaristaError('ERR_OPTION', `user ${shown} already has permissions: ${describeGrants(before)}`, {
-      advice,
-    });
-  }
-  // Replicas may still trust the authority that signed it, so such a user can be removed.
-  const isUnverified = stored?.isTrusted === false;
-  if (task.deed === 'change' && isUnverified) {
-    const message = `the permissions of user ${shown} were signed by another CA`;
-    throw new BaristaError('ERR_OPTION', message, { advice: REISSUE_ADVICE });
-  }
-  if (task.deed !== 'add' && !isThere && !isUnverified) {
-    const advice = `To list users, run: barista user list. To add this one: barista user add ${shown}.`;
-    throw new BaristaError('ERR_OPTION', `user ${shown} has no permissions`, { advice });
-  }
+  const shown = printable(task.name);
   if (task.deed === 'remove') {
-    const none = { grants: NO_GRANTS, token: null, expires: null, note: task.note };
-    await write(replica, timeoutMs, task.authority, 'user', name, before, none);
+    await changeUser(replica, timeoutMs, task, tls);
     tell(`revoked all permissions of user ${shown}`);
     return [];
   }
-  const token = task.newToken ? `${name}:${randomBytes(SECRET_BYTES).toString('base64url')}` : null;
-  const record = await write(replica, timeoutMs, task.authority, 'user', name, before, {
-    grants: task.grants === null ? (before?.grants ?? NO_GRANTS) : grantsOf(task.grants),
-    token: token === null ? (task.deed === 'add' ? null : (before?.token ?? null)) : hashOfToken(token),
-    expires: task.forMs === null ? (task.grants === null ? (before?.expires ?? null) : null) : Date.now() + task.forMs,
-    note: task.note,
-  });
+  const grants = task.grants === null ? null : grantsOf(task.grants);
+  const { record, token } = await changeUser(replica, timeoutMs, { ...task, grants }, tls);
   tell(`permissions of user ${shown}: ${describeGrants(record)}`);
   if (task.grants?.read?.includes('') === true && task.grants.write?.includes('') === false) {
     tell('--read without a prefix covers all keys; to restrict it, repeat the prefix after --read');
@@ -125,128 +46,6 @@ export async function manageUsers(
   if (token === null) return [];
   tell('the token is shown only once; save it in a file for --token-file:');
   return [token];
-}
-
-/** Signs the records again with the authority in `folder`. Records that it has signed already are left alone. */
-async function reissue(
-  replica: ReplicaConnection,
-  timeoutMs: number,
-  folder: string,
-  records: readonly Listed[],
-): Promise<readonly string[]> {
-  const authority = authorityIn(folder);
-  const trusted = records.filter(({ isTrusted }) => isTrusted);
-  const due = trusted.filter(({ value }) => verifyRecord(value, [authority.certificate]) === null);
-  // The next version, rather than the time, lets a concurrent change win.
-  for (const { record } of due) await submit(replica, timeoutMs, authority, { ...record, version: record.version + 1 });
-  tell(`reissued ${due.length} of ${records.length} permission records`);
-  const unverified = records
-    .filter(({ isTrusted }) => !isTrusted)
-    .map(({ record }) => subjectKey(record.kind, record.name));
-  if (unverified.length === 0) return [];
-  const names = `${unverified.slice(0, NAMES_SHOWN_MAX).join(', ')}${unverified.length > NAMES_SHOWN_MAX ? ', ...' : ''}`;
-  throw new BaristaError('ERR_OPTION', `no trusted CA signed the records of ${names}, so they were not reissued`, {
-    advice: `${REISSUE_ADVICE} Or replace them: barista user add, barista user remove, barista limit.`,
-  });
-}
-
-/** Changes the limits of a replica. `strange` says that nobody knows one of that id; null if one is known. */
-export async function limitReplica(
-  replica: ReplicaConnection,
-  timeoutMs: number,
-  task: LimitTask,
-  tls: ClientTlsOptions | null,
-  strange: string | null,
-): Promise<void> {
-  const stored = (await readRecords(replica, timeoutMs, tls)).get(subjectKey('replica', task.replica));
-  const before = stored?.isTrusted === true ? stored.record : undefined;
-  if (strange !== null && stored === undefined) {
-    const isRevoked = task.prefixes.length === 0;
-    if (isRevoked || task.prefixes.includes('')) {
-      const advice = `Nothing was changed. Check the ID.${isRevoked ? ' To lock out a replica that has not joined yet, limit it first: --to PREFIX.' : ''}`;
-      throw new BaristaError('ERR_UNKNOWN_ID', strange, { advice });
-    }
-    tell(`${strange}; the limits apply when it joins`);
-  }
-  const record = await write(replica, timeoutMs, task.authority, 'replica', task.replica, before, {
-    grants: { ...NO_GRANTS, replicate: task.prefixes },
-    token: null,
-    expires: null,
-    note: task.note,
-  });
-  tell(`permissions of replica ${printable(task.replica)}: ${describeGrants(record)}`);
-}
-
-/** Reads the records that count, by kind and name. */
-async function readRecords(
-  replica: ReplicaConnection,
-  timeoutMs: number,
-  tls: ClientTlsOptions | null,
-): Promise<ReadonlyMap<string, Listed>> {
-  if (tls === null) {
-    const advice = 'Specify --authority DIR or --tls-cert FILE. Replicas without certificates have no access control.';
-    throw new BaristaError('ERR_OPTION', 'users require replicas with certificates', { advice });
-  }
-  const { token: _, ...files } = tls;
-  const { signers } = loadCredentials(files);
-  const records: Listed[] = [];
-  const range = { from: RESERVED, before: endOfPrefix(RESERVED) };
-  const position = { range, reverse: false, entriesMax: PAGE_ENTRIES, hold: false, snapshot: null, needs: null };
-  for (let after: string | null = null; ; ) {
-    const request = { ...position, after };
-    const page: ScanReply<Uint8Array> = await promised((done) => replica.scan(request, timeoutMs, done));
-    if (page.kind === 'missing')
-      throw new BaristaError('ERR_DEP', 'the replica is missing writes that an earlier read returned');
-    for (const { key, value } of page.entries) {
-      const stored = storedRecord(key, value, null, signers);
-      if (stored !== null) records.push({ value, ...stored });
-    }
-    after = page.upTo;
-    if (after === null) return currentRecords(records);
-  }
-}
-
-async function write(
-  replica: ReplicaConnection,
-  timeoutMs: number,
-  folder: string,
-  kind: Kind,
-  name: string,
-  before: AccessRecord | undefined,
-  rights: Pick<AccessRecord, 'grants' | 'token' | 'expires' | 'note'>,
-): Promise<AccessRecord> {
-  const authority = authorityIn(folder);
-  // The clock sees to it that of two changes that know nothing of each other the later one counts.
-  const version = Math.max(Date.now(), (before?.version ?? 0) + 1);
-  const record = { cluster: clusterOf(authority), kind, name, version, ...rights };
-  await submit(replica, timeoutMs, authority, record);
-  return record;
-}
-
-async function submit(
-  replica: ReplicaConnection,
-  timeoutMs: number,
-  authority: Issued,
-  record: AccessRecord,
-): Promise<void> {
-  const value = signRecord(record, authority.key);
-  if (value.length > RECORD_BYTES_MAX) {
-    const message = `the permissions take ${value.length} bytes; the limit is ${RECORD_BYTES_MAX}`;
-    throw new BaristaError('ERR_OPTION', message, { advice: 'Use fewer prefixes, or shorten the note.' });
-  }
-  const request = {
-    client: randomUUID() as ClientId,
-    clientTime: 1,
-    key: keyOf(record, value),
-    operation: { kind: 'put', value } as const,
-    after: 0,
-    needs: null,
-  };
-  await promised<WriteReply>((done) => replica.write(request, timeoutMs, done));
-}
-
-function clusterOf({ certificate }: Issued): string {
-  return subjectOf(certificate).cluster ?? 'default';
 }
 
 function grantsOf({ read = [], write = [], replicate, admin, ...exact }: GrantWords): Grants {
@@ -290,3 +89,76 @@ export async function warnOfMembership(replica: ReplicaConnection, timeoutMs: nu
     `replica ${id} is a member of group ${printable(state.group)}, and ${effect}. To remove it: barista group remove ${id}`,
   );
 }
+
+export async function handleUser(request: ClientRequest, task: UserTask): Promise<number> {
+  const { timeoutMs } = request;
+  const tls = credentialsOf(task, request.tls);
+  return withAny({ ...request, tls }, async (replica) => {
+    await showLines(await manageUsers(replica, timeoutMs, task, tls));
+  });
+}
+
+export async function handleLimit(request: ClientRequest, task: LimitTask): Promise<number> {
+  const { timeoutMs } = request;
+  const { strangerNote } = await import('../admin/known-replicas.js');
+  let note: string | null = null;
+  // Replicas tell each other their status, and tell it to users with rights; the authority has none.
+  await withAny({ ...request, tls: credentialsOf(task, request.tls, 'replica') }, async (replica) => {
+    note = await strangerNote(replica, timeoutMs, task.replica).catch((thrown) => {
+      // The holder of the CA key must be able to change limits even if this name was revoked.
+      if (thrown instanceof BaristaError && thrown.code === 'ERR_DENIED') return null;
+      throw thrown;
+    });
+    await warnOfMembership(replica, timeoutMs, task);
+  });
+  const tls = credentialsOf(task, request.tls);
+  return withAny({ ...request, tls }, (replica) => limitReplica(replica, timeoutMs, task, tls, note, tell));
+}
+
+/** The rights that a command names. The empty prefix is that of all keys. */
+export interface GrantWords {
+  readonly read?: readonly string[] | undefined;
+  readonly write?: readonly string[] | undefined;
+  readonly replicate?: boolean | undefined;
+  readonly admin?: boolean | undefined;
+  readonly readDatabase?: readonly string[] | undefined;
+  readonly writeDatabase?: readonly string[] | undefined;
+  readonly readTree?: readonly string[] | undefined;
+  readonly writeTree?: readonly string[] | undefined;
+}
+
+/** A change of rights, which the authority signs. */
+interface Signed {
+  /** The folder with the key of the authority. */
+  readonly authority: string;
+  readonly note: string | null;
+}
+
+export type UserTask =
+  /** A list of the rights of one name, or of all (null). With `authority`, the command shows a certificate of its own. */
+  | {
+      readonly kind: 'user';
+      readonly deed: 'list';
+      readonly name: string | null;
+      readonly authority: string | null;
+      readonly json: boolean;
+    }
+  | { readonly kind: 'user'; readonly deed: 'reissue'; readonly name: string | null; readonly authority: string }
+  | ({ readonly kind: 'user'; readonly deed: 'remove'; readonly name: string } & Signed)
+  | ({
+      readonly kind: 'user';
+      readonly deed: 'add' | 'change';
+      readonly name: string;
+      /** Null: the rights stay. */
+      readonly grants: GrantWords | null;
+      /** For how many milliseconds the rights hold; null: until they are changed. */
+      readonly forMs: number | null;
+      readonly newToken: boolean;
+    } & Signed);
+
+/** Limits the keys that a replica may write, by their prefixes. */
+export type LimitTask = {
+  readonly kind: 'limit';
+  readonly replica: string;
+  readonly prefixes: readonly string[];
+} & Signed;

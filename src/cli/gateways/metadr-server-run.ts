@@ -3,6 +3,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { type Address, nameAddress } from '../../base/address.js';
 import { BaristaError, messageOf } from '../../base/errors.js';
 import { type Done, fail } from '../../base/outcome.js';
+import { askGroup, GroupWork } from '../../client/group/group-admin.js';
+import { endOf } from '../../client/group/group-report.js';
 import { readUtf8 } from '../../formats/text-encoding.js';
 import { ConfigError, isLocal, type MetadrConfig, readConfig } from '../../gateways/metadr/config.js';
 import { listenToMetadr } from '../../gateways/metadr/listener.js';
@@ -11,8 +13,6 @@ import type { GroupCallName, GroupCalls, GroupStatus } from '../../group/host/ca
 import { isBehind, isSamePosition } from '../../group/raft/entry.js';
 import { ReplicaConnection } from '../../rpc/client.js';
 import { openLog } from '../../server/log.js';
-import { askGroup, GroupWork } from '../../client/group/group-admin.js';
-import { endOf } from '../group/group-status.js';
 import { tell } from '../tell.js';
 import type { MetadrServerRequest } from './metadr-command.js';
 

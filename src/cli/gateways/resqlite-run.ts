@@ -1,10 +1,10 @@
 import { isUtf8 } from 'node:buffer';
 import { getSystemErrorMap } from 'node:util';
 import { messageOf } from '../../base/errors.js';
+import { type LineInput, StreamInput, TerminalInput } from '../../formats/line-input.js';
 import { readUtf8 } from '../../formats/text-encoding.js';
 import { runShell } from '../../gateways/resqlite/shell.js';
 import { endWhenOutputFails } from '../failure.js';
-import { type LineInput, StreamInput, TerminalInput } from '../../formats/line-input.js';
 import { printableLines } from '../printable-lines.js';
 import { forStandardOutput } from '../terminal-output.js';
 

@@ -4,11 +4,12 @@ import { BaristaError } from '../../base/errors.js';
 import { quoted } from '../../base/printable.js';
 import { refuseIdleOptions } from '../deeds.js';
 import { addCommand, onAction, PRINTING_HELP, type Run } from '../kv/client-command.js';
-import type { TreeTask } from '../kv/client-request.js';
+import { handledBy } from '../kv/client-request.js';
 import { OLD_GROUP_ACTIONS } from '../old-names.js';
 import { count, oneOf, singleAddress } from '../option-values.js';
 import { addPostgresCommand } from '../postgres/postgres-command.js';
 import { addGroupKeysCommand } from './group-keys-command.js';
+import type { TreeTask } from './tree-task.js';
 
 const GROUP_DEEDS = ['init', 'status', 'add', 'remove', 'replace', 'move-leader', 'rescue'] as const;
 const TREE_DEEDS = ['create', 'set', 'get', 'list', 'remove', 'watch'] as const;
@@ -102,7 +103,7 @@ export function addGroupCommands(program: Command, run: Run): void {
       const advice = 'Specify the new member: --by HOST:PORT.';
       throw new BaristaError('ERR_OPTION', 'group replace requires --by', { advice });
     }
-    return {
+    return handledBy(async () => (await import('./group-run.js')).handleGroup, {
       kind: 'group',
       deed,
       member: member ?? null,
@@ -110,7 +111,7 @@ export function addGroupCommands(program: Command, run: Run): void {
       part: options['witness'] === true ? 'witness' : 'voter',
       isSure: options['yes'] === true,
       json: options['json'] === true,
-    };
+    });
   });
 
   const tree = addCommand(program, 'tree', 'first', [5_000, '5s'])
@@ -150,7 +151,7 @@ export function addGroupCommands(program: Command, run: Run): void {
       const advice = `Try: barista tree ${deed} ${quoted(`/${path}`)}`;
       throw new BaristaError('ERR_OPTION', `the path ${quoted(path)} must start with /`, { advice });
     }
-    return {
+    return handledBy(async () => (await import('./tree-run.js')).handleTree, {
       kind: 'tree',
       deed,
       path,
@@ -161,7 +162,7 @@ export function addGroupCommands(program: Command, run: Run): void {
       version: (options['ifVersion'] as number | undefined) ?? null,
       isHere: options['here'] === true,
       json: options['json'] === true,
-    };
+    });
   });
 
   addGroupKeysCommand(program, run);

@@ -2,8 +2,9 @@ import { type Command, Option } from 'commander';
 import { BaristaError } from '../../base/errors.js';
 import { refuseIdleOptions } from '../deeds.js';
 import { addCommand, onAction, PRINTING_HELP, type Run } from '../kv/client-command.js';
-import type { GroupKeysTask } from '../kv/client-request.js';
+import { handledBy } from '../kv/client-request.js';
 import { count, oneOf, ttl } from '../option-values.js';
+import type { GroupKeysTask } from './group-keys-run.js';
 
 const SUBCOMMANDS = ['put', 'get', 'list', 'delete', 'watch'] as const;
 
@@ -63,7 +64,7 @@ export function addGroupKeysCommand(program: Command, run: Run): void {
       here: ['get', 'list'],
       json: ['get', 'list', 'watch'],
     });
-    return {
+    return handledBy(async () => (await import('./group-keys-run.js')).handleGroupKeys, {
       kind: 'group-keys',
       deed,
       path: key ?? '',
@@ -73,6 +74,6 @@ export function addGroupKeysCommand(program: Command, run: Run): void {
       hasValues: options['values'] === true,
       isHere: options['here'] === true,
       json: options['json'] === true,
-    };
+    });
   });
 }

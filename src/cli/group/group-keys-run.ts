@@ -1,9 +1,11 @@
 import { anyTextOf } from '../../base/byte-codec.js';
 import { printable } from '../../base/printable.js';
 import { binary, type GroupNode, type GroupPage, NodeError } from '../../client/library.js';
-import type { ClientRequest, GroupKeysTask, ValueOrigin } from '../kv/client-request.js';
+import type { ClientRequest, ValueOrigin } from '../kv/client-request.js';
 import { libraryClient } from '../kv/library-client.js';
+import { showNodes, valueFrom } from '../standard-streams.js';
 import { eventJson, jsonOf } from './tree-run.js';
+import type { TreeTask } from './tree-task.js';
 
 /** The number of keys that one request lists. */
 const PAGE_KEYS = 10_000;
@@ -58,4 +60,18 @@ export async function* groupKeysOutput(
 
 function entryLine(entry: GroupNode<Uint8Array>, json: boolean): string {
   return json ? JSON.stringify(jsonOf(entry)) : `${printable(entry.path)}\t${printable(anyTextOf(entry.value))}`;
+}
+
+export async function handleGroupKeys(request: ClientRequest, task: GroupKeysTask): Promise<number> {
+  for await (const output of groupKeysOutput(request, task, valueFrom)) await showNodes(output);
+  return 0;
+}
+
+/** Reads or changes the keys of a group. `path` is a key or a prefix. */
+export interface GroupKeysTask extends Pick<TreeTask, 'path' | 'value' | 'version' | 'isHere' | 'json'> {
+  readonly kind: 'group-keys';
+  readonly deed: 'put' | 'get' | 'list' | 'delete' | 'watch';
+  /** Null: the key does not expire. */
+  readonly ttlMs: number | null;
+  readonly hasValues: boolean;
 }

@@ -1,7 +1,8 @@
-import { type Address, nameAddress } from '../../base/address.js';
+import { nameAddress } from '../../base/address.js';
 import { printable } from '../../base/printable.js';
+import { endOf, type GroupReport } from '../../client/group/group-report.js';
 import { DORMANT_ADVICE, type GroupMember, type GroupStatus } from '../../group/host/calls.js';
-import { isBehind, type Position } from '../../group/raft/entry.js';
+import { isBehind } from '../../group/raft/entry.js';
 import { describePostgres, postgresJson, postgresNotices } from '../postgres/postgres-status.js';
 
 /** A flush that takes this many milliseconds is slow: after twice as many a leader resigns. */
@@ -12,18 +13,6 @@ const FAR_BEHIND = 1_000;
 const ALIVE_MS = 200;
 /** After this many milliseconds without a message the leader has lost a member. */
 const LOST_MS = 2_000;
-
-/** All that members have said of a group at one time. */
-export interface GroupReport {
-  /** The state at the leader; without one, at the member that has applied most. */
-  readonly state: GroupStatus;
-  /** By number, the members that answered, each with its own state. */
-  readonly answers: ReadonlyMap<number, GroupStatus>;
-  /** By number, the address of each member that answered at another address than `state` has for it. */
-  readonly elsewhere?: ReadonlyMap<number, Address>;
-  /** The addresses at which members of another group of the same name answered. */
-  readonly foreign?: readonly Address[];
-}
 
 interface MemberReport extends GroupMember {
   readonly isLeader: boolean;
@@ -143,11 +132,6 @@ function summaryOf(report: GroupReport): GroupSummary {
       ...postgresNotices(report),
     ],
   };
-}
-
-/** Returns the end of a member's log. */
-export function endOf(own: GroupStatus | undefined): Position {
-  return { index: own?.last ?? own?.applied ?? 0, epoch: own?.lastEpoch ?? 0 };
 }
 
 function troubleOf(own: GroupStatus | undefined, id: string | null, behind: number | null): Trouble | null {

@@ -2,9 +2,10 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { printable } from '../../base/printable.js';
 import { binary } from '../../client/library.js';
-import type { ClientRequest, TreeTask } from '../kv/client-request.js';
+import type { ClientRequest } from '../kv/client-request.js';
 import { libraryClient } from '../kv/library-client.js';
 import { GracefulShutdown } from '../server/graceful-shutdown.js';
+import type { TreeTask } from './tree-task.js';
 
 /**
  * Creates a node that is there as long as this command runs, or the command that it runs. Returns the exit status.

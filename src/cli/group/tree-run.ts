@@ -1,8 +1,10 @@
 import { textOf } from '../../base/byte-codec.js';
 import { printable } from '../../base/printable.js';
 import { binary, type GroupEvent, type GroupNode, NodeError } from '../../client/library.js';
-import type { ClientRequest, TreeTask, ValueOrigin } from '../kv/client-request.js';
+import type { ClientRequest, ValueOrigin } from '../kv/client-request.js';
 import { libraryClient } from '../kv/library-client.js';
+import { show, showNodes, valueFrom } from '../standard-streams.js';
+import type { TreeTask } from './tree-task.js';
 
 /** Carries out a command for the tree of a group. Yields lines to print, or a value. */
 export async function* treeOutput(
@@ -63,4 +65,13 @@ export function jsonOf({ path, value, version, created, changed, session, ttlMs 
 
 function jsonValue(value: Uint8Array): unknown {
   return textOf(value) ?? { base64: Buffer.from(value).toString('base64') };
+}
+
+export async function handleTree(request: ClientRequest, task: TreeTask): Promise<number> {
+  if (task.isEphemeral) {
+    const { holdNode } = await import('../group/hold-run.js');
+    return holdNode(request, task, task.value === null ? new Uint8Array() : await valueFrom(task.value), show);
+  }
+  for await (const output of treeOutput(request, task, valueFrom)) await showNodes(output);
+  return 0;
 }

@@ -53,7 +53,7 @@ Environment:
 
 export function addCommand(
   program: Command,
-  name: ClientTask['kind'],
+  name: string,
   audience: Audience,
   timeout: readonly [ms: number, words: string] = [2000, '2s'],
 ): Command {
@@ -81,7 +81,7 @@ export function addCommand(
 }
 
 /** Adds a command that writes, with options for how far the write must have spread before the command ends. */
-export function addWriteCommand(program: Command, name: ClientTask['kind'], audience: Audience = 'first'): Command {
+export function addWriteCommand(program: Command, name: string, audience: Audience = 'first'): Command {
   return addCommand(program, name, audience)
     .addOption(
       new Option('--replicated <n>', 'wait until this many replicas have the write on disk').argParser(

@@ -7,6 +7,7 @@ import { change, duration, id, type Peer, readsOption, singlePeer, ttl } from '.
 import { addSqlCommand } from '../sql/sql-command.js';
 import { addCommand, addWriteCommand, onAction, PRINTING_HELP, type Run, SILENT_HELP } from './client-command.js';
 import type { ValueOrigin } from './client-request.js';
+import { handledBy } from './client-request.js';
 import { addConflictCommands } from './conflict-commands.js';
 import { addFileCommands, addStoreCommands } from './store-commands.js';
 
@@ -89,7 +90,9 @@ function addChangeCommands(program: Command, run: Run): void {
     .argument('[N]', 'an integer', change, 1)
     .addHelpText('after', WRITES_HELP + ORDER_HELP + SILENT_HELP)
     .addHelpText('after', '\nExamples:\n  barista increment stock/espresso 12\n  barista increment stock/espresso -1');
-  onAction<readonly [string, number]>(increment, 'first', run, ([key, by]) => ({ kind: 'increment', key, by }));
+  onAction<readonly [string, number]>(increment, 'first', run, ([key, by]) =>
+    handledBy(async () => (await import('./value-run.js')).handleWrite, { kind: 'increment', key, by }),
+  );
 
   const append = addWriteCommand(program, 'append')
     .summary('append to a value')
@@ -98,7 +101,13 @@ function addChangeCommands(program: Command, run: Run): void {
     .argument('<VALUE>', 'the text to append; "-" reads standard input')
     .addHelpText('after', WRITES_HELP + ORDER_HELP + SILENT_HELP)
     .addHelpText('after', "\nExample:\n  barista append table-4 ', one ristretto'");
-  onAction(append, 'first', run, ([key = '', value = '']) => ({ kind: 'append', key, value: valueOrigin(value) }));
+  onAction(append, 'first', run, ([key = '', value = '']) =>
+    handledBy(async () => (await import('./value-run.js')).handleWrite, {
+      kind: 'append',
+      key,
+      value: valueOrigin(value),
+    }),
+  );
 
   const merge = addWriteCommand(program, 'merge')
     .summary('write a value, or merge it with the current one')
@@ -125,14 +134,16 @@ Examples:
       --with first-free-slot@1
   barista merge order/7 'two espressos' --with if-there@1 --reads table/4`,
     );
-  onAction(merge, 'first', run, ([key = '', value = ''], options) => ({
-    kind: 'merge',
-    key,
-    value: valueOrigin(value),
-    procedure: String(options['with']),
-    expects: expectationOf(options),
-    reads: options['reads'] as readonly string[],
-  }));
+  onAction(merge, 'first', run, ([key = '', value = ''], options) =>
+    handledBy(async () => (await import('./value-run.js')).handleWrite, {
+      kind: 'merge',
+      key,
+      value: valueOrigin(value),
+      procedure: String(options['with']),
+      expects: expectationOf(options),
+      reads: options['reads'] as readonly string[],
+    }),
+  );
 
   const addToSet = addWriteCommand(program, 'add-to-set')
     .summary('add a member to a set')
@@ -144,7 +155,9 @@ Examples:
     .argument('<MEMBER>', 'the member to add')
     .addHelpText('after', WRITES_HELP + ORDER_HELP + SILENT_HELP)
     .addHelpText('after', '\nExample:\n  barista add-to-set waiting table-4');
-  onAction(addToSet, 'first', run, ([key = '', member = '']) => ({ kind: 'add-to-set', key, member }));
+  onAction(addToSet, 'first', run, ([key = '', member = '']) =>
+    handledBy(async () => (await import('./value-run.js')).handleWrite, { kind: 'add-to-set', key, member }),
+  );
 
   const removeFromSet = addWriteCommand(program, 'remove-from-set')
     .summary('remove a member from a set')
@@ -153,7 +166,9 @@ Examples:
     .argument('<MEMBER>', 'the member to remove')
     .addHelpText('after', WRITES_HELP + ORDER_HELP + SILENT_HELP)
     .addHelpText('after', '\nExample:\n  barista remove-from-set waiting table-4');
-  onAction(removeFromSet, 'first', run, ([key = '', member = '']) => ({ kind: 'remove-from-set', key, member }));
+  onAction(removeFromSet, 'first', run, ([key = '', member = '']) =>
+    handledBy(async () => (await import('./value-run.js')).handleWrite, { kind: 'remove-from-set', key, member }),
+  );
 }
 
 function addBatch(program: Command, run: Run): void {
@@ -176,7 +191,9 @@ Examples:
       --at 127.0.0.1:7070
   barista batch --replicated 2 < order.txt`,
     );
-  onAction<readonly [readonly string[]]>(batch, 'first', run, ([operations]) => ({ kind: 'batch', operations }));
+  onAction<readonly [readonly string[]]>(batch, 'first', run, ([operations]) =>
+    handledBy(async () => (await import('./value-run.js')).handleBatch, { kind: 'batch', operations }),
+  );
 }
 
 function addDataCommands(program: Command, run: Run): void {
@@ -198,13 +215,15 @@ Examples:
   barista put photo - --at 127.0.0.1:7070 < photo.jpg
   barista put --at 127.0.0.1:7070 -- -key -value`,
     );
-  onAction(put, 'first', run, ([key = '', value = ''], options) => ({
-    kind: 'put',
-    key,
-    value: valueOrigin(value),
-    ifAbsent: options['ifAbsent'] === true,
-    ttlMs: typeof options['ttl'] === 'number' ? options['ttl'] : null,
-  }));
+  onAction(put, 'first', run, ([key = '', value = ''], options) =>
+    handledBy(async () => (await import('./value-run.js')).handleWrite, {
+      kind: 'put',
+      key,
+      value: valueOrigin(value),
+      ifAbsent: options['ifAbsent'] === true,
+      ttlMs: typeof options['ttl'] === 'number' ? options['ttl'] : null,
+    }),
+  );
 
   const get = addCommand(program, 'get', 'first')
     .summary('read a value')
@@ -234,11 +253,13 @@ Examples:
   barista get photo --raw --at 127.0.0.1:7070 > photo.jpg
   BARISTA_AT=127.0.0.1:7070,127.0.0.1:7071 barista get table-4`,
     );
-  onAction(get, 'first', run, ([key = ''], options) => ({
-    kind: 'get',
-    key,
-    form: options['json'] === true ? 'json' : options['raw'] === true ? 'raw' : 'text',
-  }));
+  onAction(get, 'first', run, ([key = ''], options) =>
+    handledBy(async () => (await import('./value-run.js')).handleGet, {
+      kind: 'get',
+      key,
+      form: options['json'] === true ? 'json' : options['raw'] === true ? 'raw' : 'text',
+    }),
+  );
 
   const remove = addWriteCommand(program, 'delete')
     .alias('del')
@@ -247,7 +268,9 @@ Examples:
     .argument('<KEY>', 'the key to delete')
     .addHelpText('after', WRITES_HELP + SILENT_HELP)
     .addHelpText('after', '\nExample:\n  barista delete table-4 --at 127.0.0.1:7070');
-  onAction(remove, 'first', run, ([key = '']) => ({ kind: 'delete', key }));
+  onAction(remove, 'first', run, ([key = '']) =>
+    handledBy(async () => (await import('./value-run.js')).handleWrite, { kind: 'delete', key }),
+  );
   addBatch(program, run);
   addWatch(program, run);
 }
@@ -294,12 +317,14 @@ Examples:
   barista watch table- --at 127.0.0.1:7070
   barista watch --json --from start --at 127.0.0.1:7070 --at 127.0.0.1:7071`,
     );
-  onAction(watch, 'nearest', run, ([prefix = ''], options) => ({
-    kind: 'watch',
-    prefix,
-    from: String(options['from']),
-    json: options['json'] === true,
-  }));
+  onAction(watch, 'nearest', run, ([prefix = ''], options) =>
+    handledBy(async () => (await import('./watch-run.js')).handleWatch, {
+      kind: 'watch',
+      prefix,
+      from: String(options['from']),
+      json: options['json'] === true,
+    }),
+  );
 }
 
 function addVerify(program: Command, run: Run): void {
@@ -360,11 +385,13 @@ Environment:
 Example:
   barista verify --at 127.0.0.1:7070`,
     );
-  onAction(verify, 'each', run, (_words, options) => ({
-    kind: 'verify',
-    json: options['json'] === true,
-    patienceMs: Number(options['replicationTimeout']),
-  }));
+  onAction(verify, 'each', run, (_words, options) =>
+    handledBy(async () => (await import('../admin/verify-run.js')).handleVerify, {
+      kind: 'verify',
+      json: options['json'] === true,
+      patienceMs: Number(options['replicationTimeout']),
+    }),
+  );
 }
 
 function addOperatorCommands(program: Command, run: Run): void {
@@ -431,7 +458,12 @@ Examples:
   barista status --at 127.0.0.1:7070 --at 127.0.0.1:7071
   barista status --json --at 127.0.0.1:7070`,
     );
-  onAction(status, 'each', run, (_words, options) => ({ kind: 'status', json: options['json'] === true }));
+  onAction(status, 'each', run, (_words, options) =>
+    handledBy(async () => (await import('../admin/replica-run.js')).handleStatus, {
+      kind: 'status',
+      json: options['json'] === true,
+    }),
+  );
 
   addVerify(program, run);
 
@@ -453,14 +485,18 @@ ${SILENT_HELP}
 Example:
   barista link hub=127.0.0.1:7071 --at 127.0.0.1:7070`,
     );
-  onAction<readonly [Peer]>(link, 'one', run, ([peer]) => ({ kind: 'link', peer }));
+  onAction<readonly [Peer]>(link, 'one', run, ([peer]) =>
+    handledBy(async () => (await import('../admin/replica-run.js')).handleLink, { kind: 'link', peer }),
+  );
 
   const unlink = addCommand(program, 'unlink', 'one')
     .summary('remove the link between two replicas')
     .description('Removes the link between two replicas, until "barista link". A missing link is not an error.')
     .argument('<ID>', 'the other replica', id)
     .addHelpText('after', `${SILENT_HELP}\nExample:\n  barista unlink hub --at 127.0.0.1:7070`);
-  onAction(unlink, 'one', run, ([peer = '']) => ({ kind: 'unlink', peer }));
+  onAction(unlink, 'one', run, ([peer = '']) =>
+    handledBy(async () => (await import('../admin/replica-run.js')).handleUnlink, { kind: 'unlink', peer }),
+  );
 
   const retire = addCommand(program, 'retire', 'one')
     .summary('permanently remove a replica from the cluster')
@@ -480,7 +516,9 @@ ${SILENT_HELP}
 Example:
   barista retire till-7 --at 127.0.0.1:7070`,
     );
-  onAction<readonly [string]>(retire, 'one', run, ([id]) => ({ kind: 'retire', id }));
+  onAction<readonly [string]>(retire, 'one', run, ([id]) =>
+    handledBy(async () => (await import('../admin/replica-run.js')).handleRetire, { kind: 'retire', id }),
+  );
 
   const compact = addCommand(program, 'compact', 'one')
     .summary('compact the write log of a replica')
@@ -497,11 +535,15 @@ ${PRINTING_HELP}
 Example:
   barista compact --at 127.0.0.1:7070`,
     );
-  onAction(compact, 'one', run, () => ({ kind: 'compact' }));
+  onAction(compact, 'one', run, () =>
+    handledBy(async () => (await import('../admin/replica-run.js')).handleCompact, { kind: 'compact' }),
+  );
 
   const log = addCommand(program, 'log', 'one')
     .summary('print the write log of a replica')
     .description('Prints the write log of a replica, in global write order.')
     .addHelpText('after', `${LOG_HELP}${PRINTING_HELP}\nExample:\n  barista log --at 127.0.0.1:7070 | tail`);
-  onAction(log, 'one', run, () => ({ kind: 'log' }));
+  onAction(log, 'one', run, () =>
+    handledBy(async () => (await import('../admin/replica-run.js')).handleLog, { kind: 'log' }),
+  );
 }

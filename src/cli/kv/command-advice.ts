@@ -135,8 +135,8 @@ function doubt(task: ClientTask, at: ClientRequest['at'], error: BaristaError): 
     return `Nothing was done. Check the address, or ${start}`;
   }
   if (task.kind === 'tree' || task.kind === 'group-keys') {
-    const change = ['create', 'set', 'remove', 'put', 'delete'].includes(task.deed);
-    const look = `The write may still have been applied: check with \`barista ${task.kind} get ${quoted(task.path)}\`.`;
+    const change = ['create', 'set', 'remove', 'put', 'delete'].includes(task.deed ?? '');
+    const look = `The write may still have been applied: check with \`barista ${task.kind} get ${quoted(task.path ?? '')}\`.`;
     return `\`barista group status\` shows which members are unavailable.${change ? ` ${look}` : ''}`;
   }
   const first =
@@ -145,6 +145,6 @@ function doubt(task: ClientTask, at: ClientRequest['at'], error: BaristaError): 
       : 'Check that a replica is running there.';
   if (ORDERS.includes(task.kind)) return `${first} Then run the command again; it is idempotent.`;
   if (!WRITES.includes(task.kind)) return `${first} To wait longer, use --timeout.`;
-  const look = 'key' in task ? `\`barista history ${quoted(task.key)}\`` : '`barista log`';
+  const look = task.key !== undefined ? `\`barista history ${quoted(task.key)}\`` : '`barista log`';
   return `${first} The write may still have been applied: check with ${look} before you retry, because a retry is a new write.`;
 }

@@ -2,6 +2,7 @@ import { type Command, Option } from 'commander';
 import { BaristaError } from '../../base/errors.js';
 import type { AcceptStamp } from '../../kv/core/write.js';
 import { SIGNED_CA_HELP, signedByOption } from '../admin/bundle-commands.js';
+import type { BundleReadingWords } from '../admin/bundle-run.js';
 import { id, stamp } from '../option-values.js';
 import { type TlsWords, tlsOf } from '../tls-options.js';
 import {
@@ -13,7 +14,7 @@ import {
   runAt,
   SILENT_HELP,
 } from './client-command.js';
-import type { BundleReadingWords } from './client-request.js';
+import { handledBy } from './client-request.js';
 
 /** Adds the commands that show the outcome of writes. */
 export function addConflictCommands(program: Command, run: Run): void {
@@ -66,11 +67,13 @@ ${PRINTING_HELP}
 Example:
   barista history table-4 --at 127.0.0.1:7070`,
     );
-  onAction(history, 'nearest', run, ([key = ''], options) => ({
-    kind: 'history',
-    key,
-    json: options['json'] === true,
-  }));
+  onAction(history, 'nearest', run, ([key = ''], options) =>
+    handledBy(async () => (await import('./conflict-run.js')).handleHistory, {
+      kind: 'history',
+      key,
+      json: options['json'] === true,
+    }),
+  );
 
   const conflicts = addCommand(program, 'conflicts', 'nearest')
     .summary('list writes that lost a conflict')
@@ -118,12 +121,14 @@ Examples:
   barista conflicts --json --since "$cursor" --at 127.0.0.1:7070 \\
       --at 127.0.0.1:7071`,
     );
-  onAction(conflicts, 'nearest', run, ([prefix = ''], options) => ({
-    kind: 'conflicts',
-    prefix,
-    since: String(options['since']),
-    json: options['json'] === true,
-  }));
+  onAction(conflicts, 'nearest', run, ([prefix = ''], options) =>
+    handledBy(async () => (await import('./conflict-run.js')).handleConflicts, {
+      kind: 'conflicts',
+      prefix,
+      since: String(options['since']),
+      json: options['json'] === true,
+    }),
+  );
 
   const dismiss = addWriteCommand(program, 'dismiss', 'nearest')
     .summary('remove a conflict from the list')
@@ -142,11 +147,13 @@ ${SILENT_HELP}
 Example:
   barista dismiss table-4 3546816153600000@till-7#1 --at 127.0.0.1:7070`,
     );
-  onAction<readonly [string, AcceptStamp]>(dismiss, 'nearest', run, ([key, stamp]) => ({
-    kind: 'dismiss',
-    key,
-    stamp,
-  }));
+  onAction<readonly [string, AcceptStamp]>(dismiss, 'nearest', run, ([key, stamp]) =>
+    handledBy(async () => (await import('./conflict-run.js')).handleResolve, {
+      kind: 'dismiss',
+      key,
+      stamp,
+    }),
+  );
 
   const restore = addWriteCommand(program, 'restore', 'nearest')
     .summary('restore a backup, or re-apply an overwritten write')
@@ -193,7 +200,16 @@ Examples:
     const { decrypt, signedBy, signedCa } = reading;
     if (dataDir !== undefined && stamp === undefined) {
       const task = { path: word, dataDir, id: id ?? null, isStoreOnly: storeOnly === true, reading };
-      return run({ at: [], timeoutMs, tls: tlsOf(reading), goal: null, task: { kind: 'restore-data', ...task } });
+      return run({
+        at: [],
+        timeoutMs,
+        tls: tlsOf(reading),
+        goal: null,
+        task: handledBy(async () => (await import('../admin/backup-run.js')).handleRestoreData, {
+          kind: 'restore-data',
+          ...task,
+        }),
+      });
     }
     const advice =
       'Usage: barista restore KEY TIME@ID#INCARNATION, or for a backup: barista restore FILE --data-dir DIR';
@@ -201,7 +217,9 @@ Examples:
     if ([dataDir, id, storeOnly, decrypt, signedBy, signedCa].some((one) => one !== undefined)) {
       throw new BaristaError('ERR_OPTION', 'restore takes a write ID or --data-dir, but not both', { advice });
     }
-    await runAt(restore, 'nearest', run, () => ({ kind: 'restore', key: word, stamp }));
+    await runAt(restore, 'nearest', run, () =>
+      handledBy(async () => (await import('./conflict-run.js')).handleResolve, { kind: 'restore', key: word, stamp }),
+    );
   });
 }
 

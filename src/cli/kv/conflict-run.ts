@@ -2,15 +2,18 @@ import { BaristaError } from '../../base/errors.js';
 import { binary, type Missing, type Stamp } from '../../client/library.js';
 import { readStamp } from '../../client/session/stamp.js';
 import type { WriteReply } from '../../kv/core/messages/messages.js';
+import type { AcceptStamp } from '../../kv/core/write.js';
 import { nameStamp } from '../../kv/core/write.js';
-import type { ClientRequest, ClientTask } from './client-request.js';
+import { showLines } from '../standard-streams.js';
+import type { ClientRequest } from './client-request.js';
 import { formatConflict, formatConflictJson, formatPastBase, formatPastWrite } from './conflict-format.js';
+import { accepted } from './connections.js';
 import { callMs, libraryClient } from './library-client.js';
 
 /** Yields the lines of a key's history, page by page. */
 export async function* historyLines(
   request: ClientRequest,
-  { key, json }: Extract<ClientTask, { kind: 'history' }>,
+  { key, json }: HistoryTask,
 ): AsyncGenerator<readonly string[], undefined> {
   await using client = await libraryClient(request);
   const session = client.session({ codec: binary, timeoutMs: callMs(request) });
@@ -27,7 +30,7 @@ export async function* historyLines(
 /** Yields a line for each conflict. */
 export async function* conflictLines(
   request: ClientRequest,
-  { prefix, since, json }: Extract<ClientTask, { kind: 'conflicts' }>,
+  { prefix, since, json }: ConflictsTask,
 ): AsyncGenerator<string, undefined> {
   await using client = await libraryClient(request);
   const conflicts = client.conflicts({
@@ -44,10 +47,7 @@ export async function* conflictLines(
 }
 
 /** Restores a lost write, or dismisses its conflict. */
-export async function resolve(
-  request: ClientRequest,
-  { kind, key, stamp }: Extract<ClientTask, { kind: 'restore' | 'dismiss' }>,
-): Promise<WriteReply> {
+export async function resolve(request: ClientRequest, { kind, key, stamp }: ResolveTask): Promise<WriteReply> {
   await using client = await libraryClient(request);
   const session = client.session({ codec: binary, timeoutMs: callMs(request), onMissing: 'try-another' });
   const write = await session[kind](key, stamp);
@@ -59,3 +59,29 @@ function lacking({ missing }: Missing): BaristaError {
   const stamps = missing.map(nameStamp).join(', ');
   return new BaristaError('ERR_DEP', `no responding replica has the write ${stamps}`);
 }
+
+export async function handleHistory(request: ClientRequest, task: HistoryTask): Promise<number> {
+  for await (const lines of historyLines(request, task)) await showLines(lines);
+  return 0;
+}
+
+export async function handleResolve(request: ClientRequest, task: ResolveTask): Promise<number> {
+  return accepted(request, await resolve(request, task));
+}
+
+export async function handleConflicts(request: ClientRequest, task: ConflictsTask): Promise<number> {
+  for await (const line of conflictLines(request, task)) await showLines([line]);
+  return 0;
+}
+
+export type HistoryTask = { readonly kind: 'history'; readonly key: string; readonly json: boolean };
+
+export type ResolveTask = { readonly kind: 'restore' | 'dismiss'; readonly key: string; readonly stamp: AcceptStamp };
+
+/** Conflicts. `since` is `start`, `now`, a stamp as text, or a cursor. */
+export type ConflictsTask = {
+  readonly kind: 'conflicts';
+  readonly prefix: string;
+  readonly since: string;
+  readonly json: boolean;
+};

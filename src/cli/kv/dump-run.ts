@@ -3,18 +3,19 @@ import { BaristaError } from '../../base/errors.js';
 import { newFileError } from '../../base/file-error.js';
 import { formatCount, quoted } from '../../base/printable.js';
 import { binary, type Client, type Scan, type ScanOptions, type Session } from '../../client/library.js';
+import { chunksOf } from '../../formats/dump-chunks.js';
 import { DumpFile } from '../../formats/dump-file.js';
+import type { WrittenForm } from '../../formats/entry-text.js';
 import { headerText } from '../../formats/entry-text.js';
+import { FileProgress } from '../../formats/file-progress.js';
 import { furtherAdvised } from '../failure.js';
+import { show, showLines } from '../standard-streams.js';
 import { whenStopped } from '../stopping.js';
 import { tell } from '../tell.js';
 import { TerminalLine } from '../terminal-line.js';
-import type { ClientRequest, ClientTask } from './client-request.js';
-import { chunksOf } from '../../formats/dump-chunks.js';
-import { FileProgress } from '../../formats/file-progress.js';
+import { forStandardOutput } from '../terminal-output.js';
+import type { ClientRequest } from './client-request.js';
 import { beginScan, callMs, libraryClient } from './library-client.js';
-
-type DumpTask = Extract<ClientTask, { kind: 'dump' }>;
 
 /** The progress of a dump. */
 interface Dumped {
@@ -39,7 +40,7 @@ export async function* dumpText(request: ClientRequest, task: DumpTask): AsyncGe
   try {
     const scan = await beginScan(session, rangeOf(task));
     if (after === null) yield headerText(task);
-    for await (const chunk of chunksOf(session, scan, task)) {
+    for await (const chunk of chunksOf(session, scan, task, tell)) {
       yield chunk.text;
       lastKey = chunk.lastKey;
     }
@@ -91,7 +92,7 @@ export async function dumpTo(path: string, request: ClientRequest, task: DumpTas
       if (task.format === 'csv') file.write('\ufeff');
       file.write(headerText(task));
     }
-    for await (const { text, entries, cursor } of chunksOf(session, scan, task)) {
+    for await (const { text, entries, cursor } of chunksOf(session, scan, task, tell)) {
       file.write(text);
       place = { entries: place.entries + entries, bytes: file.bytes, cursor };
       progress.keep(dumped);
@@ -162,3 +163,18 @@ function targetOf(path: string): string {
   const advice = 'Specify a file, or omit it to write to standard output.';
   throw new BaristaError('ERR_OPTION', `${path} is not a file`, { advice });
 }
+
+export async function handleDump(request: ClientRequest, task: DumpTask): Promise<number> {
+  if (task.path !== null) await showLines(await dumpTo(task.path, request, task));
+  else for await (const text of dumpText(request, task)) await show(forStandardOutput(text));
+  return 0;
+}
+
+export type DumpTask = {
+  readonly kind: 'dump';
+  /** The file to write; null: standard output. */
+  readonly path: string | null;
+  readonly prefix: string;
+  /** Limits the dump to keys after this one; null: it begins with the first. */
+  readonly after: string | null;
+} & WrittenForm;

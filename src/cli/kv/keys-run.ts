@@ -1,6 +1,7 @@
 import { printable } from '../../base/printable.js';
 import { binary } from '../../client/library.js';
-import type { ClientRequest, ClientTask } from './client-request.js';
+import { showLines } from '../standard-streams.js';
+import type { ClientRequest } from './client-request.js';
 import { beginScan, callMs, libraryClient } from './library-client.js';
 
 /** The number of lines that are printed together, since each write to standard output is a system call. */
@@ -9,7 +10,7 @@ const LINES = 1_024;
 /** Yields the keys with this prefix, one per line. */
 export async function* keyLines(
   request: ClientRequest,
-  { prefix, json }: Extract<ClientTask, { kind: 'keys' }>,
+  { prefix, json }: KeysTask,
 ): AsyncGenerator<readonly string[], undefined> {
   await using client = await libraryClient(request);
   const session = client.session({ codec: binary, timeoutMs: callMs(request) });
@@ -24,3 +25,10 @@ export async function* keyLines(
   yield lines;
   return undefined;
 }
+
+export async function handleKeys(request: ClientRequest, task: KeysTask): Promise<number> {
+  for await (const lines of keyLines(request, task)) await showLines(lines);
+  return 0;
+}
+
+export type KeysTask = { readonly kind: 'keys'; readonly prefix: string; readonly json: boolean };

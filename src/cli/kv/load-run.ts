@@ -6,17 +6,17 @@ import { TTL_MS_MAX } from '../../base/limits.js';
 import { formatCount } from '../../base/printable.js';
 import { binary, type Client, type Session } from '../../client/library.js';
 import { badLine, type Entry } from '../../formats/entry.js';
+import type { EntryForm } from '../../formats/entry-reader.js';
 import { readEntries } from '../../formats/entry-reader.js';
+import { EntryWriter } from '../../formats/entry-writer.js';
+import { FileProgress } from '../../formats/file-progress.js';
 import { furtherAdvised } from '../failure.js';
+import { showLines } from '../standard-streams.js';
 import { whenStopped } from '../stopping.js';
 import { tell } from '../tell.js';
 import { TerminalLine } from '../terminal-line.js';
-import type { ClientRequest, ClientTask } from './client-request.js';
-import { EntryWriter } from '../../formats/entry-writer.js';
-import { FileProgress } from '../../formats/file-progress.js';
+import type { ClientRequest } from './client-request.js';
 import { callMs, libraryClient } from './library-client.js';
-
-type LoadTask = Extract<ClientTask, { kind: 'load' }>;
 
 /** A place in a file, after an entry. */
 interface Place {
@@ -230,3 +230,18 @@ class Shown {
     this.#line.clear();
   }
 }
+
+export async function handleLoad(request: ClientRequest, task: LoadTask): Promise<number> {
+  await showLines(await load(request, task));
+  return 0;
+}
+
+export type LoadTask = {
+  readonly kind: 'load';
+  /** The file to read; null: standard input. */
+  readonly path: string | null;
+  /** True to keep the values that keys already have. */
+  readonly ifAbsent: boolean;
+  /** The first line to load; null: the first in the file. */
+  readonly fromLine: number | null;
+} & EntryForm;

@@ -1,8 +1,9 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { BaristaError } from '../../base/errors.js';
-import type { EntryFormat } from '../../formats/entry-reader.js';
+import type { EntryFormat } from '../../formats/entry.js';
 import { count, oneOf } from '../option-values.js';
 import { addCommand, onAction, PRINTING_HELP, type Run } from './client-command.js';
+import { handledBy } from './client-request.js';
 
 /** Adds the commands for many keys at a time. */
 export function addStoreCommands(program: Command, run: Run): void {
@@ -21,11 +22,13 @@ ${PRINTING_HELP}
 Example:
   barista keys table- --at 127.0.0.1:7070`,
     );
-  onAction(keys, 'nearest', run, ([prefix = ''], options) => ({
-    kind: 'keys',
-    prefix,
-    json: options['json'] === true,
-  }));
+  onAction(keys, 'nearest', run, ([prefix = ''], options) =>
+    handledBy(async () => (await import('./keys-run.js')).handleKeys, {
+      kind: 'keys',
+      prefix,
+      json: options['json'] === true,
+    }),
+  );
 
   const store = addCommand(program, 'store', 'one')
     .summary('print all keys and values')
@@ -45,7 +48,12 @@ Examples:
   barista store --at 127.0.0.1:7070 | grep ^table-
   barista store --json --at 127.0.0.1:7070 | jq -r .key`,
     );
-  onAction(store, 'one', run, (_words, options) => ({ kind: 'store', json: options['json'] === true }));
+  onAction(store, 'one', run, (_words, options) =>
+    handledBy(async () => (await import('../admin/replica-run.js')).handleStore, {
+      kind: 'store',
+      json: options['json'] === true,
+    }),
+  );
 }
 
 /** The default time limit. A value may have 1 MiB, and wait for a disk. */
@@ -91,14 +99,16 @@ Examples:
   barista dump tables.csv --prefix table- --separator ';' --at 127.0.0.1:7070
   barista dump --at 127.0.0.1:7070 | gzip > shop.jsonl.gz`,
     );
-  onAction(dump, 'nearest', run, ([path], options) => ({
-    kind: 'dump',
-    path: fileOf(path),
-    prefix: String(options['prefix']),
-    after: (options['after'] as string | undefined) ?? null,
-    format: (options['format'] as EntryFormat | undefined) ?? (/\.csv$/i.test(path ?? '') ? 'csv' : 'jsonl'),
-    separator: (options['separator'] as string | undefined) ?? ',',
-  }));
+  onAction(dump, 'nearest', run, ([path], options) =>
+    handledBy(async () => (await import('./dump-run.js')).handleDump, {
+      kind: 'dump',
+      path: fileOf(path),
+      prefix: String(options['prefix']),
+      after: (options['after'] as string | undefined) ?? null,
+      format: (options['format'] as EntryFormat | undefined) ?? (/\.csv$/i.test(path ?? '') ? 'csv' : 'jsonl'),
+      separator: (options['separator'] as string | undefined) ?? ',',
+    }),
+  );
 }
 
 function addLoad(program: Command, run: Run): void {
@@ -147,18 +157,20 @@ Examples:
   barista load orders.jsonl --key _id --at 127.0.0.1:7070
   zcat shop.jsonl.gz | barista load --at 127.0.0.1:7070`,
     );
-  onAction(load, 'nearest', run, ([path], options) => ({
-    kind: 'load',
-    path: fileOf(path),
-    ifAbsent: options['ifAbsent'] === true,
-    fromLine: (options['fromLine'] as number | undefined) ?? null,
-    format: (options['format'] as EntryFormat | undefined) ?? null,
-    encoding: (options['encoding'] as string | undefined) ?? null,
-    separator: (options['separator'] as string | undefined) ?? null,
-    keyColumn: (options['key'] as string | undefined) ?? null,
-    valueColumn: (options['value'] as string | undefined) ?? null,
-    header: options['header'] === true,
-  }));
+  onAction(load, 'nearest', run, ([path], options) =>
+    handledBy(async () => (await import('./load-run.js')).handleLoad, {
+      kind: 'load',
+      path: fileOf(path),
+      ifAbsent: options['ifAbsent'] === true,
+      fromLine: (options['fromLine'] as number | undefined) ?? null,
+      format: (options['format'] as EntryFormat | undefined) ?? null,
+      encoding: (options['encoding'] as string | undefined) ?? null,
+      separator: (options['separator'] as string | undefined) ?? null,
+      keyColumn: (options['key'] as string | undefined) ?? null,
+      valueColumn: (options['value'] as string | undefined) ?? null,
+      header: options['header'] === true,
+    }),
+  );
 }
 
 /** Returns the path of a file; null: standard input or output. */

@@ -1,8 +1,8 @@
 import { constants } from 'node:os';
 import type { Writable } from 'node:stream';
+import { TerminalLine } from '../terminal-line.js';
 
 const LINE_MS = 10_000;
-const TERMINAL_LINE_MS = 100;
 
 /**
  * Prints results on standard output, and progress on standard error. In a terminal the progress is one line that is
@@ -11,41 +11,35 @@ const TERMINAL_LINE_MS = 100;
 export class SimScreen {
   readonly #results: Writable;
   readonly #progress: Writable & { readonly isTTY?: boolean };
-  #isShowing = false;
+  readonly #line: TerminalLine;
   #nextMs = 0;
 
   constructor(results: Writable, progress: Writable & { readonly isTTY?: boolean }) {
     this.#results = results;
     this.#progress = progress;
+    this.#line = new TerminalLine(progress);
     // If nobody reads the output the exit status and the scripts remain.
     for (const stream of [results, progress]) stream.on('error', () => {});
   }
 
   print(line: string): void {
-    this.#clear();
+    this.#line.clear();
     this.#results.write(`${line}\n`);
   }
 
   /** Prints the progress, unless it was printed a moment ago. */
   progress(text: () => string): void {
+    this.#line.show(text);
     const nowMs = performance.now();
-    if (nowMs < this.#nextMs) return;
-    const inTerminal = this.#progress.isTTY === true;
-    this.#nextMs = nowMs + (inTerminal ? TERMINAL_LINE_MS : LINE_MS);
-    this.#clear();
-    this.#progress.write(inTerminal ? text() : `${text()}\n`);
-    this.#isShowing = inTerminal;
+    if (this.#progress.isTTY === true || nowMs < this.#nextMs) return;
+    this.#nextMs = nowMs + LINE_MS;
+    this.#progress.write(`${text()}\n`);
   }
 
   /** Resolves when all output has left the process, or cannot. */
   end(): Promise<void> {
-    this.#clear();
+    this.#line.clear();
     return new Promise((resolve) => this.#results.write('', () => resolve()));
-  }
-
-  #clear(): void {
-    if (this.#isShowing) this.#progress.write('\r\x1b[K');
-    this.#isShowing = false;
   }
 }
 

@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { BaristaError } from '../../base/errors.js';
 import { refuseIdleOptions } from '../deeds.js';
 import { addCommand, onAction, PRINTING_HELP, type Run } from '../kv/client-command.js';
+import { handledBy } from '../kv/client-request.js';
 import { oneOf } from '../option-values.js';
 
 const ACTIONS = ['switchover', 'pause', 'resume', 'restart', 'adopt'] as const;
@@ -41,6 +42,11 @@ export function addPostgresCommand(program: Command, run: Run): void {
       });
     }
     refuseIdleOptions(command, action, { yes: ['adopt'] });
-    return { kind: 'postgres', action, member: member ?? null, isSure: options['yes'] === true };
+    return handledBy(async () => (await import('./postgres-run.js')).handlePostgres, {
+      kind: 'postgres',
+      action,
+      member: member ?? null,
+      isSure: options['yes'] === true,
+    });
   });
 }

@@ -1,11 +1,10 @@
 import { BaristaError } from '../../base/errors.js';
-import { checkPostgresVersions } from '../../group/host/postgres-command.js';
 import { GroupWork, memberNamed } from '../../client/group/group-admin.js';
-import type { ClientRequest, ClientTask } from '../kv/client-request.js';
 import { postgresPeersOf } from '../../client/group/postgres-members.js';
 import { PostgresOperator, refusal, SEE_STATUS } from '../../client/group/postgres-operator.js';
-
-type PostgresTask = Extract<ClientTask, { kind: 'postgres' }>;
+import { checkPostgresVersions } from '../../group/host/postgres-command.js';
+import type { ClientRequest } from '../kv/client-request.js';
+import { showLines } from '../standard-streams.js';
 
 /** Executes `barista postgres`. Returns the lines to print. */
 export async function postgresLines(
@@ -39,3 +38,17 @@ export async function postgresLines(
     work.close();
   }
 }
+
+export async function handlePostgres(request: ClientRequest, task: PostgresTask): Promise<number> {
+  await showLines(await postgresLines(request, task));
+  return 0;
+}
+
+/** Operates the PostgreSQL of a group. `member` is the id of a replica. */
+export type PostgresTask = {
+  readonly kind: 'postgres';
+  readonly action: 'switchover' | 'pause' | 'resume' | 'restart' | 'adopt';
+  readonly member: string | null;
+  /** True if an adoption is to be done, and not only described. */
+  readonly isSure: boolean;
+};

@@ -1,8 +1,8 @@
 import { nameAddress } from '../../base/address.js';
 import { printable } from '../../base/printable.js';
-import type { PostgresState } from '../../group/host/calls.js';
-import type { GroupReport } from '../group/group-status.js';
+import type { GroupReport } from '../../client/group/group-report.js';
 import { isQuorumChanging, postgresPeersOf, QUORUM_CHANGING } from '../../client/group/postgres-members.js';
+import type { PostgresState } from '../../group/host/calls.js';
 
 /* The part of `barista group status` that describes PostgreSQL. */
 

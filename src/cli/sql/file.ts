@@ -7,7 +7,6 @@ import type { TerminalLine } from '../terminal-line.js';
 import { commandWithin } from './commands.js';
 import { CsvImport, type ImportOptions, SAVEPOINT } from './import.js';
 import { partsOf, type TextPart } from './parts.js';
-import type { SqlShell } from './shell.js';
 
 /** The most text that is sent together, in characters. */
 const TOGETHER_MAX = 256 * 1024;
@@ -34,7 +33,7 @@ export interface Source {
 /**
  * Carries out a text up to the first error, which names line and statement. Returns false if a command ends the shell.
  */
-export async function runText(shell: SqlShell, source: Source): Promise<boolean> {
+export async function runText(shell: ScriptShell, source: Source): Promise<boolean> {
   try {
     return await carryOut(new Loading(shell, source.name, false), source, partsOf);
   } catch (thrown) {
@@ -44,7 +43,7 @@ export async function runText(shell: SqlShell, source: Source): Promise<boolean>
 }
 
 /** Adds the rows of a CSV file to a table: all of them, or none. A transaction that is open goes on. */
-export async function importCsv(shell: SqlShell, source: Source, options: ImportOptions): Promise<CsvImport> {
+export async function importCsv(shell: ScriptShell, source: Source, options: ImportOptions): Promise<CsvImport> {
   const isWithin = shell.isInTransaction;
   const rows = new CsvImport(shell.query, options);
   try {
@@ -96,7 +95,7 @@ interface Step {
 
 /** Sends statements together where nobody waits for rows, and begins a transaction again that the group has lost. */
 class Loading {
-  readonly #shell: SqlShell;
+  readonly #shell: ScriptShell;
   readonly #name: string | null;
   readonly #isImport: boolean;
   #waiting: TextPart[] = [];
@@ -106,7 +105,7 @@ class Loading {
   /** The line at which the open transaction begins; null if that is not in this text. */
   #beginning: number | null = null;
 
-  constructor(shell: SqlShell, name: string | null, isImport: boolean) {
+  constructor(shell: ScriptShell, name: string | null, isImport: boolean) {
     this.#shell = shell;
     this.#name = name;
     this.#isImport = isImport;
@@ -219,4 +218,18 @@ function partAt(parts: readonly TextPart[], offset: number): TextPart | undefine
 function excerpt(statement: string): string {
   const text = printable(statement.replaceAll(/\s+/g, ' '));
   return text.length <= EXCERPT_MAX ? text : `${text.slice(0, EXCERPT_MAX)}…`;
+}
+
+/** The part of the SQL shell that executes a script. */
+interface ScriptShell {
+  readonly isInTransaction: boolean;
+  readonly isTimed: boolean;
+  readonly canRepeat: boolean;
+  readonly query: ConstructorParameters<typeof CsvImport>[0];
+  /** Resolves to false for a command that exits the shell. */
+  command(line: string): Promise<boolean>;
+  enter(text: string): Promise<unknown>;
+  exec(text: string): Promise<void>;
+  repeatTransaction(): Promise<unknown>;
+  close(): Promise<void>;
 }

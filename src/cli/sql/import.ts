@@ -1,10 +1,11 @@
 import { BaristaError } from '../../base/errors.js';
 import { formatCount } from '../../base/printable.js';
+import { type CsvRow, csvRows } from '../../formats/csv-rows.js';
 import { badLine } from '../../formats/entry.js';
 import { fromText } from '../../formats/entry-text.js';
-import { type CsvRow, csvRows } from '../../formats/csv-rows.js';
 import { type DecimalMark, isNumericType, NumberReader } from './numbers.js';
 import type { TextPart } from './parts.js';
+import { withoutDatabase } from './parts.js';
 import { literalOf, nameInSql, type Query, tableNamed } from './schema.js';
 
 export interface ImportOptions {
@@ -50,7 +51,7 @@ export class CsvImport {
     let held: CsvRow[] = [];
     let heldLength = 0;
     yield [partOf(`SAVEPOINT ${SAVEPOINT};`, 1)];
-    for await (const rows of csvRows(chunks, { separator, skip, columns: existing?.length ?? null })) {
+    for await (const rows of csvRows(withoutDatabase(chunks), { separator, skip, columns: existing?.length ?? null })) {
       const [first, ...others] = rows;
       if (first === undefined) continue;
       const parts: TextPart[] = [];

@@ -2,12 +2,14 @@ import { createReadStream, fstatSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
-import type { ClientRequest, SqlTask } from '../kv/client-request.js';
+import type { ClientRequest } from '../kv/client-request.js';
 import { callMs, libraryClient } from '../kv/library-client.js';
 import { History, historyFile } from '../lab/history.js';
 import { printableLines } from '../printable-lines.js';
+import { show } from '../standard-streams.js';
 import { TerminalLine } from '../terminal-line.js';
 import { runText, type Source } from './file.js';
+import type { Mode } from './modes.js';
 import { runPrompt } from './prompt.js';
 import { SqlShell } from './shell.js';
 
@@ -83,4 +85,20 @@ function sourceAt(path: string): Omit<Source, 'progress'> {
   } catch (thrown) {
     throw fileError('ERR_OPTION', thrown, 'read', path);
   }
+}
+
+export async function handleSql(request: ClientRequest, task: SqlTask): Promise<number> {
+  await runSql(request, task, show);
+  return 0;
+}
+
+/** Carries out SQL. */
+export interface SqlTask {
+  readonly kind: 'sql';
+  readonly database: string;
+  /** The file with the statements, `-` for standard input; null: none is named. */
+  readonly path: string | null;
+  /** The texts of the command line; null: the statements come from elsewhere. */
+  readonly statements: readonly string[] | null;
+  readonly mode: Mode;
 }

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { type Command, Option } from 'commander';
 import { BaristaError } from '../../base/errors.js';
 import { addCommand, onAction, PRINTING_HELP, type Run } from '../kv/client-command.js';
+import { handledBy } from '../kv/client-request.js';
 import { oneOf, RepeatedOption } from '../option-values.js';
 import { MODES, type Mode, NAMES_OF_SQLITE } from './modes.js';
 
@@ -86,8 +87,20 @@ export function addSqlCommand(program: Command, run: Run): void {
     }
     const mode = options['mode'] as Mode;
     if (path !== undefined && TEXT.test(path) && !existsSync(path)) {
-      return { kind: 'sql', database, path: null, statements: [path], mode };
+      return handledBy(async () => (await import('./run.js')).handleSql, {
+        kind: 'sql',
+        database,
+        path: null,
+        statements: [path],
+        mode,
+      });
     }
-    return { kind: 'sql', database, path: path ?? null, statements, mode };
+    return handledBy(async () => (await import('./run.js')).handleSql, {
+      kind: 'sql',
+      database,
+      path: path ?? null,
+      statements,
+      mode,
+    });
   });
 }

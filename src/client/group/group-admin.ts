@@ -3,9 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { type Address, nameAddress } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
 import { givenNameOf, replicaIdOf } from '../../base/ids.js';
-import { assert, type Done, promised } from '../../base/outcome.js';
-import { initGroup } from './found-group.js';
-import { Deadline } from '../session/arguments.js';
+import { type Done, promised } from '../../base/outcome.js';
 import {
   DORMANT_ADVICE,
   type GroupCallName,
@@ -19,9 +17,12 @@ import { isBehind } from '../../group/raft/entry.js';
 import type { OrderName } from '../../group/raft/order.js';
 import type { Status } from '../../kv/core/messages/admin.js';
 import { secureDialer } from '../../net/secure-dialer.js';
+import type { ClientTlsOptions } from '../../net/tls/options.js';
 import { ReplicaConnection } from '../../rpc/client.js';
-import type { ClientRequest, ClientTask } from '../../cli/kv/client-request.js';
-import { singleAddress } from '../../cli/option-values.js';
+import { Deadline } from '../session/arguments.js';
+import { initGroup } from './found-group.js';
+import { endOf, type GroupReport } from './group-report.js';
+import { MemberFinder } from './member-finder.js';
 import {
   awaitedBeforeRemoval,
   hasPrimary,
@@ -31,11 +32,7 @@ import {
   successorOf,
 } from './postgres-members.js';
 import { PostgresOperator } from './postgres-operator.js';
-import { MemberFinder } from './member-finder.js';
 import { asFormerMember, rescuePlan } from './rescue-plan.js';
-import { endOf, type GroupReport, groupStatusJson, groupStatusLines } from '../../cli/group/group-status.js';
-
-type GroupTask = Extract<ClientTask, { kind: 'group' }>;
 
 /** Milliseconds within which a member that works answers. */
 const ANSWER_MS = 2_000;
@@ -56,50 +53,25 @@ export function askGroup<Name extends GroupCallName>(
   return promised((done) => replica.call(name, request, timeoutMs, done as Done<never>));
 }
 
-/** Carries out a command for groups. Returns the lines to print. */
-export async function groupLines(request: ClientRequest, task: GroupTask): Promise<readonly string[]> {
-  const work = new GroupWork(request);
-  try {
-    switch (task.deed) {
-      case 'init':
-        return await work.found();
-      case 'status':
-        return await work.status(task.json);
-      case 'add':
-        return [...(await work.add(singleAddress(task.member ?? ''), task.part)), ...(await work.untilQuorumChanges())];
-      case 'move-leader':
-        return await work.lead(task.member ?? '');
-      case 'rescue':
-        return await work.rescue(task.isSure);
-      case 'remove':
-        return await work.remove(task.member ?? '');
-      case 'replace': {
-        const { by, member, part } = task;
-        assert(by !== null && member !== null, 'the command line has checked the words');
-        await work.checkSuccessor(member, by);
-        return [...(await work.remove(member)), ...(await work.add(by, part)), ...(await work.untilQuorumChanges())];
-      }
-    }
-  } finally {
-    work.close();
-  }
+/** How to reach the members of a group. */
+export interface GroupEndpoints {
+  readonly at: readonly Address[];
+  readonly timeoutMs: number;
+  readonly tls: ClientTlsOptions | null;
 }
 
 /** The work of one command on a group. */
 export class GroupWork {
-  readonly #request: Pick<ClientRequest, 'at' | 'timeoutMs' | 'tls'>;
+  readonly #request: GroupEndpoints;
   readonly #connections = new Map<string, ReplicaConnection>();
   readonly #finder: MemberFinder;
   /** Whether a member has answered. Only then is it worth waiting for a leader. */
   #isHeard = false;
 
-  readonly #tlsAt: (at: string) => ClientRequest['tls'];
+  readonly #tlsAt: (at: string) => ClientTlsOptions | null;
 
   /** `tlsAt` returns the certificates to show at an address; absent: those of the request. */
-  constructor(
-    request: Pick<ClientRequest, 'at' | 'timeoutMs' | 'tls'>,
-    tlsAt: (at: string) => ClientRequest['tls'] = () => request.tls,
-  ) {
+  constructor(request: GroupEndpoints, tlsAt: (at: string) => ClientTlsOptions | null = () => request.tls) {
     this.#request = request;
     this.#tlsAt = tlsAt;
     this.#finder = new MemberFinder(request.at, (address) => this.#promptStateAt(address));
@@ -153,11 +125,6 @@ export class GroupWork {
 
   controlPostgres(address: Address, command: PostgresCommand, timeoutMs: number): Promise<void> {
     return askGroup(this.#to(address), 'controlPostgres', command, timeoutMs);
-  }
-
-  async status(json: boolean): Promise<readonly string[]> {
-    const report = await this.report();
-    return json ? [JSON.stringify(groupStatusJson(report))] : groupStatusLines(report);
   }
 
   /** Hands the leadership to a member, and waits until it leads. */

@@ -1,6 +1,6 @@
 import { type Address, nameAddress } from '../../base/address.js';
 import type { GroupMember, GroupStatus } from '../../group/host/calls.js';
-import type { GroupReport } from '../../cli/group/group-status.js';
+import type { GroupReport } from './group-report.js';
 
 interface Found {
   readonly address: Address;

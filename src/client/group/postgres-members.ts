@@ -1,6 +1,6 @@
 import type { GroupMember, PostgresState } from '../../group/host/calls.js';
 import { obeysCommands } from '../../group/host/postgres-command.js';
-import type { GroupReport } from '../../cli/group/group-status.js';
+import type { GroupReport } from './group-report.js';
 
 /** A member that answered and runs PostgreSQL, with the address at which it answered. */
 export interface PostgresPeer extends GroupMember {

@@ -3,7 +3,7 @@ import type { Address } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
 import { printable } from '../../base/printable.js';
 import type { PostgresCommand } from '../../group/host/postgres-command.js';
-import type { GroupReport } from '../../cli/group/group-status.js';
+import type { GroupReport } from './group-report.js';
 import { type PostgresPeer, postgresPeersOf } from './postgres-members.js';
 
 /** The milliseconds between two polls of the members. */

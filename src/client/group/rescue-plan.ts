@@ -2,7 +2,7 @@ import { nameAddress } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
 import type { GroupStatus } from '../../group/host/calls.js';
 import { isBehind } from '../../group/raft/entry.js';
-import { endOf, type GroupReport } from '../../cli/group/group-status.js';
+import { endOf, type GroupReport } from './group-report.js';
 
 export interface RescuePlan {
   /** The id of the group as it is now. */

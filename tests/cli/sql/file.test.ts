@@ -60,7 +60,10 @@ test('an error names line and statement, and says what stands', async () => {
 });
 
 test.for([
-  ['select\u00a01', 'The statement contains a no-break space, as text copied from web pages often does. Replace it with a space.'],
+  [
+    'select\u00a01',
+    'The statement contains a no-break space, as text copied from web pages often does. Replace it with a space.',
+  ],
   ['select \u2018it\u2019', 'The statement contains the typographic quote \u2018. Replace it with \' or ".'],
   ["select '\u00a0\u201c', nothing", undefined],
 ])('an error points to a character that is hard to see: %j', async ([text, hint]) => {

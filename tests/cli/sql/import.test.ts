@@ -75,7 +75,9 @@ test('names of files and tables may have spaces', async () => {
 
 test('a first line that names some columns alone is a row, and the shell says so', async () => {
   expect(await imported('id,What\n1,tea\n', 'create table t(id, drink);')).toBe('id|drink\nid|What\n1|tea\n');
-  expect(on.notes).toBe('Line 1 was imported as a row, because the table has no column "What". To skip it, use --skip 1.\n');
+  expect(on.notes).toBe(
+    'Line 1 was imported as a row, because the table has no column "What". To skip it, use --skip 1.\n',
+  );
 });
 
 test('an error names the line, and nothing of the file counts', async () => {
@@ -87,7 +89,9 @@ test('an error names the line, and nothing of the file counts', async () => {
   expect(await on.load('select id from t')).toBe('id\n1\n');
   await expect(imported('5,b\n6,c,d\n')).rejects.toThrow('orders.csv: line 2: it has 3 values for 2 columns');
   await expect(imported('5,b\n6,"c\n7,d\n')).rejects.toThrow('orders.csv: line 2: a quoted field has no closing quote');
-  await expect(imported('5,b\n6,"c"x\n7,d\n')).rejects.toThrow('orders.csv: line 2: a quoted field has no closing quote');
+  await expect(imported('5,b\n6,"c"x\n7,d\n')).rejects.toThrow(
+    'orders.csv: line 2: a quoted field has no closing quote',
+  );
   await expect(imported('a;b,c\n', 'drop table t;')).rejects.toThrow('line 1: cannot detect the column separator');
   await expect(imported(Buffer.from('a,b\n1,\xe9\n', 'latin1'))).rejects.toThrow('line 2: the line is not UTF-8');
   await expect(imported('')).rejects.toThrow('orders.csv: the file is empty');

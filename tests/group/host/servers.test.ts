@@ -67,7 +67,9 @@ test('a member whose addition was cut short is counted once it is added again', 
   const partOf = (members) => members.find(({ id }) => id === 'e').part;
   const before = await status();
   expect(partOf(before.members)).toBe('learner');
-  expect(before.notices).toEqual([`e is not a voter yet: barista group add ${address} promotes it when it has caught up`]);
+  expect(before.notices).toEqual([
+    `e is not a voter yet: barista group add ${address} promotes it when it has caught up`,
+  ]);
   expect(await barista('group', 'add', address)).toBe('replica e joined group shop');
   expect(partOf((await status()).members)).toBe('voter');
   expect(await barista('group', 'add', address)).toContain('replica e is already a member');

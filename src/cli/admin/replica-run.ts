@@ -1,0 +1,132 @@
+import { formatEntry, formatWrite } from '../../../master/format.js';
+import { logPages, storePages } from '../../../master/pages.js';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
+import type { ReplicaId } from '../../base/ids.js';
+import { promised } from '../../base/outcome.js';
+import { entryFields } from '../../formats/entry-json.js';
+import type { LogReply, StabilizeReply, Status, StoreReply } from '../../kv/core/messages/admin.js';
+import type { KvOperation } from '../../kv/machine/kv.js';
+import { secureDialer } from '../../net/secure-dialer.js';
+import { formatStatus, formatStatusJson, linkNote } from '../kv/client-format.js';
+import type { ClientRequest } from '../kv/client-request.js';
+import { advisedFor } from '../kv/command-advice.js';
+import { withConnection, withReplica } from '../kv/connections.js';
+import type { Peer } from '../option-values.js';
+import { printFailure, showLines } from '../standard-streams.js';
+
+/** Milliseconds that a replica takes at most to find out how a new link works. */
+const LINKING_MS = 2_000;
+
+/**
+ * Compacts the log of a replica. Reports each neighbour from which the replica could not pull, since that may have
+ * writes which others know only through it.
+ */
+export async function handleCompact(request: ClientRequest): Promise<number> {
+  const { timeoutMs } = request;
+  let status = 0;
+  await withReplica(request, async (replica) => {
+    const ask = (): Promise<Status> => promised((done) => replica.status(timeoutMs, done));
+    const before = await ask();
+    const order = { peers: null, budgetMs: timeoutMs, compact: true };
+    const reply = await promised<StabilizeReply>((done) => replica.stabilize(order, 2 * timeoutMs, done));
+    const after = await ask();
+    await showLines([`base ${before.base} ${after.base}`, `writes ${before.writes} ${after.writes}`]);
+    for (const { peer, done, error } of reply.outcomes) {
+      if (done) continue;
+      status = 1;
+      const code = error?.code ?? 'ERR_TIMEOUT';
+      printFailure(
+        BaristaError.of(code, `the pull from replica ${peer}: ${error?.message ?? 'it is still in progress'}`),
+      );
+    }
+  });
+  return status;
+}
+
+/** Prints the status of each replica. Reports replicas that cannot be reached, and prints the others all the same. */
+async function showEachStatus(request: ClientRequest, json: boolean): Promise<number> {
+  const { at, timeoutMs } = request;
+  const secure = secureDialer(request.tls);
+  const statuses = await Promise.allSettled(
+    at.map((address) =>
+      withConnection(address, secure, (replica) => promised<Status>((done) => replica.status(timeoutMs, done))),
+    ),
+  );
+  let shown = 0;
+  for (const status of statuses) {
+    if (status.status === 'rejected') {
+      printFailure(advisedFor(request, toBaristaError(status.reason)));
+    } else if (json) {
+      await showLines([formatStatusJson(status.value)]);
+    } else {
+      await showLines([...(shown > 0 ? [''] : []), ...formatStatus(status.value)]);
+      shown++;
+    }
+  }
+  return statuses.every(({ status }) => status === 'fulfilled') ? 0 : 1;
+}
+
+export async function handleStatus(request: ClientRequest, task: StatusTask): Promise<number> {
+  return showEachStatus(request, task.json);
+}
+
+export async function handleLink(request: ClientRequest, task: LinkTask): Promise<number> {
+  const { timeoutMs } = request;
+  return withReplica(request, async (replica) => {
+    const { id, host, port } = task.peer;
+    const peer = id as ReplicaId;
+    const request = { peer, address: { host, port }, incarnation: null, by: 'operator' } as const;
+    await promised<void>((done) => replica.link(request, timeoutMs + LINKING_MS, done));
+    const status = await promised<Status>((done) => replica.status(timeoutMs, done));
+    const note = linkNote(status, peer);
+    if (note !== null) process.stderr.write(`barista: ${note}\n`);
+  });
+}
+
+export async function handleUnlink(request: ClientRequest, task: UnlinkTask): Promise<number> {
+  const { timeoutMs } = request;
+  return withReplica(request, async (replica) => {
+    const { strangerNote } = await import('../admin/known-replicas.js');
+    const note = await strangerNote(replica, timeoutMs, task.peer);
+    await promised<void>((done) => replica.unlink({ peer: task.peer as ReplicaId }, timeoutMs, done));
+    if (note !== null) process.stderr.write(`barista: ${note}\n`);
+  });
+}
+
+export async function handleRetire(request: ClientRequest, task: RetireTask): Promise<number> {
+  const { timeoutMs } = request;
+  return withReplica(request, async (replica) => {
+    await promised<void>((done) => replica.retire({ id: task.id as ReplicaId }, timeoutMs, done));
+  });
+}
+
+export async function handleStore(request: ClientRequest, task: StoreTask): Promise<number> {
+  const { timeoutMs } = request;
+  return withReplica(request, async (replica) => {
+    const format = task.json
+      ? (key: string, value: Uint8Array) => JSON.stringify(entryFields(key, value))
+      : formatEntry;
+    const pages = storePages((page) =>
+      promised<StoreReply<Uint8Array>>((done) => replica.store(page, timeoutMs, done)),
+    );
+    for await (const page of pages) await showLines(page.map(({ key, value }) => format(key, value)));
+  });
+}
+
+export async function handleLog(request: ClientRequest): Promise<number> {
+  const { timeoutMs } = request;
+  return withReplica(request, async (replica) => {
+    const pages = logPages((page) => promised<LogReply<KvOperation>>((done) => replica.log(page, timeoutMs, done)));
+    for await (const page of pages) await showLines(page.map(formatWrite));
+  });
+}
+
+export type StatusTask = { readonly kind: 'status'; readonly json: boolean };
+
+export type LinkTask = { readonly kind: 'link'; readonly peer: Peer };
+
+export type UnlinkTask = { readonly kind: 'unlink'; readonly peer: string };
+
+export type RetireTask = { readonly kind: 'retire'; readonly id: string };
+
+export type StoreTask = { readonly kind: 'store'; readonly json: boolean };

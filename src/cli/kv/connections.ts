@@ -1,0 +1,69 @@
+import type { Address } from '../../base/address.js';
+import { BaristaError, toBaristaError } from '../../base/errors.js';
+import { assert, fail, succeed } from '../../base/outcome.js';
+import { Failover, UNTIMED } from '../../base/retry/failover.js';
+import { isUnreachable } from '../../base/retry/failures.js';
+import type { WriteReply } from '../../kv/core/messages/messages.js';
+import type { VersionVector } from '../../kv/core/version-vector.js';
+import { type SecureDialer, secureDialer } from '../../net/secure-dialer.js';
+import { ReplicaConnection } from '../../rpc/client.js';
+import type { ClientRequest } from './client-request.js';
+
+export async function withReplica(
+  { at, tls }: ClientRequest,
+  work: (replica: ReplicaConnection) => Promise<void>,
+): Promise<number> {
+  const [address] = at;
+  assert(address !== undefined && at.length === 1, 'the command speaks to one replica');
+  await withConnection(address, secureDialer(tls), work);
+  return 0;
+}
+
+/** Has the first replica that can be reached do the work. */
+export async function withAny(
+  request: ClientRequest,
+  work: (replica: ReplicaConnection) => Promise<void>,
+): Promise<number> {
+  const failover = new Failover<Address, number>();
+  let step = failover.round(request.at, UNTIMED);
+  while (step.kind === 'send') {
+    const outcome = await withReplica({ ...request, at: [step.to] }, work).then(succeed, (thrown) => {
+      // Work that a replica has refused may be partly done, and is not repeated elsewhere.
+      if (thrown instanceof BaristaError && isUnreachable(thrown.code)) return fail<number>(thrown);
+      throw thrown;
+    });
+    step = failover.after(outcome, UNTIMED);
+  }
+  if (step.kind === 'reply') return step.reply;
+  throw failover.lastError;
+}
+
+export async function withConnection<T>(
+  address: Address,
+  secure: SecureDialer | undefined,
+  work: (replica: ReplicaConnection) => Promise<T>,
+): Promise<T> {
+  const replica = new ReplicaConnection({ address, secure });
+  try {
+    return await work(replica);
+  } finally {
+    replica.close();
+  }
+}
+
+export async function accepted({ at, timeoutMs, tls, goal }: ClientRequest, reply: WriteReply): Promise<number> {
+  if (reply.kind === 'missing') throw lacking(reply.missing);
+  if (goal === null) return 0;
+  const { waitForWrite } = await import('../../client/wait-for-write.js');
+  const { WRITE_STANDS } = await import('../../client/session/replica-session.js');
+  try {
+    await waitForWrite(at, secureDialer(tls), timeoutMs, reply.stamp, goal);
+  } catch (thrown) {
+    throw toBaristaError(thrown).advised(WRITE_STANDS);
+  }
+  return 0;
+}
+
+export function lacking(missing: VersionVector): BaristaError {
+  return new BaristaError('ERR_DEP', `no responding replica has the writes that the session depends on: ${missing}`);
+}

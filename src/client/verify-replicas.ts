@@ -1,0 +1,188 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Address } from '../base/address.js';
+import { nameAddress } from '../base/address.js';
+import { BaristaError, toBaristaError } from '../base/errors.js';
+import { type Origin, type ReplicaId, replicaIdOf } from '../base/ids.js';
+import { promised } from '../base/outcome.js';
+import { printable } from '../base/printable.js';
+import type { Status } from '../kv/core/messages/admin.js';
+import type { DigestReply, DigestRequest } from '../kv/core/messages/digest.js';
+import type { ClusterTerms } from '../kv/core/messages/messages.js';
+import type { HoldsReply } from '../kv/core/messages/read.js';
+import { VersionVector } from '../kv/core/version-vector.js';
+import type { ReplicaConnection } from '../rpc/client.js';
+import { type Comparison, compareReplicas } from './comparison.js';
+import { retrying } from './session/retrying.js';
+
+/** Limits the attempts of a call before its replica is left out. */
+const RETRIES = { attemptsMax: 3, pauseMs: 1_000 };
+
+interface Reached {
+  readonly connection: ReplicaConnection;
+  readonly address: Address;
+  readonly status: Status;
+}
+
+/** Says which writes of an origin a replica lacks: those after an accept time. */
+interface Lack {
+  readonly replica: Origin;
+  readonly origin: Origin;
+  readonly after: number;
+}
+
+export interface VerifyOptions {
+  readonly at: readonly Address[];
+  readonly timeoutMs: number;
+  /** How long to wait for each replica to receive the writes that existed at the start. */
+  readonly patienceMs: number;
+  readonly connect: (address: Address) => ReplicaConnection;
+  /** Called for each replica that cannot be compared. */
+  readonly onSkipped: (where: string, error: BaristaError) => void;
+}
+
+/** Compares the given replicas and all replicas linked with them. Rejects with ERR_OPTION if fewer than two can be compared. */
+export async function verifyReplicas(options: VerifyOptions): Promise<Report> {
+  const { timeoutMs, patienceMs } = options;
+  const opened: ReplicaConnection[] = [];
+  let isWhole = true;
+  const miss = (where: string, thrown: unknown): void => {
+    isWhole = false;
+    options.onSkipped(where, toBaristaError(thrown));
+  };
+  const open = (address: Address): ReplicaConnection => {
+    const connection = options.connect(address);
+    opened.push(connection);
+    return connection;
+  };
+  try {
+    const replicas = await comparable(await reachAll(options, open, miss), timeoutMs, miss);
+    if (replicas.length < 2) {
+      const message = replicas.length === 0 ? 'no replica can be compared' : 'there is only one replica to compare';
+      const advice = isWhole
+        ? 'Specify the other replicas with one --at HOST:PORT each.'
+        : 'The lines above explain why the others were skipped.';
+      throw new BaristaError('ERR_OPTION', message, { advice });
+    }
+    const lacks = await lacksOf(replicas, patienceMs, timeoutMs);
+    const compared = replicas.map(({ connection, address, status: { origin } }) => ({
+      origin,
+      digest: (asked: DigestRequest) => digest(connection, asked, timeoutMs, printable(nameAddress(address))),
+    }));
+    const comparison = await compareReplicas(compared, sleep);
+    const sum = (way: 'sent' | 'received'): number => opened.reduce((all, { traffic }) => all + traffic[way], 0);
+    return {
+      ...comparison,
+      replicas: replicas.map(({ status }) => status.origin),
+      terms: replicas[0]?.status.terms,
+      lacks,
+      upTo: lacks.length > 0 ? null : Math.max(0, ...replicas.map(({ status }) => status.seen.highestTime())),
+      isWhole: isWhole && comparison.isWhole,
+      isAborted: !comparison.isWhole,
+      sent: sum('sent'),
+      received: sum('received'),
+    };
+  } finally {
+    for (const connection of opened) connection.close();
+  }
+}
+
+/** Reaches the replicas that are named, those that they are linked with, and so on. Each is reached once. */
+async function reachAll(
+  { at, timeoutMs }: VerifyOptions,
+  open: (address: Address) => ReplicaConnection,
+  miss: (where: string, thrown: unknown) => void,
+): Promise<readonly Reached[]> {
+  const reached = new Map<ReplicaId, Reached>();
+  const failed = new Map<ReplicaId, unknown>();
+  const asked = new Set<string>();
+  const left: { readonly address: Address; readonly peer: ReplicaId | null }[] = at.map((address) => ({
+    address,
+    peer: null,
+  }));
+  for (let next = left.shift(); next !== undefined; next = left.shift()) {
+    const { address, peer } = next;
+    const name = printable(nameAddress(address));
+    if (asked.has(name) || (peer !== null && reached.has(peer))) continue;
+    asked.add(name);
+    const connection = open(address);
+    try {
+      const status = await promised<Status>((done) => connection.status(timeoutMs, done));
+      const id = replicaIdOf(status.origin);
+      if (reached.has(id)) continue;
+      reached.set(id, { connection, address, status });
+      left.push(...status.links.map((link) => ({ address: link.address, peer: link.peer })));
+    } catch (thrown) {
+      if (peer === null) miss(name, thrown);
+      else failed.set(peer, thrown);
+    }
+  }
+  for (const [peer, thrown] of failed) if (!reached.has(peer)) miss(`replica ${peer}`, thrown);
+  return [...reached.values()];
+}
+
+/** Returns the replicas that can be compared. Replicas of release 0.1.0 cannot. */
+async function comparable(
+  reached: readonly Reached[],
+  timeoutMs: number,
+  miss: (where: string, thrown: unknown) => void,
+): Promise<readonly Reached[]> {
+  const replicas: Reached[] = [];
+  for (const replica of reached) {
+    const { connection, address, status } = replica;
+    const cluster = reached[0]?.status.terms.cluster;
+    try {
+      if (status.terms.cluster !== cluster) {
+        const message = `it belongs to cluster ${status.terms.cluster}, but the first replica belongs to ${cluster}`;
+        throw new BaristaError('ERR_CLUSTER_MISMATCH', message);
+      }
+      // This asks for no key, to see whether the replica answers at all.
+      const nothing = { after: '\u0000', upTo: '\u0000', ends: [], keysMax: 1, details: false, asOf: 0 };
+      await digest(connection, nothing, timeoutMs, printable(nameAddress(address)));
+      replicas.push(replica);
+    } catch (thrown) {
+      miss(`replica ${printable(status.origin)}`, thrown);
+    }
+  }
+  return replicas;
+}
+
+async function digest(
+  connection: ReplicaConnection,
+  request: DigestRequest,
+  timeoutMs: number,
+  where: string,
+): Promise<DigestReply> {
+  try {
+    return await retrying(() => promised<DigestReply>((done) => connection.digest(request, timeoutMs, done)), RETRIES);
+  } catch (thrown) {
+    const error = toBaristaError(thrown);
+    throw error.told(`${where}: ${error.message}`);
+  }
+}
+
+/**
+ * Waits until each replica has the writes that any of them had when the command began. Returns what some still lack
+ * then.
+ */
+async function lacksOf(replicas: readonly Reached[], budgetMs: number, timeoutMs: number): Promise<readonly Lack[]> {
+  const needs = new VersionVector();
+  for (const { status } of replicas) needs.merge(status.seen);
+  const asked = { needs, budgetMs };
+  const lacks = replicas.map(async ({ connection, status: { origin: replica, seen } }) => {
+    const { missing } = await promised<HoldsReply>((done) => connection.holds(asked, budgetMs + timeoutMs, done));
+    return (missing?.sorted() ?? []).map(([origin]) => ({ replica, origin, after: seen.get(origin) }));
+  });
+  return (await Promise.all(lacks)).flat();
+}
+
+export interface Report extends Comparison {
+  readonly replicas: readonly Origin[];
+  readonly terms: ClusterTerms | undefined;
+  readonly lacks: readonly Lack[];
+  /** The accept time up to which every replica has every write; null if some lack writes. */
+  readonly upTo: number | null;
+  /** True if the comparison stopped early, because a replica is missing too many writes. */
+  readonly isAborted: boolean;
+  readonly sent: number;
+  readonly received: number;
+}

@@ -1,0 +1,267 @@
+import { randomBytes, randomUUID } from 'node:crypto';
+import { BaristaError } from '../../base/errors.js';
+import type { ClientId } from '../../base/ids.js';
+import { endOfPrefix } from '../../base/key-prefix.js';
+import { promised } from '../../base/outcome.js';
+import { AUTHORITY_NAME } from '../../base/principal.js';
+import { printable } from '../../base/printable.js';
+import type { WriteReply } from '../../kv/core/messages/messages.js';
+import type { ScanReply } from '../../kv/core/messages/read.js';
+import { authorityIn } from '../../net/tls/authority.js';
+import { loadCredentials } from '../../net/tls/credentials.js';
+import { type Issued, issue } from '../../net/tls/issue.js';
+import type { ClientTlsOptions } from '../../net/tls/options.js';
+import { subjectOf } from '../../net/tls/subject.js';
+import type { ReplicaConnection } from '../../rpc/client.js';
+import { currentRecords, type StoredRecord, storedRecord, subjectKey } from './current-records.js';
+import {
+  type AccessRecord,
+  describeGrants,
+  type Grants,
+  isEmpty,
+  type Kind,
+  keyOf,
+  NO_GRANTS,
+  RECORD_BYTES_MAX,
+  RESERVED,
+} from './record.js';
+import { hashOfToken } from './rights.js';
+import { signRecord, verifyRecord } from './signature.js';
+
+/** The record in effect for a subject, with its signed value. */
+type Listed = StoredRecord & { readonly value: Uint8Array };
+
+const REISSUE_ADVICE =
+  'Run barista user reissue with --tls-ca FILE, where FILE contains both the old CA and the new one.';
+const PAGE_ENTRIES = 1_000;
+const NAMES_SHOWN_MAX = 10;
+const SECRET_BYTES = 24;
+/** For how long the certificate is valid with which this command speaks to replicas. */
+const CERTIFICATE_MS = 3_600_000;
+
+/**
+ * Returns the certificates with which a command speaks to replicas that changes rights: one of its own, which the
+ * authority signs for the hour. It may read and write records of rights, and nothing else.
+ */
+export function credentialsOf(
+  task: { readonly authority: string | null },
+  tls: ClientTlsOptions | null,
+  kind: Kind = 'user',
+): ClientTlsOptions | null {
+  if (task.authority === null) return tls;
+  const authority = authorityIn(task.authority);
+  const holder = { kind, name: AUTHORITY_NAME };
+  const { certificate, key } = issue(clusterOf(authority), holder, Date.now() + CERTIFICATE_MS, authority);
+  return {
+    cert: [certificate, ...authority.intermediates].join(''),
+    key: key.export({ type: 'pkcs8', format: 'pem' }).toString(),
+    ca: tls?.ca ?? authority.trusted.filter(({ ca }) => ca).join(''),
+  };
+}
+
+/** A change of permissions. */
+export interface SignedChange {
+  /** The directory with the CA key, which signs the change. */
+  readonly authority: string;
+  readonly note: string | null;
+}
+
+export type UserChange = SignedChange & { readonly name: string } & (
+    | { readonly deed: 'remove' }
+    | {
+        readonly deed: 'add' | 'change';
+        /** Null: the permissions are unchanged. */
+        readonly grants: Grants | null;
+        /** The validity period in milliseconds; null: no expiry. */
+        readonly forMs: number | null;
+        readonly newToken: boolean;
+      }
+  );
+
+/** Restricts the keys that a replica may write to some prefixes. */
+export interface ReplicaLimit extends SignedChange {
+  readonly replica: string;
+  readonly prefixes: readonly string[];
+}
+
+/** Returns the permission records with a name, or all of them for null. */
+export async function listRecords(
+  replica: ReplicaConnection,
+  timeoutMs: number,
+  name: string | null,
+  tls: ClientTlsOptions | null,
+): Promise<readonly Listed[]> {
+  const records = await readRecords(replica, timeoutMs, tls);
+  const named = [...records.values()].filter(({ record }) => name === null || record.name === name);
+  if (name === null || named.length > 0) return named;
+  throw new BaristaError('ERR_OPTION', `no user or replica named ${printable(name)} has a permission record`, {
+    advice: 'To list users, run: barista user list.',
+  });
+}
+
+/** Adds, changes or removes a user. Returns the new record, and the token if one was created. */
+export async function changeUser(
+  replica: ReplicaConnection,
+  timeoutMs: number,
+  task: UserChange,
+  tls: ClientTlsOptions | null,
+): Promise<{ readonly record: AccessRecord; readonly token: string | null }> {
+  const records = await readRecords(replica, timeoutMs, tls);
+  const { name } = task;
+  const stored = records.get(subjectKey('user', name));
+  const before = stored?.isTrusted === true ? stored.record : undefined;
+  const isThere = before !== undefined && !isEmpty(before.grants);
+  const shown = printable(name);
+  if (task.deed === 'add' && isThere) {
+    const advice = `Run barista user change ${shown}, or remove the user first.`;
+    throw new BaristaError('ERR_OPTION', `user ${shown} already has permissions: ${describeGrants(before)}`, {
+      advice,
+    });
+  }
+  // Replicas may still trust the authority that signed it, so such a user can be removed.
+  const isUnverified = stored?.isTrusted === false;
+  if (task.deed === 'change' && isUnverified) {
+    const message = `the permissions of user ${shown} were signed by another CA`;
+    throw new BaristaError('ERR_OPTION', message, { advice: REISSUE_ADVICE });
+  }
+  if (task.deed !== 'add' && !isThere && !isUnverified) {
+    const advice = `To list users, run: barista user list. To add this one: barista user add ${shown}.`;
+    throw new BaristaError('ERR_OPTION', `user ${shown} has no permissions`, { advice });
+  }
+  if (task.deed === 'remove') {
+    const none = { grants: NO_GRANTS, token: null, expires: null, note: task.note };
+    return { record: await write(replica, timeoutMs, task.authority, 'user', name, before, none), token: null };
+  }
+  const token = task.newToken ? `${name}:${randomBytes(SECRET_BYTES).toString('base64url')}` : null;
+  const record = await write(replica, timeoutMs, task.authority, 'user', name, before, {
+    grants: task.grants ?? before?.grants ?? NO_GRANTS,
+    token: token === null ? (task.deed === 'add' ? null : (before?.token ?? null)) : hashOfToken(token),
+    expires: task.forMs === null ? (task.grants === null ? (before?.expires ?? null) : null) : Date.now() + task.forMs,
+    note: task.note,
+  });
+  return { record, token };
+}
+
+/** Signs the records again with the authority in `folder`. Records that it has signed already are left alone. */
+export async function reissue(
+  replica: ReplicaConnection,
+  timeoutMs: number,
+  folder: string,
+  records: readonly Listed[],
+  notify: (text: string) => void,
+): Promise<void> {
+  const authority = authorityIn(folder);
+  const trusted = records.filter(({ isTrusted }) => isTrusted);
+  const due = trusted.filter(({ value }) => verifyRecord(value, [authority.certificate]) === null);
+  // The next version, rather than the time, lets a concurrent change win.
+  for (const { record } of due) await submit(replica, timeoutMs, authority, { ...record, version: record.version + 1 });
+  notify(`reissued ${due.length} of ${records.length} permission records`);
+  const unverified = records
+    .filter(({ isTrusted }) => !isTrusted)
+    .map(({ record }) => subjectKey(record.kind, record.name));
+  if (unverified.length === 0) return;
+  const names = `${unverified.slice(0, NAMES_SHOWN_MAX).join(', ')}${unverified.length > NAMES_SHOWN_MAX ? ', ...' : ''}`;
+  throw new BaristaError('ERR_OPTION', `no trusted CA signed the records of ${names}, so they were not reissued`, {
+    advice: `${REISSUE_ADVICE} Or replace them: barista user add, barista user remove, barista limit.`,
+  });
+}
+
+/** Changes the limits of a replica. `strange` says that nobody knows one of that id; null if one is known. */
+export async function limitReplica(
+  replica: ReplicaConnection,
+  timeoutMs: number,
+  task: ReplicaLimit,
+  tls: ClientTlsOptions | null,
+  strange: string | null,
+  notify: (text: string) => void,
+): Promise<void> {
+  const stored = (await readRecords(replica, timeoutMs, tls)).get(subjectKey('replica', task.replica));
+  const before = stored?.isTrusted === true ? stored.record : undefined;
+  if (strange !== null && stored === undefined) {
+    const isRevoked = task.prefixes.length === 0;
+    if (isRevoked || task.prefixes.includes('')) {
+      const advice = `Nothing was changed. Check the ID.${isRevoked ? ' To lock out a replica that has not joined yet, limit it first: --to PREFIX.' : ''}`;
+      throw new BaristaError('ERR_UNKNOWN_ID', strange, { advice });
+    }
+    notify(`${strange}; the limits apply when it joins`);
+  }
+  const record = await write(replica, timeoutMs, task.authority, 'replica', task.replica, before, {
+    grants: { ...NO_GRANTS, replicate: task.prefixes },
+    token: null,
+    expires: null,
+    note: task.note,
+  });
+  notify(`permissions of replica ${printable(task.replica)}: ${describeGrants(record)}`);
+}
+
+/** Reads the records that count, by kind and name. */
+async function readRecords(
+  replica: ReplicaConnection,
+  timeoutMs: number,
+  tls: ClientTlsOptions | null,
+): Promise<ReadonlyMap<string, Listed>> {
+  if (tls === null) {
+    const advice = 'Specify --authority DIR or --tls-cert FILE. Replicas without certificates have no access control.';
+    throw new BaristaError('ERR_OPTION', 'users require replicas with certificates', { advice });
+  }
+  const { token: _, ...files } = tls;
+  const { signers } = loadCredentials(files);
+  const records: Listed[] = [];
+  const range = { from: RESERVED, before: endOfPrefix(RESERVED) };
+  const position = { range, reverse: false, entriesMax: PAGE_ENTRIES, hold: false, snapshot: null, needs: null };
+  for (let after: string | null = null; ; ) {
+    const request = { ...position, after };
+    const page: ScanReply<Uint8Array> = await promised((done) => replica.scan(request, timeoutMs, done));
+    if (page.kind === 'missing')
+      throw new BaristaError('ERR_DEP', 'the replica is missing writes that an earlier read returned');
+    for (const { key, value } of page.entries) {
+      const stored = storedRecord(key, value, null, signers);
+      if (stored !== null) records.push({ value, ...stored });
+    }
+    after = page.upTo;
+    if (after === null) return currentRecords(records);
+  }
+}
+
+export async function write(
+  replica: ReplicaConnection,
+  timeoutMs: number,
+  folder: string,
+  kind: Kind,
+  name: string,
+  before: AccessRecord | undefined,
+  rights: Pick<AccessRecord, 'grants' | 'token' | 'expires' | 'note'>,
+): Promise<AccessRecord> {
+  const authority = authorityIn(folder);
+  // The clock sees to it that of two changes that know nothing of each other the later one counts.
+  const version = Math.max(Date.now(), (before?.version ?? 0) + 1);
+  const record = { cluster: clusterOf(authority), kind, name, version, ...rights };
+  await submit(replica, timeoutMs, authority, record);
+  return record;
+}
+
+async function submit(
+  replica: ReplicaConnection,
+  timeoutMs: number,
+  authority: Issued,
+  record: AccessRecord,
+): Promise<void> {
+  const value = signRecord(record, authority.key);
+  if (value.length > RECORD_BYTES_MAX) {
+    const message = `the permissions take ${value.length} bytes; the limit is ${RECORD_BYTES_MAX}`;
+    throw new BaristaError('ERR_OPTION', message, { advice: 'Use fewer prefixes, or shorten the note.' });
+  }
+  const request = {
+    client: randomUUID() as ClientId,
+    clientTime: 1,
+    key: keyOf(record, value),
+    operation: { kind: 'put', value } as const,
+    after: 0,
+    needs: null,
+  };
+  await promised<WriteReply>((done) => replica.write(request, timeoutMs, done));
+}
+
+function clusterOf({ certificate }: Issued): string {
+  return subjectOf(certificate).cluster ?? 'default';
+}

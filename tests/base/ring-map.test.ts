@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest';
 import { seededRandom } from '../../dist/src/base/random.js';
 import { RingMap } from '../../dist/src/base/ring-map.js';
+import { searchLength } from '../support/length.js';
 
 test('a ring map holds what a Map holds, also when some entries stay for long and others are many', () => {
-  for (let seed = 1; seed <= 20; seed++) {
+  for (let seed = 1; seed <= searchLength('BARISTA_RING_MAPS', 3, 20); seed++) {
     const random = seededRandom(seed);
     const [ring, map] = [new RingMap(), new Map()];
     const mostAtOnce = [3, 100, 2_000][seed % 3] as number;

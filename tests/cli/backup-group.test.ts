@@ -19,6 +19,7 @@ import { VersionVector } from '../../src/kv/core/version-vector.js';
 import { ReplicaConnection } from '../../src/rpc/client.js';
 import { rotate } from '../../src/server/backup/folder.js';
 import { openReplica } from '../../src/server/library.js';
+import { onlyLong } from '../support/length.js';
 import { runHere } from './here.js';
 
 /* Backups and copies of a group whose members run in this process. */
@@ -72,7 +73,7 @@ test('a restored group has no locks of the old one, and its fencing tokens never
   }
 });
 
-test('a backup under load has whole transactions, and data of several chunks', async () => {
+onlyLong('a backup under load has whole transactions, and data of several chunks', async () => {
   const a = await founded(await open('a'));
   const db = a.group.sql('bank');
   await db.exec('create table accounts(n); insert into accounts values (50), (50); create table large(b)', SLOW);

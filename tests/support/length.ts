@@ -1,22 +1,25 @@
 import { test } from 'vitest';
 
 /*
- * Tests that import this search for longer, or show more, in the long run (`npm run test:long`), which runs only their files. Each
- * rule shows in the short run, too.
+ * The long run (`npm run test:long`) runs the `*.long.test.ts` files and the files that import this module. The short run
+ * (`npm test`) must still show every feature once.
  */
 
 /** Whether this is the long run. */
 export const isLong = process.env['MODE'] === 'long';
 
-/** A test that takes long, and would show nothing more in the long run: only the short one plays it. */
+/** A slow test that a larger one replaces in the long run. */
 export const onlyShort = test.skipIf(isLong);
 
-/** For fast-check: so many random cases in the long run, and a tenth of them in the short one. */
+/** A slow test of a feature that another test shows in the short run. */
+export const onlyLong = test.runIf(isLong);
+
+/** Options for fast-check: `many` random cases in the long run, and a tenth of them in the short run. */
 export const cases = (many: number): { readonly numRuns: number } => ({
   numRuns: isLong ? many : Math.ceil(many / 10),
 });
 
-/** How far a search goes: `few` seeds, rounds or frames, or `many` in the long run, unless the environment has a number under `variable`. */
+/** The number of seeds, rounds or frames: `few`, or `many` in the long run. The environment `variable` overrides both. */
 export function searchLength(variable: string, few: number, many: number): number {
   return Number(process.env[variable] ?? (isLong ? many : few));
 }

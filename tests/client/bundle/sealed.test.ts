@@ -7,6 +7,7 @@ import { seededRandom } from '../../../src/base/random.js';
 import { exportBundleTo, importBundleFrom, inspectBundleIn } from '../../../src/client/bundle/file.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import { World } from '../../kv/driver/world.js';
+import { isLong } from '../../support/length.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'barista-sealed-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -84,7 +85,8 @@ describe('an encrypted bundle', () => {
       Buffer.concat([whole, Buffer.from([0])]),
       Buffer.concat([whole.subarray(0, HEAD), chunk(1), chunk(0), whole.subarray(HEAD + 2 * CHUNK)]),
     ];
-    for (const version of versions) {
+    // Each attempt derives the key, which is slow by design.
+    for (const version of isLong ? versions : versions.slice(2, 4)) {
       writeFileSync(changed, version);
       const { offers, outcome } = await imported(changed, 'tea for two');
       expect(outcome).toMatchObject({ code: 'ERR_BUNDLE' });

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type EmbeddedReplica, type OpenOptions, openReplica } from '../../../src/server/library.js';
+import { onlyLong } from '../../support/length.js';
 import { eventually } from './world.js';
 
 /* Replicas that are started wrongly: without their data, with a clock that is behind, or two machines under one id. */
@@ -99,7 +100,7 @@ test('two machines under one id tell so, and lose no write of either', async () 
   await expectBothKept(hub, tills, 0);
 });
 
-test('so do two on images of one disk, of which neither tells that it is a copy', async () => {
+onlyLong('so do two on images of one disk, of which neither tells that it is a copy', async () => {
   const hub = await open({ id: 'hub' });
   const peers = [nameOf(hub)];
   const [original, image] = ['original', 'image'].map((name) => join(folder, name)) as [string, string];

@@ -5,6 +5,7 @@ import { DatabaseSync } from '@photostructure/sqlite';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/library.js';
 import { openReplica } from '../../../src/server/library.js';
+import { onlyLong } from '../../support/length.js';
 
 /* Mistakes of programs that come from plain SQLite, and answers that say what is right. */
 
@@ -41,7 +42,7 @@ test('a text that SQLite would cut is refused', async () => {
   expect(await db.all('select * from item')).toEqual([]);
 });
 
-test('a program may make any number of calls at once, which count in their order', async () => {
+onlyLong('a program may make any number of calls at once, which count in their order', async () => {
   await db.exec('create table busy(id integer primary key, n)');
   const numbers = Array.from({ length: 3_000 }, (_, n) => n);
   const insert = (target) => (n) => target.run('insert into busy(n) values (?)', [n], { timeoutMs: 60_000 });

@@ -79,7 +79,8 @@ for (const steps of [1, 2]) {
 
 test('the member that has not folded can bring it all', () => {
   for (let steps = 0; step(behind, MANY.writesMax); steps++) expect(steps).toBeLessThan(10);
-  expect(store(late.replica)).toEqual(expect.arrayContaining(store(behind)));
+  const held = new Set(store(late.replica));
+  expect(store(behind).filter((entry) => !held.has(entry))).toEqual([]);
   expect(tryPull(late.replica, ahead)).toMatchObject({ kind: 'integrated' });
   expect(store(late.replica)).toEqual(store(ahead));
 });

@@ -10,6 +10,7 @@ import {
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import type { AcceptStamp } from '../../../src/kv/core/write.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
+import { onlyLong } from '../../support/length.js';
 import {
   clusterOf,
   homeOf,
@@ -280,7 +281,7 @@ describe('from a cursor', () => {
     expect(drain(b, on(middle)).told).toEqual(losers.slice(3));
   });
 
-  test('a reply ends at 4,096 losers, and the next goes on behind them', () => {
+  onlyLong('a reply ends at 4,096 losers, and the next goes on behind them', () => {
     const [a, b] = apart('a', 'b') as [KvReplica, KvReplica];
     for (let i = 1; i <= 9_000; i++) a.accept(add('ben', i), 0);
     b.accept({ ...put('ana', 1, 'k', '0'), after: 9_000 }, 0);

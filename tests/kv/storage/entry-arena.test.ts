@@ -15,7 +15,7 @@ function filled(arena: EntryArena, from: number): number[] {
 function isThere(arena: EntryArena, entry: number, length: number, byte: number): boolean {
   const { bytes, start, end } = arena.at(entry);
   const body = bytes.subarray(end - length, end);
-  return end - start - length <= 4 && body.length === length && body.every((one) => one === byte);
+  return end - start - length <= 4 && Buffer.alloc(length, byte).equals(body);
 }
 
 test('entries of any length are found by their numbers, also those taken over', () => {

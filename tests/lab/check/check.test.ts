@@ -2,10 +2,11 @@ import { describe, expect, test } from 'vitest';
 import { checkHistory } from '../../../src/lab/check/check.js';
 import type { Stamp, WriteEvent } from '../../../src/lab/check/history.js';
 import { CHECKS, type CheckName } from '../../../src/lab/check/report.js';
+import { searchLength } from '../../support/length.js';
 import { playHistory } from './played-history.js';
 import { A1, A2, A3, ALL, B2, B3, logged, MERGES, Story, story } from './story.js';
 
-const PLAYED = Number(process.env['BARISTA_HISTORIES'] ?? 60);
+const PLAYED = searchLength('BARISTA_HISTORIES', 16, 60);
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 
 describe('a history that keeps every promise', () => {

@@ -7,7 +7,7 @@ import type { OpenReplica } from '../../../src/lab/explore/live-replica.js';
 import { followPath } from '../../../src/lab/explore/path.js';
 import { Search, type SearchResult } from '../../../src/lab/explore/search.js';
 import type { WorldOptions } from '../../../src/lab/explore/world.js';
-import { isLong } from '../../support/length.js';
+import { isLong, onlyLong } from '../../support/length.js';
 import { MISTAKES } from './explore-mistakes.js';
 
 const LIMITS = { statesMax: 5_000_000, depthMax: 1_000, bytesMax: 1_000_000_000, violationsMax: 1 };
@@ -68,8 +68,8 @@ describe('every run of a small world keeps all promises', () => {
     },
   );
 
-  test('two replicas that watch for copies of each other', { timeout: 900_000 }, () => {
-    const programs = [isLong ? 'put k, put k' : 'put k'];
+  onlyLong('two replicas that watch for copies of each other', { timeout: 900_000 }, () => {
+    const programs = ['put k, put k'];
     expectSound(world(programs, { replicas: 2, faults: 2, faultKinds: ['cut', 'crash'], lives: true }), 300);
   });
 
@@ -85,7 +85,7 @@ describe('every run of a small world keeps all promises', () => {
     expect(folded).toBeGreaterThan(10);
   });
 
-  test('all four guarantees, on two keys', { timeout: 900_000 }, () => {
+  onlyLong('all four guarantees, on two keys', { timeout: 900_000 }, () => {
     expectSound(world(['put a, put b', 'get b, put a'], { replicas: 2, guarantees: GUARANTEES }), 500);
   });
 });
@@ -104,7 +104,12 @@ describe('a mistake is found, by a shortest run that shows it', () => {
 
   /** Each takes as long to find as all others together. */
   const isHard = (name: string): boolean =>
-    ['resumes with any peer', 'target fixed at the start', 'claims origin by origin'].includes(name);
+    [
+      'resumes with any peer',
+      'target fixed at the start',
+      'claims origin by origin',
+      'prunes before it may claim',
+    ].includes(name);
 
   test.each(Object.entries(MISTAKES).filter(([name]) => isLong || !isHard(name)))(
     '%s',

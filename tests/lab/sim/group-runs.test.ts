@@ -3,13 +3,13 @@ import { expect, test } from 'vitest';
 import { generatePlan } from '../../../src/lab/sim/generate.js';
 import { GROUP_ORDERS } from '../../../src/lab/sim/plan.js';
 import { judge } from '../../../src/lab/sim/verdict.js';
-import { searchLength } from '../../support/length.js';
+import { isLong, onlyLong, searchLength } from '../../support/length.js';
 
 const SEEDS = searchLength('BARISTA_GROUP_SEEDS', 1, 20);
 /** This one also sees a planted bug. */
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 2);
 
-test.each(GROUP_ORDERS)(
+test.each(isLong ? GROUP_ORDERS : ['raft'])(
   'a group that changes its leader by %s keeps its promises beside the stores, whatever fails',
   {
     timeout: 600_000,
@@ -25,7 +25,7 @@ test.each(GROUP_ORDERS)(
   },
 );
 
-test.each(['moved-host', 'hidden-host'])(
+onlyLong.each(['moved-host', 'hidden-host'])(
   'a group stays available and consistent with a %s',
   (fault) => {
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
@@ -37,7 +37,7 @@ test.each(['moved-host', 'hidden-host'])(
   600_000,
 );
 
-test('a member whose log has a flipped bit is replaced, and the group loses nothing', () => {
+onlyLong('a member whose log has a flipped bit is replaced, and the group loses nothing', () => {
   const plan = generatePlan(1, { replicas: 5, clients: 4, hours: 0.2, faults: ['bit-flip', 'crash'], group: 'raft' });
   expect(plan.actions.some(({ action }) => action.kind === 'disk' && action.fault.kind === 'flip')).toBe(true);
   expect(judge(plan, { checksum: (bytes) => crc32(bytes) }).violations).toEqual([]);

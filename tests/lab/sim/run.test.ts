@@ -8,13 +8,13 @@ import { type GenerateOptions, generatePlan } from '../../../src/lab/sim/generat
 import type { Plan } from '../../../src/lab/sim/plan.js';
 import { type RunResult, runPlan } from '../../../src/lab/sim/run.js';
 import { judge, type Verdict } from '../../../src/lab/sim/verdict.js';
-import { isLong, searchLength } from '../../support/length.js';
+import { isLong, onlyLong, searchLength } from '../../support/length.js';
 
 const PORTS = { checksum: (bytes: Uint8Array): number => crc32(bytes) };
 const SHORT: GenerateOptions = { replicas: 3, clients: 5, hours: 0.03, faults: 'all' };
 
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
-const SEEDS = searchLength('BARISTA_SIM_SEEDS', 3, 150);
+const SEEDS = searchLength('BARISTA_SIM_SEEDS', 1, 150);
 
 function run(seed: number, options: Partial<GenerateOptions> = {}): RunResult {
   return runPlan(generatePlan(seed, { ...SHORT, ...options }), PORTS);
@@ -48,7 +48,7 @@ describe('a run', () => {
     }
   });
 
-  test('without faults has all that clients ask for done, on the first try', () => {
+  onlyLong('without faults has all that clients ask for done, on the first try', () => {
     const { operations, faults, codes, failures, rounds } = run(1, { faults: 'none', replicas: 5, clients: 10 });
     expect(failures).toEqual([]);
     expect([...faults, ...codes]).toEqual([]);
@@ -124,8 +124,9 @@ const EFFECTS: Readonly<Record<FaultName, readonly string[]>> = {
 describe('faults take effect, and do no harm', () => {
   const names = FAULT_NAMES.filter((name) => FAULTS[name].inRun > 0);
 
-  // Together they show in fewer runs.
-  test.each(isLong ? names.map((name) => ({ kinds: [name] })) : [{ kinds: names }])('$kinds', ({ kinds }) => {
+  // The short run has one fault each of the network, a process, a disk and a clock.
+  const mixes = isLong ? [names, ...names.map((name) => [name])] : [['loss', 'crash', 'disk-slow', 'clock-skew']];
+  test.each(mixes.map((kinds) => ({ kinds })))('$kinds', ({ kinds }) => {
     const expected = new Map(kinds.map((name) => [name, new Set(EFFECTS[name])]));
     for (let seed = 1; seed <= 60 && expected.size > 0; seed++) {
       // Now and then there must be enough to write for a checkpoint, or to wait for.
@@ -169,7 +170,7 @@ describe('the search', () => {
     expect(search(20, { faults: 'none' })).not.toBeNull();
   });
 
-  test('finds a replica that reads whatever the session needs', () => {
+  onlyLong('finds a replica that reads whatever the session needs', () => {
     const read = Replica.prototype.read;
     vi.spyOn(Replica.prototype, 'read').mockImplementation(function (this: Replica<unknown, unknown>, request, now) {
       return read.call(this, { ...request, needs: null }, now);

@@ -2,6 +2,7 @@ import { crc32 } from 'node:zlib';
 import { expect, test } from 'vitest';
 import type { Plan, PlannedAction } from '../../../src/lab/sim/plan.js';
 import { runPlan } from '../../../src/lab/sim/run.js';
+import { isLong } from '../../support/length.js';
 import { QUIET } from './plans.js';
 
 const WRITES = 300;
@@ -28,7 +29,9 @@ function secondsFor(bytesPerSecond: number): number | null {
   return rounds;
 }
 
-test.each([5_000, 50_000])('a newcomer has all as soon as %i bytes a second bring it', (bytesPerSecond) => {
+const RATES = isLong ? [5_000, 50_000] : [50_000];
+
+test.each(RATES)('a newcomer has all as soon as %i bytes a second bring it', (bytesPerSecond) => {
   const needed = (WRITES * BYTES) / bytesPerSecond;
   const took = secondsFor(bytesPerSecond);
   expect(took).toBeGreaterThanOrEqual(Math.floor(needed));

@@ -7,12 +7,12 @@ import { judgeFor, recordingJudgeFor } from '../../../src/cli/lab/judge-for.js';
 import { generatePlan } from '../../../src/lab/sim/generate.js';
 import { PlanScript } from '../../../src/lab/sim/script.js';
 import { runHere } from '../../cli/here.js';
-import { searchLength } from '../../support/length.js';
+import { onlyLong, searchLength } from '../../support/length.js';
 
 const SEEDS = searchLength('BARISTA_SQL_SEEDS', 1, 20);
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 
-test('transactions on a group take effect one after the other, whatever fails', { timeout: 900_000 }, async () => {
+onlyLong('transactions on a group take effect one after the other, whatever fails', { timeout: 900_000 }, async () => {
   const judge = await judgeFor({ sql: 'on' });
   const ports = { checksum: (bytes) => crc32(bytes) };
   for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {

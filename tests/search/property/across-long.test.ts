@@ -6,7 +6,7 @@ import { runAcross } from './across.js';
 const LIMITS = { longWritesMin: 3, markGap: 2 };
 
 /** More by BARISTA_ACROSS=100000. */
-const SEEDS = searchLength('BARISTA_ACROSS', 20, 600);
+const SEEDS = searchLength('BARISTA_ACROSS', 5, 600);
 
 test('operations that read other keys with long histories come to what a plain fold of all writes does', () => {
   for (let seed = 1; seed <= SEEDS; seed++) expect(runAcross(seed, LIMITS), `seed ${seed}`).toBeNull();

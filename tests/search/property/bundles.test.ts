@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import { isLong, searchLength } from '../../support/length.js';
+import { onlyLong, searchLength } from '../../support/length.js';
 import { runMembership } from './membership.js';
 
 /** Of the two kinds: where replicas meet by bundles alone, each healing makes hundreds of them. */
 const SEEDS = {
-  both: searchLength('BARISTA_HISTORIES', 3, 120),
+  both: searchLength('BARISTA_HISTORIES', 1, 120),
   bundles: searchLength('BARISTA_HISTORIES', 1, 12),
 } as const;
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
@@ -26,9 +26,7 @@ for (const clock of ['logical', 'hybrid'] as const) {
     search(clock, 'both');
   });
 
-  test.runIf(isLong || clock === 'hybrid')(
-    `nor do replicas that only ever meet by bundles, with ${clock} clocks`,
-    { timeout: 600_000 },
-    () => search(clock, 'bundles'),
+  onlyLong(`nor do replicas that only ever meet by bundles, with ${clock} clocks`, { timeout: 600_000 }, () =>
+    search(clock, 'bundles'),
   );
 }

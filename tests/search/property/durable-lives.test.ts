@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { searchLength } from '../../support/length.js';
 import { runLives } from './durable-life.js';
 
-const SEEDS = searchLength('BARISTA_LIVES', 8, 4_000);
+const SEEDS = searchLength('BARISTA_LIVES', 3, 4_000);
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 
 test('no life of a durable replica begins with less than was acknowledged, or with halves', {

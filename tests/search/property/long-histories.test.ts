@@ -41,7 +41,7 @@ function draw(random: Random, acceptTime: number, blindShare: number): Write<KvO
 }
 
 test.each([0, 2, 30])('what is kept of a long history folds as the whole does, with %i %% puts', (blindShare) => {
-  for (let seed = 1; seed <= searchLength('BARISTA_LONG_HISTORIES', 2, 20); seed++) {
+  for (let seed = 1; seed <= searchLength('BARISTA_LONG_HISTORIES', 1, 20); seed++) {
     const random = seededRandom(seed);
     const rules = {
       machine: kvMachine,

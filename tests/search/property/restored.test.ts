@@ -4,7 +4,7 @@ import { seededRandom } from '../../../src/base/random.js';
 import { copyOf, fold, homeOf, LIMITS, openOver, put, remove, store, tryPull } from '../../kv/core/replicas.js';
 import { searchLength } from '../../support/length.js';
 
-const HISTORIES = searchLength('BARISTA_RESTORED', 75, 2_000);
+const HISTORIES = searchLength('BARISTA_RESTORED', 15, 2_000);
 const FIRST = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 const TERMS = { retryWindowMs: 25, clock: 'hybrid' } as const;
 const STEPS = 60;

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { searchLength } from '../../support/length.js';
 import { runReturns } from './returns.js';
 
-const HISTORIES = searchLength('BARISTA_RETURNS', 50, 1_000);
+const HISTORIES = searchLength('BARISTA_RETURNS', 10, 1_000);
 const FIRST = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 
 test.each(['put', 'append'])(

@@ -2,7 +2,7 @@ import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { describe, expect, test } from 'vitest';
-import { isLong, onlyShort } from '../../support/length.js';
+import { isLong, onlyLong } from '../../support/length.js';
 import { releaseWithGroups } from '../releases/released-groups.js';
 import { expectWorking, filledSite, writeAll } from './kinds.js';
 import { IDS } from './site.js';
@@ -35,9 +35,9 @@ async function moveAll(site) {
   for (const id of IDS) expect(readdirSync(site.dataDir(id))).not.toContain('group-before');
 }
 
-onlyShort('one backup restores everything on empty machines', async () => backUpAndRestore(await filledSite()));
+test('one backup restores everything on empty machines', async () => backUpAndRestore(await filledSite()));
 
-onlyShort('all members move to other machines', async () => moveAll(await filledSite()));
+onlyLong('all members move to other machines', async () => moveAll(await filledSite()));
 
 describe.runIf(isLong)('in the long run', () => {
   test.each(['vr', 'paxos'])('a group with the order %s is restored and moved', async (order) => {

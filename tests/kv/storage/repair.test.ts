@@ -17,7 +17,7 @@ import { DataDirectory } from '../../../src/kv/storage/node/data-directory.js';
 import { LmdbTable } from '../../../src/kv/storage/node/lmdb-table.js';
 import { repairDirectory } from '../../../src/kv/storage/node/repair-directory.js';
 import { repairData } from '../../../src/server/repair.js';
-import { isLong, onlyShort, searchLength } from '../../support/length.js';
+import { isLong, searchLength } from '../../support/length.js';
 
 /* Real directories with bits flipped, ends lost and files gone: what is found, what is kept, and that they open again. */
 
@@ -191,7 +191,7 @@ describe('a damaged log', () => {
     }
   });
 
-  onlyShort('that lost a segment keeps what came before it', async () => {
+  test('that lost a segment keeps what came before it', async () => {
     const flushed = await fill(seededRandom(2), 60);
     const [, lost = '', ...later] = segments();
     rmSync(join(path, 'log', lost));
@@ -202,7 +202,7 @@ describe('a damaged log', () => {
     expect((await found()).state).toBe(kept.at(-1)?.state);
   });
 
-  onlyShort('that lost its first segment keeps nothing, and says so', async () => {
+  test('that lost its first segment keeps nothing, and says so', async () => {
     await fill(seededRandom(3), 30);
     rmSync(join(path, 'log', 'log-00000001'));
     expect(repair(false).log.segments.map(({ soundBytes }) => soundBytes)).toEqual(segments().map(() => 0));
@@ -210,7 +210,7 @@ describe('a damaged log', () => {
     expect((await found()).state).toBe(EMPTY);
   });
 
-  onlyShort('that lost the end of a segment before the last keeps what is there', async () => {
+  test('that lost the end of a segment before the last keeps what is there', async () => {
     const flushed = await fill(seededRandom(4), 60);
     const [, cut = ''] = segments();
     truncateSync(join(path, 'log', cut), sizeOf(cut) - 1);
@@ -220,7 +220,7 @@ describe('a damaged log', () => {
     expect((await found()).state).toBe(kept.at(-1)?.state);
   });
 
-  onlyShort('with a record that is whole and cannot be read ends before its group', async () => {
+  test('with a record that is whole and cannot be read ends before its group', async () => {
     const flushed = await fill(seededRandom(5), 10);
     const log = WriteAheadLog.open(new FileLogDirectory(join(path, 'log')), checksum, 1, () => undefined);
     const sound = sizeOf(segments().at(-1) as string);
@@ -237,7 +237,7 @@ describe('a damaged log', () => {
     expect((await found()).state).toBe(flushed.at(-1)?.state);
   });
 
-  onlyShort('is not one that power loss tore', async () => {
+  test('is not one that power loss tore', async () => {
     const flushed = await fill(seededRandom(6), 20);
     const last = segments().at(-1) as string;
     truncateSync(join(path, 'log', last), sizeOf(last) - 1);
@@ -245,7 +245,7 @@ describe('a damaged log', () => {
     expect(await found()).toEqual({ state: flushed.at(-2)?.state, incarnation: 7 });
   });
 
-  onlyShort('is set aside beside what was set aside before', async () => {
+  test('is set aside beside what was set aside before', async () => {
     await fill(seededRandom(7), 60);
     for (const round of [1, 2]) {
       const segment = segments()[2 - round] as string;
@@ -260,7 +260,7 @@ describe('a damaged table', () => {
   const CHECKPOINT_BYTES = 3_000;
   const table = (): string => join(path, 'table', 'data.mdb');
 
-  onlyShort('leaves a replica empty if the log does not go back to the beginning', async () => {
+  test('leaves a replica empty if the log does not go back to the beginning', async () => {
     await fill(seededRandom(8), 60, CHECKPOINT_BYTES);
     const logs = segments();
     expect(logs[0]).not.toBe('log-00000001');
@@ -274,14 +274,14 @@ describe('a damaged table', () => {
     expect((await found()).state).toBe(EMPTY);
   });
 
-  onlyShort('costs nothing if the log goes back to the beginning', async () => {
+  test('costs nothing if the log goes back to the beginning', async () => {
     const flushed = await fill(seededRandom(9), 30);
     truncateSync(table(), 100);
     expect(repairData(path, true).repaired?.aside).toHaveLength(1);
     expect((await found()).state).toBe(flushed.at(-1)?.state);
   });
 
-  onlyShort('that is gone is like one', async () => {
+  test('that is gone is like one', async () => {
     await fill(seededRandom(10), 60, CHECKPOINT_BYTES);
     rmSync(join(path, 'table'), { recursive: true });
     const before = contents();
@@ -346,13 +346,13 @@ describe('a damaged table', () => {
     },
   );
 
-  onlyShort('that lost what it says of the whole is left as it is', async () => {
+  test('that lost what it says of the whole is left as it is', async () => {
     await fill(seededRandom(16), 60, CHECKPOINT_BYTES);
     flipText('meta', (page) => !page.includes('meta\0'));
     await expectDamaged('the checkpoint has only its keys');
   });
 
-  onlyShort('that lost the beginning of its tree is left as it is', async () => {
+  test('that lost the beginning of its tree is left as it is', async () => {
     await fill(seededRandom(17), 60, CHECKPOINT_BYTES);
     const bytes = readFileSync(table());
     for (const meta of [0, PAGE_BYTES]) bytes.writeBigUInt64LE(2n ** 64n - 1n, meta + MAIN_ROOT);
@@ -360,7 +360,7 @@ describe('a damaged table', () => {
     await expectDamaged('data.mdb, offset 0: a tree has entries, and begins nowhere');
   });
 
-  onlyShort('is told from one that a crash kept from being made', async () => {
+  test('is told from one that a crash kept from being made', async () => {
     await fill(seededRandom(18), 10);
     rmSync(join(path, 'table'), { recursive: true });
     const unfinished = open({ path: join(path, 'table'), noSubdir: false, maxDbs: 4 });
@@ -372,7 +372,7 @@ describe('a damaged table', () => {
     await found();
   });
 
-  onlyShort('is not what writing it anew has left, and that stays where it is', async () => {
+  test('is not what writing it anew has left, and that stays where it is', async () => {
     await fill(seededRandom(19), 60, CHECKPOINT_BYTES);
     cpSync(table(), join(path, 'table', 'repacked-1', 'data.mdb'));
     const before = contents();
@@ -380,49 +380,46 @@ describe('a damaged table', () => {
     expect(contents()).toEqual(before);
   });
 
-  onlyShort('whose end was lost is found out', async () => {
+  test('whose end was lost is found out', async () => {
     await fill(seededRandom(12), 120, CHECKPOINT_BYTES);
     truncateSync(table(), Math.floor(statSync(table()).size / 8_192) * 4_096);
     expect(repairData(path, true).table.kind).toBe('damaged');
     expect((await found()).state).toBe(EMPTY);
   });
 
-  onlyShort(
-    'is one that holds a part of a checkpoint, if the log is damaged that the rest was to come from',
-    async () => {
-      const flushed = await fill(seededRandom(15), 40);
-      const table = new LmdbTable(join(path, 'table'));
-      const commit = table.commit.bind(table);
-      let commits = 0;
-      table.commit = (changes, done) => {
-        commits += 1;
-        if (commits === 2) done(fail(new BaristaError('ERR_STORAGE', 'the disk is full')));
-        else commit(changes, done);
-      };
-      const directory = new FileLogDirectory(join(path, 'log'));
-      const storage = new DurableStorage({
-        ...{ directory, table, codec: kvOperationCodec, checksum },
-        limits: { checkpointLogBytes: 1, commitKeys: 5 },
-      });
-      insert(storage, 1_000, 'last', 10);
-      await promised<void>((done) => storage.flush(done));
-      await promised<void>((done) => storage.close(done));
-      expect(commits).toBe(2);
-      const { table: sound, log } = repairData(path, false);
-      expect([sound.kind, log.damage]).toEqual(['sound', null]);
-      expect((await found()).state).not.toBe(flushed.at(-1)?.state);
+  test('is one that holds a part of a checkpoint, if the log is damaged that the rest was to come from', async () => {
+    const flushed = await fill(seededRandom(15), 40);
+    const table = new LmdbTable(join(path, 'table'));
+    const commit = table.commit.bind(table);
+    let commits = 0;
+    table.commit = (changes, done) => {
+      commits += 1;
+      if (commits === 2) done(fail(new BaristaError('ERR_STORAGE', 'the disk is full')));
+      else commit(changes, done);
+    };
+    const directory = new FileLogDirectory(join(path, 'log'));
+    const storage = new DurableStorage({
+      ...{ directory, table, codec: kvOperationCodec, checksum },
+      limits: { checkpointLogBytes: 1, commitKeys: 5 },
+    });
+    insert(storage, 1_000, 'last', 10);
+    await promised<void>((done) => storage.flush(done));
+    await promised<void>((done) => storage.close(done));
+    expect(commits).toBe(2);
+    const { table: sound, log } = repairData(path, false);
+    expect([sound.kind, log.damage]).toEqual(['sound', null]);
+    expect((await found()).state).not.toBe(flushed.at(-1)?.state);
 
-      const [first] = segments() as [string];
-      flipBit(join(path, 'log', first), sizeOf(first) - 5, 3);
-      const report = repairData(path, true);
-      expect(report.table).toEqual({ kind: 'damaged', what: expect.stringContaining(`${first}, offset `) });
-      // All that the table claims was to come from there; the log of this directory begins with its first write.
-      expect(flushed.map(({ state }) => state)).toContain((await found()).state);
-      expect(repairData(path, false)).toMatchObject({ table: { kind: 'sound' }, log: { damage: null } });
-    },
-  );
+    const [first] = segments() as [string];
+    flipBit(join(path, 'log', first), sizeOf(first) - 5, 3);
+    const report = repairData(path, true);
+    expect(report.table).toEqual({ kind: 'damaged', what: expect.stringContaining(`${first}, offset `) });
+    // All that the table claims was to come from there; the log of this directory begins with its first write.
+    expect(flushed.map(({ state }) => state)).toContain((await found()).state);
+    expect(repairData(path, false)).toMatchObject({ table: { kind: 'sound' }, log: { damage: null } });
+  });
 
-  onlyShort('does not hide damage of the log behind it', async () => {
+  test('does not hide damage of the log behind it', async () => {
     const flushed = await fill(seededRandom(13), 60, CHECKPOINT_BYTES);
     const data = DataDirectory.open(path, IDENTITY, NOW, kvOperationCodec);
     insert(data.storage, 1_000, 'last', 10);
@@ -437,14 +434,14 @@ describe('a damaged table', () => {
 });
 
 describe('what cannot be repaired', () => {
-  onlyShort('is in use', async () => {
+  test('is in use', async () => {
     const data = DataDirectory.open(path, IDENTITY, 7, kvOperationCodec);
     expect(() => repairData(path, false)).toThrow(expect.objectContaining({ code: 'ERR_LOCKED' }));
     await promised<void>((done) => data.close(done));
     expect(repairData(path, false).origin).toBe('a#7');
   });
 
-  onlyShort('is no data directory, and is left as it is', () => {
+  test('is no data directory, and is left as it is', () => {
     for (const at of [folder, join(folder, 'absent')]) {
       const message = `${at} is no data directory of a replica: it has no replica.json`;
       expect(() => repairData(at, true)).toThrow(expect.objectContaining({ code: 'ERR_STORAGE', message }));
@@ -452,7 +449,7 @@ describe('what cannot be repaired', () => {
     expect(readdirSync(folder)).toEqual([]);
   });
 
-  onlyShort('does not say whose it is', async () => {
+  test('does not say whose it is', async () => {
     await fill(seededRandom(14), 3);
     writeFileSync(join(path, 'replica.json'), '{');
     expect(() => repairData(path, true)).toThrow(expect.objectContaining({ code: 'ERR_CORRUPT' }));

@@ -54,7 +54,9 @@ test.each(ORDER_NAMES)('a %s group that has lost two of three disks goes on from
   expect(plan).toContain('Nothing was changed');
   expect((await statusAt('c')).id).toBe(before.id);
 
-  expect(await barista('group', 'rescue', '--yes', '--at', at('c'))).toContain('c is now the only member of group shop');
+  expect(await barista('group', 'rescue', '--yes', '--at', at('c'))).toContain(
+    'c is now the only member of group shop',
+  );
   expect(await barista('tree', 'get', '/table-4', '--at', at('c'))).toBe('ana');
   expect(await barista('tree', 'create', '/table-5', 'ben', '--at', at('c'))).toBe('');
   await sql('c', "insert into orders values ('cake')");

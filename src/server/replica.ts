@@ -337,7 +337,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
             advertised === null ? reachedFrom(peer, listening.address, done) : done(succeed(advertised)),
           store: data.links,
           // A peer that is given without an id must be asked for it.
-          looks: antiEntropyMs !== null || peers.some(({ id }) => id === null),
+          probes: antiEntropyMs !== null || peers.some(({ id }) => id === null),
           clock: systemClock,
           timers: systemTimers,
           log,

@@ -3,7 +3,7 @@ import { succeed } from '../../src/base/outcome.js';
 import type { Status } from '../../src/kv/core/messages/admin.js';
 import type { Conflict } from '../../src/kv/core/messages/conflict.js';
 import type { Fate, PastWrite, WriteName } from '../../src/kv/core/messages/history.js';
-import { type ClusterTerms, PROTOCOL_VERSION, type Standing } from '../../src/kv/core/messages/messages.js';
+import { type ClusterTerms, type CompactionStatus, PROTOCOL_VERSION } from '../../src/kv/core/messages/messages.js';
 import type { FoundValue } from '../../src/kv/core/messages/read.js';
 import type { ReplicaService } from '../../src/kv/core/ports.js';
 import { writesOf } from '../../src/kv/core/replica.js';
@@ -12,7 +12,7 @@ import type { Write } from '../../src/kv/core/write.js';
 import type { KvOperation } from '../../src/kv/machine/kv.js';
 
 /** Of a replica that has folded nothing and knows others. */
-export const STANDING: Standing = { base: 0, floor: 0, clock: 0, members: 2 };
+export const STANDING: CompactionStatus = { base: 0, floor: 0, clock: 0, members: 2 };
 
 export type KvService = ReplicaService<KvOperation, Uint8Array>;
 

@@ -14,7 +14,7 @@ import {
 import { ReachedReplica } from '../../client/bundle/reached-replica.js';
 import { wrongPassphrase } from '../../client/bundle/sealed.js';
 import { demandOf, wordOfSigner } from '../../client/bundle/signature.js';
-import { isVectorText, readVector, VersionVector } from '../../kv/core/version-vector.js';
+import { isVectorText, parseVector, VersionVector } from '../../kv/core/version-vector.js';
 import { authorityFileOf } from '../../net/tls/credentials.js';
 import type { TlsOptions } from '../../net/tls/options.js';
 import { loadSigner, type SignerName } from '../../net/tls/signer.js';
@@ -90,7 +90,7 @@ function passphraseIn(path: string | undefined): string | null {
 /** Parses a vector, or reads the vector at the end of the bundle with that name. */
 async function vectorIn(since: string | null, passphrase: string | null): Promise<VersionVector> {
   if (since === null) return new VersionVector();
-  if (isVectorText(since)) return readVector(since);
+  if (isVectorText(since)) return parseVector(since);
   return (await promised<Bundle>((done) => inspectBundleIn(since, done, { passphrase }))).end.seen;
 }
 

@@ -2,7 +2,7 @@ import { BaristaError } from '../../base/errors.js';
 import { compareKeys, type Origin } from '../../base/ids.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
 import { firstWhole } from '../../kv/core/anti-entropy/batch.js';
-import type { News, PullBatch, PullRequest, StorePage } from '../../kv/core/messages/messages.js';
+import type { PullBatch, PullRequest, SnapshotPage, UpdateNotice } from '../../kv/core/messages/messages.js';
 import type { PeerConnection } from '../../kv/core/ports.js';
 import { VersionVector } from '../../kv/core/version-vector.js';
 import type { Write } from '../../kv/core/write.js';
@@ -71,7 +71,7 @@ export class BundlePeer implements PeerConnection<KvOperation> {
     this.#answer(question, done);
   }
 
-  news(_news: News, _timeoutMs: number, done: Done<void>): void {
+  news(_news: UpdateNotice, _timeoutMs: number, done: Done<void>): void {
     done(succeed(undefined));
   }
 
@@ -121,7 +121,7 @@ export class BundlePeer implements PeerConnection<KvOperation> {
     return asked.length === 0 ? null : this.#batch(question, firstWhole(asked, request.writesMax), null, true);
   }
 
-  #pageOf(question: Question, page: StorePage<KvOperation>): Batch | null {
+  #pageOf(question: Question, page: SnapshotPage<KvOperation>): Batch | null {
     const { wantsStore, after } = question;
     if (!wantsStore || (after !== null && page.upTo !== null && compareKeys(page.upTo, after) <= 0)) return null;
     if (after === null || page.after === after) return this.#batch(question, [], page, true);
@@ -132,7 +132,7 @@ export class BundlePeer implements PeerConnection<KvOperation> {
   #batch(
     { request, resumed }: Question,
     writes: readonly Write<KvOperation>[],
-    store: StorePage<KvOperation> | null,
+    store: SnapshotPage<KvOperation> | null,
     more: boolean,
   ): Batch {
     const { head, end } = this.#bundle;

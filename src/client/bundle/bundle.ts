@@ -3,7 +3,7 @@ import { compareKeys } from '../../base/ids.js';
 import { type Done, fail, promised, succeed } from '../../base/outcome.js';
 import { PERMISSION_KEYS } from '../../base/principal.js';
 import type { BundleEnd, BundleHead, BundlePart, BundleSignature } from '../../kv/core/messages/bundle.js';
-import { PROTOCOL_VERSION, type StorePage } from '../../kv/core/messages/messages.js';
+import { PROTOCOL_VERSION, type SnapshotPage } from '../../kv/core/messages/messages.js';
 import { VersionVector } from '../../kv/core/version-vector.js';
 import { areOneBatch } from '../../kv/core/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
@@ -19,7 +19,7 @@ export interface Bundle {
   readonly head: BundleHead;
   readonly end: BundleEnd;
   /** Identifies the base store in the first parts; null if the bundle has none. */
-  readonly store: Pick<StorePage<KvOperation>, 'time' | 'vector'> | null;
+  readonly store: Pick<SnapshotPage<KvOperation>, 'time' | 'vector'> | null;
   readonly bytes: BundleBytes;
   readonly firstPart: Place;
   /** Null if the bundle is not signed. The signature has yet to be checked. */
@@ -151,7 +151,7 @@ class Inspection {
     return store === null ? this.#takeWrites(part) : this.#takePage(part, store);
   }
 
-  #takePage({ writes }: Part, { time, vector, after, entries, upTo }: StorePage<KvOperation>): string | null {
+  #takePage({ writes }: Part, { time, vector, after, entries, upTo }: SnapshotPage<KvOperation>): string | null {
     if (writes.length > 0 || this.#hasWrites) return 'a part of the base store stands among writes';
     const goesOn = this.#store === null ? after === null : this.#upTo !== null && after === this.#upTo;
     const isSame = this.#store === null || (this.#store.time === time && this.#store.vector.equals(vector));

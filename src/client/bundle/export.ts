@@ -8,7 +8,7 @@ import type {
   ExportRequest,
   SectionChunk,
 } from '../../kv/core/messages/bundle.js';
-import type { StoreCursor, StorePage } from '../../kv/core/messages/messages.js';
+import type { SnapshotCursor, SnapshotPage } from '../../kv/core/messages/messages.js';
 import type { BundleService } from '../../kv/core/ports.js';
 import { VersionVector } from '../../kv/core/version-vector.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
@@ -80,7 +80,7 @@ class Export {
   #beginnings = 0;
   #received: VersionVector;
   #target: VersionVector | null = null;
-  #store: StoreCursor | null = null;
+  #store: SnapshotCursor | null = null;
   #entries = 0;
   #place: Place = START.next;
 
@@ -194,7 +194,7 @@ class Export {
     this.#entries += writes.length;
   }
 
-  #takePage({ time, vector, entries, upTo }: StorePage<KvOperation>, seen: VersionVector): void {
+  #takePage({ time, vector, entries, upTo }: SnapshotPage<KvOperation>, seen: VersionVector): void {
     this.#entries += entries.length;
     this.#store = upTo === null ? null : { time, after: upTo };
     if (upTo !== null) return;

@@ -10,7 +10,7 @@ import type {
 } from '../../kv/core/messages/bundle.js';
 import type { PullBatch } from '../../kv/core/messages/messages.js';
 import type { BundleConnection } from '../../kv/core/ports.js';
-import { readVector } from '../../kv/core/version-vector.js';
+import { parseVector } from '../../kv/core/version-vector.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { TlsOptions } from '../../net/tls/options.js';
 import { loadSigner } from '../../net/tls/signer.js';
@@ -125,7 +125,7 @@ export async function inspectBundle(
 export async function exportThrough(route: Route, path: string, options: ExportOptions = {}): Promise<BundleSummary> {
   checkOptions(options, { since: true, sign: true, ...BUNDLE_OPTIONS }, 'exportBundle');
   const replica = new RoutedReplica(route, options);
-  const since = readVector(checkedText('since', options.since ?? ''));
+  const since = parseVector(checkedText('since', options.since ?? ''));
   const { sign } = options;
   if (sign !== undefined) checkOptions(sign, { cert: true, key: true }, 'sign');
   const writing = {

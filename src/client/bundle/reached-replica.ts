@@ -1,5 +1,5 @@
 import type { Done } from '../../base/outcome.js';
-import { turnedPull } from '../../kv/core/anti-entropy/turned-pull.js';
+import { reversePull } from '../../kv/core/anti-entropy/turned-pull.js';
 import type { BundleOffer, ExportReply, ExportRequest } from '../../kv/core/messages/bundle.js';
 import type { BundleConnection, PeerConnection } from '../../kv/core/ports.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
@@ -22,6 +22,6 @@ export class ReachedReplica implements BundleSource, BundleTarget {
   }
 
   pullThrough(offer: BundleOffer, way: PeerConnection<KvOperation>, done: Done<void>): void {
-    turnedPull(this.#connection, offer, way, this.#timeoutMs, done);
+    reversePull(this.#connection, offer, way, this.#timeoutMs, done);
   }
 }

@@ -19,11 +19,11 @@ import type { HistoryReply, HistoryRequest } from './messages/history.js';
 import type {
   BatchPart,
   BatchRequest,
-  News,
   PullBatch,
   PullRequest,
   ReadReply,
   ReadRequest,
+  UpdateNotice,
   WriteReply,
   WriteRequest,
 } from './messages/messages.js';
@@ -57,7 +57,7 @@ interface Calls<Op, Value> {
   readonly conflicts: Call<ConflictsRequest, ConflictsReply<Op>>;
   readonly authenticate: Call<AuthenticateRequest, AuthenticateReply>;
   readonly pull: Call<PullRequest, PullBatch<Op>>;
-  readonly news: Call<News, void>;
+  readonly news: Call<UpdateNotice, void>;
   readonly status: Call<undefined, Status>;
   readonly link: Call<LinkRequest, void>;
   readonly unlink: Call<UnlinkRequest, void>;

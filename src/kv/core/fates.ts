@@ -4,11 +4,11 @@ import { Effects, type KeyRules, readingsOf, yieldsTo } from './log/key-history.
 import type { Fate, WriteName } from './messages/history.js';
 import { stampOf, type Write } from './write.js';
 
-const STANDS: Fate = { kind: 'stands' };
+const EFFECTIVE: Fate = { kind: 'stands' };
 const EXPIRED: Fate = { kind: 'expired' };
 
 /** The outcomes of the writes on one key. */
-export interface KeyFates {
+export interface KeyOutcomes {
   /** The outcome of the key's base; null if there is none. */
   readonly base: Fate | null;
   /** The outcome of each write of the history, in its order. */
@@ -16,13 +16,13 @@ export interface KeyFates {
 }
 
 /** Explains `foldHistory`: the outcome of each write on a key as of `asOf`. `isSure`: every write takes effect. */
-export function fatesOf<Op, Value>(
+export function outcomesOf<Op, Value>(
   base: Write<Op> | null,
   history: readonly Write<Op>[],
   rules: KeyRules<Op, Value>,
   asOf = 0,
   isSure = false,
-): KeyFates {
+): KeyOutcomes {
   const { machine, order } = rules;
   /** The base, merged with the late puts and deletes so far. */
   let compacted = base;
@@ -33,14 +33,14 @@ export function fatesOf<Op, Value>(
   if (base !== null) folding.apply(base.operation, base.acceptTime);
   /** The last write that changed the value. */
   let last = base;
-  let ofBase = base === null ? null : STANDS;
-  const fates: Fate[] = [];
-  let standing: number[] = [];
+  let ofBase = base === null ? null : EFFECTIVE;
+  const outcomes: Fate[] = [];
+  let effectiveAt: number[] = [];
   const effective = new Map<ClientId, Write<Op>[]>();
-  const leave = (fate: Fate): void => {
-    for (const before of standing) fates[before] = fate;
-    if (ofBase === STANDS) ofBase = fate;
-    standing = [];
+  const leave = (outcome: Fate): void => {
+    for (const before of effectiveAt) outcomes[before] = outcome;
+    if (ofBase === EFFECTIVE) ofBase = outcome;
+    effectiveAt = [];
   };
   const expireBy = (acceptTime: number): void => {
     if (folding.expires !== null && folding.expires <= acceptTime) leave(EXPIRED);
@@ -49,7 +49,7 @@ export function fatesOf<Op, Value>(
     if (effects !== null) {
       const own = effective.get(write.client) ?? [];
       if (!effects.take(write)) {
-        fates.push(whyYielded(write, own, history, rules));
+        outcomes.push(whyYielded(write, own, history, rules));
         continue;
       }
       own.push(write);
@@ -57,21 +57,21 @@ export function fatesOf<Op, Value>(
     }
     if (write.replaced === true && write.resubmitted === true) {
       // The write that overwrote it precedes this resubmitted copy.
-      fates.push({ kind: 'no-effect', rule: 'outdated', by: last === null ? null : nameOf(last) });
+      outcomes.push({ kind: 'no-effect', rule: 'outdated', by: last === null ? null : nameOf(last) });
       continue;
     }
-    if (compacted !== null && isBeneath(compacted, write, rules)) {
+    if (compacted !== null && isDecidedByBase(compacted, write, rules)) {
       let isLost = false;
       if (write.replaced !== true && !isIncluded(compacted, write, rules)) {
         const joined = join(compacted, anchored(write, rules), rules);
-        for (const before of standing.splice(0)) fates[before] = { kind: 'overwritten', by: nameOf(write) };
+        for (const before of effectiveAt.splice(0)) outcomes[before] = { kind: 'overwritten', by: nameOf(write) };
         [compacted, isLost] = [joined.base, joined.isInexact];
         folding.apply(compacted.operation, compacted.acceptTime);
       }
       const { anchor } = summaryOf(compacted, rules);
       isLost ||= anchor !== null && order(write, anchor) < 0;
-      fates.push(isLost ? { kind: 'overwritten', by: nameOf(compacted) } : STANDS);
-      if (!isLost) standing.push(position);
+      outcomes.push(isLost ? { kind: 'overwritten', by: nameOf(compacted) } : EFFECTIVE);
+      if (!isLost) effectiveAt.push(position);
       continue;
     }
     expireBy(write.acceptTime);
@@ -81,28 +81,28 @@ export function fatesOf<Op, Value>(
     }
     if (isGone) {
       last = write;
-      standing.push(position);
-      fates.push(STANDS);
+      effectiveAt.push(position);
+      outcomes.push(EFFECTIVE);
       continue;
     }
     const hasChanged = folding.apply(write.operation, write.acceptTime, readingsOf(write, rules));
     if (folding.lacks !== null) {
-      fates.push({ kind: 'unknown', lacks: folding.lacks });
+      outcomes.push({ kind: 'unknown', lacks: folding.lacks });
     } else if (hasChanged) {
       last = write;
-      standing.push(position);
-      fates.push(STANDS);
+      effectiveAt.push(position);
+      outcomes.push(EFFECTIVE);
     } else {
       const rule = folding.isMet(write.operation) ? 'met' : 'inapplicable';
-      fates.push({ kind: 'no-effect', rule, by: last === null ? null : nameOf(last) });
+      outcomes.push({ kind: 'no-effect', rule, by: last === null ? null : nameOf(last) });
     }
   }
   expireBy(asOf);
-  return { base: ofBase, writes: fates };
+  return { base: ofBase, writes: outcomes };
 }
 
 /** True if the base decides the outcome of the write: it includes it, or the write is a put or delete before it. */
-export function isBeneath<Op, Value>(base: Write<Op>, write: Write<Op>, rules: KeyRules<Op, Value>): boolean {
+export function isDecidedByBase<Op, Value>(base: Write<Op>, write: Write<Op>, rules: KeyRules<Op, Value>): boolean {
   return rules.machine.isBlind(write.operation) ? rules.order(write, base) <= 0 : isIncluded(base, write, rules);
 }
 
@@ -118,8 +118,8 @@ function whyYielded<Op, Value>(
     const rule = earlier.clientTime === write.clientTime ? 'repeat' : 'outdated';
     return { kind: 'no-effect', rule, by: nameOf(earlier) };
   }
-  const anew = history.find((other) => other.acceptTime > write.acceptTime && isResubmittedAs(write, other));
-  return { kind: 'no-effect', rule: 'anew', by: anew === undefined ? null : nameOf(anew) };
+  const resubmission = history.find((other) => other.acceptTime > write.acceptTime && isResubmittedAs(write, other));
+  return { kind: 'no-effect', rule: 'anew', by: resubmission === undefined ? null : nameOf(resubmission) };
 }
 
 function isResubmittedAs(write: Write<unknown>, later: Write<unknown>): boolean {

@@ -5,7 +5,7 @@ export interface CoreLimits {
   /** Overwritten values up to this size stay in the log until compaction. */
   readonly keptBytesMax: number;
   /** The approximate number of writes that one step of `compact` compacts. */
-  readonly foldWrites: number;
+  readonly compactionWrites: number;
   /** The number of keys that one step prunes. */
   readonly pruneKeys: number;
   /** The maximum number of keys that wait to be pruned. Others only cost space until compaction. */
@@ -46,7 +46,7 @@ export interface CoreLimits {
 export const CORE_LIMITS: CoreLimits = {
   aloneWritesMax: 65_536,
   keptBytesMax: 256,
-  foldWrites: 1_024,
+  compactionWrites: 1_024,
   pruneKeys: 1_024,
   pruningKeysMax: 262_144,
   lateWritesMin: 1_024,

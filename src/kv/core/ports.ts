@@ -6,7 +6,7 @@ import type { RetentionState } from './compaction/retention.js';
 import type { Gap } from './membership/copies.js';
 import type { LinkAsker } from './messages/admin.js';
 import type { BundleOffer } from './messages/bundle.js';
-import type { Correction, Resume, StoreCursor } from './messages/messages.js';
+import type { Correction, Resume, SnapshotCursor } from './messages/messages.js';
 import type { VersionVector } from './version-vector.js';
 import type { Write } from './write.js';
 
@@ -100,7 +100,7 @@ export interface ReplicaState {
   /** The active or interrupted pull; null if there is none. */
   readonly resume: Resume | null;
   /** The position in a peer's snapshot; null unless a snapshot transfer is in progress. */
-  readonly store: StoreCursor | null;
+  readonly store: SnapshotCursor | null;
   /** Absent in the state of an earlier edition. */
   readonly compaction?: CompactionState;
 }
@@ -110,8 +110,8 @@ export interface CompactionState {
   readonly tombstones: number;
   /** Covers every delete whose tombstone was dropped. */
   readonly forgotten: VersionVector;
-  readonly pages: StoreProgress | null;
-  readonly awaited: AwaitedStore | null;
+  readonly pages: SnapshotProgress | null;
+  readonly awaited: AwaitedSnapshot | null;
   /** Covers the writes of the snapshots that were merged in full; null once all of them are claimed. */
   readonly snapshot: VersionVector | null;
   readonly corrections: readonly Correction[];
@@ -121,7 +121,7 @@ export interface CompactionState {
   readonly isMixed: boolean;
 }
 
-export interface StoreProgress extends StoreCursor {
+export interface SnapshotProgress extends SnapshotCursor {
   /** Covers the writes that all pages so far include. */
   readonly vector: VersionVector;
   /** The `seen` of the last reply. */
@@ -129,7 +129,7 @@ export interface StoreProgress extends StoreCursor {
 }
 
 /** Writes that came in the pages of `from`, and are not claimed yet. */
-export interface AwaitedStore {
+export interface AwaitedSnapshot {
   readonly from: Origin;
   readonly vector: VersionVector;
   /** True if the replica serves no session meanwhile. */

@@ -7,7 +7,7 @@ import type { Collected } from './anti-entropy/surveyor.js';
 import { stampsOf } from './compaction/summary.js';
 import { Conflicts } from './conflicts/conflicts.js';
 import { historyPage } from './log/histories.js';
-import { isOver, lackingIs, type ValueUnder } from './log/key-history.js';
+import { isExpired, missingProcedureMessage, type ValueUnder } from './log/key-history.js';
 import { LogWalk } from './log/log-walk.js';
 import type { ConflictsReply, ConflictsRequest } from './messages/conflict.js';
 import type { HistoryReply, HistoryRequest, Stage } from './messages/history.js';
@@ -77,7 +77,7 @@ export class Reader<Op, Value> {
     const isBehind = (): boolean => parts.integration.isBehind;
     const reading = (now: number): number => clock.reading(now);
     this.watches = new Watches({ log, walk, isBehind, reading, pin: parts.pin });
-    this.#conflicts = new Conflicts({ log, walk, isBehind, saysOver: (origin) => members.isCurrent(origin) });
+    this.#conflicts = new Conflicts({ log, walk, isBehind, namesOverwritten: (origin) => members.isCurrent(origin) });
   }
 
   /** The session's unmet needs. While the replica is catching up, its claims have gaps and it meets none. */
@@ -220,8 +220,8 @@ export class Reader<Op, Value> {
     const asOf = clock.reading(now);
     for (const key of log.archive.keys(after ?? undefined)) {
       const folded = log.read(key);
-      if (folded?.kind === 'unknown') throw new BaristaError('ERR_PROCEDURE', lackingIs(key, folded));
-      if (folded !== null && !isOver(folded, asOf)) yield { key, value: folded.value };
+      if (folded?.kind === 'unknown') throw new BaristaError('ERR_PROCEDURE', missingProcedureMessage(key, folded));
+      if (folded !== null && !isExpired(folded, asOf)) yield { key, value: folded.value };
     }
   }
 
@@ -243,8 +243,9 @@ export class Reader<Op, Value> {
     log.archive.walk(after, false, (key, entry) => {
       const folded = log.readEntry(key, entry, log.seen);
       if (folded === null) return visit(key, null, entry);
-      if (folded.kind === 'unknown') return visit(key, refused('ERR_PROCEDURE', lackingIs(key, folded)), entry);
-      if (isOver(folded, asOf)) return visit(key, null, entry);
+      if (folded.kind === 'unknown')
+        return visit(key, refused('ERR_PROCEDURE', missingProcedureMessage(key, folded)), entry);
+      if (isExpired(folded, asOf)) return visit(key, null, entry);
       const { value, last, expires } = folded;
       return visit(key, { value, stamp: stampOf(last), ...(expires === null ? {} : { expires }) }, entry);
     });
@@ -293,9 +294,9 @@ export class Reader<Op, Value> {
   /** The value under the key at the accept time `asOf`. */
   #foundOf(key: string, folded: ValueUnder<Op, Value>, asOf: number): FoundValue<Value> | Refused | null {
     if (folded === null) return null;
-    if (folded.kind === 'unknown') return refused('ERR_PROCEDURE', lackingIs(key, folded));
+    if (folded.kind === 'unknown') return refused('ERR_PROCEDURE', missingProcedureMessage(key, folded));
     const { value, last, expires, basis } = folded;
-    if (isOver(folded, asOf)) {
+    if (isExpired(folded, asOf)) {
       // An observed expiry is final and precedes all later writes, even if the wall clock is set back.
       const end = expires ?? 0;
       if (end <= this.#limit) this.#parts.clock.observe(end);

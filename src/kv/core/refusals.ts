@@ -2,11 +2,11 @@ import { compareKeys, type Origin, type ReplicaId, replicaIdOf } from '../../bas
 import { BATCH_BYTES_MAX, BATCH_PARTS_MAX, ORIGINS_MAX } from '../../base/limits.js';
 import { type Refused, refused } from '../../base/outcome.js';
 import { stampsOf } from './compaction/summary.js';
-import { isOutOfReach } from './log/key-history.js';
+import { needsWholeHistory } from './log/key-history.js';
 import type { WriteLog } from './log/write-log.js';
 import type { Membership } from './membership/membership.js';
 import { NOBODY } from './messages/bundle.js';
-import type { ClusterTerms, News, PullBatch, PullRequest, StorePage } from './messages/messages.js';
+import type { ClusterTerms, PullBatch, PullRequest, SnapshotPage, UpdateNotice } from './messages/messages.js';
 import type { VersionVector } from './version-vector.js';
 import { type AcceptStamp, areOneBatch, hasSameStamp, type Write } from './write.js';
 
@@ -15,7 +15,7 @@ const PART_BYTES_MAX = 32;
 
 /** The reason to refuse a peer's request or notice; null if there is none. */
 export function checkRequest(
-  request: PullRequest | News,
+  request: PullRequest | UpdateNotice,
   self: Origin,
   terms: ClusterTerms,
   seen: VersionVector,
@@ -40,7 +40,7 @@ export function checkRequest(
 }
 
 /** The reason why a request or notice is not addressed to this replica; null if it is. */
-export function checkAddress(request: PullRequest | News, self: Origin, terms: ClusterTerms): Refused | null {
+export function checkAddress(request: PullRequest | UpdateNotice, self: Origin, terms: ClusterTerms): Refused | null {
   const id = replicaIdOf(self);
   const differing = checkTerms(request.terms, terms);
   if (differing !== null) return differing;
@@ -49,7 +49,7 @@ export function checkAddress(request: PullRequest | News, self: Origin, terms: C
   return refused('ERR_IDENTITY', `the requester says it is ${self}, which is this replica`);
 }
 
-function claimsOf(request: PullRequest | News): readonly VersionVector[] {
+function claimsOf(request: PullRequest | UpdateNotice): readonly VersionVector[] {
   if ('fresh' in request) return [request.fresh];
   const { seen, resume } = request;
   return resume === null ? [seen] : [seen, resume.received, resume.target];
@@ -144,7 +144,7 @@ export function checkBatch<Op, Value>(
   if (repair !== null) return repair;
   const isSound = (write: Write<Op>, i: number): boolean =>
     batch.seen.includes(write) &&
-    !isOutOfReach(write.operation, rules) &&
+    !needsWholeHistory(write.operation, rules) &&
     write.summary === undefined &&
     (i === 0 || (write.key === repairs[0]?.key && order(repairs[i - 1] as Write<Op>, write) < 0));
   if (!repairs.every(isSound)) return broken('holds a repair that is no history of a key');
@@ -164,7 +164,7 @@ export function checkBatch<Op, Value>(
     }
     if (base.includes(write)) return broken('holds a write that was not asked for');
     if (!batch.seen.includes(write)) return broken('holds a write its vector does not cover');
-    if (isOutOfReach(write.operation, rules)) return broken('holds an operation that reads other keys');
+    if (needsWholeHistory(write.operation, rules)) return broken('holds an operation that reads other keys');
     if (write.summary !== undefined) return broken('holds a base among its writes');
     previous = write;
   }
@@ -197,7 +197,7 @@ function checkStamps<Op, Value>(
   return null;
 }
 
-function checkPage<Op>(page: StorePage<Op>, broken: (what: string) => Refused): Refused | null {
+function checkPage<Op>(page: SnapshotPage<Op>, broken: (what: string) => Refused): Refused | null {
   let previous = page.after;
   for (const entry of page.entries) {
     const { key, origin, acceptTime } = entry;

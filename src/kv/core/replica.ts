@@ -2,11 +2,11 @@ import { compareKeys, type Origin, type ReplicaId, replicaIdOf } from '../../bas
 import { ARCHIVE_KEYS } from '../../base/limits.js';
 import { type Refused, refused } from '../../base/outcome.js';
 import type { StateMachine } from '../../base/state-machine.js';
-import { BasePin, cutPage } from './anti-entropy/base-transfer.js';
+import { buildPage, SnapshotPin } from './anti-entropy/base-transfer.js';
 import { Comparisons } from './anti-entropy/comparison.js';
 import { Integration } from './anti-entropy/integration.js';
 import { Transfers } from './anti-entropy/transfers.js';
-import { askWithin, newsWithin, partOf, type ReplicaLimits, type Trust } from './anti-entropy/trust.js';
+import { askWithin, newsWithin, partOf, type ReplicaRestrictions, type Trust } from './anti-entropy/trust.js';
 import { Undeliverable } from './anti-entropy/undeliverable.js';
 import { isBatch, partsOf, type Submission } from './calls.js';
 import { AcceptClock, acceptTimeSpan } from './clock.js';
@@ -14,7 +14,7 @@ import { hasExpired } from './compaction/folding.js';
 import { compactDue } from './compaction/policy.js';
 import { Retention } from './compaction/retention.js';
 import { CORE_LIMITS, type CoreLimits } from './limits.js';
-import { isOutOfReach } from './log/key-history.js';
+import { needsWholeHistory } from './log/key-history.js';
 import { answerRetry } from './log/retries.js';
 import { WriteLog } from './log/write-log.js';
 import { ClockCorrection } from './membership/clock-correction.js';
@@ -29,16 +29,16 @@ import {
   EDITION,
   type Horizon,
   type Integrated,
-  type News,
   type PullBatch,
   type PullRequest,
   type ReadReply,
   type ReadRequest,
   type Renewal,
-  type StorePage,
+  type SnapshotPage,
+  type UpdateNotice,
   type WriteReply,
 } from './messages/messages.js';
-import type { Standpoint } from './messages/survey.js';
+import type { SurveyState } from './messages/survey.js';
 import type { CoreParts } from './parts.js';
 import type { ReplicaStorage } from './ports.js';
 import { Reader } from './reader.js';
@@ -102,15 +102,15 @@ export class Replica<Op, Value> {
   readonly #correction: ClockCorrection<Op, Value>;
   readonly #undeliverable: Undeliverable<Op, Value>;
   readonly #copies = new CopyDetector();
-  readonly #pin = new BasePin();
+  readonly #pin = new SnapshotPin();
   readonly #steady: (() => number) | null;
   readonly #hasCopies: boolean;
-  readonly #life: number;
-  #uptimeKept = 0;
+  readonly #run: number;
+  #storedUptime = 0;
   /** True if a peer has shown that another process issued stamps under this replica's origin. */
-  #hasDouble = false;
+  #isForked = false;
   /** The origin that this replica's writes were moved to; null if they were not. */
-  #apart: Origin | null = null;
+  #movedTo: Origin | null = null;
 
   constructor(config: ReplicaConfig<Op, Value>) {
     const { origin, terms, machine, storage, trust = null } = config;
@@ -118,14 +118,14 @@ export class Replica<Op, Value> {
     this.id = replicaIdOf(origin);
     this.terms = terms;
     this.#storage = storage;
-    this.#life = config.life ?? 0;
+    this.#run = config.life ?? 0;
     this.#steady = config.steady ?? null;
     this.#hasCopies = config.hasCopies !== false;
     const state = storage.loadState();
-    const kept = state?.compaction;
-    const isUpgraded = kept === undefined && (state !== null || storage.highestTime > 0);
+    const stored = state?.compaction;
+    const isUpgraded = stored === undefined && (state !== null || storage.highestTime > 0);
     const retainedMs = terms.clock === 'hybrid' ? 2 * terms.retryWindowMs : 0;
-    const retention = new Retention(retainedMs, kept?.retention ?? null, isUpgraded);
+    const retention = new Retention(retainedMs, stored?.retention ?? null, isUpgraded);
     const [order, retryWindow] = [stampOrder(terms.tieBreak), acceptTimeSpan(terms.clock, terms.retryWindowMs)];
     const rules = { machine, order, retryWindow, limits: { ...CORE_LIMITS, ...config.limits } };
     const log = new WriteLog(storage, rules, {
@@ -145,7 +145,7 @@ export class Replica<Op, Value> {
     const stamps = new OwnStamps({
       delivered: state?.delivered ?? null,
       begun: log.seen.get(origin),
-      gaps: kept?.starts.of === origin ? kept.starts.gaps : [],
+      gaps: stored?.starts.of === origin ? stored.starts.gaps : [],
       hasWriteAt: (time) => log.baseVector.covers(origin, time) || log.first(origin, time - 1)?.acceptTime === time,
     });
     const save = (): void => this.#saveState();
@@ -153,7 +153,7 @@ export class Replica<Op, Value> {
     const comparisons = new Comparisons(log);
     const parts = { self: origin, log, clock, members, stamps, transfers, retention, comparisons, trust, save };
     [this.#parts, this.#log, this.#clock, this.#members] = [parts, log, clock, members];
-    const integration = new Integration(parts, kept);
+    const integration = new Integration(parts, stored);
     // An earlier edition may have stopped in the middle of a snapshot transfer.
     if (isUpgraded && (state?.store != null || log.isAheadOf(log.seen))) {
       integration.awaited = { from: origin, vector: log.baseVector.clone(), isBehind: true };
@@ -163,12 +163,12 @@ export class Replica<Op, Value> {
     this.#undeliverable = new Undeliverable(parts);
     const highest = integration.corrections.length > 0 ? this.#correction.highestTime : storage.highestTime;
     clock.observe(Math.max(highest, log.seen.highestTime(), log.baseTime, state?.clock ?? 0));
-    this.reader = new Reader({ ...parts, integration, life: this.#life, pin: (now) => this.#pin.renew(now) });
+    this.reader = new Reader({ ...parts, integration, life: this.#run, pin: (now) => this.#pin.renew(now) });
     log.raiseSeen(origin, 0);
   }
 
   /** The state from which it answers surveys; null while its claims have gaps. */
-  get standpoint(): Standpoint | null {
+  get standpoint(): SurveyState | null {
     return this.#integration.isBehind ? null : this.#members.standpoint;
   }
 
@@ -179,12 +179,12 @@ export class Replica<Op, Value> {
 
   /** Adds a member that has no writes yet. */
   meet(member: Origin): void {
-    this.#log.letIn(member);
+    this.#log.addMember(member);
   }
 
   /** Accepts a client's write or batch. */
   accept(request: Submission<Op>, now: number): WriteReply | Refused {
-    if (this.#copies.copied !== null && this.#apart === null) return refused('ERR_COPIED', this.#copies.copied);
+    if (this.#copies.copied !== null && this.#movedTo === null) return refused('ERR_COPIED', this.#copies.copied);
     const missing = this.reader.missing(request.needs);
     if (missing !== null) return { kind: 'missing', missing };
     const again = answerRetry(this.#log, request);
@@ -204,7 +204,7 @@ export class Replica<Op, Value> {
       }
       known = 0;
     }
-    if (this.#apart === null && corrections.some(({ origin }) => origin === this.origin)) {
+    if (this.#movedTo === null && corrections.some(({ origin }) => origin === this.origin)) {
       return refused(
         'ERR_CLOCK_DRIFT',
         `replica ${this.id} has corrected its clock, and has yet to take a new incarnation`,
@@ -214,7 +214,7 @@ export class Replica<Op, Value> {
     if (stamps.takeStoreTurn(now)) this.#saveState();
     const acceptTime = this.#clock.next(known, now);
     if (acceptTime === null) return refused('ERR_CLOCK_EXHAUSTED', `replica ${this.id} has no accept time left`);
-    const stamp = { origin: this.#apart ?? this.origin, acceptTime };
+    const stamp = { origin: this.#movedTo ?? this.origin, acceptTime };
     const after = (ms: number): number => this.#clock.after(acceptTime, ms, now);
     const { machine } = this.#log.rules;
     const amongReleased = this.#members.hasEarlier;
@@ -234,7 +234,7 @@ export class Replica<Op, Value> {
       if (key.startsWith(ARCHIVE_KEYS)) return refused('ERR_INVALID_KEY', `${JSON.stringify(key)} is reserved`);
       const lacks = rules.machine.lacks(operation);
       if (lacks !== null) return refused('ERR_PROCEDURE', `replica ${this.id} has no merge procedure ${lacks}`);
-      if (!isOutOfReach(operation, rules)) continue;
+      if (!needsWholeHistory(operation, rules)) continue;
       const message = `the merge reads other keys, and replica ${this.id} does not keep what stood under them`;
       return refused('ERR_PRUNED', message);
     }
@@ -246,7 +246,7 @@ export class Replica<Op, Value> {
   }
 
   /** The restrictions of another replica; null if it is fully trusted. */
-  limitsOf(peer: ReplicaId): ReplicaLimits | null {
+  limitsOf(peer: ReplicaId): ReplicaRestrictions | null {
     return this.#parts.trust?.limitsOf(peer) ?? null;
   }
 
@@ -263,7 +263,7 @@ export class Replica<Op, Value> {
   }
 
   /** Keeps the part of an update notice for which the peer is trusted. */
-  trustedNews(news: News): News {
+  trustedNews(news: UpdateNotice): UpdateNotice {
     const limits = this.limitsOf(replicaIdOf(news.from));
     return limits === null ? news : newsWithin(news, limits);
   }
@@ -273,7 +273,7 @@ export class Replica<Op, Value> {
   }
 
   /** The reason to refuse a peer's request or notice; null if there is none. */
-  refusalOf(request: PullRequest | News): Refused | null {
+  refusalOf(request: PullRequest | UpdateNotice): Refused | null {
     const revoked = this.revoked(replicaIdOf(request.from));
     if (revoked !== null) return revoked;
     // Not ERR_COPIED, which would make the peer fence itself.
@@ -281,7 +281,7 @@ export class Replica<Op, Value> {
       return refused('ERR_FORGED_STAMPS', `${this.origin} is refused: ${this.#copies.copied}`);
     const refusal = checkRequest(request, this.origin, this.terms, this.#log.seen, this.#members);
     // The peer may still name the stamps that were moved.
-    if (refusal?.code !== 'ERR_FORGED_STAMPS' || this.#apart === null) return refusal;
+    if (refusal?.code !== 'ERR_FORGED_STAMPS' || this.#movedTo === null) return refusal;
     return refused('ERR_BEHIND', `replica ${this.id} is about to take a new incarnation`);
   }
 
@@ -289,16 +289,16 @@ export class Replica<Op, Value> {
    * True if a request or notice is addressed to this replica. The later incarnations that it names then count even if
    * it is refused, or two replicas that each know a later incarnation of the other would deadlock.
    */
-  isMeant(request: PullRequest | News): boolean {
+  isAddressed(request: PullRequest | UpdateNotice): boolean {
     return checkAddress(request, this.origin, this.terms) === null;
   }
 
   /** Records a later incarnation of this replica in a peer's `vector`. This replica must then supersede it. */
   noteSuccessor(vector: VersionVector): void {
     const successor = this.#members.successorIn(vector);
-    if (successor !== null) this.#log.letIn(successor);
+    if (successor !== null) this.#log.addMember(successor);
     // The replica takes a new incarnation anyway, and may not learn again that a copy issued stamps.
-    if (this.successor !== null && !this.#parts.stamps.heard(vector.get(this.origin))) this.#hasDouble = true;
+    if (this.successor !== null && !this.#parts.stamps.heard(vector.get(this.origin))) this.#isForked = true;
   }
 
   /** The latest incarnation of its id that the replica knows of; null if that is this one. */
@@ -319,13 +319,13 @@ export class Replica<Op, Value> {
     if (isReverted && isPeer && this.limitsOf(replicaIdOf(request.from)) === null) this.#copies.fence(refusal.message);
     if (refusal !== null) return refusal;
     if (isPeer) stamps.noteCompacted(request.compacted ?? 0);
-    if (isPeer && !this.#hearOwn(request.from, request.seen, now)) {
+    if (isPeer && !this.#checkOwnClaim(request.from, request.seen, now)) {
       return this.refusalOf(request) as Refused;
     }
     if (log.isAheadOf(log.seen))
       return refused('ERR_BEHIND', `replica ${this.id} is itself taking over what it missed`);
     this.#clock.observe(request.seen.highestTime(this.#clock.limit(now)));
-    if (isPeer) log.letIn(request.from);
+    if (isPeer) log.addMember(request.from);
     if (isPeer && this.#members.runs(request.from, request.edition)) this.#saveState();
     const report = request.report ? this.#members.report(this.#clock, now) : null;
     if (report !== null) this.#saveState();
@@ -337,7 +337,7 @@ export class Replica<Op, Value> {
     const { horizon } = retention;
     const isPaged = log.isAheadOf(known);
     const store = isPaged ? this.#page(request, now) : null;
-    const { writes, more } = isPaged ? { writes: [], more: true } : log.cut(known, request);
+    const { writes, more } = isPaged ? { writes: [], more: true } : log.nextBatch(known, request);
     // If the transfer stops here, the requester may claim up to any write of this batch.
     if (more) for (const { origin, acceptTime } of writes) if (origin === this.origin) stamps.claim(acceptTime);
     let left = more && resume === null && !isPaged ? log.countMissing(known) - writes.length : null;
@@ -369,10 +369,10 @@ export class Replica<Op, Value> {
   #page(
     { from, seen, store, edition = 1, compacted = 0, writesMax, bytesMax }: PullRequest,
     now: number,
-  ): StorePage<Op> {
+  ): SnapshotPage<Op> {
     this.#pin.renew(now);
     const upTo = seen.dominates(this.#log.archive.forgotten) ? compacted : 0;
-    return cutPage(this.#log, {
+    return buildPage(this.#log, {
       after: store?.time === this.#log.baseTime ? store.after : null,
       upTo: null,
       writesMax,
@@ -397,7 +397,7 @@ export class Replica<Op, Value> {
       report: limits.report === true,
       reportHops: limits.reportHops,
       clock: this.#members.attested,
-      life: this.#life,
+      life: this.#run,
       outside: false,
       compacted: this.#log.baseTime === 0 ? undefined : Math.min(this.#log.emptyUpTo, this.#log.baseTime),
       compare:
@@ -432,7 +432,7 @@ export class Replica<Op, Value> {
     if (outcome.kind === 'refused' && outcome.code === 'ERR_FORGED_STAMPS' && isTrusted)
       this.#copies.fence(outcome.message);
     if (outcome.kind === 'refused' || outcome.kind === 'renew') return outcome;
-    if (outcome.kind === 'integrated') this.#hearOwn(batch.from, batch.seen, now);
+    if (outcome.kind === 'integrated') this.#checkOwnClaim(batch.from, batch.seen, now);
     if (!isTrusted || (outcome.kind === 'integrated' && outcome.more)) return outcome;
     for (const { origin, acceptTime } of outcome.kind === 'integrated' && !this.isBehind
       ? this.#undeliverable.firsts
@@ -457,7 +457,7 @@ export class Replica<Op, Value> {
   }
 
   /** Records a peer's claim to this replica's writes. False if it reveals another process under this origin. */
-  #hearOwn(peer: Origin, vector: VersionVector, now: number): boolean {
+  #checkOwnClaim(peer: Origin, vector: VersionVector, now: number): boolean {
     const isLimited = this.limitsOf(replicaIdOf(peer)) !== null;
     if (!isLimited) this.#undeliverable.note(replicaIdOf(peer), vector);
     if (!this.#hasCopies) return true;
@@ -478,7 +478,7 @@ export class Replica<Op, Value> {
   }
 
   /** The update notice for `peer`, which already knows of `known`; null if there is nothing new. */
-  nextNews(peer: ReplicaId, known: VersionVector): News | null {
+  nextNews(peer: ReplicaId, known: VersionVector): UpdateNotice | null {
     const fresh = known.missing(this.#log.seen);
     return fresh === null ? null : { terms: this.terms, from: this.origin, to: peer, fresh };
   }
@@ -505,12 +505,12 @@ export class Replica<Op, Value> {
     retention.advance(this.#steady?.() ?? now);
     log.ledger.expire();
     const isCounting = this.#storage.size > 0 || log.ledger.size > 0;
-    if (isCounting && retention.uptime >= this.#uptimeKept + UPTIME_KEPT_MS) this.#saveState();
+    if (isCounting && retention.uptime >= this.#storedUptime + UPTIME_KEPT_MS) this.#saveState();
     if (this.#integration.isBehind || this.#integration.isJoining || this.#pin.holds(now)) return false;
     const { tombstones } = log.archive;
-    const isSweeping = log.archive.sweep(log.limits.tombstonesMax, log.limits.foldWrites, log.baseTime);
+    const isSweeping = log.archive.sweep(log.limits.tombstonesMax, log.limits.compactionWrites, log.baseTime);
     if (tombstones !== log.archive.tombstones) this.#saveState();
-    if (!this.hasToFold(now)) return isSweeping;
+    if (!this.hasToCompact(now)) return isSweeping;
     const holds = { plausible: this.#correction.plausible(now), undeliverable: () => this.#undeliverable.firsts };
     return compactDue(this.#parts, this.#integration, holds, now) || isSweeping;
   }
@@ -544,13 +544,13 @@ export class Replica<Op, Value> {
     const { log, stamps, retention } = this.#parts;
     const move = (origin: Origin, after: number | null, shift: Shift | null = null): void => {
       if (after === null) return;
-      const apart = moveWrites(log, origin, after, `${this.#life} ${now}`, shift);
-      this.#members.retire(apart);
-      retention.arrived(log.first(apart, 0)?.acceptTime ?? after, now);
-      if (origin === this.origin) this.#apart = apart;
+      const movedTo = moveWrites(log, origin, after, `${this.#run} ${now}`, shift);
+      this.#members.retire(movedTo);
+      retention.arrived(log.first(movedTo, 0)?.acceptTime ?? after, now);
+      if (origin === this.origin) this.#movedTo = movedTo;
     };
-    if (this.#apart === null) {
-      const isForked = this.copied !== null || this.#hasDouble;
+    if (this.#movedTo === null) {
+      const isForked = this.copied !== null || this.#isForked;
       if (isForked) move(this.origin, Math.max(stamps.ownAfter, log.baseVector.get(this.origin)));
       else if (this.#correction.isDue) this.#correction.apply(now, move);
       else move(this.origin, this.#undeliverable.dropOwn());
@@ -609,7 +609,7 @@ export class Replica<Op, Value> {
   }
 
   /** True if there are writes to compact, or expired values to drop, once they are stable. */
-  hasToFold(now: number): boolean {
+  hasToCompact(now: number): boolean {
     return this.#storage.size > 0 || hasExpired(this.#log, this.reading(now) - 2 * this.#log.rules.retryWindow);
   }
 
@@ -697,7 +697,7 @@ export class Replica<Op, Value> {
    */
   fingerprint({ restarts, lives }: { readonly restarts: boolean; readonly lives: boolean }): string {
     return [
-      `${this.origin} ${this.#life} clock ${this.#clock.latest} ${this.#pin.fingerprint()}`,
+      `${this.origin} ${this.#run} clock ${this.#clock.latest} ${this.#pin.fingerprint()}`,
       this.#log.fingerprint(),
       this.#members.fingerprint(),
       this.#parts.transfers.fingerprint(this.#log.seen, restarts),
@@ -715,7 +715,7 @@ export class Replica<Op, Value> {
     const { pages, awaited, snapshot, corrections } = this.#integration;
     const { baseTime, baseVector, replaced, archive } = this.#log;
     const { latest } = this.#parts.transfers;
-    this.#uptimeKept = this.#parts.retention.uptime;
+    this.#storedUptime = this.#parts.retention.uptime;
     this.#storage.saveState({
       baseTime,
       baseVector: baseVector.clone(),

@@ -18,7 +18,7 @@ const KEPT_BYTES_MAX = 32 * 1024 * 1024;
 const KEPT_BYTES_MIN = 128;
 
 /** The value of a key in a snapshot: null if it was absent, a refusal if it cannot be computed. */
-type Kept<Value> = Omit<ScanEntry<Value>, 'key'> | Refused | null;
+type SavedValue<Value> = Omit<ScanEntry<Value>, 'key'> | Refused | null;
 
 /** A consistent view for the rest of a scan: the current state, overlaid with the old values of changed keys. */
 interface Snapshot<Value> {
@@ -30,7 +30,7 @@ interface Snapshot<Value> {
   readonly asOf: number;
   /** The scan has passed all keys up to this one. */
   position: string;
-  readonly kept: Map<string, Kept<Value>>;
+  readonly kept: Map<string, SavedValue<Value>>;
   bytes: number;
   usedAt: number;
 }
@@ -39,12 +39,12 @@ type Cut<Value> = Pick<Extract<ScanReply<Value>, { kind: 'page' }>, 'entries' | 
 
 interface SnapshotParts<Op, Value> {
   /** The current value of the key as of `asOf`, without the batch parts that `seen` does not cover. */
-  readonly read: (key: string, seen: VersionVector, asOf: number) => Kept<Value>;
+  readonly read: (key: string, seen: VersionVector, asOf: number) => SavedValue<Value>;
   /** The current version vector. */
   readonly seen: () => VersionVector;
   readonly limits: Pick<CoreLimits, 'scanEntriesMax' | 'scanKeysMax'>;
   /** Like `read`, for a caller that has the key's entry. */
-  readonly readEntry: (key: string, entry: KeyEntry<Op>, seen: VersionVector, asOf: number) => Kept<Value>;
+  readonly readEntry: (key: string, entry: KeyEntry<Op>, seen: VersionVector, asOf: number) => SavedValue<Value>;
   readonly walk: ReplicaStorage<Op>['walk'];
   /** Returns a unique id for a new snapshot. */
   readonly name: (now: number) => number;
@@ -68,19 +68,19 @@ export class Snapshots<Op, Value> {
   changing(key: string): void {
     if (this.#open.size === 0) return;
     for (const snapshot of this.#open.values()) {
-      if (snapshot.kept.has(key) || !isToCome(snapshot, snapshot.position, key)) continue;
+      if (snapshot.kept.has(key) || !isAhead(snapshot, snapshot.position, key)) continue;
       const now = this.#parts.read(key, snapshot.seen, snapshot.asOf);
       snapshot.kept.set(key, now);
       const bytes = bytesOf(key, now);
       snapshot.bytes += bytes;
       this.#bytes += bytes;
     }
-    while (this.#bytes > KEPT_BYTES_MAX) this.#letGoOfOldest();
+    while (this.#bytes > KEPT_BYTES_MAX) this.#evictOldest();
   }
 
   /** Returns the next page, as of `reading` or its snapshot. ERR_SNAPSHOT if that snapshot is no longer open. */
   scan(request: ScanRequest, reading: number, now: number): ScanReply<Value> | Refused {
-    for (const [number, { usedAt }] of this.#open) if (now - usedAt > SNAPSHOT_IDLE_MS) this.#letGo(number);
+    for (const [number, { usedAt }] of this.#open) if (now - usedAt > SNAPSHOT_IDLE_MS) this.#close(number);
     const { snapshot: number, hold } = request;
     const held = number === null ? null : this.#find(number, request);
     if (held === undefined) return refused('ERR_SNAPSHOT', 'the state that the scan began in is not held any more');
@@ -88,7 +88,7 @@ export class Snapshots<Op, Value> {
     const page = this.#cut(request, { seen: this.#parts.seen(), asOf, kept: new Map(), ...held });
     if (isRefused(page)) return page;
     if (!hold || page.upTo === null) {
-      if (number !== null) this.#letGo(number);
+      if (number !== null) this.#close(number);
       return { kind: 'page', ...page, snapshot: null };
     }
     if (held !== null) held.usedAt = now;
@@ -96,7 +96,7 @@ export class Snapshots<Op, Value> {
   }
 
   #hold({ range, reverse }: ScanRequest, position: string, asOf: number, now: number): number {
-    if (this.#open.size >= SNAPSHOTS_MAX) this.#letGoOfOldest();
+    if (this.#open.size >= SNAPSHOTS_MAX) this.#evictOldest();
     const number = this.#parts.name(now);
     const seen = this.#parts.seen().clone();
     this.#open.set(number, { range, reverse, seen, asOf, position, kept: new Map(), bytes: 0, usedAt: now });
@@ -109,13 +109,13 @@ export class Snapshots<Op, Value> {
     if (snapshot === undefined || after === null) return undefined;
     const isSame =
       snapshot.reverse === reverse && snapshot.range.from === range.from && snapshot.range.before === range.before;
-    const isPassed = after !== snapshot.position && !isToCome(snapshot, snapshot.position, after);
+    const isPassed = after !== snapshot.position && !isAhead(snapshot, snapshot.position, after);
     if (!isSame || isPassed) return undefined;
     this.#open.delete(number);
     this.#open.set(number, snapshot);
     snapshot.position = after;
     for (const [key, kept] of snapshot.kept) {
-      if (isToCome(snapshot, after, key)) continue;
+      if (isAhead(snapshot, after, key)) continue;
       snapshot.kept.delete(key);
       const bytes = bytesOf(key, kept);
       snapshot.bytes -= bytes;
@@ -134,38 +134,42 @@ export class Snapshots<Op, Value> {
       Math.min(request.entriesMax, this.#parts.limits.scanEntriesMax),
       this.#parts.limits.scanKeysMax,
     );
-    const were = [...kept.keys()].filter((key) => isToCome(request, after, key)).sort(compare);
+    const savedKeys = [...kept.keys()].filter((key) => isAhead(request, after, key)).sort(compare);
     let at = 0;
     /** Adds the saved keys before `key`; all of them if that is null. */
-    const takeKept = (key: string | null): boolean => {
-      for (let was = were[at]; was !== undefined && (key === null || compare(was, key) < 0); was = were[++at]) {
+    const addSaved = (key: string | null): boolean => {
+      for (
+        let was = savedKeys[at];
+        was !== undefined && (key === null || compare(was, key) < 0);
+        was = savedKeys[++at]
+      ) {
         if (!page.hasRoom() || !page.take(was, kept.get(was) ?? null)) return false;
       }
       return true;
     };
     // The walk begins after the first key of the range, so that key is looked up.
-    if (!reverse && after === null && range.from !== null && isToCome(request, null, range.from)) {
+    if (!reverse && after === null && range.from !== null && isAhead(request, null, range.from)) {
       if (!page.take(range.from, this.#parts.read(range.from, seen, asOf))) return page.cut;
     }
     const end = reverse ? range.from : range.before;
     const isPast = (key: string): boolean =>
       end !== null && (reverse ? compareKeys(key, end) < 0 : compareKeys(key, end) >= 0);
     this.#parts.walk(after ?? (reverse ? range.before : range.from), reverse, (key, entry) => {
-      if (isPast(key) || !takeKept(key) || !page.hasRoom()) return false;
-      const isKept = were[at] === key;
+      if (isPast(key) || !addSaved(key) || !page.hasRoom()) return false;
+      const isKept = savedKeys[at] === key;
       if (isKept) at += 1;
       return page.take(key, isKept ? (kept.get(key) ?? null) : this.#parts.readEntry(key, entry, seen, asOf));
     });
-    takeKept(null);
+    addSaved(null);
     return page.cut;
   }
 
-  #letGoOfOldest(): void {
+  #evictOldest(): void {
     const [oldest] = this.#open.keys();
-    if (oldest !== undefined) this.#letGo(oldest);
+    if (oldest !== undefined) this.#close(oldest);
   }
 
-  #letGo(number: number): void {
+  #close(number: number): void {
     this.#bytes -= this.#open.get(number)?.bytes ?? 0;
     this.#open.delete(number);
   }
@@ -177,7 +181,7 @@ class Page<Value> {
   readonly #keysMax: number;
   readonly #entries: ScanEntry<Value>[] = [];
   #bytes = 0;
-  #looked = 0;
+  #examined = 0;
   #last: string | null = null;
   #refused: Refused | null = null;
   #isCut = false;
@@ -190,18 +194,18 @@ class Page<Value> {
   /** True if the page can take another key. Called only if there is one. */
   hasRoom(): boolean {
     this.#isCut ||=
-      this.#entries.length >= this.#entriesMax || this.#looked >= this.#keysMax || this.#bytes >= PAGE_BYTES_MAX;
+      this.#entries.length >= this.#entriesMax || this.#examined >= this.#keysMax || this.#bytes >= PAGE_BYTES_MAX;
     return !this.#isCut;
   }
 
   /** Adds the next key. False if its value cannot be computed, which ends the page before it. */
-  take(key: string, found: Kept<Value>): boolean {
+  take(key: string, found: SavedValue<Value>): boolean {
     if (found !== null && isRefused(found)) {
-      if (this.#looked === 0) this.#refused = found;
+      if (this.#examined === 0) this.#refused = found;
       this.#isCut = true;
       return false;
     }
-    this.#looked += 1;
+    this.#examined += 1;
     this.#last = key;
     if (found === null) return true;
     const { value, stamp, expires, basis } = found;
@@ -216,7 +220,7 @@ class Page<Value> {
 }
 
 /** True if the scan, which has passed the keys up to `position`, has yet to reach `key`. */
-function isToCome(
+function isAhead(
   { range, reverse }: Pick<ScanRequest, 'range' | 'reverse'>,
   position: string | null,
   key: string,
@@ -226,7 +230,7 @@ function isToCome(
   return position === null || (reverse ? compareKeysDown : compareKeys)(key, position) > 0;
 }
 
-function bytesOf<Value>(key: string, kept: Kept<Value>): number {
+function bytesOf<Value>(key: string, kept: SavedValue<Value>): number {
   const value = kept === null || isRefused(kept) ? null : kept.value;
   return KEPT_BYTES_MIN + 2 * key.length + (ArrayBuffer.isView(value) ? value.byteLength : 0);
 }

@@ -117,14 +117,14 @@ export class Session<Op> {
   /** The needs of all `keys` together; null if there are none. */
   readMany(keys: readonly string[]): VersionVector | null {
     if (this.#isCausal) return this.#allNeeds();
-    return together(keys.map((key) => this.needsOf(key)));
+    return mergeAll(keys.map((key) => this.needsOf(key)));
   }
 
   /** The needs of every key for which `isIn` is true, whether it was touched or not; null if there are none. */
   readRange(isIn: (key: string) => boolean): VersionVector | null {
     if (this.#isCausal) return this.#allNeeds();
     const touched = [...this.#needs].map(([key, needs]) => (isIn(key) ? needs : null));
-    return together([this.#otherNeeds, ...touched]);
+    return mergeAll([this.#otherNeeds, ...touched]);
   }
 
   /** The needs of `key`, null if there are none. It is another object whenever they have changed. */
@@ -181,22 +181,22 @@ export class Session<Op> {
     needs.raise(stamp.origin, stamp.acceptTime);
     this.#needs.delete(key);
     this.#needs.set(key, needs);
-    if (this.#needs.size > KEYS_MAX) this.#putTogether(KEYS_MAX / 2);
+    if (this.#needs.size > KEYS_MAX) this.#evict(KEYS_MAX / 2);
   }
 
   /** Merges the needs of the least recently used keys, until `left` keys are tracked separately. */
-  #putTogether(left: number): void {
-    const together = this.#otherNeeds.clone();
+  #evict(left: number): void {
+    const mergeAll = this.#otherNeeds.clone();
     for (const [key, needs] of this.#needs) {
       if (this.#needs.size <= left) break;
-      together.merge(needs);
+      mergeAll.merge(needs);
       this.#needs.delete(key);
     }
-    this.#otherNeeds = together;
+    this.#otherNeeds = mergeAll;
   }
 }
 
-function together(all: readonly (VersionVector | null)[]): VersionVector | null {
+function mergeAll(all: readonly (VersionVector | null)[]): VersionVector | null {
   const merged = new VersionVector();
   for (const needs of all) if (needs !== null) merged.merge(needs);
   return merged.size === 0 ? null : merged;

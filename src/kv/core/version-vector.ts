@@ -4,35 +4,35 @@ import { compareOrigins, type Origin, originOf, type ReplicaId } from '../../bas
 import type { AcceptStamp } from './write.js';
 
 /** Lists up to this length are searched linearly; longer ones have an index. */
-const LOOKED_THROUGH_MAX = 4;
+const LINEAR_SEARCH_MAX = 4;
 
 /** An append-only list of distinct origins. */
 class OriginList {
   readonly origins: Origin[];
-  #places: Map<Origin, number> | null = null;
+  #indexes: Map<Origin, number> | null = null;
 
   constructor(origins: Origin[]) {
     this.origins = origins;
   }
 
   /** The index of the origin, or -1. `expected` is a hint. */
-  placeOf(origin: Origin, expected = 0): number {
+  indexOf(origin: Origin, expected = 0): number {
     const { origins } = this;
     if (expected < origins.length && origins[expected] === origin) return expected;
-    if (origins.length > LOOKED_THROUGH_MAX) return this.#mapped().get(origin) ?? -1;
-    for (let place = 0; place < origins.length; place++) if (origins[place] === origin) return place;
+    if (origins.length > LINEAR_SEARCH_MAX) return this.#mapped().get(origin) ?? -1;
+    for (let index = 0; index < origins.length; index++) if (origins[index] === origin) return index;
     return -1;
   }
 
   /** Adds an origin that is not in the list. */
   add(origin: Origin): void {
-    this.#places?.set(origin, this.origins.length);
+    this.#indexes?.set(origin, this.origins.length);
     this.origins.push(origin);
   }
 
   #mapped(): Map<Origin, number> {
-    this.#places ??= new Map(this.origins.map((origin, place) => [origin, place]));
-    return this.#places;
+    this.#indexes ??= new Map(this.origins.map((origin, index) => [origin, index]));
+    return this.#indexes;
   }
 }
 
@@ -55,9 +55,9 @@ export class VersionVector {
   constructor(entries?: Iterable<readonly [Origin, number]>) {
     if (entries === undefined) return;
     for (const [origin, time] of entries) {
-      const place = this.#list.placeOf(origin, this.size);
-      if (place === -1) this.#add(origin, time);
-      else this.#times[place] = time;
+      const index = this.#list.indexOf(origin, this.size);
+      if (index === -1) this.#add(origin, time);
+      else this.#times[index] = time;
     }
   }
 
@@ -67,12 +67,12 @@ export class VersionVector {
 
   /** The accept time of `origin`, 0 if it is not known. */
   get(origin: Origin): number {
-    const place = this.#list.placeOf(origin);
-    return place === -1 ? 0 : (this.#times[place] as number);
+    const index = this.#list.indexOf(origin);
+    return index === -1 ? 0 : (this.#times[index] as number);
   }
 
   has(origin: Origin): boolean {
-    return this.#list.placeOf(origin) !== -1;
+    return this.#list.indexOf(origin) !== -1;
   }
 
   covers(origin: Origin, time: number): boolean {
@@ -86,7 +86,7 @@ export class VersionVector {
   dominates(other: VersionVector): boolean {
     const times = other.#times;
     if (times === this.#times) return true;
-    for (let at = 0; at < times.length; at++) if (this.#timeBeside(other, at) < (times[at] as number)) return false;
+    for (let at = 0; at < times.length; at++) if (this.#timeFor(other, at) < (times[at] as number)) return false;
     return true;
   }
 
@@ -95,15 +95,15 @@ export class VersionVector {
     if (times === this.#times && other.#list === this.#list) return true;
     if (times.length !== this.size) return false;
     for (let at = 0; at < times.length; at++) {
-      const place = this.#placeBeside(other, at);
-      if (place === -1 || this.#times[place] !== times[at]) return false;
+      const index = this.#indexFor(other, at);
+      if (index === -1 || this.#times[index] !== times[at]) return false;
     }
     return true;
   }
 
   /** Raises the entry of `origin`, and never lowers it. True if that changed anything. */
   raise(origin: Origin, time: number): boolean {
-    return this.#raiseAt(this.#list.placeOf(origin), origin, time);
+    return this.#raiseAt(this.#list.indexOf(origin), origin, time);
   }
 
   /** Raises the entries to the stamps of writes, which are in stamp order. */
@@ -117,19 +117,19 @@ export class VersionVector {
 
   /** Lowers the entry of `origin` to `time` if it is higher. True if it was. */
   lower(origin: Origin, time: number): boolean {
-    const place = this.#list.placeOf(origin);
-    if (place === -1 || (this.#times[place] as number) <= time) return false;
-    this.#ownTimes()[place] = time;
+    const index = this.#list.indexOf(origin);
+    if (index === -1 || (this.#times[index] as number) <= time) return false;
+    this.#ownTimes()[index] = time;
     return true;
   }
 
   merge(other: VersionVector): void {
     if (other.#times === this.#times) return;
-    if (this.size === 0) return this.#begin(other);
+    if (this.size === 0) return this.#share(other);
     const { origins } = other.#list;
     const times = other.#times;
     for (let at = 0; at < times.length; at++) {
-      this.#raiseAt(this.#placeBeside(other, at), origins[at] as Origin, times[at] as number);
+      this.#raiseAt(this.#indexFor(other, at), origins[at] as Origin, times[at] as number);
     }
   }
 
@@ -149,7 +149,7 @@ export class VersionVector {
 
   clone(): VersionVector {
     const copy = new VersionVector();
-    copy.#begin(this);
+    copy.#share(this);
     return copy;
   }
 
@@ -160,7 +160,7 @@ export class VersionVector {
     let lacking: VersionVector | null = null;
     for (let at = 0; at < times.length; at++) {
       const time = times[at] as number;
-      if (time > limit || this.#timeBeside(other, at) >= time) continue;
+      if (time > limit || this.#timeFor(other, at) >= time) continue;
       lacking ??= new VersionVector();
       lacking.#add(other.#list.origins[at] as Origin, time);
     }
@@ -170,7 +170,7 @@ export class VersionVector {
   /** How many origins this vector would have together with `others`. */
   sizeWith(others: VersionVector): number {
     let size = this.size;
-    for (let at = 0; at < others.size; at++) if (this.#placeBeside(others, at) === -1) size += 1;
+    for (let at = 0; at < others.size; at++) if (this.#indexFor(others, at) === -1) size += 1;
     return size;
   }
 
@@ -197,22 +197,22 @@ export class VersionVector {
       .join(' ');
   }
 
-  /** The local index of the origin at `place` in another vector, or -1. */
-  #placeBeside(other: VersionVector, place: number): number {
-    if (other.#list === this.#list) return place;
-    return this.#list.placeOf(other.#list.origins[place] as Origin, place);
+  /** The local index of the origin at `index` in another vector, or -1. */
+  #indexFor(other: VersionVector, index: number): number {
+    if (other.#list === this.#list) return index;
+    return this.#list.indexOf(other.#list.origins[index] as Origin, index);
   }
 
-  /** The local time of the origin at `place` in another vector, or 0. */
-  #timeBeside(other: VersionVector, place: number): number {
-    const here = this.#placeBeside(other, place);
+  /** The local time of the origin at `index` in another vector, or 0. */
+  #timeFor(other: VersionVector, index: number): number {
+    const here = this.#indexFor(other, index);
     return here === -1 ? 0 : (this.#times[here] as number);
   }
 
-  #raiseAt(place: number, origin: Origin, time: number): boolean {
-    if (place === -1) this.#add(origin, time);
-    else if ((this.#times[place] as number) >= time) return false;
-    else this.#ownTimes()[place] = time;
+  #raiseAt(index: number, origin: Origin, time: number): boolean {
+    if (index === -1) this.#add(origin, time);
+    else if ((this.#times[index] as number) >= time) return false;
+    else this.#ownTimes()[index] = time;
     return true;
   }
 
@@ -226,7 +226,7 @@ export class VersionVector {
   }
 
   /** Makes this vector equal to `other`, and shares its arrays. */
-  #begin(other: VersionVector): void {
+  #share(other: VersionVector): void {
     this.#list = other.#list;
     this.#times = other.#times;
     this.#isListShared = true;
@@ -277,7 +277,7 @@ export function isVectorText(text: string): boolean {
 }
 
 /** Parses `id#incarnation:time` entries, separated by spaces or commas. Throws ERR_OPTION for any other text. */
-export function readVector(text: string): VersionVector {
+export function parseVector(text: string): VersionVector {
   const vector = new VersionVector();
   for (const word of wordsOf(text)) {
     const [, id = '', incarnation = '', time = ''] = ENTRY.exec(word) ?? [];

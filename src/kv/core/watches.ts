@@ -1,11 +1,11 @@
 import { isRefused, type Refused, refused } from '../../base/outcome.js';
 import type { BatchLimits } from './anti-entropy/batch.js';
-import { fatesOf, isBeneath } from './fates.js';
+import { isDecidedByBase, outcomesOf } from './fates.js';
 import {
   foldHistory,
-  isOver,
+  isExpired,
   isSuperseded,
-  lackingIs,
+  missingProcedureMessage,
   positionOf,
   startOf,
   type ValueUnder,
@@ -20,7 +20,7 @@ import { hasSameStamp, stampOf, type Write } from './write.js';
 const CHANGES_MAX = 4_096;
 const BYTES_MAX = 1024 * 1024;
 /** The maximum number of writes or snapshot entries that one reply examines. */
-const LOOKED_AT_MAX = 4_096;
+const EXAMINED_MAX = 4_096;
 /** The maximum number of keys in one reply that are redelivered because a write that they read came late. */
 const RERUN_MAX = 4_096;
 
@@ -56,12 +56,12 @@ export class Watches<Op, Value> {
   /** Returns the next changes; ERR_FOLDED if the log is compacted past the cursor. */
   next({ prefix, from, changesMax }: WatchRequest, now: number): Reply<Value> {
     const { log, walk, isBehind } = this.#parts;
-    const lacking = walk.lacking(targetOf(from));
+    const lacking = walk.refusal(targetOf(from));
     if (lacking !== null) return lacking;
     if (from.kind === 'now') return this.upToDate();
     if (from.kind === 'stamp') {
-      const told = walk.behind(from.stamp);
-      if (log.isAheadOf(told)) return walk.folded('what stands after the stamp');
+      const told = walk.upTo(from.stamp);
+      if (log.isAheadOf(told)) return walk.compacted('what stands after the stamp');
       return replyOf([], { told, target: log.seen.clone(), store: null }, true);
     }
     const { cursor } = from;
@@ -113,8 +113,8 @@ export class Watches<Op, Value> {
       const change = write.key.startsWith(prefix) ? this.#changeOf(write, before, asOf, isWhole) : null;
       if (change !== null && isRefused(change)) return change;
       const bytes = change === null ? 0 : log.bytesOf(write);
-      if (!isRerun) page.look(change, bytes);
-      else if (change !== null) page.lookBefore({ ...change, reordered: true }, bytes);
+      if (!isRerun) page.add(change, bytes);
+      else if (change !== null) page.addAtMark({ ...change, reordered: true }, bytes);
       return null;
     };
     let last: Write<Op> | null = null;
@@ -127,7 +127,7 @@ export class Watches<Op, Value> {
       }
       last = write;
       let wrong = tell(write);
-      for (const dependent of this.#toldDependents(write, prefix, before, rerun)) wrong ??= tell(dependent, true);
+      for (const dependent of this.#deliveredDependents(write, prefix, before, rerun)) wrong ??= tell(dependent, true);
       if (rerun.size > RERUN_MAX) return TOO_MANY_RERUN;
       if (wrong !== null) {
         page.backToMark();
@@ -141,7 +141,12 @@ export class Watches<Op, Value> {
    * For each key that reads a new write, finds the last delivered write, whose result may have changed. `rerun` has the
    * keys that are redelivered, each once.
    */
-  #toldDependents(write: Write<Op>, prefix: string, before: VersionVector, rerun: Set<string>): Iterable<Write<Op>> {
+  #deliveredDependents(
+    write: Write<Op>,
+    prefix: string,
+    before: VersionVector,
+    rerun: Set<string>,
+  ): Iterable<Write<Op>> {
     const { log } = this.#parts;
     const all = log.dependentsOf(write.key, write);
     if (all.length === 0) return [];
@@ -165,9 +170,9 @@ export class Watches<Op, Value> {
     const asOf = reading(now);
     const { baseTime: time, baseVector } = log;
     if (store !== null && !(store.time === time && target.dominates(baseVector))) {
-      return walk.folded('what comes after a part of a base store');
+      return walk.compacted('what comes after a part of a base store');
     }
-    if (told.highestTime() > 0) return walk.folded('what comes next');
+    if (told.highestTime() > 0) return walk.compacted('what comes next');
     pin(now);
     const within = target.clone();
     within.merge(baseVector);
@@ -184,7 +189,7 @@ export class Watches<Op, Value> {
         if (page.looked === 0) return change;
         break;
       }
-      page.look(change, isPresent ? log.bytesOf(base) : 0);
+      page.add(change, isPresent ? log.bytesOf(base) : 0);
       after = key;
     }
     if (page.looked > 0) return replyOf(page.changes, { told, target: within, store: { time, after } }, true);
@@ -253,9 +258,9 @@ export class Watches<Op, Value> {
     if (base !== null && order(write, base) < 0) {
       reordered = true;
       if (order(last, base) < 0) last = base;
-      if (isBeneath(base, write, rules)) stands &&= fatesOf(base, [write], rules).writes[0]?.kind === 'stands';
+      if (isDecidedByBase(base, write, rules)) stands &&= outcomesOf(base, [write], rules).writes[0]?.kind === 'stands';
     }
-    if (folded?.kind === 'unknown') return refused('ERR_PROCEDURE', lackingIs(key, folded));
+    if (folded?.kind === 'unknown') return refused('ERR_PROCEDURE', missingProcedureMessage(key, folded));
     const { expires = null, basis = null } = folded ?? {};
     return {
       key,
@@ -281,7 +286,7 @@ interface Claimed<Op, Value> {
 /** True if there is a value, or it cannot be computed. */
 function isThere<Op, Value>(folded: ValueUnder<Op, Value>, asOf: number): boolean {
   if (folded === null || folded.kind === 'unknown') return folded !== null;
-  return !isOver(folded, asOf);
+  return !isExpired(folded, asOf);
 }
 
 /** The writes that a replica must hold to resume from there. */
@@ -310,7 +315,7 @@ class Page<Value> {
 
   get isFull(): boolean {
     const { writesMax, bytesMax } = this.#limits;
-    return this.changes.length >= writesMax || this.#bytes >= bytesMax || this.looked >= LOOKED_AT_MAX;
+    return this.changes.length >= writesMax || this.#bytes >= bytesMax || this.looked >= EXAMINED_MAX;
   }
 
   /** Sets the mark to which `backToMark` rolls back. */
@@ -325,14 +330,14 @@ class Page<Value> {
   }
 
   /** Counts an examined item of about `bytes`, and adds its change, if any. */
-  look(change: Change<Value> | null, bytes: number): void {
+  add(change: Change<Value> | null, bytes: number): void {
     this.looked += 1;
     this.#bytes += bytes;
     if (change !== null) this.changes.push(change);
   }
 
-  /** Like `look`, but inserts the change at the mark, so that a watch which stops after it receives it again. */
-  lookBefore(change: Change<Value>, bytes: number): void {
+  /** Like `add`, but inserts the change at the mark, so that a watch which stops after it receives it again. */
+  addAtMark(change: Change<Value>, bytes: number): void {
     this.looked += 1;
     this.#bytes += bytes;
     this.changes.splice(this.#marked.changes + this.#before++, 0, change);

@@ -46,16 +46,16 @@ export function marked<Op>(write: Write<Op>, resubmitted: boolean, part: boolean
 }
 
 /** The causal metadata of a write. */
-export type Knowledge = Pick<Write<never>, 'after' | 'over' | 'overToo' | 'replaced' | 'summary'>;
+export type Causality = Pick<Write<never>, 'after' | 'over' | 'overToo' | 'replaced' | 'summary'>;
 
 /** True if any of these fields is set. */
-export function saysMore({ after, over, overToo, replaced }: Knowledge): boolean {
+export function hasMetadata({ after, over, overToo, replaced }: Causality): boolean {
   return after !== undefined || over !== undefined || overToo !== undefined || replaced !== undefined;
 }
 
 /** Returns the write with these fields. */
-export function withKnowledge<Op>(write: Write<Op>, known: Knowledge): Write<Op> {
-  return saysMore(known) || known.summary !== undefined ? copyOf(write, known) : write;
+export function withCausality<Op>(write: Write<Op>, known: Causality): Write<Op> {
+  return hasMetadata(known) || known.summary !== undefined ? copyOf(write, known) : write;
 }
 
 /** Returns the write with another operation. */
@@ -65,7 +65,7 @@ export function withOperation<Op>(write: Write<Op>, operation: Op): Write<Op> {
   return draft;
 }
 
-function copyOf<Op>(write: Write<Op>, known: Knowledge): Draft<Op> {
+function copyOf<Op>(write: Write<Op>, known: Causality): Draft<Op> {
   const { after = write.after, over = write.over, overToo = write.overToo, replaced = write.replaced } = known;
   const draft: Draft<Op> = marked(write, write.resubmitted === true, write.part === true);
   if (after !== undefined) draft.after = after;
@@ -124,15 +124,15 @@ export function stampOrder(tieBreak: TieBreak): StampOrder {
 }
 
 /** A position in the run of an origin, which is ordered by accept time and then by key. */
-export interface RunPlace {
+export interface RunPosition {
   readonly acceptTime: number;
   /** Null: after all writes of that accept time. */
   readonly key: string | null;
 }
 
-export const RUN_END: RunPlace = { acceptTime: Number.POSITIVE_INFINITY, key: null };
+export const RUN_END: RunPosition = { acceptTime: Number.POSITIVE_INFINITY, key: null };
 
-export function compareRunPlaces(a: RunPlace, b: RunPlace): number {
+export function compareRunPositions(a: RunPosition, b: RunPosition): number {
   // Returning the difference would allocate a heap number.
   if (a.acceptTime !== b.acceptTime) return a.acceptTime < b.acceptTime ? -1 : 1;
   if (a.key === b.key) return 0;
@@ -141,10 +141,10 @@ export function compareRunPlaces(a: RunPlace, b: RunPlace): number {
 }
 
 /** The position after all writes up to this accept time. */
-export function behindTime(acceptTime: number): RunPlace {
+export function afterTime(acceptTime: number): RunPosition {
   return { acceptTime, key: null };
 }
 
-export function firstPlace(a: RunPlace, b: RunPlace): RunPlace {
-  return compareRunPlaces(a, b) <= 0 ? a : b;
+export function minPosition(a: RunPosition, b: RunPosition): RunPosition {
+  return compareRunPositions(a, b) <= 0 ? a : b;
 }

@@ -133,22 +133,22 @@ export class Answers {
   }
 
   holds({ needs, budgetMs }: HoldsRequest, done: Done<HoldsReply>): void {
-    const look = () => {
+    const poll = () => {
       const missing = this.#core.reader.missing(needs);
       const value = needs.size > 0 ? { missing } : { missing, now: this.#core.reading(this.#parts.clock.now()) };
       return { value, isEnough: missing === null };
     };
-    this.#wait(budgetMs, look, done);
+    this.#wait(budgetMs, poll, done);
   }
 
   writeState(request: WriteStateRequest, done: Done<WriteState>): void {
     const { stamp, holders, stable, budgetMs } = request;
-    const look = () => {
+    const poll = () => {
       const value = this.#core.reader.stateOf(stamp, this.#parts.heard());
       return { value, isEnough: value.holders.length >= holders && (value.stable || !stable) };
     };
-    const forget = this.awaited.add(request, look);
-    this.#wait(budgetMs, look, (outcome) => {
+    const forget = this.awaited.add(request, poll);
+    this.#wait(budgetMs, poll, (outcome) => {
       forget();
       done(outcome);
     });
@@ -210,9 +210,9 @@ export class Answers {
     return refusal !== null;
   }
 
-  #wait<T>(budgetMs: number, look: () => { readonly value: T; readonly isEnough: boolean }, done: Done<T>): void {
+  #wait<T>(budgetMs: number, poll: () => { readonly value: T; readonly isEnough: boolean }, done: Done<T>): void {
     if (this.#refuses(done)) return;
-    const overload = this.#waits.wait(budgetMs, look, (value) => this.#parts.gate.answer(done, succeed(value)));
+    const overload = this.#waits.wait(budgetMs, poll, (value) => this.#parts.gate.answer(done, succeed(value)));
     if (overload !== null) done(fail(overload));
   }
 }

@@ -68,7 +68,7 @@ export class BundleHandler<Op> implements BundleService<Op> {
   }
 
   importBatch(batch: ImportBatch<Op>, done: Done<ImportReply>): void {
-    this.#imports.goOn(batch, done);
+    this.#imports.receive(batch, done);
   }
 
   arriving(): void {

@@ -54,7 +54,7 @@ export class DigestHandler {
       }
       const refused = ranges.step(core(), asOf);
       if (refused !== null) return done(fail(BaristaError.of(refused.code, refused.message)));
-      if (ranges.isOver) gate.answer(done, succeed({ ranges: ranges.told, seen, asOf }), 'own writes');
+      if (ranges.isOver) gate.answer(done, succeed({ ranges: ranges.digests, seen, asOf }), 'own writes');
       else timers.soon(step);
     };
     step();
@@ -67,12 +67,12 @@ export class DigestHandler {
 
 /** Divides keys into ranges, and computes the digest of each. */
 class Ranges {
-  readonly told: RangeDigest[] = [];
+  readonly digests: RangeDigest[] = [];
   isOver = false;
   readonly #request: DigestRequest;
   /** The last key examined. */
   #last: string | null;
-  #looked = 0;
+  #examined = 0;
   #range = new OpenRange();
 
   constructor(request: DigestRequest) {
@@ -85,13 +85,13 @@ class Ranges {
     const { upTo } = this.#request;
     let keys = 0;
     let bytes = 0;
-    let isCut = false;
+    let isPaused = false;
     let refused: Refused | null = null;
     core.reader.walk(this.#last, asOf, (key, found, entry) => {
       if (upTo !== null && compareKeys(key, upTo) > 0) return false;
       this.#endBefore(key);
-      isCut = keys >= STEP_KEYS || bytes >= STEP_BYTES || this.#isFull;
-      if (isCut) return false;
+      isPaused = keys >= STEP_KEYS || bytes >= STEP_BYTES || this.#isFull;
+      if (isPaused) return false;
       if (found !== null && isRefused(found)) {
         refused = found;
         return false;
@@ -101,15 +101,15 @@ class Ranges {
       this.#take(key, found, entry);
       return true;
     });
-    this.#looked += keys;
-    if (!isCut) this.#endAll();
+    this.#examined += keys;
+    if (!isPaused) this.#endAll();
     else if (this.#isFull && this.#range.stored > 0) this.#end(this.#last);
-    this.isOver = !isCut || this.#isFull;
+    this.isOver = !isPaused || this.#isFull;
     return refused;
   }
 
   get #isFull(): boolean {
-    return this.told.length >= RANGES_MAX || this.#looked >= KEYS_MAX;
+    return this.digests.length >= RANGES_MAX || this.#examined >= KEYS_MAX;
   }
 
   #take(key: string, found: Found, entry: KeyEntry<KvOperation>): void {
@@ -123,21 +123,21 @@ class Ranges {
   /** Ends the ranges that were asked for and do not reach to `key`. */
   #endBefore(key: string): void {
     const { ends } = this.#request;
-    for (let end = ends[this.told.length]; end !== undefined && compareKeys(end, key) < 0; ) {
+    for (let end = ends[this.digests.length]; end !== undefined && compareKeys(end, key) < 0; ) {
       this.#end(end);
-      end = ends[this.told.length];
+      end = ends[this.digests.length];
     }
   }
 
   #endAll(): void {
     const { ends, upTo } = this.#request;
-    for (const end of ends.slice(this.told.length)) this.#end(end);
-    if (this.told.length === 0 || this.told.at(-1)?.end !== upTo) this.#end(upTo);
+    for (const end of ends.slice(this.digests.length)) this.#end(end);
+    if (this.digests.length === 0 || this.digests.at(-1)?.end !== upTo) this.#end(upTo);
   }
 
   #end(end: string | null, only: RangeDigest['only'] | null = null): void {
     const { keys, digest } = this.#range;
-    this.told.push({ end, keys, digest: digest.value(), ...(only === null ? {} : { only }) });
+    this.digests.push({ end, keys, digest: digest.value(), ...(only === null ? {} : { only }) });
     this.#range = new OpenRange();
   }
 }

@@ -4,17 +4,17 @@ import type { Log } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import { type Done, fail, isRefused, outcomeOf, type Refused, succeed } from '../../base/outcome.js';
 import type { Cancel, Clock, Timers } from '../../base/time.js';
-import { turnedPull } from '../core/anti-entropy/turned-pull.js';
+import { reversePull } from '../core/anti-entropy/turned-pull.js';
 import type { AuthenticateReply, AuthenticateRequest, Submission } from '../core/calls.js';
 import type { LinkRequest, RetireRequest, Status, UnlinkRequest } from '../core/messages/admin.js';
 import type {
   DeferredPull,
   Drift,
   Integrated,
-  News,
   PullBatch,
   PullRequest,
   Renewal,
+  UpdateNotice,
   WriteReply,
 } from '../core/messages/messages.js';
 import type { FlushedStorage, ImportConnection, PeerDialer, ReplicaService } from '../core/ports.js';
@@ -27,7 +27,7 @@ import { BatchPipeline } from './batch-pipeline.js';
 import { BundleHandler } from './bundle-handler.js';
 import { Compactor } from './compactor.js';
 import { DuplicateSuppression } from './duplicate-suppression.js';
-import { Link, type LinkSteps, type PullManner } from './link.js';
+import { Link, type LinkSteps, type PullOptions } from './link.js';
 import { FlushGate, Outage } from './loop/flush-gate.js';
 import { type Arrival, Pace } from './loop/pace.js';
 import { Notices } from './notices.js';
@@ -41,7 +41,7 @@ const REPORT_HOPS = 4;
 /** With more links than this the request is not forwarded, since a mesh would amplify it. */
 const REPORT_LINKS_MAX = 8;
 /** How long forwarded requests are collected into one. */
-const ASK_ON_MS = 10;
+const FORWARD_DELAY_MS = 10;
 
 type Calls = ReplicaService<KvOperation, Uint8Array>;
 
@@ -87,17 +87,17 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   readonly #pipelines = new Map<ReplicaId, BatchPipeline>();
   /** The pull requests of the current core. Batches that answer requests of an earlier core are dropped. */
   #requests = new WeakSet<PullRequest>();
-  #cancelAskOn: Cancel | null = null;
+  #cancelForward: Cancel | null = null;
   /** The number of neighbours asked so far. The next round begins with the one after them. */
   #asked = 0;
   readonly #outage: Outage;
   readonly #notices: Notices;
   /** The last logged refusal, by requester and intended responder: a peer may have links to several ids here. */
   readonly #refused = new Map<string, ErrorCode>();
-  #overtaken = 0;
+  #superseded = 0;
   #members: readonly Origin[] = [];
   /** The times at which the replica gave up an incarnation recently. */
-  #leftAt: readonly number[] = [];
+  #renewedAt: readonly number[] = [];
 
   constructor(config: DriverConfig) {
     this.#config = config;
@@ -129,14 +129,14 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
           const more = this.#outage.ofWrites === null && this.#replica.compact(config.clock.now());
           this.#gate.changed('claims');
           // Compaction may have claimed writes of replicas that are gone.
-          if (!claimed.dominates(this.#replica.seen())) this.#tellNeighbours();
+          if (!claimed.dominates(this.#replica.seen())) this.#notifyNeighbours();
           this.#answers.changed();
           // Without anti-entropy, unreplicated writes are expected, and no reason for a warning.
-          if (config.settings.antiEntropyMs !== null) this.#notices.look();
+          if (config.settings.antiEntropyMs !== null) this.#notices.check();
           this.#gate.answer((outcome) => done(more && outcome.ok), succeed(undefined));
         },
         neighbours: () => [...this.#links.keys()],
-        hasToCompact: () => this.#replica.hasToFold(config.clock.now()),
+        hasToCompact: () => this.#replica.hasToCompact(config.clock.now()),
       },
       config.timers,
       config.settings.compactMs,
@@ -171,7 +171,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       heard: () => this.#surveys.heard,
       askNeighbours: () => {
         const attest = this.#answers.awaited.nextRound();
-        if (this.#exchangesByItself) this.#surveys.ask();
+        if (this.#hasAntiEntropy) this.#surveys.ask();
         const hops = this.#links.size > REPORT_LINKS_MAX ? 0 : REPORT_HOPS;
         this.#askNeighbours(attest ? hops : null);
       },
@@ -203,7 +203,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   /** Closes all links and cancels every timer. */
   close(): void {
     this.#outage.close();
-    this.#cancelAskOn?.();
+    this.#cancelForward?.();
     this.#compactor.close();
     this.bundles.close();
     this.#answers.close();
@@ -234,7 +234,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     const reply = this.#replica.accept(request, this.#config.clock.now());
     this.#gate.changed('own writes');
     // Neighbours are notified before the flush, which may block this thread: their requests can arrive meanwhile.
-    if (reply.kind === 'accepted') this.#tellNeighbours();
+    if (reply.kind === 'accepted') this.#notifyNeighbours();
     this.#gate.answer(done, outcomeOf(reply));
     if (reply.kind === 'accepted') this.#answers.changed();
   }
@@ -252,15 +252,15 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     if (request.ahead === true) {
       const next = link.following(request);
       if (next !== null)
-        return this.#serve(next.request, done, (batch) => link.gives(batch, next.request, next.number));
+        return this.#serve(next.request, done, (batch) => link.numbered(batch, next.request, next.number));
       return done(fail(new BaristaError('ERR_BEHIND', 'nothing follows from what the requester was answered last')));
     }
-    this.#serve(request, done, (batch) => link.gives(batch, request, null));
+    this.#serve(request, done, (batch) => link.numbered(batch, request, null));
     link.holds(request.from, request.seen);
     this.#answers.changed();
     // A pull request says what the peer holds, as an update notice does.
-    this.#hear(link, request.from, request.seen);
-    if (request.reportHops !== undefined) this.#askOn(request.reportHops - 1);
+    this.#noteVector(link, request.from, request.seen);
+    if (request.reportHops !== undefined) this.#forwardReportRequest(request.reportHops - 1);
   }
 
   #serve(
@@ -280,17 +280,17 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     return (store?.entries ?? writes).reduce((sum, write) => sum + this.#replica.bytesOf(write), 0);
   }
 
-  news(told: News, done: Done<void>): void {
-    const link = this.#linkOf(told, 'news');
+  news(notice: UpdateNotice, done: Done<void>): void {
+    const link = this.#linkOf(notice, 'news');
     if (link instanceof BaristaError) return done(fail(link));
     // A replica that sends no notices holds no heartbeats, so that the peer keeps pulling.
-    const heldMs = this.#exchangesByItself ? Math.min(told.budgetMs ?? 0, this.#config.settings.heartbeatMs ?? 0) : 0;
+    const heldMs = this.#hasAntiEntropy ? Math.min(notice.budgetMs ?? 0, this.#config.settings.heartbeatMs ?? 0) : 0;
     if (heldMs > 0) return link.holdHeartbeat(heldMs, done);
     done(succeed(undefined));
-    const news = this.#replica.trustedNews(told);
+    const news = this.#replica.trustedNews(notice);
     this.#duplicates.heard(news, this.#missing(news.fresh));
-    this.#hear(link, news.from, news.fresh);
-    if (news.surveys !== undefined && this.#exchangesByItself) this.#surveys.take(link.peer, news.surveys, news.told);
+    this.#noteVector(link, news.from, news.fresh);
+    if (news.surveys !== undefined && this.#hasAntiEntropy) this.#surveys.take(link.peer, news.surveys, news.told);
   }
 
   link(request: LinkRequest, done: Done<void>): void {
@@ -363,7 +363,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     }, succeed(undefined));
   }
 
-  nextPull(peer: ReplicaId, { bytesMax, mayReport }: PullManner, done: Done<PullRequest>): void {
+  nextPull(peer: ReplicaId, { bytesMax, mayReport }: PullOptions, done: Done<PullRequest>): void {
     const refusal = this.#outage.ofWrites ?? this.#revoked(peer);
     if (refusal !== null) return done(fail(refusal));
     const { batchWritesMax: writesMax } = this.#config.settings;
@@ -380,7 +380,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     this.#gate.answer(done, succeed(request), 'claims');
   }
 
-  askedAhead(ahead: PullRequest, request: PullRequest): void {
+  pipelined(ahead: PullRequest, request: PullRequest): void {
     if (this.#requests.has(request)) this.#requests.add(ahead);
   }
 
@@ -405,8 +405,8 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       );
     }
     this.#leaveCopy(peer);
-    const goesOn = outcome.kind === 'integrated' && outcome.more && batch.seen.has(this.#replica.origin);
-    if (!goesOn || batch.store !== null) this.#gate.changed('claims');
+    const continues = outcome.kind === 'integrated' && outcome.more && batch.seen.has(this.#replica.origin);
+    if (!continues || batch.store !== null) this.#gate.changed('claims');
     const pipeline = this.#pipelines.get(peer) ?? new BatchPipeline();
     this.#pipelines.set(peer, pipeline);
     pipeline.taken(
@@ -415,24 +415,24 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     );
     const link = this.#links.get(peer);
     // A bundle shows what its exporter held then, not what it holds now.
-    if (outcome.kind !== 'refused' && link?.isDetour !== true) link?.holds(batch.from, batch.seen);
+    if (outcome.kind !== 'refused' && link?.isAlternate !== true) link?.holds(batch.from, batch.seen);
     this.#answers.changed();
     if (outcome.kind !== 'integrated') return;
     const { log } = this.#config;
     if (batch.writes.length > 0) log.debug?.({ peer, writes: batch.writes.length }, `writes of replica ${peer} came`);
     if (outcome.more) return;
     this.#prune();
-    if (!this.#exchangesByItself) return;
+    if (!this.#hasAntiEntropy) return;
     this.#surveys.changed();
     this.#noteMembers();
     // The peer has seen the request, and with it what this replica holds, unless a bundle answered it.
     const known = batch.seen.clone();
-    if (link?.isDetour !== true) known.merge(request.seen);
+    if (link?.isAlternate !== true) known.merge(request.seen);
     link?.heardFrom(batch.from, known);
-    if (outcome.fresh || wasBehind) this.#tellNeighbours();
+    if (outcome.fresh || wasBehind) this.#notifyNeighbours();
     const isNew = this.#replica.mayEnter(request, batch);
     const isLocating = batch.comparison !== undefined && this.#replica.isComparing(peer);
-    if (link?.isDetour === false && (isNew || isLocating)) link.pull(() => undefined);
+    if (link?.isAlternate === false && (isNew || isLocating)) link.pull(() => undefined);
   }
 
   /** Wakes idle links if the membership has changed. */
@@ -464,7 +464,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   }
 
   /** Pushes writes to a peer that cannot pull. This is a reverse pull, so it also reveals what the peer holds. */
-  bring(connection: ImportConnection<KvOperation>, done: Done<void>): void {
+  push(connection: ImportConnection<KvOperation>, done: Done<void>): void {
     if (this.#outage.ofReads !== null) return done(fail(this.#outage.ofReads));
     const { terms, origin } = this.#replica;
     const offer = { terms, from: origin, since: new VersionVector(), seen: this.#replica.seen(), live: true };
@@ -483,7 +483,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
         return batch;
       });
     };
-    turnedPull(connection, offer, { pull: answer }, this.#config.settings.importPartTimeoutMs, (outcome) => {
+    reversePull(connection, offer, { pull: answer }, this.#config.settings.importPartTimeoutMs, (outcome) => {
       if (outcome.ok && from !== null) this.#links.get(replicaIdOf(from))?.holds(from, offer.seen);
       this.#answers.changed();
       done(outcome);
@@ -511,22 +511,22 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
 
   #leave(peer: ReplicaId): void {
     // A restricted peer cannot end another replica's incarnation.
-    if (!this.#mayLeave || this.#replica.limitsOf(peer) !== null) return;
-    this.#leftAt = [...this.#leftAt, this.#config.clock.now()];
-    if (this.#replica.successor !== null) this.#overtaken += 1;
+    if (!this.#mayRenew || this.#replica.limitsOf(peer) !== null) return;
+    this.#renewedAt = [...this.#renewedAt, this.#config.clock.now()];
+    if (this.#replica.successor !== null) this.#superseded += 1;
     this.#replica.leave(this.#config.clock.now());
     this.#gate.changed('claims');
     this.#gate.answer((outcome) => {
       if (outcome.ok) this.#reincarnate();
-      if (this.#exchangesByItself) this.#links.get(peer)?.pull(() => undefined);
+      if (this.#hasAntiEntropy) this.#links.get(peer)?.pull(() => undefined);
     }, succeed(undefined));
   }
 
-  get #mayLeave(): boolean {
+  get #mayRenew(): boolean {
     const now = this.#config.clock.now();
     // The wall clock may have been set back, so the difference may be negative.
-    this.#leftAt = this.#leftAt.filter((at) => Math.abs(now - at) < RENEWALS_WITHIN_MS);
-    return this.#leftAt.length < RENEWALS_MAX;
+    this.#renewedAt = this.#renewedAt.filter((at) => Math.abs(now - at) < RENEWALS_WITHIN_MS);
+    return this.#renewedAt.length < RENEWALS_MAX;
   }
 
   copied(request: PullRequest, error: BaristaError): void {
@@ -539,13 +539,13 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   #leaveCopy(peer: ReplicaId): void {
     const { copied, hasLeft, origin } = this.#replica;
     if (copied === null || hasLeft || !this.#config.settings.leavesCopies) return;
-    if (!this.#links.has(peer) || this.#outage.ofWrites !== null || !this.#mayLeave) return;
+    if (!this.#links.has(peer) || this.#outage.ofWrites !== null || !this.#mayRenew) return;
     this.#config.log.warn(
       { code: 'ERR_COPIED', origin },
       `a copy of this replica's data may be in use, so it takes another incarnation: ${copied}`,
     );
     // If that process answers with a later incarnation it is still running, and this replica then changes its id.
-    this.#overtaken = OVERTAKEN_MAX;
+    this.#superseded = OVERTAKEN_MAX;
     this.#leave(peer);
   }
 
@@ -557,7 +557,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
 
   #reincarnate(): void {
     const { origin: formerly, successor, id } = this.#replica;
-    const isShared = this.#overtaken > OVERTAKEN_MAX;
+    const isShared = this.#superseded > OVERTAKEN_MAX;
     const next = isShared ? namesakeOf(id) : id;
     this.#requests = new WeakSet();
     this.#config.reincarnate(
@@ -565,12 +565,12 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
         if (!outcome.ok) {
           const { code, message } = outcome.error;
           this.#config.log.warn({ code }, `no new incarnation could be taken: ${message}`);
-          this.#outage.tryAgainLater();
+          this.#outage.retryLater();
           return;
         }
-        if (isShared) this.#overtaken = 0;
+        if (isShared) this.#superseded = 0;
         this.#open();
-        for (const link of this.#links.values()) link.begunAgain();
+        for (const link of this.#links.values()) link.reincarnated();
         const { origin } = this.#replica;
         const why = successor === null ? '' : `, later than ${successor}, and hands on what it has accepted`;
         this.#config.log.warn(
@@ -597,12 +597,12 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     pullAnnounced(this.#links, this.#missing);
   }
 
-  nextNews(peer: ReplicaId, known: VersionVector, named: readonly ReplicaId[], done: Done<News | null>): void {
+  nextNews(peer: ReplicaId, known: VersionVector, named: readonly ReplicaId[], done: Done<UpdateNotice | null>): void {
     // A notice claims nothing as durable: the peer can send its request while the writes are on their way to disk.
     done(succeed(this.#duplicates.nextNews(this.#replica, peer, known, named, this.#surveys.next(peer))));
   }
 
-  emptyNews(to: ReplicaId): News {
+  emptyNews(to: ReplicaId): UpdateNotice {
     return { terms: this.#replica.terms, from: this.#replica.origin, to, fresh: new VersionVector() };
   }
 
@@ -613,20 +613,20 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   /** Sends new notices, because other neighbours may rely on this replica having notified the peer. */
   newsFailed(peer: ReplicaId): void {
     this.#surveys.forget(peer);
-    this.#tellNeighbours();
+    this.#notifyNeighbours();
   }
 
   /** Forwards a request for stability reports after a short delay, so that concurrent requests share one round. */
-  #askOn(hops: number): void {
-    this.#cancelAskOn ??= this.#config.timers.after(ASK_ON_MS, () => {
-      this.#cancelAskOn = null;
+  #forwardReportRequest(hops: number): void {
+    this.#cancelForward ??= this.#config.timers.after(FORWARD_DELAY_MS, () => {
+      this.#cancelForward = null;
       this.#askNeighbours(hops);
     });
   }
 
   /** Pulls from some neighbours for a waiting caller. Unless `hops` is null, the pulls also request reports. */
   #askNeighbours(hops: number | null): void {
-    if (!this.#exchangesByItself) return;
+    if (!this.#hasAntiEntropy) return;
     const links = [...this.#links.values()];
     const { askedMax } = this.#config.settings;
     for (let i = 0; i < Math.min(links.length, askedMax); i++) {
@@ -638,17 +638,17 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     this.#asked += askedMax;
   }
 
-  get #exchangesByItself(): boolean {
+  get #hasAntiEntropy(): boolean {
     return this.#config.settings.antiEntropyMs !== null;
   }
 
-  #tellNeighbours(): void {
-    if (this.#exchangesByItself) for (const link of this.#links.values()) link.tell();
+  #notifyNeighbours(): void {
+    if (this.#hasAntiEntropy) for (const link of this.#links.values()) link.notify();
   }
 
   /** Records that a neighbour holds at least `vector`, and pulls the missing writes. */
-  #hear(link: Link<KvOperation>, from: Origin, vector: VersionVector): void {
-    if (!this.#exchangesByItself) return;
+  #noteVector(link: Link<KvOperation>, from: Origin, vector: VersionVector): void {
+    if (!this.#hasAntiEntropy) return;
     link.heardFrom(from, vector);
     const lacking = this.#missing(this.#replica.trusted(link.peer, vector));
     if (lacking === null) return;
@@ -657,10 +657,10 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   }
 
   /** The link to the sender of the request, or the error that refuses it. */
-  #linkOf(request: PullRequest | News, what: string): Link<KvOperation> | BaristaError {
+  #linkOf(request: PullRequest | UpdateNotice, what: string): Link<KvOperation> | BaristaError {
     const peer = replicaIdOf(request.from);
     this.#leaveCopy(peer);
-    if (this.#replica.isMeant(request)) this.heardOf(peer, 'fresh' in request ? request.fresh : request.seen);
+    if (this.#replica.isAddressed(request)) this.heardOf(peer, 'fresh' in request ? request.fresh : request.seen);
     const refusal = this.#replica.refusalOf(request);
     const asked = `${peer} ${request.to}`;
     if (refusal !== null) {

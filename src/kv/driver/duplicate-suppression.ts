@@ -1,6 +1,6 @@
 import { type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { ORIGINS_MAX } from '../../base/limits.js';
-import type { News } from '../core/messages/messages.js';
+import type { UpdateNotice } from '../core/messages/messages.js';
 import type { SurveyNews } from '../core/messages/survey.js';
 import type { Replica } from '../core/replica.js';
 import { VersionVector } from '../core/version-vector.js';
@@ -16,8 +16,8 @@ const ASKED_NAMED_MAX = 256;
 
 interface Neighbour {
   /** True if this replica notifies it of new writes. */
-  readonly isTold: boolean;
-  tell(): void;
+  readonly isNotified: boolean;
+  notify(): void;
   /** Records that the neighbour may hold `lacking`, which this replica lacks. */
   announce(lacking: VersionVector): void;
 }
@@ -45,7 +45,7 @@ export class DuplicateSuppression {
   }
 
   /** Records an update notice. `lacking` is the part of it that this replica does not hold. */
-  heard({ from, told = [] }: News, lacking: VersionVector | null): void {
+  heard({ from, told = [] }: UpdateNotice, lacking: VersionVector | null): void {
     const id = replicaIdOf(from);
     const before = this.#notifying.get(id);
     const named = told.length > NAMED_MAX ? [] : told.filter((other) => other !== id && this.#neighbours.has(other));
@@ -58,7 +58,7 @@ export class DuplicateSuppression {
       this.#notifying.set(id, { told: named, first });
     }
     // A neighbour that is no longer named could not be reached by the sender.
-    for (const other of before?.told ?? []) if (!named.includes(other)) this.#neighbours.get(other)?.tell();
+    for (const other of before?.told ?? []) if (!named.includes(other)) this.#neighbours.get(other)?.notify();
   }
 
   /** Takes over the notices of an unreachable neighbour, and pulls from the replicas that it may have notified. */
@@ -70,7 +70,7 @@ export class DuplicateSuppression {
     for (const other of notifying.told) {
       const neighbour = this.#neighbours.get(other);
       if (lacking !== null) neighbour?.announce(lacking);
-      neighbour?.tell();
+      neighbour?.notify();
     }
   }
 
@@ -81,10 +81,10 @@ export class DuplicateSuppression {
     known: VersionVector,
     named: readonly ReplicaId[],
     surveys: SurveyNews | null,
-  ): News | null {
+  ): UpdateNotice | null {
     const fresh = replica.nextNews(to, known)?.fresh ?? null;
     const left = fresh === null ? null : this.#leftFor(to, fresh);
-    const isMistaken = named.some((other) => this.#neighbours.get(other)?.isTold !== true);
+    const isMistaken = named.some((other) => this.#neighbours.get(other)?.isNotified !== true);
     if (left === null && !isMistaken && surveys === null) return null;
     const { terms, origin: from } = replica;
     const told = this.#toldBeside(to, surveys === null || surveys.asked.length === 0 ? NAMED_MAX : ASKED_NAMED_MAX);
@@ -104,7 +104,7 @@ export class DuplicateSuppression {
   #toldBeside(id: ReplicaId, namedMax: number): readonly ReplicaId[] {
     if (this.#neighbours.size > namedMax + 1) return [];
     const told: ReplicaId[] = [];
-    for (const [other, { isTold }] of this.#neighbours) if (isTold && other !== id) told.push(other);
+    for (const [other, { isNotified }] of this.#neighbours) if (isNotified && other !== id) told.push(other);
     return told;
   }
 }

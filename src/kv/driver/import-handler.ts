@@ -3,7 +3,7 @@ import { type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
 import type { Cancel, Timers } from '../../base/time.js';
 import type { BundleOffer, ImportBatch, ImportReply } from '../core/messages/bundle.js';
-import type { News, PullBatch, PullRequest } from '../core/messages/messages.js';
+import type { PullBatch, PullRequest, UpdateNotice } from '../core/messages/messages.js';
 import type { PeerConnection } from '../core/ports.js';
 import type { DriverSettings } from './settings.js';
 
@@ -19,9 +19,9 @@ export class ImportHandler<Op> {
   readonly #timers: Timers;
   readonly #partTimeoutMs: number;
   readonly #livePartTimeoutMs: number;
-  readonly #imports = new Map<number, TurnedPull<Op>>();
+  readonly #imports = new Map<number, ReversePull<Op>>();
   /** The imports of replicas that push their writes, at most one each. */
-  readonly #live = new Map<ReplicaId, TurnedPull<Op>>();
+  readonly #live = new Map<ReplicaId, ReversePull<Op>>();
   #last = 0;
 
   constructor(
@@ -40,7 +40,7 @@ export class ImportHandler<Op> {
     const number = this.#last;
     const isLive = offer.live === true;
     const partTimeoutMs = isLive ? this.#livePartTimeoutMs : this.#partTimeoutMs;
-    const turned = new TurnedPull<Op>(number, this.#timers, partTimeoutMs, done);
+    const turned = new ReversePull<Op>(number, this.#timers, partTimeoutMs, done);
     const peer = replicaIdOf(offer.from);
     this.#imports.set(number, turned);
     if (isLive) {
@@ -54,7 +54,7 @@ export class ImportHandler<Op> {
     });
   }
 
-  goOn({ number, batch }: ImportBatch<Op>, done: Done<ImportReply>): void {
+  receive({ number, batch }: ImportBatch<Op>, done: Done<ImportReply>): void {
     const turned = this.#imports.get(number);
     if (turned !== undefined) return turned.answer(batch, done);
     const message = `there is no import ${number}: it has ended, or its next part did not come in time`;
@@ -63,7 +63,7 @@ export class ImportHandler<Op> {
 
   /** Extends the deadlines, because a part of a large call has arrived. */
   arriving(): void {
-    for (const turned of this.#imports.values()) turned.waitOn();
+    for (const turned of this.#imports.values()) turned.extend();
   }
 
   close(): void {
@@ -72,7 +72,7 @@ export class ImportHandler<Op> {
 }
 
 /** The responder of a reverse pull. Either a call waits for the next request, or a request for the next call. */
-class TurnedPull<Op> implements PeerConnection<Op> {
+class ReversePull<Op> implements PeerConnection<Op> {
   readonly #number: number;
   readonly #timers: Timers;
   readonly #partTimeoutMs: number;
@@ -89,12 +89,12 @@ class TurnedPull<Op> implements PeerConnection<Op> {
 
   pull(request: PullRequest, _timeoutMs: number, done: Done<PullBatch<Op>>): void {
     this.#asked = done;
-    this.waitOn();
+    this.extend();
     this.#tell(succeed({ number: this.#number, request }));
   }
 
   /** Restarts the timeout for the next part. */
-  waitOn(): void {
+  extend(): void {
     if (this.#asked === null) return;
     this.#cancelTimeout?.();
     this.#cancelTimeout = this.#timers.after(this.#partTimeoutMs, () => {
@@ -103,7 +103,7 @@ class TurnedPull<Op> implements PeerConnection<Op> {
     });
   }
 
-  news(_news: News, _timeoutMs: number, done: Done<void>): void {
+  news(_news: UpdateNotice, _timeoutMs: number, done: Done<void>): void {
     done(succeed(undefined));
   }
 

@@ -12,24 +12,24 @@ import type { Driver } from './driver.js';
 /** How long a peer may take to answer, in milliseconds. */
 const TIMEOUT_MS = 15_000;
 /** How long an operator waits for the id of the replica at an address, and then for the state of the link. */
-const WHO_MS = 1_000;
-const HOW_MS = 1_000;
+const IDENTIFY_MS = 1_000;
+const LINK_STATE_MS = 1_000;
 const POLL_MS = 20;
 /** A peer that pulled within this time, in milliseconds, can reach this replica. */
 const ASKED_MS = 10_000;
 /** The interval between checks of a working link, in milliseconds. */
 const CHECK_MS = 5_000;
 /** The delay before the keeper examines a peer that does not pull. It doubles each time, up to the maximum. */
-const LOOK_MS = 500;
-const LOOK_MS_MAX = 60_000;
+const PROBE_MS = 500;
+const PROBE_MS_MAX = 60_000;
 /** After this many consecutive checks, a working link that delivers nothing must lead to another machine. */
-const OTHERS_AFTER = 2;
+const DUPLICATE_AFTER_CHECKS = 2;
 /** The delay before an unreachable peer is tried again. It doubles each time, up to the maximum. */
 const RETRY_MS = 100;
 const RETRY_MS_MAX = 10_000;
 
 /** The errors with which a peer's pull ends if it did not reach this replica at the address that the peer uses. */
-const UNREACHED: ReadonlySet<ErrorCode | null> = new Set<ErrorCode>([
+const UNREACHABLE: ReadonlySet<ErrorCode | null> = new Set<ErrorCode>([
   'ERR_CONN',
   'ERR_TIMEOUT',
   'ERR_IDENTITY',
@@ -50,7 +50,7 @@ export interface LinkKeeperParts {
   readonly reachedFrom: (peer: Address, done: Done<Address>) => void;
   readonly store: LinkStore;
   /** False if links are only remembered, and peers are not examined. */
-  readonly looks: boolean;
+  readonly probes: boolean;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly log: Log;
@@ -65,7 +65,7 @@ export interface Peer {
 
 interface Kept {
   /** The id that the replica must have; null accepts any replica at the address. */
-  readonly meant: ReplicaId | null;
+  readonly expectedId: ReplicaId | null;
   /** The id of the replica that was last found there; null before the first contact. */
   id: ReplicaId | null;
   /** The possible addresses of the peer. They are tried in turn while the link does not work. */
@@ -105,12 +105,12 @@ export class LinkKeeper {
       const addresses = stored === undefined || isSame(stored, address) ? [address] : [address, stored];
       // The replica waits for named peers as for linked ones.
       driver.peers.add(id ?? nameAddress(address));
-      this.#add({ meant: id, id, addresses, isNamed: true, by: stored === undefined ? null : 'peer' });
+      this.#add({ expectedId: id, id, addresses, isNamed: true, by: stored === undefined ? null : 'peer' });
     }
     for (const { peer, address, by } of links) {
       if (named.has(peer) || peer === this.#id) continue;
       driver.link({ peer, address, incarnation: null }, () => undefined);
-      this.#add({ meant: peer, id: peer, addresses: [address], isNamed: false, by });
+      this.#add({ expectedId: peer, id: peer, addresses: [address], isNamed: false, by });
     }
   }
 
@@ -124,7 +124,7 @@ export class LinkKeeper {
       if (wrong !== null) return done(fail(wrong));
       this.#take(request, 'operator', (taken) => {
         if (!taken.ok) return done(taken);
-        this.#awaitLink(peer, found.ok, this.#parts.clock.now() + HOW_MS, () => done(taken));
+        this.#awaitLink(peer, found.ok, this.#parts.clock.now() + LINK_STATE_MS, () => done(taken));
       });
     });
   }
@@ -168,7 +168,7 @@ export class LinkKeeper {
       this.#cut.delete(peer);
       let kept = [...this.#kept].find(({ id }) => id === peer);
       if (kept === undefined) {
-        kept = this.#add({ meant: peer, id: peer, addresses: [address], isNamed: false, by });
+        kept = this.#add({ expectedId: peer, id: peer, addresses: [address], isNamed: false, by });
       } else {
         kept.addresses = [address, ...kept.addresses.filter((other) => !isSame(other, address))].slice(0, 2);
         if (kept.by !== 'operator') kept.by = by;
@@ -176,13 +176,13 @@ export class LinkKeeper {
       }
       this.#interrupt(kept);
       // A peer that asks for a link knows this replica, so the first check can wait.
-      if (by === 'peer') this.#lookAfter(kept, LOOK_MS);
-      else if (this.#parts.looks || request.by === 'operator') this.#look(kept);
+      if (by === 'peer') this.#lookAfter(kept, PROBE_MS);
+      else if (this.#parts.probes || request.by === 'operator') this.#look(kept);
       done(this.#save());
     });
   }
 
-  #add(peer: Pick<Kept, 'meant' | 'id' | 'addresses' | 'isNamed' | 'by'>): Kept {
+  #add(peer: Pick<Kept, 'expectedId' | 'id' | 'addresses' | 'isNamed' | 'by'>): Kept {
     const begun = { failures: 0, calm: 0, unknown: 0, cancel: null, reached: null, closed: false };
     const kept: Kept = { ...peer, ...begun };
     this.#kept.add(kept);
@@ -222,7 +222,7 @@ export class LinkKeeper {
   }
 
   #lookAfter(kept: Kept, delayMs: number): void {
-    if (kept.closed || !this.#parts.looks) return;
+    if (kept.closed || !this.#parts.probes) return;
     kept.cancel?.();
     kept.cancel = this.#parts.timers.after(delayMs, () => this.#look(kept));
   }
@@ -242,14 +242,14 @@ export class LinkKeeper {
     reached.status(TIMEOUT_MS, (outcome) => {
       if (kept.reached !== reached) return;
       if (!outcome.ok) return this.#looked(kept, outcome.error);
-      const wrong = this.#wrongAt(address, outcome.value, kept.meant);
+      const wrong = this.#wrongAt(address, outcome.value, kept.expectedId);
       if (wrong !== null) return this.#looked(kept, wrong);
-      this.#met(kept, address, outcome.value, reached);
+      this.#connected(kept, address, outcome.value, reached);
     });
   }
 
   /** Handles the status of a peer that was found at the address: links it, and repairs its link to this replica. */
-  #met(kept: Kept, address: Address, { origin, seen, links }: Status, reached: ReachedPeer): void {
+  #connected(kept: Kept, address: Address, { origin, seen, links }: Status, reached: ReachedPeer): void {
     const { driver, reachedFrom } = this.#parts;
     const peer = replicaIdOf(origin);
     if (kept.id !== null && kept.id !== peer) driver.unlink({ peer: kept.id }, () => undefined);
@@ -270,7 +270,7 @@ export class LinkKeeper {
       driver.heardOf(peer, seen);
       // The peer's link works, and yet the peer has no writes from here: its link leads to another machine with this
       // id.
-      const isOthers = theirs !== undefined && kept.calm >= OTHERS_AFTER && !driver.isKnownIn(seen);
+      const isOthers = theirs !== undefined && kept.calm >= DUPLICATE_AFTER_CHECKS && !driver.isKnownIn(seen);
       if (theirs !== undefined && !isLost(theirs) && !isOthers) return this.#looked(kept, null);
       reachedFrom(address, (found) => {
         if (kept.reached !== reached) return;
@@ -292,7 +292,7 @@ export class LinkKeeper {
           kept.calm = 0;
           this.#looked(kept, answer.ok ? null : answer.error);
           // The peer refused earlier pulls, so the replica pulls again immediately.
-          if (answer.ok && !works && this.#parts.looks) driver.linkTo(peer)?.pull(() => undefined);
+          if (answer.ok && !works && this.#parts.probes) driver.linkTo(peer)?.pull(() => undefined);
         });
       });
     });
@@ -304,13 +304,13 @@ export class LinkKeeper {
     if (error === null) {
       unmetBecause.delete(nameOf(kept));
       kept.failures = 0;
-      this.#lookAfter(kept, Math.min(LOOK_MS * 2 ** kept.calm, LOOK_MS_MAX));
+      this.#lookAfter(kept, Math.min(PROBE_MS * 2 ** kept.calm, PROBE_MS_MAX));
       kept.calm += 1;
       return;
     }
     unmetBecause.set(nameOf(kept), error);
     // An existing link reports an unreachable peer itself.
-    const isTold = UNREACHED.has(error.code) && kept.id !== null && this.#parts.driver.linkTo(kept.id) !== undefined;
+    const isTold = UNREACHABLE.has(error.code) && kept.id !== null && this.#parts.driver.linkTo(kept.id) !== undefined;
     if (kept.failures === 0 && !isTold) {
       const peer = nameAddress(kept.addresses[0] as Address);
       this.#parts.log.warn(
@@ -326,7 +326,7 @@ export class LinkKeeper {
 
   #whoIsAt(address: Address, done: Done<Status>): void {
     const reached = this.#parts.reach(address);
-    reached.status(WHO_MS, (outcome) => {
+    reached.status(IDENTIFY_MS, (outcome) => {
       reached.close();
       done(outcome);
     });
@@ -334,15 +334,15 @@ export class LinkKeeper {
 
   /** Waits until the new link has worked or failed, or without periodic checks until the peer has linked back. */
   #awaitLink(peer: ReplicaId, isThere: boolean, until: number, done: () => void): void {
-    const { driver, clock, timers, looks } = this.#parts;
+    const { driver, clock, timers, probes } = this.#parts;
     const link = driver.linkTo(peer);
     const isLooking = [...this.#kept].some(({ id, reached }) => id === peer && reached !== null);
-    const isKnown = looks ? link === undefined || link.works || (!isThere && link.lastError !== null) : !isLooking;
+    const isKnown = probes ? link === undefined || link.works || (!isThere && link.lastError !== null) : !isLooking;
     if (isKnown || clock.now() >= until) return done();
     timers.after(POLL_MS, () => this.#awaitLink(peer, isThere, until, done));
   }
 
-  #wrongAt(address: Address, { origin, terms }: Status, meant: ReplicaId | null): BaristaError | null {
+  #wrongAt(address: Address, { origin, terms }: Status, expectedId: ReplicaId | null): BaristaError | null {
     const where = nameAddress(address);
     const id = replicaIdOf(origin);
     const { cluster } = this.#parts;
@@ -350,9 +350,9 @@ export class LinkKeeper {
       const message = `the replica at ${where} is of cluster ${terms.cluster}, not ${cluster}`;
       return new BaristaError('ERR_CLUSTER_MISMATCH', message);
     }
-    if (meant !== null && id !== meant) {
-      const advice = `Link it as ${id}=${where}, or give the address of ${meant}.`;
-      return new BaristaError('ERR_IDENTITY', `the replica at ${where} is ${id}, not ${meant}`, { advice });
+    if (expectedId !== null && id !== expectedId) {
+      const advice = `Link it as ${id}=${where}, or give the address of ${expectedId}.`;
+      return new BaristaError('ERR_IDENTITY', `the replica at ${where} is ${id}, not ${expectedId}`, { advice });
     }
     if (id !== this.#id) return null;
     const advice = 'Give the address of the other replica. If there are two with this id, start one under another.';
@@ -361,13 +361,13 @@ export class LinkKeeper {
 }
 
 /** The name under which the driver waits for a peer that was not met yet. */
-function nameOf({ meant, addresses }: Kept): string {
-  return meant ?? nameAddress(addresses[0] as Address);
+function nameOf({ expectedId, addresses }: Kept): string {
+  return expectedId ?? nameAddress(addresses[0] as Address);
 }
 
 /** True if the peer's link does not lead to this replica, as far as the peer can tell. */
 function isLost({ lastError, oneWay }: LinkStatus): boolean {
-  return oneWay === 'in' || UNREACHED.has(lastError);
+  return oneWay === 'in' || UNREACHABLE.has(lastError);
 }
 
 function isSame(a: Address, b: Address): boolean {

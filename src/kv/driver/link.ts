@@ -6,16 +6,16 @@ import { HeldPoll, LongPoll } from '../../base/long-poll.js';
 import { type Done, fail, type Outcome, type Refused, succeed } from '../../base/outcome.js';
 import { isUnreachable } from '../../base/retry/failures.js';
 import type { Cancel, Clock, Timers } from '../../base/time.js';
-import { pullAhead, standsFor } from '../core/anti-entropy/pull-ahead.js';
+import { pullAhead, substitutesFor } from '../core/anti-entropy/pull-ahead.js';
 import type { OneWay, Progress } from '../core/messages/admin.js';
 import type {
   DeferredPull,
   Drift,
   Integrated,
-  News,
   PullBatch,
   PullRequest,
   Renewal,
+  UpdateNotice,
 } from '../core/messages/messages.js';
 import type { ImportConnection, LinkConnection, PeerConnection } from '../core/ports.js';
 import { VersionVector } from '../core/version-vector.js';
@@ -26,11 +26,11 @@ import { Notifier } from './notifier.js';
 import type { DriverSettings } from './settings.js';
 
 /** Failures to pull that end within this time, in milliseconds, are not logged. */
-const TOLD_AFTER_MS = 2_000;
+const LOG_AFTER_MS = 2_000;
 /** A peer that pulled within this time, in milliseconds, counts as present. */
-const HEARD_MS = 60_000;
+const PRESENT_MS = 60_000;
 /** The shortest interval between periodic pushes to a peer that cannot pull, in milliseconds. */
-const BRING_MS = 5_000;
+const PUSH_MS = 5_000;
 /** The longest interval between the pulls of an idle link, in milliseconds. */
 const IDLE_PULL_MS_MAX = 30 * 60_000;
 /** While stability reports are needed, the interval between pulls is at most this fraction of the idle time. */
@@ -42,7 +42,7 @@ const HELD_MS_MIN = 100;
 const IDLE_FACTOR = 20;
 const IDLE_MS_MAX = 8_000;
 /** The interval between attempts to reach a peer that pushes its writes. */
-const UNREACHED_MS = 20_000;
+const UNREACHABLE_MS = 20_000;
 
 const unlinked = (_request: unknown, _timeoutMs: number, done: Done<never>): void =>
   done(fail(new BaristaError('ERR_NOT_LINKED', 'there is no link')));
@@ -59,11 +59,11 @@ export const NO_CONNECTION = {
 /** The calls of a link to the replica that it belongs to. */
 export interface LinkSteps<Op> {
   /** Answers once the claims of the request are durable. */
-  nextPull(peer: ReplicaId, how: PullManner, done: Done<PullRequest>): void;
+  nextPull(peer: ReplicaId, options: PullOptions, done: Done<PullRequest>): void;
   /** The approximate size of the batch, counted as for `PullRequest.bytesMax`. */
   bytesOf(batch: PullBatch<Op>): number;
   /** Reports that `ahead` was requested before the reply to `request` was applied. */
-  askedAhead(ahead: PullRequest, request: PullRequest): void;
+  pipelined(ahead: PullRequest, request: PullRequest): void;
   /** Answers once the next step may begin. */
   integrate(
     peer: ReplicaId,
@@ -77,7 +77,7 @@ export interface LinkSteps<Op> {
   /** Reports the end of failures that were reported, and how long they lasted. */
   recovered(peer: ReplicaId, lastedMs: number): void;
   /** Pushes everything that the replica holds to the peer. */
-  bring(connection: ImportConnection<Op>, done: Done<void>): void;
+  push(connection: ImportConnection<Op>, done: Done<void>): void;
   /** Reports that the reply to `request` ends this incarnation. */
   renew(peer: ReplicaId, request: PullRequest): void;
   /** Reports that a peer refused `request`, because this replica runs on copied or rolled-back data. */
@@ -89,23 +89,23 @@ export interface LinkSteps<Op> {
   /** Reports that a pull has ended, and that its callers were answered. */
   pullEnded(): void;
   /** The next notice, or null. The peer knows of `known`, and believes that this replica notifies `named`. */
-  nextNews(peer: ReplicaId, known: VersionVector, named: readonly ReplicaId[], done: Done<News | null>): void;
+  nextNews(peer: ReplicaId, known: VersionVector, named: readonly ReplicaId[], done: Done<UpdateNotice | null>): void;
   /** A notice without content. */
-  emptyNews(peer: ReplicaId): News;
+  emptyNews(peer: ReplicaId): UpdateNotice;
   /** True if the next pull from `peer` asks for a stability report. */
   needsReport(peer: ReplicaId): boolean;
   /** Reports that a peer could not be notified. */
   newsFailed(peer: ReplicaId): void;
 }
 
-export interface PullManner {
+export interface PullOptions {
   readonly bytesMax: number;
   /** False in the middle of a transfer, and if the pull is expected to fail: a later pull asks for the report. */
   readonly mayReport: boolean;
 }
 
-interface Detour<Op> {
-  readonly way: PeerConnection<Op>;
+interface AlternatePull<Op> {
+  readonly source: PeerConnection<Op>;
   /** True if the peer itself answers, and not a bundle. */
   readonly isLive: boolean;
 }
@@ -116,7 +116,7 @@ interface Answer<Op> {
   readonly at: number;
 }
 
-interface AskedAhead<Op> {
+interface PipelinedRequest<Op> {
   readonly request: PullRequest;
   readonly answer: Deferred<Answer<Op>>;
   /** The number of the batch that the answer must follow, if it was requested before that batch arrived; else null. */
@@ -141,19 +141,19 @@ export class Link<Op> {
   #sinceSyncMs = 0;
   #pauseMs = 0;
   #lastError: ErrorCode | null = null;
-  readonly #failures = new FailureLog(TOLD_AFTER_MS);
+  readonly #failures = new FailureLog(LOG_AFTER_MS);
   /** True if the last pull over the link's own connection succeeded. */
   #works = false;
   /** When the peer last pulled over a connection of its own; null if it never did. */
   #askedAt: number | null = null;
   /** When the peer last pushed its writes; null if it never did. */
-  #broughtAt: number | null = null;
+  #peerPushedAt: number | null = null;
   /** True if writes are pushed to the peer, because it cannot pull. */
   #pushes = false;
   /** When writes were last pushed. */
-  #carriedAt = 0;
+  #pushedAt = 0;
   /** The callers that need another push after the one in progress; null if none is in progress. */
-  #carriedNext: Done<void>[] | null = null;
+  #nextPush: Done<void>[] | null = null;
   /** The write, too far ahead of the wall clock, that the pull waits for; null if it does not wait. */
   #drift: Drift | null = null;
   /** True if the last batch could not be used, or only in part, or if a failing disk kept it from arriving. */
@@ -163,7 +163,7 @@ export class Link<Op> {
   /** When the current pull began. */
   #begunAt = 0;
   /** The number of writes and snapshot entries that the current pull has received. */
-  #taken = 0;
+  #received = 0;
   /** The estimated total; null if the pull has only one batch. */
   #total: number | null = null;
   /** The callers of the current pull. */
@@ -171,9 +171,9 @@ export class Link<Op> {
   /** Later callers. The current pull may have missed their writes, so they get the next one. */
   #waiting: Done<void>[] = [];
   /** Callers whose pull uses another connection. Each gets a pull of its own. */
-  #detours: (Detour<Op> & { readonly done: Done<void> })[] = [];
+  #alternates: (AlternatePull<Op> & { readonly done: Done<void> })[] = [];
   /** The other connection that the current pull uses; null if it uses the link's own. */
-  #detour: Detour<Op> | null = null;
+  #alternate: AlternatePull<Op> | null = null;
   /** The missing writes that the peer has announced since the current pull began. */
   #announced: VersionVector | null = null;
   /** The writes that the peer had announced when the current pull began. */
@@ -215,7 +215,7 @@ export class Link<Op> {
     this.#notifier = new Notifier({
       nextNews: (known, named, done) => steps.nextNews(peer, known, named, done),
       send: (news, done) => {
-        if (this.#pushes) return this.#bring(done);
+        if (this.#pushes) return this.#push(done);
         this.#peerHeartbeat.raise();
         if (this.oneWay !== 'in') return connection.news(news, settings.pullTimeoutMs, done);
         this.#peerHeartbeat.signal();
@@ -236,7 +236,7 @@ export class Link<Op> {
         this.#sync(() => {
           // A peer that holds no heartbeats answers within a round trip. Its next one waits for the next period.
           const wasHeld = tookMs > HELD_MS_MIN + 2 * (clock.now() - this.#begunAt);
-          if (wasHeld || this.#taken > 0) this.#startHeartbeat();
+          if (wasHeld || this.#received > 0) this.#startHeartbeat();
         }),
     );
     if (settings.antiEntropyMs !== null) this.#tick(settings.antiEntropyMs);
@@ -256,8 +256,8 @@ export class Link<Op> {
   get oneWay(): OneWay | null {
     if (this.#pushes) return 'out';
     const isUnreached = this.#lastError !== null && isUnreachable(this.#lastError);
-    const isPushed = this.#broughtAt !== null && this.#clock.now() - this.#broughtAt < 2 * IDLE_PULL_MS_MAX;
-    return isUnreached && isPushed && this.wasAsked(HEARD_MS) ? 'in' : null;
+    const isPushed = this.#peerPushedAt !== null && this.#clock.now() - this.#peerPushedAt < 2 * IDLE_PULL_MS_MAX;
+    return isUnreached && isPushed && this.wasAsked(PRESENT_MS) ? 'in' : null;
   }
 
   /** Expands the peer's `{ ahead: true }` to a full request, with the number of the preceding batch; else null. */
@@ -269,7 +269,7 @@ export class Link<Op> {
   }
 
   /** Numbers a batch for the peer if both sides can derive the next request from it. */
-  gives(batch: PullBatch<Op>, request: PullRequest, follows: number | null): PullBatch<Op> {
+  numbered(batch: PullBatch<Op>, request: PullRequest, follows: number | null): PullBatch<Op> {
     const next = pullAhead(request, batch);
     this.#served = null;
     const named = follows === null ? batch : { ...batch, follows };
@@ -298,7 +298,7 @@ export class Link<Op> {
   }
 
   /** Records that this replica has a new incarnation, whose writes the peer has yet to pull. */
-  begunAgain(): void {
+  reincarnated(): void {
     this.#askedAt = null;
     this.wake();
   }
@@ -311,7 +311,7 @@ export class Link<Op> {
   /** Pushes writes to the peer, which cannot pull, until it can. */
   startPushing(): void {
     this.#pushes = true;
-    this.#bring(() => this.#notifier.tell());
+    this.#push(() => this.#notifier.notify());
   }
 
   /** The pulls from the peer, without those of bundles. */
@@ -332,8 +332,8 @@ export class Link<Op> {
   get progress(): Progress | null {
     if (this.#turn === null || this.#total === null) return null;
     const seconds = Math.max(this.#clock.now() - this.#begunAt, 1) / 1_000;
-    const total = Math.max(this.#total, this.#taken);
-    return { done: this.#taken, total, perSecond: Math.round(this.#taken / seconds) };
+    const total = Math.max(this.#total, this.#received);
+    return { done: this.#received, total, perSecond: Math.round(this.#received / seconds) };
   }
 
   get pulling(): boolean {
@@ -341,8 +341,8 @@ export class Link<Op> {
   }
 
   /** True if the current pull uses another connection, so that the peer does not see its requests. */
-  get isDetour(): boolean {
-    return this.#detour !== null;
+  get isAlternate(): boolean {
+    return this.#alternate !== null;
   }
 
   /** The announced writes for which no pull has started; null if there are none. */
@@ -351,8 +351,8 @@ export class Link<Op> {
   }
 
   /** True if the peer is notified of new writes: the last notice did not fail. */
-  get isTold(): boolean {
-    return this.#notifier.isTold;
+  get isNotified(): boolean {
+    return this.#notifier.isNotified;
   }
 
   /** True if the current pull should deliver all of `vector`. */
@@ -361,9 +361,9 @@ export class Link<Op> {
   }
 
   /** Notifies the peer of new writes, unless it knows them. */
-  tell(): void {
+  notify(): void {
     this.#idleMs = 0;
-    this.#notifier.tell();
+    this.#notifier.notify();
   }
 
   /** The origin and vector that the peer last said it holds on disk; null if it never did. */
@@ -409,11 +409,11 @@ export class Link<Op> {
     if (this.#turn === null) this.#begin();
   }
 
-  /** Pulls once through `way`: from the peer's bundle, or if `isLive` from the peer. The caller closes `way`. */
-  pullThrough(way: PeerConnection<Op>, isLive: boolean, done: Done<void>): void {
-    this.#detours.push({ way, isLive, done });
+  /** Pulls once through `source`: from the peer's bundle, or if `isLive` from the peer. The caller closes `source`. */
+  pullThrough(source: PeerConnection<Op>, isLive: boolean, done: Done<void>): void {
+    this.#alternates.push({ source, isLive, done });
     if (this.#turn === null) this.#begin();
-    else if (isLive && this.#detour === null && !this.#works) {
+    else if (isLive && this.#alternate === null && !this.#works) {
       // The peer is unreachable at its address, but has connected to this replica.
       this.#end(fail(new BaristaError('ERR_CONN', `replica ${this.peer} came by itself before it was reached`)));
     }
@@ -434,7 +434,7 @@ export class Link<Op> {
       if (this.#closed) return;
       this.#startHeartbeat();
       // On a slow link, pulls that find nothing take a small part of the time.
-      const delayMs = Math.max(this.oneWay === 'in' ? UNREACHED_MS : this.#pauseMs, periodMs);
+      const delayMs = Math.max(this.oneWay === 'in' ? UNREACHABLE_MS : this.#pauseMs, periodMs);
       this.#cancelTimer = this.#timers.after(delayMs, () => {
         this.#idleMs += delayMs;
         this.#sinceSyncMs += delayMs;
@@ -453,10 +453,10 @@ export class Link<Op> {
     this.#sinceSyncMs = 0;
     this.pull((outcome) => {
       const now = this.#clock.now();
-      const isEmpty = outcome.ok && this.#taken === 0;
+      const isEmpty = outcome.ok && this.#received === 0;
       this.#pauseMs = isEmpty ? Math.min(IDLE_FACTOR * (now - this.#begunAt), IDLE_MS_MAX) : 0;
-      if (outcome.ok && this.#carriedNext === null && Math.abs(now - this.#carriedAt) >= BRING_MS)
-        this.#bring(() => undefined);
+      if (outcome.ok && this.#nextPush === null && Math.abs(now - this.#pushedAt) >= PUSH_MS)
+        this.#push(() => undefined);
       done();
     });
   }
@@ -469,20 +469,20 @@ export class Link<Op> {
   }
 
   /** Serializes pushes, because the peer treats a second push as the end of the first. */
-  #bring(done: Done<void>): void {
+  #push(done: Done<void>): void {
     if (!this.#pushes) return done(succeed(undefined));
-    if (this.#carriedNext !== null) {
-      this.#carriedNext.push(done);
+    if (this.#nextPush !== null) {
+      this.#nextPush.push(done);
       return;
     }
-    this.#carriedNext = [];
-    this.#steps.bring(this.#connection, (outcome) => {
-      const next = this.#carriedNext ?? [];
-      this.#carriedNext = null;
-      this.#carriedAt = this.#clock.now();
+    this.#nextPush = [];
+    this.#steps.push(this.#connection, (outcome) => {
+      const next = this.#nextPush ?? [];
+      this.#nextPush = null;
+      this.#pushedAt = this.#clock.now();
       done(outcome);
       if (next.length === 0) return;
-      this.#bring((again) => {
+      this.#push((again) => {
         for (const waiting of next) waiting(again);
       });
     });
@@ -492,12 +492,12 @@ export class Link<Op> {
     this.#turn = {};
     this.#begunAt = this.#clock.now();
     this.#pace.begin();
-    this.#taken = 0;
+    this.#received = 0;
     this.#total = null;
-    const detour = this.#detours.shift();
-    if (detour !== undefined) {
-      this.#detour = detour;
-      this.#callers = [detour.done];
+    const alternate = this.#alternates.shift();
+    if (alternate !== undefined) {
+      this.#alternate = alternate;
+      this.#callers = [alternate.done];
       return this.#step();
     }
     this.#callers = this.#waiting;
@@ -508,24 +508,24 @@ export class Link<Op> {
   }
 
   /** Starts the next step of a pull. The reply to `ahead` is discarded if the replica now needs something else. */
-  #step(ahead: AskedAhead<Op> | null = null): void {
+  #step(ahead: PipelinedRequest<Op> | null = null): void {
     const turn = this.#turn;
     // A bundle is read as fast as the disk allows.
-    const bytesMax = this.#detour?.isLive === false ? this.#settings.batchBytesMax : this.#pace.bytes;
-    const mayReport = ahead === null && (this.#detour !== null || this.oneWay !== 'in');
+    const bytesMax = this.#alternate?.isLive === false ? this.#settings.batchBytesMax : this.#pace.bytes;
+    const mayReport = ahead === null && (this.#alternate !== null || this.oneWay !== 'in');
     this.#steps.nextPull(this.peer, { bytesMax, mayReport }, (next) => {
       if (this.#turn !== turn) return;
       if (!next.ok) return this.#fail(next.error);
-      if (ahead === null || !standsFor(ahead.request, next.value)) return this.#ask(next.value);
+      if (ahead === null || !substitutesFor(ahead.request, next.value)) return this.#request(next.value);
       ahead.answer.take((answer) => {
         if (this.#turn !== turn) return;
         if (isUseful(ahead, answer.outcome)) this.#take(ahead.request, answer);
-        else this.#ask(next.value);
+        else this.#request(next.value);
       });
     });
   }
 
-  #ask(request: PullRequest): void {
+  #request(request: PullRequest): void {
     const turn = this.#turn;
     this.#following = [];
     this.#call(request).take((answer) => {
@@ -536,9 +536,9 @@ export class Link<Op> {
   #call(request: PullRequest): Deferred<Answer<Op>> {
     const answer = new Deferred<Answer<Op>>();
     const askedAt = this.#clock.now();
-    const isDirect = this.#detour === null;
-    (this.#detour?.way ?? this.#connection).pull(request, this.#settings.pullTimeoutMs, (outcome) => {
-      if (isDirect && this.#detour?.isLive === true && isAnswered(outcome)) {
+    const isDirect = this.#alternate === null;
+    (this.#alternate?.source ?? this.#connection).pull(request, this.#settings.pullTimeoutMs, (outcome) => {
+      if (isDirect && this.#alternate?.isLive === true && isAnswered(outcome)) {
         // A peer that is pulled from stops pushing, so nothing more arrives on this way.
         this.#end(fail(new BaristaError('ERR_CONN', `replica ${this.peer} was reached after all, and brings nothing`)));
       }
@@ -555,11 +555,11 @@ export class Link<Op> {
       return this.#fail(outcome.error);
     }
     const batch = outcome.value;
-    if (batch.more && this.#detour?.isLive !== false) {
+    if (batch.more && this.#alternate?.isLive !== false) {
       const [bytes, origins] = [this.#steps.bytesOf(batch), batch.seen.size];
       this.#pace.arrived({ ...answer, bytes, origins, isFollowed: batch.number !== undefined });
     }
-    const ahead = this.#askAhead(request, batch);
+    const ahead = this.#pipeline(request, batch);
     if (ahead === null) return this.#integrate(request, batch, null);
     // The new request is sent before this thread is busy with the batch.
     const turn = this.#turn;
@@ -568,7 +568,7 @@ export class Link<Op> {
     });
   }
 
-  #integrate(request: PullRequest, batch: PullBatch<Op>, ahead: AskedAhead<Op> | null): void {
+  #integrate(request: PullRequest, batch: PullBatch<Op>, ahead: PipelinedRequest<Op> | null): void {
     const turn = this.#turn;
     this.#steps.integrate(this.peer, request, batch, (outcome) => {
       if (this.#turn !== turn) return;
@@ -582,37 +582,37 @@ export class Link<Op> {
       }
       if (outcome.value.kind === 'deferred') return this.#defer(outcome.value);
       this.#count(batch);
-      if (this.#detour === null) {
+      if (this.#alternate === null) {
         this.#works = true;
         this.#lastError = null;
-        this.#broughtAt = null;
-      } else if (this.#detour.isLive) this.#broughtAt = this.#clock.now();
+        this.#peerPushedAt = null;
+      } else if (this.#alternate.isLive) this.#peerPushedAt = this.#clock.now();
       const lastedMs = this.#failures.succeeded(this.#clock.now());
       if (lastedMs !== null) this.#steps.recovered(this.peer, lastedMs);
       if (outcome.value.more) return this.#step(ahead);
       if (this.#drift !== null) this.#steps.released(this.peer);
       this.#drift = null;
-      if (this.#detour?.isLive !== false) this.#currentAt = this.#clock.now();
+      if (this.#alternate?.isLive !== false) this.#currentAt = this.#clock.now();
       this.#end(succeed(undefined));
     });
   }
 
   /** Pipelines the next request, and further ones if the peer can derive them, while this batch is applied. */
-  #askAhead(request: PullRequest, batch: PullBatch<Op>): AskedAhead<Op> | null {
+  #pipeline(request: PullRequest, batch: PullBatch<Op>): PipelinedRequest<Op> | null {
     // A bundle is read part by part, so nothing is requested ahead.
-    const following = this.#detour === null ? pullAhead(request, batch) : null;
+    const following = this.#alternate === null ? pullAhead(request, batch) : null;
     if (following === null) return null;
     const next = { ...following, bytesMax: this.#pace.bytes };
-    this.#steps.askedAhead(next, request);
+    this.#steps.pipelined(next, request);
     const asked = this.#following.shift();
     const { number = null } = batch;
     const ahead = { request: next, answer: asked ?? this.#call(next), follows: asked === undefined ? null : number };
-    if (number !== null) this.#askFurther(next, batch);
+    if (number !== null) this.#fillPipeline(next, batch);
     return ahead;
   }
 
-  #askFurther(request: PullRequest, batch: PullBatch<Op>): void {
-    const left = batch.left ?? (this.#total ?? 0) - this.#taken - sizeOf(batch);
+  #fillPipeline(request: PullRequest, batch: PullBatch<Op>): void {
+    const left = batch.left ?? (this.#total ?? 0) - this.#received - sizeOf(batch);
     // One batch was requested already.
     const wanted = Math.min(this.#pace.ahead, left / Math.max(sizeOf(batch), 1)) - 1;
     while (this.#following.length < wanted) {
@@ -622,8 +622,8 @@ export class Link<Op> {
   }
 
   #count(batch: PullBatch<Op>): void {
-    this.#taken += sizeOf(batch);
-    if (batch.left !== null) this.#total = this.#taken + batch.left;
+    this.#received += sizeOf(batch);
+    if (batch.left !== null) this.#total = this.#received + batch.left;
   }
 
   #defer({ origin, aheadMs }: Drift): void {
@@ -639,7 +639,7 @@ export class Link<Op> {
   #fail(error: BaristaError): void {
     // Nothing can be exchanged until the disk works again.
     if (error.code === 'ERR_STORAGE') this.#unusable = true;
-    if (this.#detour === null) {
+    if (this.#alternate === null) {
       if (isUnreachable(error.code)) this.#pace.broke();
       this.#works = false;
       this.#lastError = error.code;
@@ -649,21 +649,23 @@ export class Link<Op> {
   }
 
   #end(outcome: Outcome<void>): void {
-    if (this.#turn !== null && this.#detour?.isLive !== false) {
+    if (this.#turn !== null && this.#alternate?.isLive !== false) {
       this.#counts.ended += 1;
       if (!outcome.ok) this.#counts.failed += 1;
-      this.#counts.writes += this.#taken;
+      this.#counts.writes += this.#received;
     }
     if (!outcome.ok) this.#steps.interrupted(this.peer);
-    const left = this.#closed ? [...this.#waiting.splice(0), ...this.#detours.splice(0).map(({ done }) => done)] : [];
+    const left = this.#closed
+      ? [...this.#waiting.splice(0), ...this.#alternates.splice(0).map(({ done }) => done)]
+      : [];
     const ended = [...this.#callers, ...left];
     this.#callers = [];
     this.#turn = null;
     this.#following = [];
-    this.#detour = null;
+    this.#alternate = null;
     this.#expected = null;
     for (const done of ended) done(outcome);
-    if (!this.#closed && this.#turn === null && this.#waiting.length + this.#detours.length > 0) this.#begin();
+    if (!this.#closed && this.#turn === null && this.#waiting.length + this.#alternates.length > 0) this.#begin();
     this.#steps.pullEnded();
   }
 }
@@ -674,7 +676,7 @@ function isAnswered(outcome: Outcome<unknown>): boolean {
 }
 
 /** False if a pipelined reply does not follow the last batch, or the peer refused its request. */
-function isUseful<Op>({ follows }: AskedAhead<Op>, outcome: Outcome<PullBatch<Op>>): boolean {
+function isUseful<Op>({ follows }: PipelinedRequest<Op>, outcome: Outcome<PullBatch<Op>>): boolean {
   if (follows === null) return true;
   return outcome.ok ? outcome.value.follows === follows : isUnreachable(outcome.error.code);
 }

@@ -42,7 +42,7 @@ export class Notices {
   readonly #unmetBecause: ReadonlyMap<string, BaristaError>;
   readonly #clock: Clock;
   readonly #log: Log;
-  /** The replica's last write at the last call of `look`. */
+  /** The replica's last write at the last call of `check`. */
   #lastSeen: { readonly origin: Origin; readonly time: number } | null = null;
   #told = new Set<string>();
 
@@ -65,7 +65,7 @@ export class Notices {
   }
 
   /** Logs new warnings. Call it periodically: a write that existed at the last call should be replicated by now. */
-  look(): void {
+  check(): void {
     const all = this.#all();
     for (const [topic, text] of all) if (!this.#told.has(topic)) this.#log.warn({ topic }, text);
     this.#told = new Set(all.keys());

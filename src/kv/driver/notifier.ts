@@ -1,13 +1,13 @@
 import type { Origin, ReplicaId } from '../../base/ids.js';
 import { ORIGINS_MAX } from '../../base/limits.js';
 import type { Done } from '../../base/outcome.js';
-import type { News } from '../core/messages/messages.js';
+import type { UpdateNotice } from '../core/messages/messages.js';
 import { VersionVector } from '../core/version-vector.js';
 
 export interface NotifierSteps {
   /** See `LinkSteps.nextNews`. */
-  nextNews(known: VersionVector, named: readonly ReplicaId[], done: Done<News | null>): void;
-  send(news: News, done: Done<void>): void;
+  nextNews(known: VersionVector, named: readonly ReplicaId[], done: Done<UpdateNotice | null>): void;
+  send(news: UpdateNotice, done: Done<void>): void;
   /** Reports that the peer could not be notified, although other replicas may assume that it was. */
   failed(): void;
 }
@@ -34,12 +34,12 @@ export class Notifier {
   }
 
   /** False after a failed call, until the neighbour shows that it is present. */
-  get isTold(): boolean {
+  get isNotified(): boolean {
     return !this.#silent;
   }
 
   /** Notifies the neighbour, because the replica has or may have something new. */
-  tell(): void {
+  notify(): void {
     if (this.#silent) return;
     if (this.#telling) {
       this.#again = true;
@@ -68,7 +68,7 @@ export class Notifier {
     this.#known.merge(vector);
     if (!this.#silent) return;
     this.#silent = false;
-    this.tell();
+    this.notify();
   }
 
   #end(ok: boolean): void {
@@ -76,6 +76,6 @@ export class Notifier {
     if (!ok) {
       this.#silent = true;
       this.#steps.failed();
-    } else if (this.#again) this.tell();
+    } else if (this.#again) this.notify();
   }
 }

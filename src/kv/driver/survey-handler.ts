@@ -3,7 +3,7 @@ import { succeed } from '../../base/outcome.js';
 import type { Clock } from '../../base/time.js';
 import { SurveyRelay } from '../core/anti-entropy/survey-relay.js';
 import { type Awaited, Surveyor } from '../core/anti-entropy/surveyor.js';
-import type { News } from '../core/messages/messages.js';
+import type { UpdateNotice } from '../core/messages/messages.js';
 import type { SurveyAnswer, SurveyNews } from '../core/messages/survey.js';
 import type { Heard } from '../core/reader.js';
 import type { Replica } from '../core/replica.js';
@@ -12,7 +12,7 @@ import type { FlushGate } from './loop/flush-gate.js';
 
 interface Neighbour {
   readonly held: readonly [Origin, VersionVector] | null;
-  tell(): void;
+  notify(): void;
 }
 
 export interface SurveyHandlerParts {
@@ -55,8 +55,8 @@ export class SurveyHandler {
   }
 
   /** Handles surveys and answers that a neighbour forwards. */
-  take(from: ReplicaId, news: SurveyNews, told: News['told'] = []): void {
-    const { homes, all, mine } = this.#relay.heard(from, news, told, this.#parts.clock.now());
+  take(from: ReplicaId, news: SurveyNews, told: UpdateNotice['told'] = []): void {
+    const { parents: homes, all, mine } = this.#relay.heard(from, news, told, this.#parts.clock.now());
     this.#tell(all ? this.#parts.links.keys() : homes);
     if (all) this.changed();
     this.#learn(mine);
@@ -74,7 +74,7 @@ export class SurveyHandler {
   next(peer: ReplicaId): SurveyNews | null {
     const next = this.#relay.next(peer);
     // The rest goes with the next notice, which is requested while this one is in flight.
-    if (next?.more === true) this.#parts.links.get(peer)?.tell();
+    if (next?.more === true) this.#parts.links.get(peer)?.notify();
     return next === null ? null : { asked: next.asked, answers: next.answers };
   }
 
@@ -89,7 +89,7 @@ export class SurveyHandler {
     const say = (isDurable: boolean): void => {
       this.#isAnswering = false;
       if (!isDurable) return;
-      const { homes, mine } = this.#relay.take(answers);
+      const { parents: homes, mine } = this.#relay.take(answers);
       this.#tell(homes);
       this.#learn(mine);
       this.changed();
@@ -113,6 +113,6 @@ export class SurveyHandler {
   }
 
   #tell(peers: Iterable<ReplicaId>): void {
-    for (const peer of peers) this.#parts.links.get(peer)?.tell();
+    for (const peer of peers) this.#parts.links.get(peer)?.notify();
   }
 }

@@ -12,14 +12,14 @@ interface WaitSettings {
 }
 
 /** The current value that a caller waits for, and whether it is enough. */
-interface Look<T> {
+interface Polled<T> {
   readonly value: T;
   readonly isEnough: boolean;
 }
 
 interface Wait {
   /** Answers if the value is enough, or if this is the `last` check. True if it answered. */
-  look(last: boolean): boolean;
+  poll(last: boolean): boolean;
   readonly cancel: Cancel;
 }
 
@@ -44,7 +44,7 @@ export class Waits {
     this.#waitMsMax = settings.waitMsMax;
     this.#ask = ask;
     this.#lookSoon = new CoalescedTask(timers, () => {
-      for (const wait of [...this.#waiting]) wait.look(false);
+      for (const wait of [...this.#waiting]) wait.poll(false);
     });
   }
 
@@ -53,8 +53,8 @@ export class Waits {
   }
 
   /** Waits until the value is enough, and calls `done` once. Returns an error if too many calls wait already. */
-  wait<T>(budgetMs: number, look: () => Look<T>, done: (value: T) => void): BaristaError | null {
-    const now = look();
+  wait<T>(budgetMs: number, poll: () => Polled<T>, done: (value: T) => void): BaristaError | null {
+    const now = poll();
     if (now.isEnough || budgetMs === 0) {
       done(now.value);
       return null;
@@ -63,15 +63,15 @@ export class Waits {
       return new BaristaError('ERR_OVERLOADED', `${this.#waitsMax} calls already wait for what is to come`);
     }
     const wait: Wait = {
-      look: (last) => {
-        const { value, isEnough } = look();
+      poll: (last) => {
+        const { value, isEnough } = poll();
         if (!isEnough && !last) return false;
         this.#waiting.delete(wait);
         wait.cancel();
         done(value);
         return true;
       },
-      cancel: this.#timers.after(Math.min(budgetMs, this.#waitMsMax), () => wait.look(true)),
+      cancel: this.#timers.after(Math.min(budgetMs, this.#waitMsMax), () => wait.poll(true)),
     };
     this.#waiting.add(wait);
     this.#askAgain(ASK_MS);
@@ -87,7 +87,7 @@ export class Waits {
   close(): void {
     this.#asking?.cancel();
     this.#asking = null;
-    for (const wait of [...this.#waiting]) wait.look(true);
+    for (const wait of [...this.#waiting]) wait.poll(true);
   }
 
   #askAgain(delayMs: number): void {
@@ -131,7 +131,7 @@ const ROUNDS_OF_SURVEYS = 8;
 
 interface AwaitedState {
   readonly request: WriteStateRequest;
-  readonly look: () => Look<WriteState>;
+  readonly poll: () => Polled<WriteState>;
   /** The number of times that others were asked since the wait began. */
   rounds: number;
 }
@@ -145,8 +145,8 @@ export class AwaitedStates {
   }
 
   /** Adds a waiting call. The returned function removes it. */
-  add(request: WriteStateRequest, look: () => Look<WriteState>): () => void {
-    const waiting = { request, look, rounds: 0 };
+  add(request: WriteStateRequest, poll: () => Polled<WriteState>): () => void {
+    const waiting = { request, poll, rounds: 0 };
     this.#waiting.add(waiting);
     return () => this.#waiting.delete(waiting);
   }
@@ -165,10 +165,10 @@ export class AwaitedStates {
   beyond(neighbours: number, seen: VersionVector): Awaited | null {
     const writes = new VersionVector();
     const stable = new VersionVector();
-    for (const { request, look, rounds } of this.#waiting) {
+    for (const { request, poll, rounds } of this.#waiting) {
       const { stamp, holders } = request;
       const isNear = !request.stable && holders <= 1 + neighbours && rounds <= ROUNDS_OF_NEIGHBOURS;
-      if (isNear || !seen.includes(stamp) || look().isEnough) continue;
+      if (isNear || !seen.includes(stamp) || poll().isEnough) continue;
       writes.raise(stamp.origin, stamp.acceptTime);
       if (request.stable) stable.raise(stamp.origin, stamp.acceptTime);
     }

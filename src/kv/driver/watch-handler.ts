@@ -47,12 +47,12 @@ export class WatchHandler {
   readonly #idle = new Map<string, Set<HeldWatch>>();
   /** The number of these prefixes of each length. */
   readonly #lengths = new Map<number, number>();
-  readonly #lookSoon: CoalescedTask;
+  readonly #checkSoon: CoalescedTask;
 
   constructor(core: Core, parts: WatchHandlerParts) {
     this.#parts = parts;
     this.#core = core;
-    this.#lookSoon = new CoalescedTask(parts.timers, () => this.#look());
+    this.#checkSoon = new CoalescedTask(parts.timers, () => this.#check());
     this.open(core);
   }
 
@@ -87,7 +87,7 @@ export class WatchHandler {
 
   /** Checks the watches soon, because there may be changes to report. */
   changed(): void {
-    if (this.#due.size > 0) this.#lookSoon.ask();
+    if (this.#due.size > 0) this.#checkSoon.ask();
   }
 
   /** Answers all waiting watches with the current state, and cancels every timer. */
@@ -109,7 +109,7 @@ export class WatchHandler {
     if (name !== null) this.#named.set(name, wait);
     // Writes of a transfer in progress are reported once the replica claims them.
     if (this.#core.reader.watches.hasUnclaimed) this.#wake(wait, begun);
-    else this.#rest(wait);
+    else this.#markIdle(wait);
   }
 
   #wake(wait: HeldWatch, from: WatchCursor): void {
@@ -118,7 +118,7 @@ export class WatchHandler {
   }
 
   /** Marks a watch as up to date. */
-  #rest(wait: HeldWatch): void {
+  #markIdle(wait: HeldWatch): void {
     const { prefix } = wait.request;
     wait.from = null;
     this.#due.delete(wait);
@@ -139,38 +139,38 @@ export class WatchHandler {
 
   /** Wakes the watches of a key that is about to change. Their position is the current one of the replica. */
   #changing(key: string): void {
-    let standing: WatchCursor | null = null;
+    let current: WatchCursor | null = null;
     for (const length of this.#lengths.keys()) {
       if (length > key.length) continue;
       const prefix = key.slice(0, length);
       const waits = this.#idle.get(prefix);
       if (waits === undefined) continue;
-      standing ??= this.#core.reader.watches.standing;
-      for (const wait of waits) this.#wake(wait, standing);
+      current ??= this.#core.reader.watches.standing;
+      for (const wait of waits) this.#wake(wait, current);
       this.#forgetIdle(prefix);
     }
   }
 
-  #look(): void {
+  #check(): void {
     if (this.#parts.outage() !== null) return;
-    const cuts = new Cuts(this.#core, this.#parts.clock.now());
+    const replies = new SharedReplies(this.#core, this.#parts.clock.now());
     const { hasUnclaimed } = this.#core.reader.watches;
     for (const wait of [...this.#due]) {
-      const { reply, isShared } = this.#reply(wait, cuts);
+      const { reply, isShared } = this.#reply(wait, replies);
       if (!isAtEnd(reply)) this.#release(wait, reply, isShared);
       else if (hasUnclaimed) wait.from = reply.cursor;
-      else this.#rest(wait);
+      else this.#markIdle(wait);
     }
   }
 
   /** Answers a watch with the current state. */
   #end(wait: HeldWatch): void {
-    const { reply } = this.#reply(wait, new Cuts(this.#core, this.#parts.clock.now()));
+    const { reply } = this.#reply(wait, new SharedReplies(this.#core, this.#parts.clock.now()));
     this.#release(wait, reply);
   }
 
-  #reply({ from, request }: HeldWatch, cuts: Cuts): Cut {
-    if (from !== null && this.#parts.outage() === null) return cuts.next(request, from);
+  #reply({ from, request }: HeldWatch, replies: SharedReplies): SharedReply {
+    if (from !== null && this.#parts.outage() === null) return replies.next(request, from);
     return { reply: this.#core.reader.watches.upToDate(), isShared: false };
   }
 
@@ -199,14 +199,14 @@ export class WatchHandler {
   }
 }
 
-interface Cut {
+interface SharedReply {
   readonly reply: Reply;
   /** True if another watch gets the same reply. */
   readonly isShared: boolean;
 }
 
 /** Replies from one state of the replica. Watches at the same position that ask for the same share a reply. */
-class Cuts {
+class SharedReplies {
   readonly #core: Core;
   readonly #now: number;
   /** The last reply for each prefix. */
@@ -217,7 +217,7 @@ class Cuts {
     this.#now = now;
   }
 
-  next(request: WatchRequest, of: WatchCursor): Cut {
+  next(request: WatchRequest, of: WatchCursor): SharedReply {
     const { prefix, changesMax } = request;
     const made = this.#made.get(prefix);
     if (made?.changesMax === changesMax && isAlike(made.of, of)) return { reply: made.reply, isShared: true };

@@ -3,7 +3,7 @@ import type { Origin } from '../../base/ids.js';
 import { BloomFilter, countBefore, hashOf, KeyTable, type SortedCursor, SortedMap } from '../../base/maps.js';
 import { STORAGE_LIMITS, type StorageLimits } from '../../disk/limits.js';
 import { isEmpty } from '../core/log/key-history.js';
-import { behindTime, compareRunPlaces, type RunPlace, type Write } from '../core/write.js';
+import { afterTime, compareRunPositions, type RunPosition, type Write } from '../core/write.js';
 import { EntryArena } from './entry-arena.js';
 import { type Entry, entryOfFirst, noEntry, type RecordFormat } from './record-format.js';
 import { SortedKeys } from './sorted-keys.js';
@@ -280,7 +280,7 @@ type LayerWrite<Op> = Write<Op> | typeof IN_ENTRY | null;
 
 /** The changes to the writes of one origin in a layer. */
 class LayerRun<Op> {
-  readonly #sorted: SortedMap<RunPlace, LayerWrite<Op>>;
+  readonly #sorted: SortedMap<RunPosition, LayerWrite<Op>>;
   /**
    * Writes that came after all of those, in order, and were not read yet. Most writes do. The entries of their keys
    * hold them.
@@ -294,14 +294,14 @@ class LayerRun<Op> {
 
   constructor(isOverPart: boolean, chunkLengthMax: number) {
     this.isOverPart = isOverPart;
-    this.#sorted = new SortedMap(compareRunPlaces, chunkLengthMax);
+    this.#sorted = new SortedMap(compareRunPositions, chunkLengthMax);
   }
 
   /**
    * The writes by accept time and key. A caller that keeps the map sees later writes only after it has read `writes`
    * again.
    */
-  get writes(): SortedMap<RunPlace, LayerWrite<Op>> {
+  get writes(): SortedMap<RunPosition, LayerWrite<Op>> {
     if (this.#times.length > 0) {
       const [times, keys] = [this.#times, this.#keys];
       this.#times = [];
@@ -314,7 +314,7 @@ class LayerRun<Op> {
   }
 
   /** Goes up from the first write after `after`. Stays valid while writes are added and removed. */
-  cursor(after: RunPlace): SortedCursor<RunPlace, LayerWrite<Op>> {
+  cursor(after: RunPosition): SortedCursor<RunPosition, LayerWrite<Op>> {
     const cursor = this.writes.cursor(after);
     return {
       key: () => {
@@ -350,7 +350,7 @@ class LayerRun<Op> {
     this.#keys.push(key);
   }
 
-  insert({ acceptTime, key }: RunPlace, write: Write<Op> | typeof IN_ENTRY): void {
+  insert({ acceptTime, key }: RunPosition, write: Write<Op> | typeof IN_ENTRY): void {
     // A copy of the place, because the write itself would keep its value in memory after its removal.
     const place = { acceptTime, key };
     const { writes } = this;
@@ -358,7 +358,7 @@ class LayerRun<Op> {
     writes.set(place, write);
   }
 
-  remove({ acceptTime, key }: RunPlace): void {
+  remove({ acceptTime, key }: RunPosition): void {
     // A copy of the place, because places are compared much faster if all of them are made alike.
     const place = { acceptTime, key };
     const write = this.writes.get(place);
@@ -386,7 +386,7 @@ class LayerRun<Op> {
    */
   added(after: number, upTo: number): number {
     let added = 0;
-    const cursor = this.cursor(behindTime(after));
+    const cursor = this.cursor(afterTime(after));
     for (let place = cursor.key(); place !== undefined && place.acceptTime <= upTo; place = cursor.key()) {
       if (cursor.take() === null) added -= 1;
       else if (this.#replacing.size === 0 || !this.#replacing.has(nameOf(place))) added += 1;
@@ -395,7 +395,7 @@ class LayerRun<Op> {
   }
 }
 
-function nameOf({ acceptTime, key }: RunPlace): string {
+function nameOf({ acceptTime, key }: RunPosition): string {
   return `${acceptTime} ${key}`;
 }
 

@@ -4,7 +4,7 @@ import { type Done, succeed } from '../../base/outcome.js';
 import { isEmpty, withInserted } from '../core/log/key-history.js';
 import type { FlushedStorage, ReplicaState, Visit } from '../core/ports.js';
 import { VersionVector } from '../core/version-vector.js';
-import { behindTime, compareRunPlaces, type RunPlace, type Write } from '../core/write.js';
+import { afterTime, compareRunPositions, type RunPosition, type Write } from '../core/write.js';
 import type { Entry, OperationCodec } from './record-format.js';
 import { SortedKeys } from './sorted-keys.js';
 
@@ -15,9 +15,9 @@ export class MemoryStorage<Op> implements FlushedStorage<Op> {
   readonly #entries = new Map<string, Entry<Op>>();
   readonly #sortedKeys = new SortedKeys(this.#entries);
   /** The writes of each origin, by accept time and key. Each write serves as its own place. */
-  readonly #runs = new Map<Origin, SortedMap<RunPlace, Write<Op>>>();
+  readonly #runs = new Map<Origin, SortedMap<RunPosition, Write<Op>>>();
   /** The snapshot values that expire, by the time at which they do and by key. */
-  readonly #expiring = new SortedMap<RunPlace, Write<Op>>(compareRunPlaces);
+  readonly #expiring = new SortedMap<RunPosition, Write<Op>>(compareRunPositions);
   readonly #expiresOf: (operation: Op) => number | null;
   readonly #seen = new VersionVector();
   #state: ReplicaState | null = null;
@@ -66,7 +66,7 @@ export class MemoryStorage<Op> implements FlushedStorage<Op> {
   #noteWrite(write: Write<Op>): void {
     let run = this.#runs.get(write.origin);
     if (run === undefined) {
-      run = new SortedMap(compareRunPlaces);
+      run = new SortedMap(compareRunPositions);
       this.#runs.set(write.origin, run);
     }
     if (run.get(write) !== undefined) {
@@ -104,7 +104,7 @@ export class MemoryStorage<Op> implements FlushedStorage<Op> {
   }
 
   count(origin: Origin, after: number, upTo: number): number {
-    return this.#runs.get(origin)?.count(behindTime(after), behindTime(upTo)) ?? 0;
+    return this.#runs.get(origin)?.count(afterTime(after), afterTime(upTo)) ?? 0;
   }
 
   keys(after?: string): Generator<string> {
@@ -184,11 +184,11 @@ export class MemoryStorage<Op> implements FlushedStorage<Op> {
 
 /** The writes with accept times after `after`, up to `upTo`. */
 function* writesOf<Op>(
-  places: SortedMap<RunPlace, Write<Op>> | undefined,
+  places: SortedMap<RunPosition, Write<Op>> | undefined,
   after: number,
   upTo: number,
 ): Generator<Write<Op>, undefined> {
-  const cursor = places?.cursor(behindTime(after));
+  const cursor = places?.cursor(afterTime(after));
   for (let place = cursor?.key(); place !== undefined && place.acceptTime <= upTo; place = cursor?.key()) {
     yield cursor?.take() as Write<Op>;
   }

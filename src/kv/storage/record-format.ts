@@ -5,7 +5,7 @@ import { assert } from '../../base/outcome.js';
 import { readSummary, writeSummary } from '../../base/summary-codec.js';
 import type { CompactionState, ReplicaState } from '../core/ports.js';
 import { VersionVector } from '../core/version-vector.js';
-import { type AcceptStamp, type Knowledge, marked, type Write, withKnowledge, withOperation } from '../core/write.js';
+import { type AcceptStamp, type Causality, marked, type Write, withCausality, withOperation } from '../core/write.js';
 import type { EntryArena } from './entry-arena.js';
 
 /** The data that storage keeps for one key. */
@@ -315,7 +315,7 @@ export class RecordFormat<Op> {
     writer.number(acceptTime - over.acceptTime);
   }
 
-  #readKnowledge(reader: ByteReader, acceptTime: number): Knowledge {
+  #readKnowledge(reader: ByteReader, acceptTime: number): Causality {
     const knows = reader.number();
     return {
       ...((knows & HAS_AFTER) === 0 ? {} : { after: acceptTime - reader.number() }),
@@ -350,7 +350,7 @@ export class RecordFormat<Op> {
     const write: Write<Op> = { origin, acceptTime, client, clientTime, key, operation };
     if (word < PART && word % 2 === 0) return write;
     const known = marked(write, word % 2 === 1, (word & PART) !== 0);
-    return word < KNOWS ? known : withKnowledge(known, this.#readKnowledge(reader, acceptTime));
+    return word < KNOWS ? known : withCausality(known, this.#readKnowledge(reader, acceptTime));
   }
 
   #writeOrigins(origins: readonly Origin[]): void {

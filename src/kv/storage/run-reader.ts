@@ -1,5 +1,5 @@
 import { compareKeys, type Origin } from '../../base/ids.js';
-import { compareRunPlaces, firstPlace, RUN_END, type RunPlace, type Write } from '../core/write.js';
+import { compareRunPositions, minPosition, RUN_END, type RunPosition, type Write } from '../core/write.js';
 import { IN_ENTRY, type Layers } from './layers.js';
 import type { RunWrites, Table } from './table.js';
 
@@ -10,7 +10,7 @@ class StoredRun {
   #keys: readonly string[] = [];
   #at = -1;
 
-  constructor(table: Table, ordinal: number, { acceptTime, key }: RunPlace, upTo: number) {
+  constructor(table: Table, ordinal: number, { acceptTime, key }: RunPosition, upTo: number) {
     // A batch may have more writes at that accept time.
     this.#parts = table.run(ordinal, key === null ? acceptTime : acceptTime - 1, upTo);
     this.next();
@@ -61,7 +61,7 @@ export function* readRun<Op>(
     const live = layers.live.run(origin).cursor(begun);
     const frozen = layers.frozen?.run(origin).cursor(begun);
     while (layers === now() && generation === layers.generation) {
-      const layersAt = firstPlace(frozen?.key() ?? RUN_END, live.key() ?? RUN_END);
+      const layersAt = minPosition(frozen?.key() ?? RUN_END, live.key() ?? RUN_END);
       // Most of a long run is in the table alone, before the changes of the layers.
       if (!stored.isOver && stored.time < layersAt.acceptTime) {
         const { time, key } = stored;
@@ -73,18 +73,18 @@ export function* readRun<Op>(
         continue;
       }
       const storedAt = stored.isOver ? RUN_END : { acceptTime: stored.time, key: stored.key };
-      const next = firstPlace(storedAt, layersAt);
+      const next = minPosition(storedAt, layersAt);
       if (next.acceptTime > upTo || next === RUN_END) return undefined;
       passed.acceptTime = next.acceptTime;
       passed.key = next.key;
       let inRun: Write<Op> | typeof IN_ENTRY | null = null;
-      const inLayers = compareRunPlaces(layersAt, next) === 0;
-      if (compareRunPlaces(storedAt, next) === 0) {
+      const inLayers = compareRunPositions(layersAt, next) === 0;
+      if (compareRunPositions(storedAt, next) === 0) {
         if (!inLayers) inRun = IN_ENTRY;
         stored.next();
       }
       for (const cursor of inLayers ? [frozen, live] : []) {
-        if (compareRunPlaces(cursor?.key() ?? RUN_END, next) === 0) inRun = cursor?.take() ?? null;
+        if (compareRunPositions(cursor?.key() ?? RUN_END, next) === 0) inRun = cursor?.take() ?? null;
       }
       const write = inRun === IN_ENTRY ? layers.writeAt(next.key ?? '', origin, next.acceptTime) : inRun;
       if (write !== null) yield write;

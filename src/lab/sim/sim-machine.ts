@@ -268,7 +268,7 @@ export class SimMachine {
           this.#links = links;
         },
       },
-      looks: true,
+      probes: true,
       clock: process,
       timers: process,
       log,

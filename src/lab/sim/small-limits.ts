@@ -8,7 +8,7 @@ import type { Plan } from './plan.js';
  */
 const SMALL_CORE: Partial<CoreLimits> = {
   aloneWritesMax: 64,
-  foldWrites: 1,
+  compactionWrites: 1,
   pruneKeys: 1,
   pruningKeysMax: 3,
   lateWritesMin: 1,

@@ -3,7 +3,7 @@ import { checkId } from '../../base/checks.js';
 import { incarnationOf, type Origin, originOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { ORIGINS_MAX } from '../../base/limits.js';
 import { readSummary, type Summary, writeSummary } from '../../base/summary-codec.js';
-import { type AcceptStamp, type Knowledge, saysMore, type Write, withKnowledge } from '../../kv/core/write.js';
+import { type AcceptStamp, type Causality, hasMetadata, type Write, withCausality } from '../../kv/core/write.js';
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { malformed } from '../../net/field-error.js';
 
@@ -32,7 +32,7 @@ export function packKnowledge(writes: readonly Write<unknown>[]): Uint8Array | n
   let packer: Packer | null = null;
   let next = 0;
   for (const [index, write] of writes.entries()) {
-    if (!saysMore(write)) continue;
+    if (!hasMetadata(write)) continue;
     packer ??= new Packer();
     packer.bytes.number(index - next);
     next = index + 1;
@@ -67,7 +67,7 @@ export function withPackedSummaries(
     index += reader.number();
     const write = bases[index];
     if (write === undefined) throw malformed(`the summary of write ${index}, where there are ${bases.length}`);
-    bases[index] = withKnowledge(write, { summary: reader.summary() });
+    bases[index] = withCausality(write, { summary: reader.summary() });
   }
   return bases;
 }
@@ -118,7 +118,7 @@ export function withPackedKnowledge(
     if (write === undefined) throw malformed(`what is known of write ${index}, where there are ${known.length}`);
     const knowledge = reader.knowledge(write.acceptTime);
     const left = knowledge.replaced ? { ...write, operation: kvMachine.emptied(write.operation) } : write;
-    known[index] = withKnowledge(left, knowledge);
+    known[index] = withCausality(left, knowledge);
   }
   return known;
 }
@@ -131,7 +131,7 @@ class Reader {
     this.bytes = new ByteReader(bytes);
   }
 
-  knowledge(acceptTime: number): Knowledge {
+  knowledge(acceptTime: number): Causality {
     const marks = this.number();
     if (marks < 1 || marks > MARKS_MAX) throw malformed(`nothing is known that is marked ${marks}`);
     return {

@@ -3,19 +3,19 @@ import type { ClockKind } from '../../kv/core/clock.js';
 import type {
   Attestation,
   ClusterTerms,
+  CompactionStatus,
   CompareRequest,
   Comparison,
   Correction,
   HistoryKind,
   Horizon,
-  News,
   PullBatch,
   PullRequest,
   Report,
   Resume,
-  Standing,
-  StoreCursor,
-  StorePage,
+  SnapshotCursor,
+  SnapshotPage,
+  UpdateNotice,
 } from '../../kv/core/messages/messages.js';
 import type { Survey, SurveyAnswer } from '../../kv/core/messages/survey.js';
 import type { TieBreak } from '../../kv/core/write.js';
@@ -76,7 +76,7 @@ export const resume: Codec<Resume> = structOf<Resume>('Resume')
   .required(2, 'target', versionVector, (resume) => resume.target)
   .build((received, target) => ({ received, target }));
 
-export const storeCursor: Codec<StoreCursor> = structOf<StoreCursor>('StoreCursor')
+export const storeCursor: Codec<SnapshotCursor> = structOf<SnapshotCursor>('StoreCursor')
   .required(1, 'time', time, (cursor) => cursor.time)
   .optional(2, 'after', key, (cursor) => cursor.after)
   .build((time, after) => ({ time, after }));
@@ -158,14 +158,14 @@ export const pullRequest: Codec<PullRequest> = structOf<PullRequest>('PullReques
     }),
   );
 
-export const standing: Codec<Standing> = structOf<Standing>('Standing')
+export const standing: Codec<CompactionStatus> = structOf<CompactionStatus>('Standing')
   .required(1, 'base', time, (standing) => standing.base)
   .required(2, 'floor', time, (standing) => standing.floor)
   .required(3, 'clock', time, (standing) => standing.clock)
   .required(4, 'members', count, (standing) => standing.members)
   .build((base, floor, clock, members) => ({ base, floor, clock, members }));
 
-export const storePage: Codec<StorePage<KvOperation>> = structOf<StorePage<KvOperation>>('StorePage')
+export const storePage: Codec<SnapshotPage<KvOperation>> = structOf<SnapshotPage<KvOperation>>('StorePage')
   .required(1, 'time', time, (page) => page.time)
   .required(2, 'vector', versionVector, (page) => page.vector)
   .optional(3, 'after', key, (page) => page.after)
@@ -293,7 +293,7 @@ const surveyAnswer: Codec<SurveyAnswer> = structOf<SurveyAnswer>('SurveyAnswer')
     beyond === null ? { survey: asked, member, holds } : { survey: asked, member, holds, beyond },
   );
 
-export const newsRequest: Codec<News> = structOf<News>('NewsRequest')
+export const newsRequest: Codec<UpdateNotice> = structOf<UpdateNotice>('NewsRequest')
   .required(1, 'terms', clusterTerms, (news) => news.terms)
   .required(2, 'sender', origin, (news) => news.from)
   .required(3, 'recipient', replicaId, (news) => news.to)

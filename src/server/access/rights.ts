@@ -4,7 +4,7 @@ import type { Log } from '../../base/log.js';
 import type { Principal } from '../../base/principal.js';
 import { printable } from '../../base/printable.js';
 import type { Clock } from '../../base/time.js';
-import type { ReplicaLimits, Trust } from '../../kv/core/anti-entropy/trust.js';
+import type { ReplicaRestrictions, Trust } from '../../kv/core/anti-entropy/trust.js';
 import type { ReplicaStorage } from '../../kv/core/ports.js';
 import type { Write } from '../../kv/core/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
@@ -110,14 +110,14 @@ export class Rights implements Trust<KvOperation> {
     return !covers(this.#prefixesOf(givenNameOf(replica)), '');
   }
 
-  limitsOf(replica: ReplicaId): ReplicaLimits | null {
+  limitsOf(replica: ReplicaId): ReplicaRestrictions | null {
     const name = givenNameOf(replica);
     const prefixes = this.#prefixesOf(name);
     if (covers(prefixes, '') || isWider(prefixes, this.#prefixesOf(this.self))) return null;
     return this.#limitsFor(name, prefixes);
   }
 
-  own(): ReplicaLimits | null {
+  own(): ReplicaRestrictions | null {
     const prefixes = this.#prefixesOf(this.self);
     return covers(prefixes, '') ? null : this.#limitsFor(this.self, prefixes);
   }
@@ -133,7 +133,7 @@ export class Rights implements Trust<KvOperation> {
     return `replica ${printable(this.self)} may not write there: its rights are ${describePrefixes(prefixes)}`;
   }
 
-  mayStand(key: string, operation: KvOperation): boolean {
+  isValid(key: string, operation: KvOperation): boolean {
     return mayStand(key, operation);
   }
 
@@ -142,7 +142,7 @@ export class Rights implements Trust<KvOperation> {
     return givenNameOf(this.#parts.self());
   }
 
-  #limitsFor(name: string, prefixes: readonly string[]): ReplicaLimits {
+  #limitsFor(name: string, prefixes: readonly string[]): ReplicaRestrictions {
     return {
       isRevoked: prefixes.length === 0,
       // Permission records carry their own signature, so any replica may deliver them.
@@ -150,7 +150,7 @@ export class Rights implements Trust<KvOperation> {
       // Untrusted limits apply too, so a limited replica could otherwise change its own, or those of others.
       isForged: (key, operation) =>
         key.startsWith(`${RESERVED}replica/`) && this.#stored(key, operation as KvOperation)?.isTrusted !== true,
-      speaksFor: (origin) => {
+      isTrustedFor: (origin) => {
         const other = givenNameOf(replicaIdOf(origin));
         return other === name || isWider(prefixes, this.#prefixesOf(other));
       },

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { NOBODY } from '../../../src/kv/core/messages/bundle.js';
-import type { PullBatch, StorePage } from '../../../src/kv/core/messages/messages.js';
+import type { PullBatch, SnapshotPage } from '../../../src/kv/core/messages/messages.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import {
@@ -28,7 +28,7 @@ import {
 const MINUTE = 60_000;
 
 /** What came of a base store in one answer. */
-function pageOf(batch: PullBatch<KvOperation>): StorePage<KvOperation> {
+function pageOf(batch: PullBatch<KvOperation>): SnapshotPage<KvOperation> {
   if (batch.store === null) throw new Error('the answer is no part of a base store');
   return batch.store;
 }
@@ -230,7 +230,7 @@ describe('a part of a base store is refused', () => {
   const [first, second, third] = page.entries;
   if (first === undefined || second === undefined || third === undefined) throw new Error('three entries');
 
-  const pages: readonly [string, Partial<StorePage<KvOperation>>][] = [
+  const pages: readonly [string, Partial<SnapshotPage<KvOperation>>][] = [
     ['whose keys are not in order', { entries: [second, first, third] }],
     ['with a key twice', { entries: [first, first] }],
     ['with a key beyond its end', { upTo: 'k1' }],

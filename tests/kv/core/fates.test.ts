@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type ClientId, originOf, type ReplicaId } from '../../../src/base/ids.js';
-import { fatesOf } from '../../../src/kv/core/fates.js';
+import { outcomesOf } from '../../../src/kv/core/fates.js';
 import { foldHistory } from '../../../src/kv/core/log/key-history.js';
 import type { Fate, WriteName } from '../../../src/kv/core/messages/history.js';
 import { nameStamp, stampOrder, type Write } from '../../../src/kv/core/write.js';
@@ -37,7 +37,7 @@ function inWords(fate: Fate | null): string {
 }
 
 const told = (history: readonly KvWrite[], base: KvWrite | null = null): string[] =>
-  fatesOf(base, history, RULES).writes.map(inWords);
+  outcomesOf(base, history, RULES).writes.map(inWords);
 
 describe('what became of the writes on a key', () => {
   test('a blind one overwrites what has stood up to there, and is the one that is named', () => {
@@ -59,10 +59,10 @@ describe('what became of the writes on a key', () => {
 
   test('so it does with what was folded', () => {
     const base = write(1, ['ana', 1], { kind: 'total', value: bytes('7') });
-    expect(inWords(fatesOf(base, [write(2, ['ben', 1], add(1))], RULES).base)).toBe('stands');
+    expect(inWords(outcomesOf(base, [write(2, ['ben', 1], add(1))], RULES).base)).toBe('stands');
     const history = [write(2, ['ben', 1], add(1)), write(3, ['ben', 2], put('3')), write(4, ['cem', 1], put('4'))];
-    expect(inWords(fatesOf(base, history, RULES).base)).toBe('overwritten by 3 ben');
-    expect(fatesOf(null, history, RULES).base).toBeNull();
+    expect(inWords(outcomesOf(base, history, RULES).base)).toBe('overwritten by 3 ben');
+    expect(outcomesOf(null, history, RULES).base).toBeNull();
   });
 
   test('an operation that does not apply is told what left the value as it finds it', () => {
@@ -161,7 +161,7 @@ describe('as the fold has it', () => {
         const base = first === undefined || !kvMachine.isBlind(first.operation) ? null : first;
         const history = base === null && first !== undefined ? [first, ...rest] : rest;
         const folded = known(foldHistory(base, history, RULES));
-        const fates = fatesOf(base, history, RULES);
+        const fates = outcomesOf(base, history, RULES);
         const standing = [
           ...(base !== null && fates.base?.kind === 'stands' ? [base] : []),
           ...history.filter((_, at) => fates.writes[at]?.kind === 'stands'),
@@ -180,7 +180,7 @@ describe('as the fold has it', () => {
     fc.assert(
       fc.property(histories, (history) => {
         const value = known(foldHistory(null, history, RULES))?.value;
-        const fates = fatesOf(null, history, RULES).writes;
+        const fates = outcomesOf(null, history, RULES).writes;
         const stamps = new Map(history.map((it) => [nameStamp(it), it.client]));
         for (const [at, fate] of fates.entries()) {
           if (fate.kind !== 'overwritten' && fate.kind !== 'no-effect') continue;

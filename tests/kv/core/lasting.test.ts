@@ -200,11 +200,11 @@ describe('what has expired', () => {
     a.accept(put('y', 1, 'other', '1'), 1_000);
     pull(b, a, undefined, 1_100);
     settle(cluster, 2_000);
-    expect([a.logSize, b.logSize, at(a, 2_000), a.hasToFold(2_000)]).toEqual([0, 0, 'v', false]);
-    expect(a.hasToFold(61_001)).toBe(true);
+    expect([a.logSize, b.logSize, at(a, 2_000), a.hasToCompact(2_000)]).toEqual([0, 0, 'v', false]);
+    expect(a.hasToCompact(61_001)).toBe(true);
     settle(cluster, 62_000);
     for (const replica of cluster) {
-      expect(replica.hasToFold(70_000)).toBe(false);
+      expect(replica.hasToCompact(70_000)).toBe(false);
       expect([...replica.reader.entries(null, 0)].map(({ key }) => key)).toEqual(['other']);
       expect(at(replica, 0)).toBe('absent');
     }
@@ -238,7 +238,7 @@ describe('what has expired', () => {
     expect(storage.base('k')?.operation.kind).toBe('put');
     fold(replica, 3_000);
     expect([storage.base('k'), replica.counts]).toMatchObject([null, { keys: 0, tombstones: 1 }]);
-    expect(replica.hasToFold(9_000)).toBe(false);
+    expect(replica.hasToCompact(9_000)).toBe(false);
   });
 
   test('is dropped some at a time', () => {
@@ -249,7 +249,7 @@ describe('what has expired', () => {
     settle(cluster, 1_500);
     expect(a.logSize).toBe(0);
     for (const to of cluster) for (const from of cluster) if (to !== from) settle([to, from], 9_000);
-    expect([a.hasToFold(9_000), b.hasToFold(9_000)]).toEqual([false, false]);
+    expect([a.hasToCompact(9_000), b.hasToCompact(9_000)]).toEqual([false, false]);
     expect([store(a), store(b)]).toEqual([[], []]);
   });
 

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { pullAhead, standsFor } from '../../../src/kv/core/anti-entropy/pull-ahead.js';
+import { pullAhead, substitutesFor } from '../../../src/kv/core/anti-entropy/pull-ahead.js';
 import type { Integrated, PullRequest } from '../../../src/kv/core/messages/messages.js';
 import { clusterOf, type KvReplica, LIMITS, NO_WINDOW, put, replicaOf, serve, settle, store } from './replicas.js';
 
@@ -17,10 +17,10 @@ describe('the request after a batch, told before the batch is taken', () => {
     const request = to.nextPull(from.id, FEW);
     const batch = serve(from, request);
     const ahead = pullAhead(request, batch) as PullRequest;
-    expect(standsFor(ahead, to.nextPull(from.id, FEW))).toBe(false);
+    expect(substitutesFor(ahead, to.nextPull(from.id, FEW))).toBe(false);
     to.integrate(from.id, request, batch, 0);
     const next = to.nextPull(from.id, FEW);
-    expect(standsFor(ahead, next)).toBe(true);
+    expect(substitutesFor(ahead, next)).toBe(true);
     expect([`${ahead.resume?.received}`, `${ahead.resume?.target}`]).toEqual([
       `${next.resume?.received}`,
       `${next.resume?.target}`,
@@ -44,7 +44,7 @@ describe('the request after a batch, told before the batch is taken', () => {
       const outcome = to.integrate(from.id, request, batch, 0);
       expect(outcome.kind).toBe('integrated');
       if (ahead === null || early === null) break;
-      expect(standsFor(ahead, to.nextPull(from.id, FEW))).toBe(true);
+      expect(substitutesFor(ahead, to.nextPull(from.id, FEW))).toBe(true);
       [request, batch] = [ahead, early];
     }
     expect(to.seen().equals(batch.seen) || to.seen().dominates(batch.seen)).toBe(true);
@@ -57,7 +57,7 @@ describe('the request after a batch, told before the batch is taken', () => {
     const ahead = pullAhead(request, batch) as PullRequest;
     to.integrate(from.id, request, batch, 0);
     to.leave(0);
-    expect(standsFor(ahead, to.nextPull(from.id, FEW))).toBe(false);
+    expect(substitutesFor(ahead, to.nextPull(from.id, FEW))).toBe(false);
   });
 
   test('goes on with a base store, part by part, and with what comes after it', () => {
@@ -70,7 +70,7 @@ describe('the request after a batch, told before the batch is taken', () => {
     const used: boolean[] = [];
     for (let more = true; more; ) {
       const next = newcomer.nextPull(a.id, FEW);
-      const isUsed = ahead !== null && standsFor(ahead, next);
+      const isUsed = ahead !== null && substitutesFor(ahead, next);
       const request: PullRequest = isUsed && ahead !== null ? ahead : next;
       const batch = serve(a, request);
       used.push(isUsed);

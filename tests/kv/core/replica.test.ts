@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { type Origin, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import { TIME_MAX } from '../../../src/base/limits.js';
-import type { News, PullBatch, PullRequest } from '../../../src/kv/core/messages/messages.js';
+import type { PullBatch, PullRequest, UpdateNotice } from '../../../src/kv/core/messages/messages.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { get, type KvReplica, LIMITS, log, pull, put, remove, replicaOf, serve, TERMS } from './replicas.js';
@@ -252,14 +252,14 @@ describe('a replica refuses', () => {
     expect(a.seen().equals(before)).toBe(true);
   });
 
-  const news: readonly [string, Partial<News>, string][] = [
+  const news: readonly [string, Partial<UpdateNotice>, string][] = [
     ['news of another cluster', { terms: { ...TERMS, cluster: 'prod' } }, 'ERR_CLUSTER_MISMATCH'],
     ['news meant for another', { to: 'z' as ReplicaId }, 'ERR_IDENTITY'],
     ['news that says it is its own', { from: a.origin }, 'ERR_IDENTITY'],
     ['news of stamps it never gave', { fresh: vector(a.origin, 3) }, 'ERR_FORGED_STAMPS'],
   ];
   test.each(news)('%s', (_what, change, code) => {
-    const told: News = { terms: TERMS, from: b.origin, to: a.id, fresh: vector(b.origin, 1) };
+    const told: UpdateNotice = { terms: TERMS, from: b.origin, to: a.id, fresh: vector(b.origin, 1) };
     expect(a.refusalOf(told)).toBeNull();
     expect(a.refusalOf({ ...told, ...change })).toMatchObject({ kind: 'refused', code });
   });

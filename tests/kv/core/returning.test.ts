@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../../src/base/ids.js';
-import { foldLog } from '../../../src/kv/core/compaction/folding.js';
+import { compactLog } from '../../../src/kv/core/compaction/folding.js';
 import { WriteLog } from '../../../src/kv/core/log/write-log.js';
 import type { AcceptStamp } from '../../../src/kv/core/write.js';
 import { stampOrder } from '../../../src/kv/core/write.js';
@@ -240,8 +240,8 @@ test('what is folded does not rest on what is not claimed', () => {
   const unclaimed = { ...write, origin: stranger, acceptTime: 50, resubmitted: true } as const;
   log.insertAllReceived([{ ...write, origin: member, acceptTime: 1 }, unclaimed]);
   log.raiseSeen(member, 1);
-  foldLog(log, 1, 10, () => false);
-  foldLog(log, 50, 10, () => false);
+  compactLog(log, 1, 10, () => false);
+  compactLog(log, 50, 10, () => false);
   log.drop(unclaimed);
   expect(log.read('k')).toMatchObject({ value: new TextEncoder().encode('1') });
 });

@@ -2,14 +2,14 @@ import { describe, expect, test } from 'vitest';
 import { type Origin, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import { SURVEY_MS, SurveyRelay } from '../../../src/kv/core/anti-entropy/survey-relay.js';
 import { Surveyor } from '../../../src/kv/core/anti-entropy/surveyor.js';
-import type { Standpoint, Survey } from '../../../src/kv/core/messages/survey.js';
+import type { Survey, SurveyState } from '../../../src/kv/core/messages/survey.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
 
 const [left, right, far] = ['left', 'right', 'far'] as ReplicaId[] as [ReplicaId, ReplicaId, ReplicaId];
 const origin = (id: string): Origin => originOf(id as ReplicaId, 1);
 const vector = (entries: Record<string, number>): VersionVector =>
   new VersionVector(Object.entries(entries).map(([id, time]) => [origin(id), time] as const));
-const standpoint = (id: string, seen: Record<string, number>): Standpoint => ({
+const standpoint = (id: string, seen: Record<string, number>): SurveyState => ({
   origin: origin(id),
   seen: vector(seen),
   retired: new Set(),
@@ -40,7 +40,7 @@ describe('a replica that passes surveys on', () => {
     expect(relay.answers(standpoint('b', { a: 4 }), [], 1)).toEqual([]);
     const answers = relay.answers(standpoint('b', { a: 7 }), [], 2);
     expect(answers).toEqual([{ survey: 1, member: origin('b'), holds: vector({ a: 5 }) }]);
-    expect(relay.take(answers)).toEqual({ homes: new Set([left]), mine: [] });
+    expect(relay.take(answers)).toEqual({ parents: new Set([left]), mine: [] });
     expect(relay.answers(standpoint('b', { a: 9 }), [], 3)).toEqual([]);
     expect(relay.next(left)?.answers).toEqual(answers);
     expect(relay.next(right)?.answers).toEqual([]);

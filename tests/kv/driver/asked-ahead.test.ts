@@ -18,7 +18,7 @@ function pullFive(isTaken: (batch: number) => boolean): { readonly events: reado
   const steps: LinkSteps<KvOperation> = {
     nextPull: (peer, _manner, done) => done(succeed(to.nextPull(peer, { ...LIMITS, writesMax: 2 }))),
     bytesOf: () => 100,
-    askedAhead: nothing,
+    pipelined: nothing,
     integrate: (peer, request, batch, done) => {
       const keys = batch.writes.map(({ key }) => key);
       const taken = isTaken(batches++);
@@ -28,7 +28,7 @@ function pullFive(isTaken: (batch: number) => boolean): { readonly events: reado
     interrupted: nothing,
     failing: nothing,
     recovered: nothing,
-    bring: nothing,
+    push: nothing,
     rejoin: nothing,
     copied: nothing,
     deferred: nothing,

@@ -63,7 +63,7 @@ function start(
     reach: (at) => host.connect(at),
     reachedFrom: (_peer, done) => done(succeed(found ?? address)),
     store,
-    looks: true,
+    probes: true,
     clock: process,
     timers: process,
     log: { info: say, warn: say },

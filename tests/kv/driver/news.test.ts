@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import type { Outcome } from '../../../src/base/outcome.js';
-import type { News } from '../../../src/kv/core/messages/messages.js';
+import type { UpdateNotice } from '../../../src/kv/core/messages/messages.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import { type Node, TERMS, World } from './world.js';
 
@@ -38,9 +38,9 @@ describe('news', () => {
     return { news: world.calls('news') - news, pulls: world.calls('pull') - pulls };
   }
 
-  function tell(to: Node, change: Partial<News>): Outcome<void> {
+  function tell(to: Node, change: Partial<UpdateNotice>): Outcome<void> {
     const from = originOf('b' as ReplicaId, 1);
-    const news: News = { terms: TERMS, from, to: to.id, fresh: new VersionVector([[from, 1]]), ...change };
+    const news: UpdateNotice = { terms: TERMS, from, to: to.id, fresh: new VersionVector([[from, 1]]), ...change };
     return world.answer((done) => to.line.news(news, 1_000, done));
   }
 
@@ -199,7 +199,7 @@ describe('news', () => {
     expect(world.status(a).seen.has(ghost)).toBe(false);
   });
 
-  const refusals: readonly [string, (a: Origin) => Partial<News>, string][] = [
+  const refusals: readonly [string, (a: Origin) => Partial<UpdateNotice>, string][] = [
     ['of a stranger', () => ({ from: originOf('z' as ReplicaId, 1) }), 'ERR_NOT_LINKED'],
     ['of another cluster', () => ({ terms: { ...TERMS, cluster: 'prod' } }), 'ERR_CLUSTER_MISMATCH'],
     ['meant for another', () => ({ to: 'z' as ReplicaId }), 'ERR_IDENTITY'],

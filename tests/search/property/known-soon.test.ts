@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Outcome } from '../../../src/base/outcome.js';
-import type { News } from '../../../src/kv/core/messages/messages.js';
+import type { UpdateNotice } from '../../../src/kv/core/messages/messages.js';
 import type { WriteState, WriteStateRequest } from '../../../src/kv/core/messages/read.js';
 import type { DriverSettings } from '../../../src/kv/driver/settings.js';
 import { type Node, World } from '../../kv/driver/world.js';
@@ -106,7 +106,7 @@ class Fleet {
 /** Has a replica take part as one that knows of no surveys. */
 function forgetSurveys({ driver }: Node): void {
   const news = driver.news.bind(driver);
-  driver.news = ({ surveys: _, ...known }: News, done) => news(known, done);
+  driver.news = ({ surveys: _, ...known }: UpdateNotice, done) => news(known, done);
 }
 
 function checkSoon(graph: Graph): void {

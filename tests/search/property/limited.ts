@@ -8,7 +8,7 @@ import {
   replicaIdOf,
 } from '../../../src/base/ids.js';
 import { type Random, seededRandom } from '../../../src/base/random.js';
-import type { ReplicaLimits, Trust } from '../../../src/kv/core/anti-entropy/trust.js';
+import type { ReplicaRestrictions, Trust } from '../../../src/kv/core/anti-entropy/trust.js';
 import type { PullBatch } from '../../../src/kv/core/messages/messages.js';
 import { Replica } from '../../../src/kv/core/replica.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
@@ -70,17 +70,17 @@ function trustOf(self: string, view: () => View): Trust<KvOperation> {
     },
     own: () => (view()[self] === null ? null : limitsOf(view(), self)),
     refusalOf: () => null,
-    mayStand: (key) => key !== 'forbidden',
+    isValid: (key) => key !== 'forbidden',
     changing: () => undefined,
   };
 }
 
-function limitsOf(view: View, name: string): ReplicaLimits {
+function limitsOf(view: View, name: string): ReplicaRestrictions {
   const prefix = view[name];
   return {
     isRevoked: false,
     mayWrite: (key) => prefix === null || (prefix !== undefined && key.startsWith(prefix)),
-    speaksFor: (origin) => nameOf(replicaIdOf(origin)) === name || isAbove(view, name, nameOf(replicaIdOf(origin))),
+    isTrustedFor: (origin) => nameOf(replicaIdOf(origin)) === name || isAbove(view, name, nameOf(replicaIdOf(origin))),
   };
 }
 

@@ -468,7 +468,7 @@ class History {
 
   /** What a driver does about a request of a peer that knows of a later incarnation of its id. */
   #heedSuccessor(node: Node, peer: Node, request: PullRequest): void {
-    if (!node.replica.isMeant(request)) return;
+    if (!node.replica.isAddressed(request)) return;
     node.replica.noteSuccessor(request.seen);
     if (node.replica.successor === null) return;
     this.#failures.push(`${node.replica.origin}: ${peer.id} knows of ${node.replica.successor}`);
@@ -621,7 +621,7 @@ class History {
     this.#failures = [];
     this.#now += Math.ceil(this.#terms.retryWindowMs / 8) + 1;
     for (const node of nodes) {
-      this.#isQuiet = isQuiet && !node.replica.hasToFold(this.#now);
+      this.#isQuiet = isQuiet && !node.replica.hasToCompact(this.#now);
       for (const peer of nodes) this.#pullAll(node, peer);
       this.#isQuiet = false;
       while (node.replica.compact(this.#now));

@@ -175,7 +175,7 @@ class History {
       maxDriftMs: 60_000,
       steady: () => this.#now,
       life: ++this.#starts,
-      limits: { aloneWritesMax: isPatient ? 1_000 : 0, foldWrites: 3, compareKeys: 2, tombstonesMax },
+      limits: { aloneWritesMax: isPatient ? 1_000 : 0, compactionWrites: 3, compareKeys: 2, tombstonesMax },
     });
   }
 

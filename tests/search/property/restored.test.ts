@@ -40,7 +40,7 @@ function playRestored(seed: number): string | null {
   const pull = (to, from) => {
     const request = to.replica.nextPull(from.replica.id, LIMITS);
     to.replica.interrupted(from.replica.id);
-    if (from.replica.isMeant(request)) from.replica.noteSuccessor(request.seen);
+    if (from.replica.isAddressed(request)) from.replica.noteSuccessor(request.seen);
     if (from.replica.successor !== null) renew(from);
     const outcome = tryPull(to.replica, from.replica, now);
     const isRefused = outcome.kind === 'refused';

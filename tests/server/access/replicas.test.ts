@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { originOf, replicaIdOf } from '../../../src/base/ids.js';
 import { promised, succeed } from '../../../src/base/outcome.js';
-import { turnedPull } from '../../../src/kv/core/anti-entropy/turned-pull.js';
+import { reversePull } from '../../../src/kv/core/anti-entropy/turned-pull.js';
 import { PROTOCOL_VERSION } from '../../../src/kv/core/messages/messages.js';
 import { Replica } from '../../../src/kv/core/replica.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
@@ -40,7 +40,7 @@ function stolen(id: string) {
     bring: (connection, from = core.origin) => {
       const offer = { terms: core.terms, from, since: new VersionVector(), seen: core.seen(), live: true };
       const pull = (request, _ms, done) => done(succeed(core.serve(request, Date.now())));
-      return promised((done) => turnedPull(connection, offer, { pull } as never, 5_000, done));
+      return promised((done) => reversePull(connection, offer, { pull } as never, 5_000, done));
     },
   };
 }

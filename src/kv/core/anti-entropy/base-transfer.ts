@@ -3,9 +3,9 @@ import { isIncluded, isRetryOf, join, stampsOf, summaryOf, withShare } from '../
 import { iterable } from '../conflicts/archive.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Conflict } from '../messages/conflict.js';
-import type { StorePage } from '../messages/messages.js';
+import type { SnapshotPage } from '../messages/messages.js';
 import type { VersionVector } from '../version-vector.js';
-import { type AcceptStamp, type Write, withKnowledge } from '../write.js';
+import { type AcceptStamp, type Write, withCausality } from '../write.js';
 import type { BatchLimits } from './batch.js';
 
 /** The maximum size of a page, and separately of its conflicts. */
@@ -22,20 +22,20 @@ export interface PageRequest extends BatchLimits {
 }
 
 /** Builds the next page of the snapshot. It may be empty even though keys remain. */
-export function cutPage<Op, Value>(log: WriteLog<Op, Value>, request: PageRequest): StorePage<Op> {
+export function buildPage<Op, Value>(log: WriteLog<Op, Value>, request: PageRequest): SnapshotPage<Op> {
   const { after, hasArchive, hasCompacted } = request;
   const { archive, limits } = log;
   const writesMax = Math.min(request.writesMax, limits.basePageEntriesMax);
   const bytesMax = Math.min(request.bytesMax, PAGE_BYTES_MAX);
   const entries: Write<Op>[] = [];
-  let [bytes, looked, last, upTo] = [0, 0, after, request.upTo];
+  let [bytes, examined, last, upTo] = [0, 0, after, request.upTo];
   for (const key of merged(archive.keys(after ?? undefined), hasArchive ? archive.deleted(after) : [].values())) {
     if (upTo !== null && compareKeys(key, upTo) > 0) break;
     const base = log.storage.base(key) ?? (hasArchive ? archive.tombstone(key) : null);
     const isSent = base !== null && !stampsOf(base).every(hasCompacted);
     if (isSent) bytes += log.bytesOf(base);
     const isFull = isSent && entries.length > 0 && (entries.length >= writesMax || bytes > bytesMax);
-    if (isFull || looked++ >= limits.basePageKeysMax) {
+    if (isFull || examined++ >= limits.basePageKeysMax) {
       upTo = last;
       break;
     }
@@ -70,7 +70,7 @@ function* merged(a: Iterator<string>, b: Iterator<string>): Generator<string, un
   return undefined;
 }
 
-function isWithin(key: string, { after, upTo }: Pick<StorePage<unknown>, 'after' | 'upTo'>): boolean {
+function isWithin(key: string, { after, upTo }: Pick<SnapshotPage<unknown>, 'after' | 'upTo'>): boolean {
   return (after === null || compareKeys(key, after) > 0) && (upTo === null || compareKeys(key, upTo) <= 0);
 }
 
@@ -82,7 +82,7 @@ function writesOf<Op>({ lost, winner }: Conflict<Op>): readonly AcceptStamp[] {
  * Merges a page of a peer's snapshot into the local bases, and returns the number of changed keys. A merge only adds
  * information, so a transfer may stop after any page. `theirs` is the peer's vector.
  */
-export function joinPage<Op, Value>(log: WriteLog<Op, Value>, page: StorePage<Op>, theirs: VersionVector): number {
+export function joinPage<Op, Value>(log: WriteLog<Op, Value>, page: SnapshotPage<Op>, theirs: VersionVector): number {
   const { seen, ledger } = log;
   log.baseTime = Math.max(log.baseTime, page.time);
   for (const conflict of page.lost ?? []) {
@@ -110,7 +110,7 @@ function joinEntry<Op, Value>(
     if (isBlind(write.operation) || !compacted.includes(write)) continue;
     if (isIncluded(other, write, rules)) continue;
     // The peer has compacted this operation, and it had no effect.
-    other = withKnowledge(other, { summary: withShare(summaryOf(other, rules), write, 0) });
+    other = withCausality(other, { summary: withShare(summaryOf(other, rules), write, 0) });
   }
   const stored = storage.base(key) ?? log.archive.tombstone(key);
   const own = stored && log.withSummary(stored, log.baseVector);
@@ -134,7 +134,7 @@ function joinEntry<Op, Value>(
  * Deletes the bases in a page's range that the peer has deleted without keeping a tombstone: the peer has compacted
  * every write of such a base, and has no anchor for its key. True if there were any.
  */
-export function dropForgotten<Op, Value>(log: WriteLog<Op, Value>, page: StorePage<Op>): boolean {
+export function dropForgotten<Op, Value>(log: WriteLog<Op, Value>, page: SnapshotPage<Op>): boolean {
   const { archive, rules, storage } = log;
   const { vector, forgotten = vector, after, upTo } = page;
   if (log.seen.dominates(forgotten)) return false;
@@ -192,7 +192,7 @@ const PIN_MS = 60_000;
 const PIN_MS_MAX = 60 * 60_000;
 
 /** Pauses compaction while a peer or a watch reads the snapshot. */
-export class BasePin {
+export class SnapshotPin {
   /** The pause, by the wall clock; null if there is none. */
   #pinned: { until: number; readonly since: number } | null = null;
 

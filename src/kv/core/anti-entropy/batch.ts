@@ -15,7 +15,7 @@ const BATCH_BYTES_MAX = 4 * 1024 * 1024;
  * Returns the next writes that `seen` covers and `base` does not, in stamp order, and at least one if any remain. The
  * cost is proportional to the missing writes. Writes with one stamp stay together: a vector covers all or none.
  */
-export function cutBatch<Op>(
+export function buildBatch<Op>(
   storage: ReplicaStorage<Op>,
   seen: VersionVector,
   base: VersionVector,

@@ -1,10 +1,10 @@
 import { Digest } from '../../../base/hash.js';
 import { compareKeys, type ReplicaId } from '../../../base/ids.js';
-import { isOver } from '../log/key-history.js';
+import { isExpired } from '../log/key-history.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { CompareRequest, Comparison } from '../messages/messages.js';
 import type { VersionVector } from '../version-vector.js';
-import { cutPage, joinPage } from './base-transfer.js';
+import { buildPage, joinPage } from './base-transfer.js';
 
 /** The approximate size of a range's values, and the limit for the log writes in a repair. */
 const RANGE_BYTES_MAX = 2 * 1024 * 1024;
@@ -55,7 +55,7 @@ export class Comparisons<Op, Value> {
     this.#freeAt += keys / KEYS_PER_MS;
     if (keysMax > 1) return { upTo, digest, asOf };
     const limits = { writesMax: most, bytesMax: RANGE_BYTES_MAX };
-    const page = cutPage(log, { after, upTo, ...limits, hasArchive: true, hasCompacted: () => false });
+    const page = buildPage(log, { after, upTo, ...limits, hasArchive: true, hasCompacted: () => false });
     const [key] = log.archive.keys(after ?? undefined);
     const writes = key === undefined ? [] : log.storage.history(key);
     const fits = writes.reduce((bytes, write) => bytes + log.bytesOf(write), 0) <= RANGE_BYTES_MAX;
@@ -98,7 +98,7 @@ export class Comparisons<Op, Value> {
       [keys, last] = [keys + 1, key];
       const folded = log.readEntry(key, entry, log.seen);
       isKnown &&= folded?.kind !== 'unknown' && entry.history.every((it) => held.includes(it));
-      if (folded?.kind !== 'value' || isOver(folded, asOf)) return true;
+      if (folded?.kind !== 'value' || isExpired(folded, asOf)) return true;
       bytes += machine.sizeOfValue(folded.value);
       digest.text(key);
       digest.number(machine.digest(folded.value));

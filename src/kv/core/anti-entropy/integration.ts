@@ -11,16 +11,16 @@ import {
   type PullBatch,
   type PullRequest,
   type Renewal,
-  type StoreCursor,
-  type StorePage,
+  type SnapshotCursor,
+  type SnapshotPage,
 } from '../messages/messages.js';
 import type { CoreParts } from '../parts.js';
-import type { AwaitedStore, CompactionState, StoreProgress } from '../ports.js';
+import type { AwaitedSnapshot, CompactionState, SnapshotProgress } from '../ports.js';
 import { checkBatch, firstAhead } from '../refusals.js';
 import type { VersionVector } from '../version-vector.js';
 import type { Write } from '../write.js';
 import { dropCompacted, dropForgotten, joinPage } from './base-transfer.js';
-import { admitted, type ReplicaLimits } from './trust.js';
+import { admitted, type ReplicaRestrictions } from './trust.js';
 
 const NOTHING_MORE: Integrated = { kind: 'integrated', more: false, fresh: false };
 
@@ -28,11 +28,11 @@ const NOTHING_MORE: Integrated = { kind: 'integrated', more: false, fresh: false
 export class Integration<Op, Value> {
   readonly #parts: CoreParts<Op, Value>;
   /** The position in a peer's snapshot; null unless a snapshot transfer is in progress. */
-  pages: StoreProgress | null;
+  pages: SnapshotProgress | null;
   /** The peer that sends the snapshot; null if there is none, or the transfer was interrupted. */
   #pagesPeer: ReplicaId | null = null;
   /** Set from the first page until the writes in the pages are claimed. */
-  awaited: AwaitedStore | null;
+  awaited: AwaitedSnapshot | null;
   /** Covers the writes of the snapshots that were merged in full; null once all of them are claimed. */
   snapshot: VersionVector | null;
   corrections: readonly Correction[];
@@ -45,7 +45,7 @@ export class Integration<Op, Value> {
     this.corrections = stored?.corrections ?? [];
   }
 
-  get store(): StoreCursor | null {
+  get store(): SnapshotCursor | null {
     return this.pages && { time: this.pages.time, after: this.pages.after };
   }
 
@@ -82,7 +82,7 @@ export class Integration<Op, Value> {
   ): Integrated | DeferredPull | Refused | Renewal {
     const { transfers, clock, log, members, self, trust, save } = this.#parts;
     if (members.isRetired(self)) return refused('ERR_RETIRED', `${self} was retired, and has yet to begin again`);
-    if (!transfers.isUnderWay(peer)) return ASK_AGAIN;
+    if (!transfers.isActive(peer)) return ASK_AGAIN;
     const base = whole.resumed && request.resume !== null ? request.resume.received : request.seen;
     const wrong = checkBatch(whole, peer, request, base, self, log) ?? this.#checkSender(whole);
     if (wrong !== null) return wrong;
@@ -90,7 +90,7 @@ export class Integration<Op, Value> {
     const limits = trust?.limitsOf(peer) ?? null;
     if (this.#correct(whole.corrections ?? [], limits)) return ASK_AGAIN;
     const batch = this.#withoutCorrected(whole);
-    if (limits !== null) return this.#takeWithin(limits, peer, batch, base, now);
+    if (limits !== null) return this.#applyRestricted(limits, peer, batch, base, now);
     const successor = members.successorIn(batch.seen);
     if (successor !== null) {
       return { kind: 'renew', message: `${peer} knows of ${successor}, which is later than ${self}` };
@@ -104,14 +104,14 @@ export class Integration<Op, Value> {
       members.promise(clock.latest);
       save();
     }
-    if (batch.store !== null) return this.#takePage(peer, batch, batch.store, base, now);
-    const outcome = this.#takeWrites(peer, batch, base, now);
+    if (batch.store !== null) return this.#mergePage(peer, batch, batch.store, base, now);
+    const outcome = this.#applyWrites(peer, batch, base, now);
     const { comparison } = batch;
     if (outcome.kind !== 'integrated' || outcome.more || !request.compare || !comparison) return outcome;
     const { page, writes = [] } = comparison;
     if (this.awaited !== null || (page?.time ?? 0) > limit) return outcome;
     clock.observe(page?.time ?? 0);
-    const allowed = page && { page: this.#allowedOf(page), writes: this.#thatMayStand(writes) };
+    const allowed = page && { page: this.#allowedOf(page), writes: this.#validOnly(writes) };
     if (this.#parts.comparisons.take(peer, request.compare, { ...comparison, ...allowed }, batch.seen)) save();
     return outcome;
   }
@@ -126,11 +126,11 @@ export class Integration<Op, Value> {
   }
 
   /** Drops the writes that their replica has restamped. True if there was a new correction. */
-  #correct(corrections: readonly Correction[], limits: ReplicaLimits | null): boolean {
+  #correct(corrections: readonly Correction[], limits: ReplicaRestrictions | null): boolean {
     const { log, self, transfers, save } = this.#parts;
     const fresh = corrections.filter(({ origin, after }) => {
       const isKnown = this.corrections.some((known) => known.origin === origin && known.after <= after);
-      return !isKnown && origin !== self && limits?.speaksFor(origin) !== false;
+      return !isKnown && origin !== self && limits?.isTrustedFor(origin) !== false;
     });
     if (fresh.length === 0 || this.corrections.length + fresh.length > ORIGINS_MAX) return false;
     for (const { origin, after } of fresh) dropWrites(log, origin, Math.max(after, log.baseVector.get(origin)));
@@ -154,8 +154,8 @@ export class Integration<Op, Value> {
   }
 
   /** Applies the writes that a restricted peer may relay. */
-  #takeWithin(
-    limits: ReplicaLimits,
+  #applyRestricted(
+    limits: ReplicaRestrictions,
     peer: ReplicaId,
     whole: PullBatch<Op>,
     base: VersionVector,
@@ -163,16 +163,16 @@ export class Integration<Op, Value> {
   ): Integrated | DeferredPull | Refused {
     // Only unrestricted peers may send a snapshot.
     if (whole.store !== null) return NOTHING_MORE;
-    const { batch, passedOn, denied } = admitted(whole, limits);
-    const looked = base.clone();
-    looked.raiseTo(passedOn);
-    const outcome = this.#takeWrites(peer, batch, looked, now);
+    const { batch, relayed: passedOn, denied } = admitted(whole, limits);
+    const skipped = base.clone();
+    skipped.raiseTo(passedOn);
+    const outcome = this.#applyWrites(peer, batch, skipped, now);
     if (denied === null || outcome.kind !== 'integrated') return outcome;
     const key = JSON.stringify(denied.key);
     return refused('ERR_DENIED', `replica ${peer} brings a write under ${key}, which its rights do not cover`);
   }
 
-  #takeWrites(peer: ReplicaId, batch: PullBatch<Op>, base: VersionVector, now: number): Integrated | DeferredPull {
+  #applyWrites(peer: ReplicaId, batch: PullBatch<Op>, base: VersionVector, now: number): Integrated | DeferredPull {
     const { transfers, clock, log, members, retention, save } = this.#parts;
     this.interrupted(peer);
     const ahead = firstAhead(batch, log.seen, clock.limit(now));
@@ -180,7 +180,7 @@ export class Integration<Op, Value> {
     const end = ahead === null ? -1 : batch.writes.indexOf(ahead as Write<Op>);
     const taken = end === -1 ? batch.writes : batch.writes.slice(0, end);
     clock.observe(taken.at(-1)?.acceptTime ?? 0);
-    log.insertAllReceived(this.#thatMayStand(taken), {
+    log.insertAllReceived(this.#validOnly(taken), {
       unnamed: members.isMixed ? batch.seen : null,
       paged: this.awaited?.vector,
     });
@@ -190,7 +190,8 @@ export class Integration<Op, Value> {
     const received = base.clone();
     received.raiseTo(taken);
     // As a member, the origin holds back the compaction of these writes until it has sent the rest.
-    if (first !== undefined) for (const [origin] of received.entries()) if (batch.seen.has(origin)) log.letIn(origin);
+    if (first !== undefined)
+      for (const [origin] of received.entries()) if (batch.seen.has(origin)) log.addMember(origin);
     transfers.advance(peer, { received, target: batch.seen }, ahead !== null);
     save();
     if (ahead === null) return ASK_AGAIN;
@@ -198,15 +199,15 @@ export class Integration<Op, Value> {
   }
 
   /** Omits the writes that no replica may hold. Every replica omits the same ones, so they can still be claimed. */
-  #thatMayStand<W extends Pick<Write<Op>, 'key' | 'operation'>>(writes: readonly W[]): readonly W[] {
+  #validOnly<W extends Pick<Write<Op>, 'key' | 'operation'>>(writes: readonly W[]): readonly W[] {
     const { trust } = this.#parts;
-    const mayStand = ({ key, operation }: W): boolean =>
-      !key.startsWith(ARCHIVE_KEYS) && trust?.mayStand(key, operation) !== false;
-    return writes.every(mayStand) ? writes : writes.filter(mayStand);
+    const isValid = ({ key, operation }: W): boolean =>
+      !key.startsWith(ARCHIVE_KEYS) && trust?.isValid(key, operation) !== false;
+    return writes.every(isValid) ? writes : writes.filter(isValid);
   }
 
-  #allowedOf(page: StorePage<Op>): StorePage<Op> {
-    return { ...page, entries: this.#thatMayStand(page.entries) };
+  #allowedOf(page: SnapshotPage<Op>): SnapshotPage<Op> {
+    return { ...page, entries: this.#validOnly(page.entries) };
   }
 
   /** Claims the writes up to `target`. Those that came in a snapshot count as compacted. True if any is new. */
@@ -246,10 +247,10 @@ export class Integration<Op, Value> {
     return { kind: 'integrated', more: false, fresh };
   }
 
-  #takePage(
+  #mergePage(
     peer: ReplicaId,
     { from, seen: target }: PullBatch<Op>,
-    page: StorePage<Op>,
+    page: SnapshotPage<Op>,
     base: VersionVector,
     now: number,
   ): Integrated | DeferredPull {
@@ -268,7 +269,7 @@ export class Integration<Op, Value> {
     clock.observe(page.time);
     const isBehind = dropForgotten(log, page) || this.#isNew || this.isBehind;
     joinPage(log, this.#allowedOf(page), target);
-    if (target.has(from)) log.letIn(from);
+    if (target.has(from)) log.addMember(from);
     this.awaited = { from, vector: page.vector.join(this.awaited?.vector), isBehind };
     // The peer may have compacted more since the first page, which does not reflect that.
     const vector = (earlier ?? page).vector.meet(page.vector);

@@ -1,8 +1,8 @@
-import type { PullBatch, PullRequest, Resume, StoreCursor } from '../messages/messages.js';
+import type { PullBatch, PullRequest, Resume, SnapshotCursor } from '../messages/messages.js';
 
 /**
  * Predicts the request that follows `batch`; null if that is impossible. It claims no more than `request`, so it may be
- * sent before the batch is durable. Its reply is usable if it `standsFor` the actual next request.
+ * sent before the batch is durable. Its reply is usable if it `substitutesFor` the actual next request.
  */
 export function pullAhead<Op>(request: PullRequest, batch: PullBatch<Op>): PullRequest | null {
   const { more, store, resumed, writes, seen } = batch;
@@ -20,11 +20,11 @@ export function pullAhead<Op>(request: PullRequest, batch: PullBatch<Op>): PullR
 }
 
 /** True if the reply to `ahead` also answers `next`: `ahead` claims nothing that `next` does not. */
-export function standsFor(ahead: PullRequest, next: PullRequest): boolean {
+export function substitutesFor(ahead: PullRequest, next: PullRequest): boolean {
   return (
     next.seen.dominates(ahead.seen) &&
     isWithin(ahead.resume, next.resume) &&
-    isSamePlace(ahead.store, next.store) &&
+    isSameCursor(ahead.store, next.store) &&
     ahead.report === next.report &&
     ahead.writesMax === next.writesMax
   );
@@ -35,6 +35,6 @@ function isWithin(ahead: Resume | null, next: Resume | null): boolean {
   return next.target.equals(ahead.target) && next.received.dominates(ahead.received);
 }
 
-function isSamePlace(ahead: StoreCursor | null, next: StoreCursor | null): boolean {
+function isSameCursor(ahead: SnapshotCursor | null, next: SnapshotCursor | null): boolean {
   return ahead?.time === next?.time && ahead?.after === next?.after;
 }

@@ -1,12 +1,12 @@
 import { type Origin, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
 import { ORIGINS_MAX } from '../../../base/limits.js';
-import type { Standpoint, Survey, SurveyAnswer, SurveyNews } from '../messages/survey.js';
+import type { Survey, SurveyAnswer, SurveyNews, SurveyState } from '../messages/survey.js';
 import { VersionVector } from '../version-vector.js';
 
 /** The lifetime of a survey. An initiator that still waits starts another. */
 export const SURVEY_MS = 10_000;
 /** How long a neighbour may take to answer before this replica answers for it. */
-const SILENT_MS = 500;
+const ANSWER_TIMEOUT_MS = 500;
 /** The maximum number of concurrent surveys. The oldest is evicted first. */
 const SURVEYS_MAX = 256;
 /** The maximum number of origins in all surveys and answers together. */
@@ -20,15 +20,15 @@ interface Noted<T> {
   readonly number: number;
 }
 
-/** The destinations of answers: the neighbours in `homes`, and this replica for those in `mine`. */
+/** The destinations of answers: the neighbours in `parents`, and this replica for those in `mine`. */
 interface Taken {
-  readonly homes: ReadonlySet<ReplicaId>;
+  readonly parents: ReadonlySet<ReplicaId>;
   readonly mine: readonly SurveyAnswer[];
 }
 
 interface Open extends Noted<Survey> {
   /** The neighbour that asked first, and receives the answers; null if this replica is the initiator. */
-  readonly home: ReplicaId | null;
+  readonly parent: ReplicaId | null;
   /** The neighbours that have received the survey from other replicas. */
   readonly asked: Set<ReplicaId>;
   readonly since: number;
@@ -40,7 +40,7 @@ interface Open extends Noted<Survey> {
 export class SurveyRelay {
   readonly #open = new Map<number, Open>();
   /** For each neighbour, the sequence number of the last item sent. */
-  readonly #told = new Map<ReplicaId, number>();
+  readonly #sent = new Map<ReplicaId, number>();
   #number = 0;
   #weight = 0;
 
@@ -76,7 +76,7 @@ export class SurveyRelay {
    * earlier version never answers, so this replica answers for silent neighbours from their last vectors.
    */
   answers(
-    { origin, seen, knowsAll }: Standpoint,
+    { origin, seen, knowsAll }: SurveyState,
     neighbours: readonly (readonly [Origin, VersionVector])[],
     now: number,
   ): readonly SurveyAnswer[] {
@@ -87,8 +87,8 @@ export class SurveyRelay {
         this.#drop(open.item.id);
         continue;
       }
-      if (open.home !== null) answers.push(...answerOf(open, origin, seen, knowsAll));
-      if (age < SILENT_MS) continue;
+      if (open.parent !== null) answers.push(...answerOf(open, origin, seen, knowsAll));
+      if (age < ANSWER_TIMEOUT_MS) continue;
       for (const [member, held] of neighbours) {
         if (!open.asked.has(replicaIdOf(member))) answers.push(...answerOf(open, member, held, true));
       }
@@ -98,25 +98,25 @@ export class SurveyRelay {
 
   /** Stores answers, and returns their destinations. */
   take(answers: readonly SurveyAnswer[]): Taken {
-    const homes = new Set<ReplicaId>();
+    const parents = new Set<ReplicaId>();
     const mine: SurveyAnswer[] = [];
     for (const answer of answers) {
       const open = this.#open.get(answer.survey);
       if (open === undefined || !this.#note(open, answer)) continue;
-      if (open.home === null) mine.push(answer);
-      else homes.add(open.home);
+      if (open.parent === null) mine.push(answer);
+      else parents.add(open.parent);
     }
-    return { homes, mine };
+    return { parents, mine };
   }
 
   /** The next message for a neighbour; null if there is none. It counts as delivered unless `forget` is called. */
   next(peer: ReplicaId): (SurveyNews & { readonly more: boolean }) | null {
-    const told = this.#told.get(peer) ?? 0;
+    const told = this.#sent.get(peer) ?? 0;
     if (told === this.#number) return null;
     const due: (Noted<Survey> | Noted<SurveyAnswer>)[] = [];
     for (const open of this.#open.values()) {
       if (open.number > told && !open.asked.has(peer)) due.push(open);
-      if (open.home !== peer) continue;
+      if (open.parent !== peer) continue;
       for (const answer of open.answers.values()) if (answer.number > told) due.push(answer);
     }
     due.sort((a, b) => a.number - b.number);
@@ -132,19 +132,27 @@ export class SurveyRelay {
       else surveys.push(item);
     }
     const more = surveys.length + answers.length < due.length;
-    this.#told.set(peer, more ? upTo : this.#number);
+    this.#sent.set(peer, more ? upTo : this.#number);
     return due.length === 0 ? null : { asked: surveys, answers, more };
   }
 
   /** Marks everything that was sent to the neighbour for retransmission. */
   forget(peer: ReplicaId): void {
-    this.#told.delete(peer);
+    this.#sent.delete(peer);
   }
 
-  #add(survey: Survey, home: ReplicaId | null, asked: readonly ReplicaId[], since: number): void {
+  #add(survey: Survey, parent: ReplicaId | null, asked: readonly ReplicaId[], since: number): void {
     const weight = sizeOf(survey);
     const number = ++this.#number;
-    this.#open.set(survey.id, { item: survey, number, home, asked: new Set(asked), since, answers: new Map(), weight });
+    this.#open.set(survey.id, {
+      item: survey,
+      number,
+      parent,
+      asked: new Set(asked),
+      since,
+      answers: new Map(),
+      weight,
+    });
     this.#weigh(weight);
   }
 

@@ -2,17 +2,17 @@ import { hashText } from '../../../base/hash.js';
 import type { Origin } from '../../../base/ids.js';
 import { ORIGINS_MAX } from '../../../base/limits.js';
 import { newestOf } from '../membership/membership.js';
-import type { Standpoint, Survey, SurveyAnswer } from '../messages/survey.js';
+import type { Survey, SurveyAnswer, SurveyState } from '../messages/survey.js';
 import { VersionVector } from '../version-vector.js';
 import { SURVEY_MS } from './survey-relay.js';
 
 /** The minimum interval between surveys. Callers that arrive meanwhile share the next one. */
-const APART_MS = 10;
+const INTERVAL_MS = 10;
 /** The initial timeout after which a survey is repeated. It doubles each time, up to the maximum. */
-const AGAIN_MS = 2_000;
-const AGAIN_MS_MAX = 8_000;
+const RETRY_MS = 2_000;
+const RETRY_MS_MAX = 8_000;
 /** The maximum number of this replica's surveys in flight. */
-const UNDER_WAY_MAX = 16;
+const IN_FLIGHT_MAX = 16;
 
 /** The writes that callers wait for. */
 export interface Awaited {
@@ -56,7 +56,7 @@ export class Surveyor {
   #everywhere: Collected | null = null;
   #collected: Collected | null = null;
   #last: UnderWay | null = null;
-  #againMs = AGAIN_MS;
+  #againMs = RETRY_MS;
   #named = 0;
 
   get holders(): ReadonlyMap<Origin, VersionVector> {
@@ -69,16 +69,16 @@ export class Surveyor {
   }
 
   /** The survey to start now; null if those in flight suffice, or the last one is too recent. */
-  next(awaited: Awaited, self: Standpoint, now: number): Survey | null {
+  next(awaited: Awaited, self: SurveyState, now: number): Survey | null {
     const last = this.#last;
     const age = last === null || now < last.since ? Number.POSITIVE_INFINITY : now - last.since;
     const isAsked = last !== null && this.#asks(last, awaited);
-    if (age < (isAsked ? this.#againMs : APART_MS)) return null;
-    this.#againMs = isAsked ? Math.min(2 * this.#againMs, AGAIN_MS_MAX) : AGAIN_MS;
+    if (age < (isAsked ? this.#againMs : INTERVAL_MS)) return null;
+    this.#againMs = isAsked ? Math.min(2 * this.#againMs, RETRY_MS_MAX) : RETRY_MS;
     return this.#begin(awaited, self, now);
   }
 
-  take({ survey: id, member, holds, beyond }: SurveyAnswer, self: Standpoint): void {
+  take({ survey: id, member, holds, beyond }: SurveyAnswer, self: SurveyState): void {
     const asked = this.#underWay.get(id);
     if (asked === undefined) return;
     this.#note(member, holds);
@@ -112,7 +112,7 @@ export class Surveyor {
     return this.#underWay.has(id) && whole?.dominates(awaited.stable) === true;
   }
 
-  #begin({ writes, stable }: Awaited, { origin, seen, knowsAll }: Standpoint, now: number): Survey {
+  #begin({ writes, stable }: Awaited, { origin, seen, knowsAll }: SurveyState, now: number): Survey {
     const id = hashText(`${origin} ${now} ${++this.#named}`);
     const collected = this.#collected;
     const whole = seen.clone();
@@ -122,7 +122,7 @@ export class Surveyor {
     this.#last = { survey, since, time, collected, answered: new Set(), seen: whole.clone(), waitsFor: null };
     this.#underWay.set(id, this.#last);
     for (const [old, { since }] of this.#underWay) {
-      if (this.#underWay.size > UNDER_WAY_MAX || now < since || now - since > SURVEY_MS) this.#underWay.delete(old);
+      if (this.#underWay.size > IN_FLIGHT_MAX || now < since || now - since > SURVEY_MS) this.#underWay.delete(old);
     }
     return survey;
   }

@@ -67,12 +67,12 @@ export class Transfers {
   }
 
   /** True if an active transfer will still deliver, or claim, writes of the origin. */
-  isBringing(origin: Origin, seen: VersionVector): boolean {
+  isDelivering(origin: Origin, seen: VersionVector): boolean {
     return [...this.#active.values()].some(({ target }) => (target?.get(origin) ?? 0) > seen.get(origin));
   }
 
   /** True if a request was sent to the peer since the last `reset`. */
-  isUnderWay(peer: ReplicaId): boolean {
+  isActive(peer: ReplicaId): boolean {
     return this.#active.has(peer);
   }
 
@@ -90,15 +90,15 @@ export class Transfers {
   /** See `Replica.fingerprint`. */
   fingerprint(seen: VersionVector, restarts: boolean): string {
     // Normalize as `resume` does: it adds `seen` to `received`, and ignores `received` without a target.
-    const place = (it: Omit<Transfer, 'waits'> | null): string => {
+    const describe = (it: Omit<Transfer, 'waits'> | null): string => {
       if (it?.target == null) return 'none';
       const received = it.received.clone();
       received.merge(seen);
       return `${received} to ${it.target}`;
     };
-    const active = [...this.#active].map(([peer, it]) => `${peer} ${place(it)} ${it.waits}`);
+    const active = [...this.#active].map(([peer, it]) => `${peer} ${describe(it)} ${it.waits}`);
     const latest = restarts ? this.#latest : null;
-    return `${active.sort()} cut ${place(this.#interrupted)} latest ${place(latest)}`;
+    return `${active.sort()} cut ${describe(this.#interrupted)} latest ${describe(latest)}`;
   }
 
   /** Discards all progress, also the stored one, because some received writes were removed. */

@@ -2,19 +2,19 @@ import { type Done, type Outcome, succeed } from '../../../base/outcome.js';
 import type { BundleOffer, ImportReply } from '../messages/bundle.js';
 import type { ImportConnection, PeerConnection } from '../ports.js';
 
-/** A reverse pull: the remote replica returns its requests in replies, and `way` answers them. */
-export function turnedPull<Op>(
+/** A reverse pull: the remote replica returns its requests in replies, and `source` answers them. */
+export function reversePull<Op>(
   connection: Omit<ImportConnection<Op>, 'close'>,
   offer: BundleOffer,
-  way: Pick<PeerConnection<Op>, 'pull'>,
+  source: Pick<PeerConnection<Op>, 'pull'>,
   timeoutMs: number,
   done: Done<void>,
 ): void {
-  const goOn = (reply: Outcome<ImportReply>): void => {
+  const next = (reply: Outcome<ImportReply>): void => {
     if (!reply.ok) return done(reply);
     const { number, request } = reply.value;
     if (request === null) return done(succeed(undefined));
-    way.pull(request, timeoutMs, (batch) => connection.importBatch({ number, batch }, timeoutMs, goOn));
+    source.pull(request, timeoutMs, (batch) => connection.importBatch({ number, batch }, timeoutMs, next));
   };
-  connection.beginImport(offer, timeoutMs, goOn);
+  connection.beginImport(offer, timeoutMs, next);
 }

@@ -33,7 +33,7 @@ export class Undeliverable<Op, Value> {
       // A replica may end before it has replicated its own writes.
       const others = [...this.#elsewhere].filter(([peer]) => peer !== replicaIdOf(origin));
       const run = log.storage.run(origin, Math.max(0, ...others.map(([, seen]) => seen.get(origin))), time);
-      const mayRelay = origin === self || limits.speaksFor(origin);
+      const mayRelay = origin === self || limits.isTrustedFor(origin);
       for (const write of iterable(run)) if (!mayRelay || !limits.mayWrite(write.key)) return [write];
       return [];
     });

@@ -4,14 +4,14 @@ import { RunMerge } from '../anti-entropy/batch.js';
 import { Effects, KeyFold, type KeyRules, startAt, startOf } from '../log/key-history.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { VersionVector } from '../version-vector.js';
-import { marked, stampOf, type Write, withKnowledge } from '../write.js';
+import { marked, stampOf, type Write, withCausality } from '../write.js';
 import { commutes, isIncluded, NO_WRITES, REPEATS_MAX, summaryOf, totalOf, withWrite } from './summary.js';
 
 /**
  * Compacts about `writesMax` claimed writes up to the accept time `upTo`. It stops before a write that `waits` or needs
  * a missing merge procedure. True if more remain.
  */
-export function foldLog<Op, Value>(
+export function compactLog<Op, Value>(
   log: WriteLog<Op, Value>,
   upTo: number,
   writesMax: number,
@@ -36,7 +36,7 @@ export function foldLog<Op, Value>(
   const compacted = log.baseVector.clone();
   const isClaimed = (write: Write<Op>): boolean => log.seen.includes(write);
   const fold = (rules: KeyRules<Op, Value>): void => {
-    for (const key of new Set(due.map((write) => write.key))) foldKey(log, key, upTo, rules, compacted);
+    for (const key of new Set(due.map((write) => write.key))) compactKey(log, key, upTo, rules, compacted);
   };
   if (log.dependencies === null) fold(log.rules);
   else log.dependencies.fold(due, log.hasBeyond(log.seen) ? isClaimed : null, fold);
@@ -59,7 +59,7 @@ export function hasExpired<Op, Value>(log: WriteLog<Op, Value>, upTo: number): b
  * Replaces the claimed writes on `key` up to `upTo` by one base. `rules` supply what the operations read under other
  * keys before this compaction, and `compacted` is the base vector at that time.
  */
-function foldKey<Op, Value>(
+function compactKey<Op, Value>(
   log: WriteLog<Op, Value>,
   key: string,
   upTo: number,
@@ -84,12 +84,12 @@ function foldKey<Op, Value>(
   const blind = valued.findLastIndex(({ operation }) => machine.isBlind(operation));
   const before = stored ?? (blind < 0 ? log.archive.tombstone(key) : null);
   const explicit = before && log.withSummary(before, compacted);
-  let base = comeTo(startAt(explicit, valued[blind], rules), valued.slice(blind + 1), rules);
+  let base = applyAll(startAt(explicit, valued[blind], rules), valued.slice(blind + 1), rules);
   if (base === explicit) base = before;
   if (base !== null && repeats.length > 0) {
     const summary = summaryOf(base, rules, compacted);
     const kept = [...summary.repeats.filter(({ acceptTime }) => acceptTime > upTo), ...repeats.map(stampOf)];
-    base = withKnowledge(base, { summary: { ...summary, repeats: kept.slice(-REPEATS_MAX) } });
+    base = withCausality(base, { summary: { ...summary, repeats: kept.slice(-REPEATS_MAX) } });
   }
 
   const isPrefix = history[due.length - 1] === due.at(-1);
@@ -106,7 +106,7 @@ function foldKey<Op, Value>(
 }
 
 /** Applies operations that read their key to `start`, and returns the resulting base. */
-function comeTo<Op, Value>(
+function applyAll<Op, Value>(
   start: Write<Op> | null,
   writes: readonly Write<Op>[],
   rules: KeyRules<Op, Value>,

@@ -2,7 +2,7 @@ import type { Archive } from '../conflicts/archive.js';
 import { conflictOf, losersOf } from '../conflicts/losers.js';
 import { nameOf } from '../fates.js';
 import type { CoreLimits } from '../limits.js';
-import { isOver, type KeyRules, knows, startOf } from '../log/key-history.js';
+import { isExpired, type KeyRules, knows, startOf } from '../log/key-history.js';
 import type { Conflict } from '../messages/conflict.js';
 import type { ReplicaStorage } from '../ports.js';
 import { VersionVector } from '../version-vector.js';
@@ -120,7 +120,7 @@ export class Ledger<Op, Value> {
     const isBlind = machine.isBlind(write.operation);
     if (order(write, base) > 0) {
       if (!isBlind || isKnown || knows(write, base) || machine.isDelete(base.operation)) return;
-      if (isOver(startOf(base, rules), write.acceptTime)) return;
+      if (isExpired(startOf(base, rules), write.acceptTime)) return;
       const isBetween = (other: Write<Op>): boolean => order(base, other) < 0 && order(other, write) < 0;
       const isFirst = !storage.history(write.key).some((other) => isBetween(other) && machine.isBlind(other.operation));
       if (isFirst) this.overwritten(base, write);

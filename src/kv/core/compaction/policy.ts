@@ -4,7 +4,7 @@ import { iterable } from '../conflicts/archive.js';
 import type { CoreParts } from '../parts.js';
 import { VersionVector } from '../version-vector.js';
 import type { AcceptStamp, Write } from '../write.js';
-import { foldLog, hasExpired } from './folding.js';
+import { compactLog, hasExpired } from './folding.js';
 
 /** Reasons outside compaction to keep writes in the log. */
 interface Holds {
@@ -46,7 +46,7 @@ export function compactDue<Op, Value>(
     acceptTime > sure &&
     !isBlind(operation) &&
     (effectOf(operation) === 'other' || (origin === self && acceptTime > unchecked));
-  const more = foldLog(log, upTo, log.limits.foldWrites, waits);
+  const more = compactLog(log, upTo, log.limits.compactionWrites, waits);
   save();
   return more || log.archive.tombstones > log.limits.tombstonesMax;
 }
@@ -67,7 +67,7 @@ function claimOrphans<Op, Value>(
     const first = log.first(origin, log.seen.get(origin));
     if (first === undefined || first.acceptTime > upTo || origin === self) continue;
     // The snapshot of that transfer may still lack earlier writes.
-    if (integration.awaited !== null || transfers.isBringing(origin, log.seen)) continue;
+    if (integration.awaited !== null || transfers.isDelivering(origin, log.seen)) continue;
     const orphans = [...iterable(log.storage.run(origin, log.seen.get(origin), Number.POSITIVE_INFINITY))];
     integration.claim(new VersionVector([[origin, (orphans.at(-1) ?? first).acceptTime]]));
     retention.arrived(first.acceptTime, now);

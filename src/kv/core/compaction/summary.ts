@@ -2,7 +2,7 @@ import { compareOrigins } from '../../../base/ids.js';
 import type { StateMachine } from '../../../base/state-machine.js';
 import type { Share, Summary } from '../../../base/summary-codec.js';
 import type { VersionVector } from '../version-vector.js';
-import { type AcceptStamp, hasSameStamp, type StampOrder, stampOf, type Write, withKnowledge } from '../write.js';
+import { type AcceptStamp, hasSameStamp, type StampOrder, stampOf, type Write, withCausality } from '../write.js';
 
 /*
  * A base records which writes it includes, so two bases of a key can be merged, and a write can arrive after later ones
@@ -43,7 +43,7 @@ export function summaryOf<Op, Value>(
 /** Returns a blind write of the log as a base. An earlier edition may have resubmitted a total as such a write. */
 export function anchored<Op, Value>(write: Write<Op>, { machine }: Rules<Op, Value>): Write<Op> {
   if (!machine.isTotal(write.operation)) return write;
-  return withKnowledge(write, { summary: { ...NO_WRITES, anchor: stampOf(write) } });
+  return withCausality(write, { summary: { ...NO_WRITES, anchor: stampOf(write) } });
 }
 
 /** Adds an operation that reads its key, and changed the value. */

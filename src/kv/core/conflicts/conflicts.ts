@@ -14,7 +14,7 @@ import { conflictOf, losersOf } from './losers.js';
 const CONFLICTS_MAX = 4_096;
 const BYTES_MAX = 1024 * 1024;
 /** The maximum number of writes that one reply examines, not counting the histories of their keys. */
-const LOOKED_AT_MAX = 4_096;
+const EXAMINED_MAX = 4_096;
 /** The multiple of that maximum allowed for finishing an earlier reply's part. Beyond it, the part restarts. */
 const BEGUN_TIMES_MAX = 4;
 /** The number of losing writes whose first winner is remembered. */
@@ -26,7 +26,7 @@ export interface ConflictsParts<Op, Value> {
   /** True while this replica's claims have gaps. */
   readonly isBehind: () => boolean;
   /** True if writes of the origin name the writes that they overwrote. */
-  readonly saysOver: (origin: Origin) => boolean;
+  readonly namesOverwritten: (origin: Origin) => boolean;
 }
 
 type Reply<Op> = ConflictsReply<Op> | Refused;
@@ -67,13 +67,13 @@ export class Conflicts<Op, Value> {
     if (isBehind()) return refused('ERR_BEHIND', 'the replica is itself taking over what it missed');
     if (from.kind === 'cursor') {
       const { cursor } = from;
-      return walk.lacking(cursor.target) ?? this.#nextFrom(prefix, cursor, conflictsMax);
+      return walk.refusal(cursor.target) ?? this.#nextFrom(prefix, cursor, conflictsMax);
     }
-    if (from.kind === 'now') return replyOf([], standing(log.seen), false);
-    if (from.kind === 'start') return replyOf([], standing(new VersionVector()), true);
+    if (from.kind === 'now') return replyOf([], cursorAt(log.seen), false);
+    if (from.kind === 'start') return replyOf([], cursorAt(new VersionVector()), true);
     const { origin, acceptTime } = from.stamp;
-    const lacking = walk.lacking(new VersionVector([[origin, acceptTime]]));
-    return lacking ?? replyOf([], standing(walk.behind(from.stamp)), true);
+    const lacking = walk.refusal(new VersionVector([[origin, acceptTime]]));
+    return lacking ?? replyOf([], cursorAt(walk.upTo(from.stamp)), true);
   }
 
   #nextFrom(prefix: string, from: ConflictCursor, conflictsMax: number): Reply<Op> {
@@ -86,13 +86,13 @@ export class Conflicts<Op, Value> {
     const known = log.rulesUnder((write) => told.includes(write));
     const claimed = log.rulesUnder((write) => log.seen.includes(write));
     // A winner from a snapshot page is never claimed if its transfer was interrupted and its replica lost.
-    const isTold = (vector: VersionVector, { lost, winner }: Conflict<Op>): boolean =>
+    const isReported = (vector: VersionVector, { lost, winner }: Conflict<Op>): boolean =>
       vector.includes(lost.stamp) &&
       (winner === null || vector.includes(winner.stamp) || !log.seen.includes(winner.stamp));
     const losses = [...keys]
       .flatMap(([key, range]) => this.#lossesOn(key, range, from, end, { known, claimed }))
       .filter(({ key, lost }) => log.ledger.find(key, lost.stamp) === undefined)
-      .concat(log.ledger.all.filter((it) => it.key.startsWith(prefix) && isTold(end, it) && !isTold(told, it)))
+      .concat(log.ledger.all.filter((it) => it.key.startsWith(prefix) && isReported(end, it) && !isReported(told, it)))
       .sort((a, b) => log.order(a.lost.stamp, b.lost.stamp));
     const conflicts: Conflict<Op>[] = [];
     let bytes = 0;
@@ -115,12 +115,12 @@ export class Conflicts<Op, Value> {
     const keys = new Map<string, Range>();
     const end = told.clone();
     const merge = walk.beyond(told, upTo);
-    let looked = 0;
+    let examined = 0;
     for (let write = merge.peek(); write !== undefined; merge.advance(), write = merge.peek()) {
-      if (looked >= times * LOOKED_AT_MAX) return { keys, end, isAll: false };
+      if (examined >= times * EXAMINED_MAX) return { keys, end, isAll: false };
       // Writes that read this key may have lost because of this write.
       const changed = [write, ...log.dependentsOf(write.key, write)].filter(({ key }) => key.startsWith(prefix));
-      looked += 1;
+      examined += 1;
       end.raise(write.origin, write.acceptTime);
       for (const { key, origin, acceptTime } of changed) {
         const stamp = { origin, acceptTime };
@@ -145,20 +145,20 @@ export class Conflicts<Op, Value> {
     rules: LossRules<Op, Value>,
   ): readonly Conflict<Op>[] {
     const { told } = from;
-    const { log, saysOver } = this.#parts;
+    const { log, namesOverwritten } = this.#parts;
     const { seen, order, replaced } = log;
     const { base, writes, isSure } = this.#windowOf(key, range, told);
     const history = writes.filter((write) => seen.includes(write));
     const known = history.filter((write) => told.includes(write));
     const hadLost = new Map<Write<Op>, string>();
-    for (const { write, winner } of losersOf(base, known, rules.known, isSure)) hadLost.set(write, wordsOf(winner));
+    for (const { write, winner } of losersOf(base, known, rules.known, isSure)) hadLost.set(write, winnerName(winner));
     const losses: Conflict<Op>[] = [];
     for (const loser of losersOf(base, history, rules.claimed, isSure)) {
       const { write, winner } = loser;
       const isReached = end.includes(write) && (winner === null || end.includes(winner.stamp));
-      if (!isReached || hadLost.get(write) === wordsOf(winner)) continue;
+      if (!isReached || hadLost.get(write) === winnerName(winner)) continue;
       if (winner !== null && this.#hadLostBefore(write, winner, from)) continue;
-      losses.push(conflictOf(loser, base, history, { order, replaced, told, saysOver }));
+      losses.push(conflictOf(loser, base, history, { order, replaced, told, namesOverwritten }));
     }
     return losses;
   }
@@ -206,12 +206,12 @@ interface LossRules<Op, Value> {
   readonly claimed: KeyRules<Op, Value>;
 }
 
-function wordsOf(winner: WriteName | null): string {
+function winnerName(winner: WriteName | null): string {
   return winner === null ? '' : nameStamp(winner.stamp);
 }
 
 /** The cursor of a client that has received everything that `told` covers. */
-function standing(told: VersionVector): ConflictCursor {
+function cursorAt(told: VersionVector): ConflictCursor {
   return { told: told.clone(), target: told.clone(), after: null };
 }
 

@@ -1,10 +1,10 @@
 import type { ClientId, Origin } from '../../../base/ids.js';
-import { fatesOf, isBeneath, nameOf } from '../fates.js';
+import { isDecidedByBase, nameOf, outcomesOf } from '../fates.js';
 import { type KeyRules, knows, positionOf, SeenWrites } from '../log/key-history.js';
 import type { Concurrent, Conflict, LossRule } from '../messages/conflict.js';
 import type { Fate, WriteName } from '../messages/history.js';
 import type { VersionVector } from '../version-vector.js';
-import { hasSameStamp, type StampOrder, saysMore, type Write } from '../write.js';
+import { hasMetadata, hasSameStamp, type StampOrder, type Write } from '../write.js';
 
 /** A patch is compared with this many concurrent patches of each origin. */
 const PATCHES_MAX = 64;
@@ -13,7 +13,7 @@ interface Evidence {
   readonly order: StampOrder;
   readonly replaced: VersionVector;
   readonly told: VersionVector;
-  readonly saysOver?: (origin: Origin) => boolean;
+  readonly namesOverwritten?: (origin: Origin) => boolean;
 }
 
 export function conflictOf<Op>(
@@ -34,11 +34,11 @@ export function conflictOf<Op>(
  * so if one covers the later write but not the earlier, the later write's origin had not claimed the earlier.
  */
 function areConcurrent<Op>(lost: Write<Op>, winner: Write<Op>, rule: LossRule, evidence: Evidence): Concurrent {
-  const { order, replaced, told, saysOver } = evidence;
+  const { order, replaced, told, namesOverwritten } = evidence;
   const [earlier, later] = order(lost, winner) < 0 ? [lost, winner] : [winner, lost];
   if (later.resubmitted === true) return 'unknown';
   if (earlier.resubmitted === true || replaced.includes(earlier)) return 'unknown';
-  if (rule === 'overwritten' && (saysMore(winner) || saysOver?.(winner.origin) !== false)) return 'yes';
+  if (rule === 'overwritten' && (hasMetadata(winner) || namesOverwritten?.(winner.origin) !== false)) return 'yes';
   if (earlier.origin === later.origin) return 'no';
   // A replica that knew the earlier write would have given the later one a higher accept time.
   if (earlier.acceptTime === later.acceptTime) return 'yes';
@@ -61,7 +61,7 @@ export function losersOf<Op, Value>(
   rules: KeyRules<Op, Value>,
   isSure: boolean,
 ): readonly Loser<Op>[] {
-  const fates = fatesOf(base, history, rules, 0, isSure).writes;
+  const outcomes = outcomesOf(base, history, rules, 0, isSure).writes;
   const losers: Loser<Op>[] = [];
   const seenWrites = new SeenWrites();
   /** The clients with a later blind write that takes effect. */
@@ -71,17 +71,17 @@ export function losersOf<Op, Value>(
   const { machine } = rules;
   for (let at = history.length - 1; at >= 0; at--) {
     const write = history[at] as Write<Op>;
-    const fate = fates[at] as Fate;
-    if (base !== null && isBeneath(base, write, rules)) continue;
-    if (fate.kind === 'no-effect') {
-      const isLost = fate.rule === 'inapplicable' && machine.dismissed(write.operation) === null;
-      if (isLost) losers.push({ write, rule: 'inapplicable', winner: fate.by });
+    const outcome = outcomes[at] as Fate;
+    if (base !== null && isDecidedByBase(base, write, rules)) continue;
+    if (outcome.kind === 'no-effect') {
+      const isLost = outcome.rule === 'inapplicable' && machine.dismissed(write.operation) === null;
+      if (isLost) losers.push({ write, rule: 'inapplicable', winner: outcome.by });
       continue;
     }
     const isBlind = machine.isBlind(write.operation);
     const isSeen = seenWrites.take(write, isBlind) || write.replaced === true;
-    const isOverwritten = fate.kind === 'overwritten' && !isSeen && !blinds.has(write.client);
-    if (isOverwritten) losers.push({ write, rule: 'overwritten', winner: fate.by });
+    const isOverwritten = outcome.kind === 'overwritten' && !isSeen && !blinds.has(write.client);
+    if (isOverwritten) losers.push({ write, rule: 'overwritten', winner: outcome.by });
     if (isBlind) blinds.add(write.client);
     if (isBlind) patches.clear();
     if (!machine.isPatch(write.operation)) continue;

@@ -6,7 +6,7 @@ import { VersionVector } from '../version-vector.js';
 import { type AcceptStamp, nameWrite, type StampOrder, type Write } from '../write.js';
 import {
   foldHistory,
-  isOver,
+  isExpired,
   type KeyReading,
   type KeyRules,
   positionOf,
@@ -368,7 +368,7 @@ class Readings<Op, Value> {
       const { before } = source;
       const folded = before === undefined ? foldHistory(source.base(key), history, this.rules, end) : before(key, end);
       if (folded?.kind === 'unknown') return { value: undefined, lacks: folded.lacks, basis: null };
-      if (folded === null || isOver(folded, write.acceptTime)) return ABSENT;
+      if (folded === null || isExpired(folded, write.acceptTime)) return ABSENT;
       const { value, last, basis } = folded;
       return { value, lacks: null, basis: basis ?? new VersionVector([[last.origin, last.acceptTime]]) };
     });

@@ -1,4 +1,4 @@
-import { fatesOf } from '../fates.js';
+import { outcomesOf } from '../fates.js';
 import type { Fate, HistoryReply, HistoryRequest, PastBase, PastWrite, Stage } from '../messages/history.js';
 import { type AcceptStamp, stampOf, type Write } from '../write.js';
 import { positionOf } from './key-history.js';
@@ -22,8 +22,8 @@ export function historyPage<Op, Value>(
   const base = storage.base(key);
   const history = storage.history(key);
   const asked = only ?? after;
-  const place = asked === null ? 0 : positionOf(history, asked, order);
-  const isThere = place < history.length && asked !== null && order(history[place] as Write<Op>, asked) === 0;
+  const index = asked === null ? 0 : positionOf(history, asked, order);
+  const isThere = index < history.length && asked !== null && order(history[index] as Write<Op>, asked) === 0;
   const kept = only === null ? undefined : log.ledger.find(key, only);
   if (kept !== undefined) {
     const { lost, operation, rule, winner: by } = kept;
@@ -33,16 +33,16 @@ export function historyPage<Op, Value>(
     const write = { ...lost, operation, ...outcome, stage: stageOf(lost.stamp), resubmitted: false };
     return { kind: 'history', base: null, writes: [write], more: false };
   }
-  const from = only === null && isThere ? place + 1 : place;
+  const from = only === null && isThere ? index + 1 : index;
   const most = only === null ? Math.min(writesMax, WRITES_MAX) : Number(isThere);
   const to = Math.min(from + most, history.length);
   const window = windowOf(log, key, from, to, { isOpen: true, isEnd: false });
-  const fates = fatesOf(window.base, window.writes, rules, asOf, window.isSure);
+  const outcomes = outcomesOf(window.base, window.writes, rules, asOf, window.isSure);
   const writes: PastWrite<Op>[] = [];
   let bytes = 0;
   for (let position = from; position < to && bytes < BYTES_MAX; position++) {
     const write = history[position] as Write<Op>;
-    const fate = fates.writes[position - window.start] as Fate;
+    const fate = outcomes.writes[position - window.start] as Fate;
     bytes += log.bytesOf(write);
     const { client, operation, resubmitted, replaced } = write;
     const stamp = stampOf(write);
@@ -53,7 +53,7 @@ export function historyPage<Op, Value>(
   const more = only === null && from + writes.length < history.length;
   const isBaseAsked = base !== null && (asked === null || (only !== null && order(base, only) === 0));
   if (!isBaseAsked) return { kind: 'history', base: null, writes, more };
-  const ofBase = window.start === 0 ? fates : fatesOf(base, history, rules, asOf);
+  const ofBase = window.start === 0 ? outcomes : outcomesOf(base, history, rules, asOf);
   return { kind: 'history', base: baseOf(base, ofBase.base), writes, more };
 }
 

@@ -8,8 +8,8 @@ import type { KeyEntry, ReplicaStorage } from '../ports.js';
 import { VersionVector } from '../version-vector.js';
 import {
   type AcceptStamp,
+  type Causality,
   hasSameStamp,
-  type Knowledge,
   nameOperation,
   type StampOrder,
   stampOf,
@@ -146,7 +146,7 @@ export interface Folded<Op, Value> {
 }
 
 /** True if the value has expired by the accept time `asOf`. */
-export function isOver({ expires }: Pick<Folded<never, unknown>, 'expires'>, asOf: number): boolean {
+export function isExpired({ expires }: Pick<Folded<never, unknown>, 'expires'>, asOf: number): boolean {
   return expires !== null && expires <= asOf;
 }
 
@@ -157,7 +157,7 @@ interface Unknown {
 }
 
 /** The error message for a value that cannot be computed. */
-export function lackingIs(key: string, { lacks }: Unknown): string {
+export function missingProcedureMessage(key: string, { lacks }: Unknown): string {
   return `what is under ${JSON.stringify(key)} rests on the merge procedure ${lacks}, which this replica has not`;
 }
 
@@ -328,7 +328,7 @@ function reachOf<Op>({ clientTime, resubmitted, replaced }: Write<Op>): number {
 }
 
 /**
- * Finds the writes, from the accept time `since` on, that are replaced by new writes at or after `from`. `places` are
+ * Finds the writes, from the accept time `since` on, that are replaced by new writes at or after `from`. `positions` are
  * their positions, descending. `unclaimed` is the accept time of the first new write that `seen` does not cover. A
  * batch part that was replaced earlier is not returned again.
  */
@@ -338,15 +338,15 @@ export function replacedSince<Op, Value>(
   seen: VersionVector,
   { machine, readings }: KeyRules<Op, Value>,
   since = 0,
-): { readonly places: readonly number[]; readonly unclaimed: number | null } {
-  if (readings !== undefined) return { places: [], unclaimed: null };
+): { readonly positions: readonly number[]; readonly unclaimed: number | null } {
+  if (readings !== undefined) return { positions: [], unclaimed: null };
   const [only] = history;
   if (only === undefined || history.length === 1) {
     const isNew = only !== undefined && only.acceptTime >= from && !seen.includes(only);
-    return { places: [], unclaimed: isNew ? only.acceptTime : null };
+    return { positions: [], unclaimed: isNew ? only.acceptTime : null };
   }
   const reaches = new Map<ClientId, { late: number; early: number }>();
-  const places: number[] = [];
+  const positions: number[] = [];
   let unclaimed: number | null = null;
   for (let at = history.length - 1; at >= 0; at--) {
     const write = history[at] as Write<Op>;
@@ -361,7 +361,7 @@ export function replacedSince<Op, Value>(
     }
     const reach = reaches.get(write.client);
     if (reach !== undefined && write.clientTime < reach.late && !machine.isTotal(write.operation)) {
-      if (write.part !== true || write.clientTime >= reach.early) places.push(at);
+      if (write.part !== true || write.clientTime >= reach.early) positions.push(at);
     }
     const own = reachOf(write);
     if (isLate) {
@@ -370,7 +370,7 @@ export function replacedSince<Op, Value>(
       reach.early = own;
     }
   }
-  return { places, unclaimed };
+  return { positions, unclaimed };
 }
 
 /** True if `write` is replaced by a write at or after the position `after` that `seen` covers. */
@@ -433,22 +433,22 @@ export function replacedBatch<Op, Value>(
 /** The search for values to drop ends after this many consecutive older writes without such a value. */
 const LIGHT_MAX = 32;
 /** The search also ends at an older write that is this far from the end of the history. */
-const LOOKED_AT_MAX = 1_024;
+const EXAMINED_MAX = 1_024;
 
 /** A patch treats all writes further back than this as seen. */
-const PATCH_LOOKS_BACK = 1_024;
+const PATCH_LOOKBACK = 1_024;
 /** The most overwritten writes that a write names for the earlier writes of its client. */
 const INHERITED_MAX = 32;
 
 /** Computes the causal metadata of a new blind write or patch, from the claimed writes that take effect. */
-export function knowledgeOf<Op, Value>(
+export function causalityOf<Op, Value>(
   { base, history }: KeyEntry<Op>,
   seen: VersionVector,
   { client, operation }: Pick<Write<Op>, 'client' | 'operation'>,
   after: number,
   rules: KeyRules<Op, Value>,
   takesEffect: (position: number) => boolean,
-): Knowledge {
+): Causality {
   const { machine, order } = rules;
   const isPatch = machine.isPatch(operation);
   if (history.length === 0 && base === null && !isPatch) return {};
@@ -460,7 +460,7 @@ export function knowledgeOf<Op, Value>(
     const write = history[at] as Write<Op>;
     if (write.replaced === true || !seen.includes(write)) continue;
     const isBlind = machine.isBlind(write.operation);
-    const isFar = isPatch && history.length - at > PATCH_LOOKS_BACK;
+    const isFar = isPatch && history.length - at > PATCH_LOOKBACK;
     if (!isBlind) last.raise(write.origin, write.acceptTime);
     if (!isFar && (!isBlind || !takesEffect(at) || (base !== null && order(write, base) <= 0))) continue;
     // The client's earlier write leaves the log because of this one, which takes over its `over` and `overToo`.
@@ -498,7 +498,7 @@ function inheritedFrom<Op, Value>(
   client: ClientId,
   { machine }: KeyRules<Op, Value>,
 ): readonly AcceptStamp[] {
-  for (let at = end - 1; at >= Math.max(0, end - PATCH_LOOKS_BACK); at--) {
+  for (let at = end - 1; at >= Math.max(0, end - PATCH_LOOKBACK); at--) {
     const { client: writer, operation, over, overToo = [] } = history[at] as Write<Op>;
     if (!machine.isBlind(operation)) break;
     if (writer === client) return over === undefined ? overToo : [over, ...overToo];
@@ -571,11 +571,11 @@ export function overwrittenSince<Op, Value>(
 ): readonly number[] {
   const { machine, limits = CORE_LIMITS } = rules;
   const { keptBytesMax } = limits;
-  const places: number[] = [];
+  const positions: number[] = [];
   const seenWrites = new SeenWrites();
   let behind = 0;
   let light = 0;
-  const least = Math.max(0, history.length - LOOKED_AT_MAX);
+  const least = Math.max(0, history.length - EXAMINED_MAX);
   for (let at = history.length - 1; at >= 0; at--) {
     const write = history[at] as Write<Op>;
     const { origin, acceptTime, operation, part } = write;
@@ -586,16 +586,16 @@ export function overwrittenSince<Op, Value>(
     const isHeavy = part !== true && setsValue(write, rules) && machine.sizeOf(operation) > keptBytesMax;
     light = isHeavy ? 0 : light + Number(isOld);
     const isSeen = seenWrites.take(write, isBlind);
-    if (isSeen && isHeavy && acceptTime <= behind && !machine.isTotal(operation)) places.push(at);
+    if (isSeen && isHeavy && acceptTime <= behind && !machine.isTotal(operation)) positions.push(at);
     // A resubmitted write without a value may follow the write that overwrote it, so it does not count.
     if (isBlind && !(write.replaced === true && write.resubmitted === true))
       behind = Math.max(behind, write.after ?? 0);
   }
-  return places;
+  return positions;
 }
 
 /** True if the operation reads other keys, and this replica prunes their history. */
-export function isOutOfReach<Op, Value>(operation: Op, { machine, readings }: KeyRules<Op, Value>): boolean {
+export function needsWholeHistory<Op, Value>(operation: Op, { machine, readings }: KeyRules<Op, Value>): boolean {
   return readings === undefined && machine.reads(operation).length > 0;
 }
 

@@ -19,40 +19,40 @@ export class LogWalk<Op, Value> {
   }
 
   /** The reason why this replica cannot resume from the vector `target`; null if it can. */
-  lacking(target: VersionVector): { readonly kind: 'missing'; readonly missing: VersionVector } | Refused | null {
+  refusal(target: VersionVector): { readonly kind: 'missing'; readonly missing: VersionVector } | Refused | null {
     const missing = this.#log.seen.missing(target);
     if (missing === null) return null;
-    return this.#isInVain(missing) ? LOST : { kind: 'missing', missing };
+    return this.#isLost(missing) ? LOST : { kind: 'missing', missing };
   }
 
   /** The claims of this replica, up to the stamp. */
-  behind(stamp: AcceptStamp): VersionVector {
-    const told = new VersionVector();
+  upTo(stamp: AcceptStamp): VersionVector {
+    const delivered = new VersionVector();
     for (const [origin, time] of this.#log.seen.entries()) {
       const isBefore = this.#log.order({ origin, acceptTime: stamp.acceptTime }, stamp) <= 0;
-      told.raise(origin, Math.min(time, isBefore ? stamp.acceptTime : stamp.acceptTime - 1));
+      delivered.raise(origin, Math.min(time, isBefore ? stamp.acceptTime : stamp.acceptTime - 1));
     }
-    return told;
+    return delivered;
   }
 
-  /** The writes that `target` covers and `told` does not, in stamp order. This replica must claim all of `target`. */
-  beyond(told: VersionVector, target: VersionVector): RunMerge<Op> {
+  /** The writes that `target` covers and `delivered` does not, in stamp order. This replica must claim all of `target`. */
+  beyond(delivered: VersionVector, target: VersionVector): RunMerge<Op> {
     const merge = new RunMerge<Op>(this.#log.order);
     for (const [origin, time] of target.entries()) {
-      const known = told.get(origin);
+      const known = delivered.get(origin);
       if (known < time) merge.add(this.#log.storage.run(origin, known, time));
     }
     return merge;
   }
 
   /** The refusal for a cursor that precedes compacted writes. */
-  folded(what: string): Refused {
+  compacted(what: string): Refused {
     const { baseTime } = this.#log;
     return refused('ERR_FOLDED', `${what} was folded, up to ${baseTime}: what was deleted there has left no trace`);
   }
 
   /** True if the missing writes are lost with their replicas. The client cannot skip them: they may still turn up. */
-  #isInVain(missing: VersionVector): boolean {
+  #isLost(missing: VersionVector): boolean {
     for (const [origin] of missing.entries()) if (!this.#isGone(origin)) return false;
     return true;
   }

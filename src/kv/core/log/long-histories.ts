@@ -31,7 +31,7 @@ interface Mark<Op, Value> {
 }
 
 /** An index of one long history. */
-interface Kept<Op, Value> {
+interface HistoryIndex<Op, Value> {
   /** By client and client time: the writes of that name, in order. */
   readonly names: Map<ClientId, Map<number, readonly Write<Op>[]>>;
   /** By client, the highest client time that it ever had here. */
@@ -56,7 +56,7 @@ export class LongHistories<Op, Value> {
   readonly #limits: CoreLimits;
   readonly #longMin: number;
   /** Least recently used first. */
-  readonly #kept = new Map<string, Kept<Op, Value>>();
+  readonly #indexes = new Map<string, HistoryIndex<Op, Value>>();
   #bytes = 0;
   /** Cached values that depend on several writes, since keys are read more often than written. */
   readonly #folded = new Map<string, Folded<Op, Value>>();
@@ -74,9 +74,9 @@ export class LongHistories<Op, Value> {
 
   /** The value of the key before the write at position `end`. */
   readBefore(key: string, end: number): ValueUnder<Op, Value> {
-    const kept = this.#of(key);
-    if (kept === null) return foldHistory(this.#storage.base(key), this.#storage.history(key), this.#rules, end);
-    return this.#read(key, kept, end);
+    const cached = this.#of(key);
+    if (cached === null) return foldHistory(this.#storage.base(key), this.#storage.history(key), this.#rules, end);
+    return this.#read(key, cached, end);
   }
 
   /** Like `read`, for a caller that has the key's base and history. */
@@ -105,10 +105,10 @@ export class LongHistories<Op, Value> {
     client: ClientId,
     clientTime: number,
   ): { readonly writes: readonly Write<Op>[]; readonly isPast: boolean } {
-    const kept = this.#of(key);
-    if (kept !== null) {
-      const writes = kept.names.get(client)?.get(clientTime) ?? [];
-      return { writes, isPast: (kept.highest.get(client) ?? 0) > clientTime };
+    const cached = this.#of(key);
+    if (cached !== null) {
+      const writes = cached.names.get(client)?.get(clientTime) ?? [];
+      return { writes, isPast: (cached.highest.get(client) ?? 0) > clientTime };
     }
     let writes: readonly Write<Op>[] = [];
     let isPast = false;
@@ -122,8 +122,10 @@ export class LongHistories<Op, Value> {
 
   /** True if the write at `position` of the key's history takes effect. */
   takesEffect(key: string, position: number): boolean {
-    const [history, kept] = [this.#storage.history(key), this.#of(key)];
-    return kept === null ? !isSuperseded(history, position, this.#rules) : this.#takesEffect(history, position, kept);
+    const [history, cached] = [this.#storage.history(key), this.#of(key)];
+    return cached === null
+      ? !isSuperseded(history, position, this.#rules)
+      : this.#takesEffect(history, position, cached);
   }
 
   /**
@@ -131,9 +133,9 @@ export class LongHistories<Op, Value> {
    * write, its client has no later one. False means that only a full scan could decide.
    */
   surelyTakesEffect(key: string): (write: Write<Op>) => boolean {
-    const kept = this.#of(key);
-    if (kept === null) return () => false;
-    const { names, highest } = kept;
+    const cached = this.#of(key);
+    if (cached === null) return () => false;
+    const { names, highest } = cached;
     return ({ client, clientTime, operation }) => {
       if (names.get(client)?.get(clientTime)?.length !== 1) return false;
       return !this.#rules.machine.isBlind(operation) || clientTime >= (highest.get(client) ?? 0);
@@ -142,12 +144,12 @@ export class LongHistories<Op, Value> {
 
   /** False if the index shows that no write on the key is blind. */
   mayHaveBlind(key: string): boolean {
-    return this.#kept.get(key)?.blinds !== 0;
+    return this.#indexes.get(key)?.blinds !== 0;
   }
 
   /** The accept time of the client's first write on the key; 0 if only a full scan could find it. */
   firstOf({ key, client }: Write<Op>): number {
-    const times = this.#kept.get(key)?.names.get(client);
+    const times = this.#indexes.get(key)?.names.get(client);
     if (times === undefined || times.size > this.#limits.clientTimesMax) return 0;
     return Math.min(...[...times.values()].flatMap((copies) => copies.map(({ acceptTime }) => acceptTime)));
   }
@@ -155,79 +157,79 @@ export class LongHistories<Op, Value> {
   inserted(write: Write<Op>, position: number): void {
     if (this.#folded.size > 0) this.#folded.delete(write.key);
     // The lookup dominates the cost here, and the cache is usually empty.
-    if (this.#kept.size === 0) return;
-    const kept = this.#kept.get(write.key);
-    if (kept === undefined) return;
-    this.#name(kept, write, false);
-    this.#weigh(kept, WRITE_BYTES);
+    if (this.#indexes.size === 0) return;
+    const cached = this.#indexes.get(write.key);
+    if (cached === undefined) return;
+    this.#name(cached, write, false);
+    this.#weigh(cached, WRITE_BYTES);
     // A resubmitted write also cancels the effect of earlier copies.
-    this.#forgetMarks(kept, write.resubmitted === true ? 0 : position);
+    this.#forgetMarks(cached, write.resubmitted === true ? 0 : position);
   }
 
   removed(write: Write<Op>, position: number): void {
     this.#folded.delete(write.key);
-    const kept = this.#kept.get(write.key);
-    if (kept === undefined) return;
-    const times = kept.names.get(write.client);
+    const cached = this.#indexes.get(write.key);
+    if (cached === undefined) return;
+    const times = cached.names.get(write.client);
     const left = times?.get(write.clientTime)?.filter((other) => !hasSameStamp(other, write)) ?? [];
     if (left.length > 0) times?.set(write.clientTime, left);
     else times?.delete(write.clientTime);
-    kept.writes -= 1;
-    if (this.#rules.machine.isBlind(write.operation)) kept.blinds -= 1;
-    this.#weigh(kept, -WRITE_BYTES);
-    this.#forgetMarks(kept, write.resubmitted === true ? 0 : position);
-    if (kept.writes === 0) this.#drop(write.key, kept);
+    cached.writes -= 1;
+    if (this.#rules.machine.isBlind(write.operation)) cached.blinds -= 1;
+    this.#weigh(cached, -WRITE_BYTES);
+    this.#forgetMarks(cached, write.resubmitted === true ? 0 : position);
+    if (cached.writes === 0) this.#drop(write.key, cached);
   }
 
   /** Notes that the base of the key was replaced. */
   based(key: string): void {
     this.#folded.delete(key);
-    const kept = this.#kept.get(key);
+    const cached = this.#indexes.get(key);
     // Also forget the value before the first write.
-    if (kept !== undefined) this.#forgetMarks(kept, -1);
+    if (cached !== undefined) this.#forgetMarks(cached, -1);
   }
 
   /** Invalidates the result of the write at `position`, which reads other keys. */
   rerun(key: string, position: number): void {
     this.#folded.delete(key);
-    const kept = this.#kept.get(key);
-    if (kept !== undefined) this.#forgetMarks(kept, position);
+    const cached = this.#indexes.get(key);
+    if (cached !== undefined) this.#forgetMarks(cached, position);
   }
 
-  #of(key: string): Kept<Op, Value> | null {
-    let kept = this.#kept.get(key);
-    if (kept === undefined) {
+  #of(key: string): HistoryIndex<Op, Value> | null {
+    let cached = this.#indexes.get(key);
+    if (cached === undefined) {
       const history = this.#storage.history(key);
       if (history.length < this.#longMin || history.length * WRITE_BYTES > this.#limits.longBytesMax) return null;
-      kept = { names: new Map(), highest: new Map(), blinds: 0, writes: 0, marks: [], asked: null, bytes: 0 };
-      for (const write of history) this.#name(kept, write, true);
-      this.#weigh(kept, history.length * WRITE_BYTES);
+      cached = { names: new Map(), highest: new Map(), blinds: 0, writes: 0, marks: [], asked: null, bytes: 0 };
+      for (const write of history) this.#name(cached, write, true);
+      this.#weigh(cached, history.length * WRITE_BYTES);
     } else {
-      this.#kept.delete(key);
+      this.#indexes.delete(key);
     }
-    this.#kept.set(key, kept);
-    for (const [other, least] of this.#kept) {
+    this.#indexes.set(key, cached);
+    for (const [other, least] of this.#indexes) {
       if (this.#bytes <= this.#limits.longBytesMax || other === key) break;
       this.#drop(other, least);
     }
-    return kept;
+    return cached;
   }
 
   /** Adds the write to the index. `isLast` is true if it follows all indexed writes. */
-  #name(kept: Kept<Op, Value>, write: Write<Op>, isLast: boolean): void {
+  #name(cached: HistoryIndex<Op, Value>, write: Write<Op>, isLast: boolean): void {
     const { client, clientTime } = write;
-    let times = kept.names.get(client);
+    let times = cached.names.get(client);
     if (times === undefined) {
       times = new Map();
-      kept.names.set(client, times);
+      cached.names.set(client, times);
     }
     const copies = times.get(clientTime);
     // Several writes have one name only if the operation was sent again.
     if (copies === undefined) times.set(clientTime, [write]);
     else times.set(clientTime, isLast ? [...copies, write] : this.#inOrder(write.key, [...copies, write]));
-    kept.highest.set(client, Math.max(kept.highest.get(client) ?? 0, clientTime));
-    kept.writes += 1;
-    if (this.#rules.machine.isBlind(write.operation)) kept.blinds += 1;
+    cached.highest.set(client, Math.max(cached.highest.get(client) ?? 0, clientTime));
+    cached.writes += 1;
+    if (this.#rules.machine.isBlind(write.operation)) cached.blinds += 1;
   }
 
   /** Sorts the copies by the history, which has them all by now. */
@@ -235,59 +237,59 @@ export class LongHistories<Op, Value> {
     return this.#storage.history(key).filter((write) => copies.some((copy) => hasSameStamp(copy, write)));
   }
 
-  #read(key: string, kept: Kept<Op, Value>, end: number): ValueUnder<Op, Value> {
+  #read(key: string, cached: HistoryIndex<Op, Value>, end: number): ValueUnder<Op, Value> {
     const history = this.#storage.history(key);
-    const { asked } = kept;
-    const nearest = kept.marks.findLast(({ position }) => position <= end) ?? null;
+    const { asked } = cached;
+    const nearest = cached.marks.findLast(({ position }) => position <= end) ?? null;
     const isNearer = asked !== null && asked.position <= end && asked.position > (nearest?.position ?? -1);
     const mark = isNearer ? asked : nearest;
     let from = mark?.position ?? 0;
     let point = mark?.point ?? null;
     const base = this.#storage.base(key);
-    for (let at = 0; base !== null && kept.blinds > 0 && at < end; at++) {
+    for (let at = 0; base !== null && cached.blinds > 0 && at < end; at++) {
       const write = history[at] as Write<Op>;
       if (this.#rules.order(write, base) > 0) break;
       // A late put or delete is merged with the base, which the marks do not reflect.
       if (setsValue(write, this.#rules)) return foldHistory(base, history, this.#rules, end);
     }
     if (point === null && base !== null) point = startOf(base, this.#rules);
-    const start = kept.blinds === 0 ? -1 : this.#lastBlind(history, from, end, kept);
+    const start = cached.blinds === 0 ? -1 : this.#lastBlind(history, from, end, cached);
     if (start >= 0) {
       point = startOf(history[start] as Write<Op>, this.#rules);
       from = start + 1;
     }
     const fold = new KeyFold(point, this.#rules);
     const { markGap } = this.#limits;
-    const places = placesOfMarks(from, end, markGap);
+    const positions = markPositions(from, end, markGap);
     for (let i = from; i < end; i++) {
-      if (places.at(-1) === i) {
-        places.pop();
-        if (fold.lacks === null) this.#mark(kept, i, fold.point());
+      if (positions.at(-1) === i) {
+        positions.pop();
+        if (fold.lacks === null) this.#mark(cached, i, fold.point());
       }
       const write = history[i] as Write<Op>;
       if (write.replaced === true || isIncluded(base, write, this.#rules)) continue;
-      if (this.#takesEffect(history, i, kept)) fold.take(write);
+      if (this.#takesEffect(history, i, cached)) fold.take(write);
     }
-    if (end - from >= markGap && fold.lacks === null) this.#mark(kept, end, fold.point());
-    if (end < history.length && fold.lacks === null) this.#setAsked(kept, this.#markAt(end, fold.point()));
+    if (end - from >= markGap && fold.lacks === null) this.#mark(cached, end, fold.point());
+    if (end < history.length && fold.lacks === null) this.#setAsked(cached, this.#markAt(end, fold.point()));
     return fold.folded();
   }
 
   /** The position of the last blind write that takes effect, from `from` on and before `end`; -1 if there is none. */
-  #lastBlind(history: readonly Write<Op>[], from: number, end: number, kept: Kept<Op, Value>): number {
+  #lastBlind(history: readonly Write<Op>[], from: number, end: number, cached: HistoryIndex<Op, Value>): number {
     for (let i = end - 1; i >= from; i--) {
-      if (setsValue(history[i] as Write<Op>, this.#rules) && this.#takesEffect(history, i, kept)) return i;
+      if (setsValue(history[i] as Write<Op>, this.#rules) && this.#takesEffect(history, i, cached)) return i;
     }
     return -1;
   }
 
   /** Gives the result of `isSuperseded`, which is called only if the write's name does not decide it. */
-  #takesEffect(history: readonly Write<Op>[], position: number, kept: Kept<Op, Value>): boolean {
+  #takesEffect(history: readonly Write<Op>[], position: number, cached: HistoryIndex<Op, Value>): boolean {
     const write = history[position] as Write<Op>;
-    const copies = kept.names.get(write.client)?.get(write.clientTime) ?? [];
+    const copies = cached.names.get(write.client)?.get(write.clientTime) ?? [];
     const { isBlind } = this.#rules.machine;
     if (isBlind(write.operation)) {
-      if (copies.length === 1 && write.clientTime >= (kept.highest.get(write.client) ?? 0)) return true;
+      if (copies.length === 1 && write.clientTime >= (cached.highest.get(write.client) ?? 0)) return true;
       return !isSuperseded(history, position, this.#rules);
     }
     if (copies.length === 1) return true;
@@ -301,9 +303,9 @@ export class LongHistories<Op, Value> {
     return false;
   }
 
-  #mark(kept: Kept<Op, Value>, position: number, point: FoldPoint<Op, Value>): void {
-    const after = kept.marks.filter((mark) => mark.position > position);
-    const marks = [...kept.marks.filter((mark) => mark.position < position), this.#markAt(position, point), ...after];
+  #mark(cached: HistoryIndex<Op, Value>, position: number, point: FoldPoint<Op, Value>): void {
+    const after = cached.marks.filter((mark) => mark.position > position);
+    const marks = [...cached.marks.filter((mark) => mark.position < position), this.#markAt(position, point), ...after];
     // The gaps between marks grow with the distance from the end.
     const spaced: Mark<Op, Value>[] = [];
     let gap = 0;
@@ -313,7 +315,7 @@ export class LongHistories<Op, Value> {
       if (last !== undefined) gap = gap === 0 ? this.#limits.markGap : 2 * gap;
       spaced.push(mark);
     }
-    this.#setMarks(kept, spaced.reverse());
+    this.#setMarks(cached, spaced.reverse());
   }
 
   #markAt(position: number, point: FoldPoint<Op, Value>): Mark<Op, Value> {
@@ -322,40 +324,40 @@ export class LongHistories<Op, Value> {
   }
 
   /** Forgets the marks after `position`. */
-  #forgetMarks(kept: Kept<Op, Value>, position: number): void {
-    if (kept.asked !== null && kept.asked.position > position) this.#setAsked(kept, null);
-    if (kept.marks.length === 0 || (kept.marks.at(-1)?.position ?? 0) <= position) return;
+  #forgetMarks(cached: HistoryIndex<Op, Value>, position: number): void {
+    if (cached.asked !== null && cached.asked.position > position) this.#setAsked(cached, null);
+    if (cached.marks.length === 0 || (cached.marks.at(-1)?.position ?? 0) <= position) return;
     this.#setMarks(
-      kept,
-      kept.marks.filter((mark) => mark.position <= position),
+      cached,
+      cached.marks.filter((mark) => mark.position <= position),
     );
   }
 
-  #setMarks(kept: Kept<Op, Value>, marks: Mark<Op, Value>[]): void {
+  #setMarks(cached: HistoryIndex<Op, Value>, marks: Mark<Op, Value>[]): void {
     const bytesOf = (of: readonly Mark<Op, Value>[]): number => of.reduce((sum, { bytes }) => sum + bytes, 0);
-    this.#weigh(kept, bytesOf(marks) - bytesOf(kept.marks));
-    kept.marks = marks;
+    this.#weigh(cached, bytesOf(marks) - bytesOf(cached.marks));
+    cached.marks = marks;
   }
 
-  #setAsked(kept: Kept<Op, Value>, asked: Mark<Op, Value> | null): void {
-    this.#weigh(kept, (asked?.bytes ?? 0) - (kept.asked?.bytes ?? 0));
-    kept.asked = asked;
+  #setAsked(cached: HistoryIndex<Op, Value>, asked: Mark<Op, Value> | null): void {
+    this.#weigh(cached, (asked?.bytes ?? 0) - (cached.asked?.bytes ?? 0));
+    cached.asked = asked;
   }
 
-  #weigh(kept: Kept<Op, Value>, bytes: number): void {
-    kept.bytes += bytes;
+  #weigh(cached: HistoryIndex<Op, Value>, bytes: number): void {
+    cached.bytes += bytes;
     this.#bytes += bytes;
   }
 
-  #drop(key: string, kept: Kept<Op, Value>): void {
-    this.#kept.delete(key);
-    this.#bytes -= kept.bytes;
+  #drop(key: string, cached: HistoryIndex<Op, Value>): void {
+    this.#indexes.delete(key);
+    this.#bytes -= cached.bytes;
   }
 }
 
 /** The positions of the marks in `[from, length)`, descending. The gaps start at `markGap` and double. */
-function placesOfMarks(from: number, length: number, markGap: number): number[] {
-  const places: number[] = [];
-  for (let gap = markGap, at = length - gap; at > from; gap *= 2, at -= gap) places.push(at);
-  return places;
+function markPositions(from: number, length: number, markGap: number): number[] {
+  const positions: number[] = [];
+  for (let gap = markGap, at = length - gap; at > from; gap *= 2, at -= gap) positions.push(at);
+  return positions;
 }

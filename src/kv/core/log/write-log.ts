@@ -2,7 +2,7 @@ import type { Origin } from '../../../base/ids.js';
 import { ORIGINS_MAX, TIME_MAX } from '../../../base/limits.js';
 import { assert } from '../../../base/outcome.js';
 import type { StateMachine } from '../../../base/state-machine.js';
-import { type BatchLimits, cutBatch, RunMerge } from '../anti-entropy/batch.js';
+import { type BatchLimits, buildBatch, RunMerge } from '../anti-entropy/batch.js';
 import { Ledger } from '../compaction/ledger.js';
 import { isRetryOf, summaryOf, totalOf } from '../compaction/summary.js';
 import { Archive } from '../conflicts/archive.js';
@@ -16,15 +16,15 @@ import {
   type StampOrder,
   type Write,
   type WriteId,
-  withKnowledge,
+  withCausality,
 } from '../write.js';
 import { Dependencies } from './dependencies.js';
 import {
+  causalityOf,
   foldHistory,
   isOnlyWitness,
   isPrunedOnArrival,
   type KeyRules,
-  knowledgeOf,
   overwrittenSince,
   positionOf,
   replacedBatch,
@@ -86,7 +86,7 @@ export class WriteLog<Op, Value> {
   readonly limits: CoreLimits;
   /** The version vector: the writes that the replica claims to hold. */
   readonly seen: VersionVector;
-  readonly #kept: ReplicaStorage<Op>;
+  readonly #storage: ReplicaStorage<Op>;
   /** The histories of the keys, with an index of those that are long. */
   readonly histories: LongHistories<Op, Value>;
   /** Null if operations read only the key that they change. */
@@ -100,7 +100,7 @@ export class WriteLog<Op, Value> {
   #pruning = new Map<string, number>();
   /** The highest accept time received from each origin. Absent if writes from before the restart may remain. */
   readonly #reached = new Map<Origin, number>();
-  readonly lacking: Lacking<Op, Value>;
+  readonly lacking: MissingProcedures<Op, Value>;
   /** No write in the log has a lower accept time; null if that has to be looked up. */
   #oldest: number | null = null;
   /** No base has a higher accept time. */
@@ -115,12 +115,12 @@ export class WriteLog<Op, Value> {
     this.options = { ...DEFAULTS, ...options };
     const { isWhole, uptime } = this.options;
     this.storage = storage;
-    this.#kept = storage;
+    this.#storage = storage;
     this.order = order;
     this.dependencies = isWhole ? new Dependencies({ storage, order, rules, long: () => this.histories }) : null;
     this.rules = this.dependencies?.rules ?? rules;
     this.limits = rules.limits ?? CORE_LIMITS;
-    this.lacking = new Lacking(rules.machine);
+    this.lacking = new MissingProcedures(rules.machine);
     this.histories = new LongHistories(storage, this.rules);
     this.seen = storage.loadSeen().clone();
     const state = storage.loadState();
@@ -198,7 +198,7 @@ export class WriteLog<Op, Value> {
 
   insert(write: Write<Op>, position: number): void {
     this.options.beforeChange(write.key, write);
-    this.#kept.insert(write, position);
+    this.#storage.insert(write, position);
     this.#inserted(write, position);
   }
 
@@ -213,7 +213,7 @@ export class WriteLog<Op, Value> {
     const writes = this.storage.history(key).slice(position, position + count);
     assert(writes.length === count, 'only what is there is removed');
     this.options.beforeChange(key, null);
-    this.#kept.remove(key, position, count);
+    this.#storage.remove(key, position, count);
     for (const write of writes) {
       this.histories.removed(write, position);
       this.dependencies?.removed(write);
@@ -225,10 +225,10 @@ export class WriteLog<Op, Value> {
     const write = this.storage.history(key)[0];
     assert(write !== undefined, 'only what is there is folded');
     this.options.beforeChange(key, null);
-    this.#kept.settle(key, true);
+    this.#storage.settle(key, true);
     this.histories.removed(write, 0);
     this.dependencies?.removed(write);
-    this.#based(key);
+    this.#baseChanged(key);
   }
 
   /** Replaces the base of the key. A tombstone goes to the archive, unless the key has writes in the log. */
@@ -238,8 +238,8 @@ export class WriteLog<Op, Value> {
     if (isArchived) this.archive.bury(base.summary === undefined ? marked(base, false, false) : base);
     if (isArchived && this.storage.base(key) === null) return;
     this.options.beforeChange(key, null);
-    this.#kept.setBase(key, isArchived ? null : base);
-    this.#based(key);
+    this.#storage.setBase(key, isArchived ? null : base);
+    this.#baseChanged(key);
   }
 
   /** Adds a summary to a total of an earlier edition, whose snapshot `compacted` covers. */
@@ -248,22 +248,22 @@ export class WriteLog<Op, Value> {
     return totalOf(base, base.operation, summaryOf(base, this.rules, compacted), base.part);
   }
 
-  #based(key: string): void {
+  #baseChanged(key: string): void {
     this.histories.based(key);
     this.dependencies?.based(key);
   }
 
   raiseSeen(origin: Origin, acceptTime: number): void {
-    if (this.seen.raise(origin, acceptTime)) this.#kept.saveSeen(origin, acceptTime);
+    if (this.seen.raise(origin, acceptTime)) this.#storage.saveSeen(origin, acceptTime);
   }
 
   /** Makes the origin a member, if there is room. */
-  letIn(origin: Origin): void {
+  addMember(origin: Origin): void {
     if (this.seen.size < ORIGINS_MAX) this.raiseSeen(origin, 0);
   }
 
   lowerSeen(origin: Origin, acceptTime: number): void {
-    if (this.seen.lower(origin, acceptTime)) this.#kept.lowerSeen(origin, acceptTime);
+    if (this.seen.lower(origin, acceptTime)) this.#storage.lowerSeen(origin, acceptTime);
   }
 
   /** The part of a session's needs that is neither claimed nor replaced; null if there is none. */
@@ -284,7 +284,7 @@ export class WriteLog<Op, Value> {
       else {
         const base = this.baseTime === 0 ? null : (this.storage.base(key) ?? this.archive.tombstone(key));
         const takesEffect = (position: number): boolean => this.histories.takesEffect(key, position);
-        const known = knowledgeOf(
+        const known = causalityOf(
           { base, history },
           this.seen,
           write,
@@ -292,12 +292,12 @@ export class WriteLog<Op, Value> {
           this.rules,
           takesEffect,
         );
-        this.insert(withKnowledge(write, known), history.length);
+        this.insert(withCausality(write, known), history.length);
       }
     }
     for (const write of writes) {
       this.raiseSeen(write.origin, write.acceptTime);
-      this.#pruneBehind(write);
+      this.#pruneBefore(write);
     }
   }
 
@@ -315,7 +315,7 @@ export class WriteLog<Op, Value> {
       return;
     }
     if (this.options.prunes() && isPrunedOnArrival(history, position, write, this.seen, this.rules)) return;
-    if (this.#isTaken(write) || (this.baseTime > 0 && !this.#meetsBase(write, receipt))) return;
+    if (this.#isTaken(write) || (this.baseTime > 0 && !this.#checkAgainstBase(write, receipt))) return;
     const others = late.size === 0 ? undefined : late.get(write.key);
     if (others === undefined && history.length - position < this.limits.lateWritesMin)
       return this.insert(write, position);
@@ -325,7 +325,7 @@ export class WriteLog<Op, Value> {
   }
 
   /** Records the conflicts between a received write and the base of its key. False if it is a retry of a compacted one. */
-  #meetsBase(write: Write<Op>, { unnamed, paged }: Receipt): boolean {
+  #checkAgainstBase(write: Write<Op>, { unnamed, paged }: Receipt): boolean {
     const { key } = write;
     const stored = this.storage.base(key);
     const base = stored ?? (write.acceptTime <= this.baseTime ? this.archive.tombstone(key) : null);
@@ -334,8 +334,8 @@ export class WriteLog<Op, Value> {
     const isAfter = base.client === write.client && base.summary === undefined && this.order(base, write) < 0;
     if (isAfter && yieldsTo(write, base, this.rules)) return false;
     if (stored === null) {
-      this.#kept.setBase(key, base);
-      this.#based(key);
+      this.#storage.setBase(key, base);
+      this.#baseChanged(key);
     }
     const hasBase = (vector?: VersionVector | null): boolean => vector?.includes(base) === true;
     const isClaimed = hasBase(this.seen) || (hasBase(paged) && paged?.includes(write) === false);
@@ -369,7 +369,7 @@ export class WriteLog<Op, Value> {
     for (const write of received) this.#insertReceived(write, receipt, late);
     for (const [key, { writes, positions }] of late) {
       this.options.beforeChange(key, null);
-      this.#kept.insertAll(key, writes, positions);
+      this.#storage.insertAll(key, writes, positions);
       for (const [i, write] of writes.entries()) this.#inserted(write, positions[i] as number);
     }
   }
@@ -425,9 +425,12 @@ export class WriteLog<Op, Value> {
     return !vector.dominates(this.baseVector);
   }
 
-  /** See `cutBatch`. */
-  cut(base: VersionVector, limits: BatchLimits): { readonly writes: readonly Write<Op>[]; readonly more: boolean } {
-    return cutBatch(this.#kept, this.seen, base, limits, this.order, (write) => this.bytesOf(write));
+  /** See `buildBatch`. */
+  nextBatch(
+    base: VersionVector,
+    limits: BatchLimits,
+  ): { readonly writes: readonly Write<Op>[]; readonly more: boolean } {
+    return buildBatch(this.#storage, this.seen, base, limits, this.order, (write) => this.bytesOf(write));
   }
 
   /** About how many writes `seen` covers and `base` does not. */
@@ -499,25 +502,31 @@ export class WriteLog<Op, Value> {
   /** Prunes the writes, from the accept time `since` on, that claimed writes at or after `from` replace. */
   #pruneKey(key: string, from: number, since = 0): void {
     if (!this.histories.mayHaveBlind(key) || !this.options.prunes()) return;
-    const { places, unclaimed } = replacedSince(this.storage.history(key), from, this.seen, this.rules, since);
-    for (const place of places) {
-      const write = this.storage.history(key)[place] as Write<Op>;
-      if (from - write.acceptTime > 2 * this.rules.retryWindow && isOnlyWitness(this.storage.history(key), place))
+    const { positions: places, unclaimed } = replacedSince(
+      this.storage.history(key),
+      from,
+      this.seen,
+      this.rules,
+      since,
+    );
+    for (const position of places) {
+      const write = this.storage.history(key)[position] as Write<Op>;
+      if (from - write.acceptTime > 2 * this.rules.retryWindow && isOnlyWitness(this.storage.history(key), position))
         continue;
-      if (write.part !== true) this.remove(key, place);
+      if (write.part !== true) this.remove(key, position);
       else for (const part of replacedBatch(write, this.storage, this.seen, this.order, this.rules)) this.drop(part);
     }
     if (unclaimed !== null) this.#noteReceived(key, unclaimed);
-    this.#letGoOfValues(key, from);
+    this.#dropValues(key, from);
   }
 
   /** Drops the values that writes at or after `from` have permanently overwritten. */
-  #letGoOfValues(key: string, from: number): void {
+  #dropValues(key: string, from: number): void {
     const history = this.storage.history(key);
     if (history.length < 2 || this.rules.readings !== undefined || !this.options.areMembersCurrent()) return;
-    for (const place of overwrittenSince(history, from, this.seen, this.rules)) {
-      const write = history[place] as Write<Op>;
-      this.#exchange({ ...write, operation: this.rules.machine.emptied(write.operation), replaced: true }, place);
+    for (const position of overwrittenSince(history, from, this.seen, this.rules)) {
+      const write = history[position] as Write<Op>;
+      this.#exchange({ ...write, operation: this.rules.machine.emptied(write.operation), replaced: true }, position);
     }
   }
 
@@ -526,27 +535,27 @@ export class WriteLog<Op, Value> {
     return { ...name, operation: this.rules.machine.refilled(name.operation, copy) };
   }
 
-  /** Replaces the write at `place` by one with the same stamp. */
-  #exchange(write: Write<Op>, place: number): void {
-    this.remove(write.key, place);
-    this.insert(write, place);
+  /** Replaces the write at `position` by one with the same stamp. */
+  #exchange(write: Write<Op>, position: number): void {
+    this.remove(write.key, position);
+    this.insert(write, position);
   }
 
-  #pruneBehind(write: Write<Op>): void {
+  #pruneBefore(write: Write<Op>): void {
     assert(this.seen.includes(write), 'only what may be claimed replaces older writes');
     const isAlone = this.storage.history(write.key).length === 1;
     if (isAlone || !this.rules.machine.isBlind(write.operation) || !this.options.prunes()) return;
     const first = this.histories.firstOf(write);
     if (first !== write.acceptTime) this.#pruneKey(write.key, write.acceptTime, first);
-    else this.#letGoOfValues(write.key, write.acceptTime);
+    else this.#dropValues(write.key, write.acceptTime);
   }
 }
 
 /** The most missing merge procedures that are listed. */
-const LACKING_MAX = 64;
+const MISSING_MAX = 64;
 
 /** Tracks the missing merge procedures that operations examined since the start need. */
-class Lacking<Op, Value> {
+class MissingProcedures<Op, Value> {
   readonly #machine: StateMachine<Op, Value>;
   /** By the name of a procedure, an operation that needs it. */
   readonly #operations = new Map<string, Op>();
@@ -558,7 +567,7 @@ class Lacking<Op, Value> {
   /** Records an operation. True if it needs a missing procedure. */
   note(operation: Op): boolean {
     const lacks = this.#machine.lacks(operation);
-    if (lacks !== null && this.#operations.size < LACKING_MAX) this.#operations.set(lacks, operation);
+    if (lacks !== null && this.#operations.size < MISSING_MAX) this.#operations.set(lacks, operation);
     return lacks !== null;
   }
 

@@ -4,7 +4,7 @@ import { type Refused, refused } from '../../../base/outcome.js';
 import type { PullRequest } from '../messages/messages.js';
 import type { VersionVector } from '../version-vector.js';
 
-interface Life {
+interface Run {
   readonly number: number;
   /** The accept time up to which the process claimed its own writes in its last request. */
   readonly claimed: number;
@@ -15,7 +15,7 @@ interface Life {
  * claims fewer of its own writes than before.
  */
 export class CopyDetector {
-  readonly #lives = new Map<Origin, Life>();
+  readonly #runs = new Map<Origin, Run>();
   #copied: string | null = null;
 
   /** The reason why this replica is fenced: a peer holds stamps that it never issued. Null if it is not. */
@@ -29,14 +29,14 @@ export class CopyDetector {
 
   /** See `Replica.fingerprint`. */
   fingerprint(): string {
-    const lives = [...this.#lives].map(([origin, { number, claimed }]) => `${origin}:${number}:${claimed}`);
+    const lives = [...this.#runs].map(([origin, { number, claimed }]) => `${origin}:${number}:${claimed}`);
     return `${lives.sort()} ${this.#copied}`;
   }
 
   /** The reason to refuse a peer's request; null if there is none. `seen` is this replica's vector. */
   check({ from, life, seen: theirs }: PullRequest, seen: VersionVector): Refused | null {
     if (!seen.has(from)) return null;
-    const known = this.#lives.get(from);
+    const known = this.#runs.get(from);
     if (known !== undefined && life < known.number) {
       return refused('ERR_COPIED', `another process has spoken for ${from} since this one was started`);
     }
@@ -46,7 +46,7 @@ export class CopyDetector {
       const message = `${from} claims its own writes up to ${claimed}, but claimed them up to ${known.claimed} before`;
       return refused('ERR_COPIED', message);
     }
-    this.#lives.set(from, { number: life, claimed });
+    this.#runs.set(from, { number: life, claimed });
     return null;
   }
 }

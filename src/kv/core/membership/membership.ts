@@ -10,7 +10,7 @@ import {
 import { ORIGINS_MAX, TIME_MAX } from '../../../base/limits.js';
 import type { AcceptClock } from '../clock.js';
 import { type Attestation, EDITION, type Report } from '../messages/messages.js';
-import type { Standpoint } from '../messages/survey.js';
+import type { SurveyState } from '../messages/survey.js';
 import type { ReplicaState } from '../ports.js';
 import type { VersionVector } from '../version-vector.js';
 
@@ -97,7 +97,7 @@ export class Membership {
     this.#attested = Math.max(this.#attested, clock);
   }
 
-  get standpoint(): Standpoint {
+  get standpoint(): SurveyState {
     return { origin: this.#self, seen: this.#seen, retired: this.#retired, knowsAll: this.unmet.length === 0 };
   }
 

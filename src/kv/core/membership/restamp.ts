@@ -4,7 +4,7 @@ import { WRONG_MS } from '../clock.js';
 import { iterable } from '../conflicts/archive.js';
 import { positionOf } from '../log/key-history.js';
 import type { WriteLog } from '../log/write-log.js';
-import { type AcceptStamp, marked, type Write, withKnowledge, withOperation } from '../write.js';
+import { type AcceptStamp, marked, type Write, withCausality, withOperation } from '../write.js';
 
 /*
  * A write keeps its stamp unless a copy of the replica may have issued it too, or the clock was far ahead. Such writes
@@ -52,7 +52,7 @@ export function moveWrites<Op, Value>(
     const overToo = (write.overToo ?? []).map(moved).filter(isSound);
     const over = write.over && moved(write.over);
     let copy = marked({ ...write, origin: apart, acceptTime }, write.resubmitted === true, write.part === true);
-    copy = withKnowledge(copy, {
+    copy = withCausality(copy, {
       ...(write.after === undefined ? {} : { after: write.after < acceptTime ? write.after : 1 }),
       ...(over !== undefined && isSound(over) ? { over } : {}),
       ...(overToo.length === 0 ? {} : { overToo }),

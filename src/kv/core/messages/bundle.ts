@@ -4,15 +4,15 @@ import type { VersionVector } from '../version-vector.js';
 import type { Write } from '../write.js';
 import type {
   ClusterTerms,
+  CompactionStatus,
   Correction,
   Horizon,
   PullBatch,
   PullRequest,
   Report,
   Resume,
-  Standing,
-  StoreCursor,
-  StorePage,
+  SnapshotCursor,
+  SnapshotPage,
 } from './messages.js';
 
 /** The requester of a bundle's writes. It is never a member, and its empty id is invalid on the wire. */
@@ -24,7 +24,7 @@ export interface ExportRequest {
   readonly since: VersionVector;
   /** The progress of the export; null at first. */
   readonly resume: Resume | null;
-  readonly store: StoreCursor | null;
+  readonly store: SnapshotCursor | null;
   readonly writesMax: number;
   readonly bytesMax: number;
 }
@@ -71,7 +71,7 @@ export interface BundleHead {
 /** A part of a bundle: the next writes in stamp order, or a snapshot page. The pages come first. */
 export interface BundlePart<Op> {
   readonly writes: readonly Write<Op>[];
-  readonly store: StorePage<Op> | null;
+  readonly store: SnapshotPage<Op> | null;
   /** In the last part of a signed bundle, which has nothing else. */
   readonly signature?: BundleSignature;
   /** In the parts of a backup that follow the writes, which have nothing else. */
@@ -97,7 +97,7 @@ export interface BundleSignature {
 /** The last block of a bundle, with the exporter's vector, compaction status and report. */
 export interface BundleEnd {
   readonly seen: VersionVector;
-  readonly standing: Standing;
+  readonly standing: CompactionStatus;
   readonly report: Report;
   /** The number of writes and snapshot entries in all parts. */
   readonly entries: number;

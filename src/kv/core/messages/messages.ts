@@ -94,7 +94,7 @@ export interface Resume {
 }
 
 /** The position in a snapshot transfer. */
-export interface StoreCursor {
+export interface SnapshotCursor {
   /** Identifies the snapshot: its highest compacted accept time. */
   readonly time: number;
   /** The last key received; null if there is none. */
@@ -110,7 +110,7 @@ export interface PullRequest {
   readonly seen: VersionVector;
   readonly resume: Resume | null;
   /** Set during a snapshot transfer. */
-  readonly store: StoreCursor | null;
+  readonly store: SnapshotCursor | null;
   /** True to ask for a report of what the members attest. */
   readonly report: boolean;
   /** How many more hops the request for reports is forwarded, because a caller waits; absent: none. */
@@ -144,9 +144,9 @@ export interface PullBatch<Op> {
   readonly seen: VersionVector;
   /** True if writes are left after these. */
   readonly more: boolean;
-  readonly standing: Standing;
+  readonly standing: CompactionStatus;
   /** A snapshot page, if the requester lacks compacted writes. Then there are no writes, and `more` is true. */
-  readonly store: StorePage<Op> | null;
+  readonly store: SnapshotPage<Op> | null;
   /** The estimated number of writes and snapshot entries after this batch; null unless a transfer starts. */
   readonly left: number | null;
   /** Identifies the batch. Set if the next one may be requested before this one arrives. */
@@ -199,12 +199,12 @@ export interface Comparison<Op> {
   /** Values that expire by this accept time do not count. */
   readonly asOf: number;
   /** The bases and the writes of the range. Set if one key was asked for. */
-  readonly page?: StorePage<Op> | undefined;
+  readonly page?: SnapshotPage<Op> | undefined;
   readonly writes?: readonly Write<Op>[] | undefined;
 }
 
 /** The responder's compaction status, which replicas of earlier editions need. */
-export interface Standing {
+export interface CompactionStatus {
   /** Writes up to this accept time are compacted at the responder; 0 if none are. */
   readonly base: number;
   /** A responder of an earlier edition accepts writes of an unknown origin only above this accept time. */
@@ -216,7 +216,7 @@ export interface Standing {
 }
 
 /** A page of a snapshot. It is authoritative for the keys in `(after, upTo]`. */
-export interface StorePage<Op> {
+export interface SnapshotPage<Op> {
   /** Identifies the snapshot: its highest compacted accept time. */
   readonly time: number;
   /** For each origin, the highest compacted accept time. */
@@ -262,7 +262,7 @@ export interface Drift {
 }
 
 /** An update notice: the sender has new writes to pull. */
-export interface News {
+export interface UpdateNotice {
   readonly terms: ClusterTerms;
   readonly from: Origin;
   /** The intended recipient. */

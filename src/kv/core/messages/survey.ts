@@ -23,7 +23,7 @@ export interface SurveyAnswer {
 }
 
 /** The state from which a replica answers surveys. */
-export interface Standpoint {
+export interface SurveyState {
   readonly origin: Origin;
   readonly seen: VersionVector;
   readonly retired: ReadonlySet<Origin>;

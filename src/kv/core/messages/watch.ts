@@ -1,7 +1,7 @@
 import type { ClientId } from '../../../base/ids.js';
 import { VersionVector } from '../version-vector.js';
 import { type AcceptStamp, hasSameStamp } from '../write.js';
-import type { StoreCursor } from './messages.js';
+import type { SnapshotCursor } from './messages.js';
 
 /** The position of a watch. It is self-contained, so the client can resume after any failure, at any replica. */
 export interface WatchCursor {
@@ -10,7 +10,7 @@ export interface WatchCursor {
   /** The `seen` of the replica that produced `told`. Only a replica whose `seen` dominates it can resume. */
   readonly target: VersionVector;
   /** Set while the snapshot is being delivered, key by key. Until then `told` covers nothing. */
-  readonly store: StoreCursor | null;
+  readonly store: SnapshotCursor | null;
 }
 
 /** The position before all data: the watch delivers the existing keys, and then new changes. */

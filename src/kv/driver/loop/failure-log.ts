@@ -7,18 +7,18 @@ export class FailureLog {
   #since: number | null = null;
   #nextAt = 0;
   #intervalMs = 0;
-  readonly #toldAfterMs: number;
+  readonly #logAfterMs: number;
 
-  /** Failures that end within `toldAfterMs` are not logged. */
-  constructor(toldAfterMs: number) {
-    this.#toldAfterMs = toldAfterMs;
+  /** Failures that end within `logAfterMs` are not logged. */
+  constructor(logAfterMs: number) {
+    this.#logAfterMs = logAfterMs;
   }
 
   /** Records a failure. True if it should be logged. */
   failed(now: number): boolean {
     if (this.#since === null) {
       this.#since = now;
-      this.#nextAt = now + this.#toldAfterMs;
+      this.#nextAt = now + this.#logAfterMs;
       this.#intervalMs = 0;
     }
     if (now < this.#nextAt) return false;

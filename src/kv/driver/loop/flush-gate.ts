@@ -31,7 +31,7 @@ export class FlushGate {
   /** The highest rank of the changes that no flush has begun to write; -1 if there are none. */
   #changed = -1;
   /** The highest rank of the changes that are being flushed; -1 if there are none. */
-  #underWay = -1;
+  #inFlight = -1;
   readonly #metrics: Metrics | undefined;
   /** When the first answer began to wait for the next flush, by `Metrics.now`. */
   #heldSince = 0;
@@ -63,7 +63,7 @@ export class FlushGate {
    * the answer; if too much is waiting, it becomes ERR_OVERLOADED.
    */
   answer<T>(done: Done<T>, outcome: Outcome<T>, rest: Rest = 'anything', bytes = 0): void {
-    const waits = rest === 'anything' || Math.max(this.#changed, this.#underWay) >= RANK[rest];
+    const waits = rest === 'anything' || Math.max(this.#changed, this.#inFlight) >= RANK[rest];
     if (!waits || (!this.#flushing && !this.#storage.dirty)) {
       done(outcome);
       if (!this.#flushing && this.#storage.dirty) this.#flushSoon();
@@ -102,13 +102,13 @@ export class FlushGate {
     let held = this.#held;
     const since = this.#heldSince;
     this.#held = [];
-    this.#underWay = this.#changed;
+    this.#inFlight = this.#changed;
     this.#changed = -1;
     // A client waits for the disk if it wrote something. Writes that a neighbour holds too can be read meanwhile.
-    const isAwaited = this.#underWay >= RANK['own writes'];
+    const isAwaited = this.#inFlight >= RANK['own writes'];
     this.#storage.flush((flushed) => {
       this.#flushing = false;
-      this.#underWay = -1;
+      this.#inFlight = -1;
       if (held.length > 0) this.#metrics?.flushed(flushed, since);
       if (!flushed.ok) {
         // Answers that arrived since the flush began depend on the same changes.
@@ -123,7 +123,7 @@ export class FlushGate {
 }
 
 /** A disk counts as recovered after this long without a failed flush. A full disk may accept a small write. */
-const CALM_MS = 10_000;
+const RECOVERED_MS = 10_000;
 
 interface OutageSteps {
   /** Called when the storage has rolled back to the durable data. */
@@ -192,13 +192,13 @@ export class Outage {
     if (this.#failedAt === null) return;
     const now = this.#parts.clock.now();
     // The wall clock may have been set back, so the difference may be negative.
-    if (Math.abs(now - this.#failedAt) < CALM_MS) return;
+    if (Math.abs(now - this.#failedAt) < RECOVERED_MS) return;
     this.#failedAt = null;
     this.#parts.log.info({ lastedMs: this.#failures.succeeded(now) }, 'the disk can be written again');
   }
 
   /** Retries the failed storage operation after a delay. */
-  tryAgainLater(): void {
+  retryLater(): void {
     this.#cancel?.();
     if (this.#closed) return;
     this.#cancel = this.#parts.timers.after(this.#parts.settings.storageRetryMs, () => {
@@ -230,7 +230,7 @@ export class Outage {
           this.#parts.log.warn({ code }, `the data cannot be read again yet, which is tried again: ${message}`);
         }
       }
-      this.tryAgainLater();
+      this.retryLater();
     });
   }
 }
@@ -250,7 +250,7 @@ export class StallWatch {
   readonly #periodMs: number;
   readonly #stallMs: number;
   /** The wall-clock time of the next check. */
-  #lookAt = 0;
+  #checkAt = 0;
   /** The wall-clock time at which the process resumed. */
   #resumedAt = Number.NEGATIVE_INFINITY;
   #cancel: Cancel;
@@ -280,13 +280,13 @@ export class StallWatch {
   }
 
   #look(now: number): void {
-    if (now - this.#lookAt <= this.#stallMs) return;
+    if (now - this.#checkAt <= this.#stallMs) return;
     this.#resumedAt = now;
-    this.#lookAt = now + this.#periodMs;
+    this.#checkAt = now + this.#periodMs;
   }
 
   #wait(now: number): Cancel {
-    this.#lookAt = now + this.#periodMs;
+    this.#checkAt = now + this.#periodMs;
     return this.#timers.after(this.#periodMs, () => {
       const then = this.#clock.now();
       this.#look(then);

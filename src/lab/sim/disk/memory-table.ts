@@ -2,7 +2,7 @@ import type { BytesPart } from '../../../base/byte-codec.js';
 import { BaristaError } from '../../../base/errors.js';
 import { SortedMap } from '../../../base/maps.js';
 import { type Done, fail, succeed } from '../../../base/outcome.js';
-import { behindTime, compareRunPlaces, type RunPlace } from '../../../kv/core/write.js';
+import { afterTime, compareRunPositions, type RunPosition } from '../../../kv/core/write.js';
 import { SortedKeys } from '../../../kv/storage/sorted-keys.js';
 import type { RunWrites, Table, TableChanges } from '../../../kv/storage/table.js';
 
@@ -11,7 +11,7 @@ export class MemoryTable implements Table {
   readonly #entries = new Map<string, Uint8Array>();
   readonly #sortedKeys = new SortedKeys(this.#entries);
   /** The writes of each place, by accept time and key. */
-  readonly #runs = new Map<number, SortedMap<RunPlace, string>>();
+  readonly #runs = new Map<number, SortedMap<RunPosition, string>>();
   #meta: Uint8Array | undefined;
   /** Ends a commit in progress, if commits are held. */
   readonly held: (() => void)[] = [];
@@ -38,7 +38,7 @@ export class MemoryTable implements Table {
   }
 
   *run(ordinal: number, after: number, upTo: number): Generator<RunWrites, undefined> {
-    const cursor = this.#runs.get(ordinal)?.cursor(behindTime(after));
+    const cursor = this.#runs.get(ordinal)?.cursor(afterTime(after));
     for (let at = cursor?.key(); at !== undefined && at.acceptTime <= upTo; at = cursor?.key()) {
       yield { times: [at.acceptTime], keys: [cursor?.take() as string] };
     }
@@ -46,7 +46,7 @@ export class MemoryTable implements Table {
   }
 
   count(ordinal: number, after: number, upTo: number): number {
-    return this.#runs.get(ordinal)?.count(behindTime(after), behindTime(upTo)) ?? 0;
+    return this.#runs.get(ordinal)?.count(afterTime(after), afterTime(upTo)) ?? 0;
   }
 
   meta(): Uint8Array | undefined {
@@ -65,7 +65,7 @@ export class MemoryTable implements Table {
       this.commits += 1;
       for (const [key, entry] of changes.entries) this.#set(key, entry);
       for (const [ordinal, { times, keys, present }] of changes.runs) {
-        const run = this.#runs.get(ordinal) ?? new SortedMap<RunPlace, string>(compareRunPlaces);
+        const run = this.#runs.get(ordinal) ?? new SortedMap<RunPosition, string>(compareRunPositions);
         this.#runs.set(ordinal, run);
         for (const [at, key] of keys.entries()) {
           const acceptTime = times[at] as number;
@@ -91,7 +91,7 @@ export class MemoryTable implements Table {
     const copy = new MemoryTable();
     for (const [key, entry] of this.#entries) copy.#set(key, entry);
     for (const [ordinal, run] of this.#runs) {
-      const writes = new SortedMap<RunPlace, string>(compareRunPlaces);
+      const writes = new SortedMap<RunPosition, string>(compareRunPositions);
       for (const [at, key] of run.entries()) writes.set(at, key);
       copy.#runs.set(ordinal, writes);
     }

@@ -174,7 +174,7 @@ export class Reader<Op, Value> {
   #behind(): Refused {
     return refused(
       'ERR_BEHIND',
-      `${this.#parts.self} takes over what it missed, and shows one key at a time meanwhile`,
+      `${this.#parts.self} is catching up, and serves only single-key reads until it is done`,
     );
   }
 

@@ -28,7 +28,7 @@ export function checkRequest(
   }
   const successor = members.successorOf(request.from);
   if (successor !== null) {
-    return refused('ERR_IDENTITY', `${request.from} asks, but a newer incarnation is known: ${successor}`);
+    return refused('ERR_IDENTITY', `the request is from ${request.from}, which ${successor} has superseded`);
   }
   for (const claim of claimsOf(request)) {
     const many = checkSize(request.from, claim.size);
@@ -59,13 +59,13 @@ function checkTerms(theirs: ClusterTerms, ours: ClusterTerms): Refused | null {
   if (theirs.protocol !== ours.protocol) {
     return refused(
       'ERR_VERSION_MISMATCH',
-      `this replica speaks protocol ${ours.protocol}, the requester ${theirs.protocol}`,
+      `this replica uses protocol ${ours.protocol}, the requester ${theirs.protocol}`,
     );
   }
   if (theirs.cluster !== ours.cluster) {
     return refused(
       'ERR_CLUSTER_MISMATCH',
-      `this replica is of cluster "${ours.cluster}", the requester of "${theirs.cluster}"`,
+      `this replica belongs to cluster "${ours.cluster}", the requester to "${theirs.cluster}"`,
     );
   }
   if (theirs.tieBreak !== ours.tieBreak) {
@@ -93,7 +93,7 @@ function checkTerms(theirs: ClusterTerms, ours: ClusterTerms): Refused | null {
 /** Refuses a vector that would no longer fit into a message. */
 function checkSize(peer: Origin, size: number): Refused | null {
   if (size <= ORIGINS_MAX) return null;
-  return refused('ERR_OVERLOADED', `${peer} knows of ${size} origins, where ${ORIGINS_MAX} are allowed`);
+  return refused('ERR_OVERLOADED', `${peer} knows of ${size} origins; the limit is ${ORIGINS_MAX}`);
 }
 
 function checkOwnStamps(peer: Origin, claim: VersionVector, self: Origin, seen: VersionVector): Refused | null {
@@ -104,7 +104,7 @@ function checkOwnStamps(peer: Origin, claim: VersionVector, self: Origin, seen: 
   const who = peer === NOBODY ? 'it' : peer;
   return refused(
     'ERR_FORGED_STAMPS',
-    `${who} claims writes of ${self} up to ${claimed}, but ${self} has given stamps up to ${given}`,
+    `${who} claims writes of ${self} up to ${claimed}, but ${self} has issued stamps only up to ${given}`,
   );
 }
 
@@ -118,7 +118,8 @@ export function checkBatch<Op, Value>(
   log: Pick<WriteLog<Op, Value>, 'seen' | 'order' | 'bytesOf' | 'rules'>,
 ): Refused | null {
   const { seen, order, rules } = log;
-  if (replicaIdOf(batch.from) !== peer) return refused('ERR_IDENTITY', `${batch.from} answers where ${peer} was asked`);
+  if (replicaIdOf(batch.from) !== peer)
+    return refused('ERR_IDENTITY', `the reply is from ${batch.from} instead of ${peer}`);
   const forged = checkOwnStamps(batch.from, batch.seen, self, seen);
   if (forged !== null) return forged;
   const many =
@@ -127,17 +128,17 @@ export function checkBatch<Op, Value>(
     checkSize(batch.from, batch.replaced?.size ?? 0);
   if (many !== null) return many;
   const broken = (what: string): Refused => refused('ERR_PROTOCOL', `the batch from ${batch.from} ${what}`);
-  if (batch.resumed && request.resume === null) return broken('goes on with a transfer that was not named');
+  if (batch.resumed && request.resume === null) return broken('resumes a transfer that was not requested');
   if (batch.resumed && request.resume !== null && !batch.seen.dominates(request.resume.target)) {
-    return broken('goes on with a transfer its vector does not dominate');
+    return broken('resumes a transfer that its vector does not dominate');
   }
   if (batch.store !== null && (batch.writes.length > 0 || !batch.more)) {
-    return broken('holds writes beside a part of the base store, or says that nothing comes after it');
+    return broken('has both writes and a snapshot page, or ends with a page');
   }
   if (batch.store !== null) {
     const page = checkPage(batch.store, broken);
     if (page !== null) return page;
-    if (!batch.seen.dominates(batch.store.vector)) return broken('holds a base store that its vector does not cover');
+    if (!batch.seen.dominates(batch.store.vector)) return broken('has a snapshot that its vector does not cover');
   }
   const { page = null, writes: repairs = [] } = batch.comparison ?? {};
   const repair = page === null ? null : checkPage(page, broken);
@@ -147,25 +148,24 @@ export function checkBatch<Op, Value>(
     !needsWholeHistory(write.operation, rules) &&
     write.summary === undefined &&
     (i === 0 || (write.key === repairs[0]?.key && order(repairs[i - 1] as Write<Op>, write) < 0));
-  if (!repairs.every(isSound)) return broken('holds a repair that is no history of a key');
-  if (batch.more && batch.writes.length === 0 && batch.store === null)
-    return broken('is empty but says that more is left');
+  if (!repairs.every(isSound)) return broken('has a repair that is not the history of one key');
+  if (batch.more && batch.writes.length === 0 && batch.store === null) return broken('is empty but not final');
   let previous: Write<Op> | null = null;
   for (const write of batch.writes) {
     // A write that this replica accepted after the request left may come back: the peer got it meanwhile.
     if (write.origin === self && !seen.covers(self, write.acceptTime)) {
       return refused(
         'ERR_FORGED_STAMPS',
-        `${batch.from} sends a write of ${self} that it never gave: ${write.acceptTime}`,
+        `${batch.from} sent a write of ${self} that ${self} never issued: ${write.acceptTime}`,
       );
     }
     if (previous !== null && order(previous, write) >= 0 && !hasSameStamp(previous, write)) {
       return broken('is not in stamp order');
     }
-    if (base.includes(write)) return broken('holds a write that was not asked for');
-    if (!batch.seen.includes(write)) return broken('holds a write its vector does not cover');
-    if (needsWholeHistory(write.operation, rules)) return broken('holds an operation that reads other keys');
-    if (write.summary !== undefined) return broken('holds a base among its writes');
+    if (base.includes(write)) return broken('has a write that was not requested');
+    if (!batch.seen.includes(write)) return broken('has a write that its vector does not cover');
+    if (needsWholeHistory(write.operation, rules)) return broken('has an operation that reads other keys');
+    if (write.summary !== undefined) return broken('has a base among its writes');
     previous = write;
   }
   return checkStamps(batch.writes, log, broken);
@@ -185,13 +185,13 @@ function checkStamps<Op, Value>(
       parts = 1;
       continue;
     }
-    if (!areOneBatch(previous, write)) return broken('holds two writes under one stamp that are no parts of a batch');
-    if (compareKeys(previous.key, write.key) >= 0) return broken('holds parts of a batch that are not in order');
+    if (!areOneBatch(previous, write)) return broken('has two writes with one stamp outside a batch');
+    if (compareKeys(previous.key, write.key) >= 0) return broken('has batch parts out of order');
     if (parts === 1) bytes = log.bytesOf(previous);
     parts += 1;
     bytes += log.bytesOf(write);
     if (parts > BATCH_PARTS_MAX || bytes > BATCH_BYTES_MAX + parts * PART_BYTES_MAX) {
-      return broken('holds a batch that is larger than there may be');
+      return broken('has an oversized batch');
     }
   }
   return null;
@@ -201,17 +201,17 @@ function checkPage<Op>(page: SnapshotPage<Op>, broken: (what: string) => Refused
   let previous = page.after;
   for (const entry of page.entries) {
     const { key, origin, acceptTime } = entry;
-    if (previous !== null && compareKeys(previous, key) >= 0) return broken('holds keys that are not in order');
-    if (page.upTo !== null && compareKeys(key, page.upTo) > 0) return broken('holds a key beyond its end');
+    if (previous !== null && compareKeys(previous, key) >= 0) return broken('has keys out of order');
+    if (page.upTo !== null && compareKeys(key, page.upTo) > 0) return broken('has a key beyond its end');
     // During its own snapshot transfer, a responder has bases beyond its vector. Earlier editions refuse then.
     const isCovered = page.forgotten !== undefined || page.vector.covers(origin, acceptTime);
     if (!isCovered || stampsOf(entry).some((stamp) => stamp.acceptTime > page.time)) {
-      return broken('holds a write that its base store does not cover');
+      return broken('has a write that its snapshot does not cover');
     }
     previous = key;
   }
   if (page.upTo !== null && page.after !== null && compareKeys(page.upTo, page.after) <= 0) {
-    return broken('holds a part of the base store that does not get on');
+    return broken('has a snapshot page that makes no progress');
   }
   return null;
 }

@@ -235,7 +235,7 @@ export class Replica<Op, Value> {
       const lacks = rules.machine.lacks(operation);
       if (lacks !== null) return refused('ERR_PROCEDURE', `replica ${this.id} has no merge procedure ${lacks}`);
       if (!needsWholeHistory(operation, rules)) continue;
-      const message = `the merge reads other keys, and replica ${this.id} does not keep what stood under them`;
+      const message = `the merge reads other keys, but replica ${this.id} does not keep their whole history`;
       return refused('ERR_PRUNED', message);
     }
     for (const { key, operation } of parts) {
@@ -253,7 +253,7 @@ export class Replica<Op, Value> {
   /** The refusal for a peer whose permissions were revoked; null if they were not. */
   revoked(peer: ReplicaId): Refused | null {
     if (this.limitsOf(peer)?.isRevoked !== true) return null;
-    return refused('ERR_DENIED', `the rights of replica ${peer} were revoked`);
+    return refused('ERR_DENIED', `the permissions of replica ${peer} were revoked`);
   }
 
   /** Keeps the origins for which the peer is trusted. */
@@ -322,8 +322,7 @@ export class Replica<Op, Value> {
     if (isPeer && !this.#checkOwnClaim(request.from, request.seen, now)) {
       return this.refusalOf(request) as Refused;
     }
-    if (log.isAheadOf(log.seen))
-      return refused('ERR_BEHIND', `replica ${this.id} is itself taking over what it missed`);
+    if (log.isAheadOf(log.seen)) return refused('ERR_BEHIND', `replica ${this.id} is catching up`);
     this.#clock.observe(request.seen.highestTime(this.#clock.limit(now)));
     if (isPeer) log.addMember(request.from);
     if (isPeer && this.#members.runs(request.from, request.edition)) this.#saveState();
@@ -437,7 +436,8 @@ export class Replica<Op, Value> {
     for (const { origin, acceptTime } of outcome.kind === 'integrated' && !this.isBehind
       ? this.#undeliverable.firsts
       : []) {
-      if (origin === this.origin) return { kind: 'renew', message: `replica ${this.id} has writes beyond its limits` };
+      if (origin === this.origin)
+        return { kind: 'renew', message: `replica ${this.id} has writes outside its permissions` };
       // Until every member has reported, another one may still deliver the writes of an ended replica.
       if (this.stable > 0) this.#undeliverable.dropFrom(origin, acceptTime);
     }
@@ -463,9 +463,7 @@ export class Replica<Op, Value> {
     if (!this.#hasCopies) return true;
     const claimed = vector.get(this.origin);
     if (!this.#parts.stamps.heard(claimed) && !isLimited) {
-      this.#copies.fence(
-        `${peer} holds writes of ${this.origin} up to ${claimed}, which this replica never told it of`,
-      );
+      this.#copies.fence(`${peer} holds writes of ${this.origin} up to ${claimed}, which this replica never sent`);
       return false;
     }
     if (this.#parts.stamps.takeStoreTurn(now)) this.#saveState();
@@ -529,7 +527,8 @@ export class Replica<Op, Value> {
 
   /** Stops waiting for a replica. If it returns, it takes a new incarnation, and its writes keep their stamps. */
   retire(id: ReplicaId): Refused | null {
-    if (id === this.id) return refused('ERR_IDENTITY', `replica ${id} cannot retire itself: ask another one`);
+    if (id === this.id)
+      return refused('ERR_IDENTITY', `replica ${id} cannot retire itself: run the command against another replica`);
     const origin = this.#members.view().find((member) => replicaIdOf(member) === id);
     if (origin === undefined) return refused('ERR_UNKNOWN_ID', `replica ${this.id} knows of no member ${id}`);
     this.#members.retire(origin);

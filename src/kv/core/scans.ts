@@ -83,7 +83,7 @@ export class Snapshots<Op, Value> {
     for (const [number, { usedAt }] of this.#open) if (now - usedAt > SNAPSHOT_IDLE_MS) this.#close(number);
     const { snapshot: number, hold } = request;
     const held = number === null ? null : this.#find(number, request);
-    if (held === undefined) return refused('ERR_SNAPSHOT', 'the state that the scan began in is not held any more');
+    if (held === undefined) return refused('ERR_SNAPSHOT', 'the snapshot of this scan has been released');
     const asOf = held?.asOf ?? reading;
     const page = this.#cut(request, { seen: this.#parts.seen(), asOf, kept: new Map(), ...held });
     if (isRefused(page)) return page;

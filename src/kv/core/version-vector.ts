@@ -283,7 +283,7 @@ export function parseVector(text: string): VersionVector {
     const [, id = '', incarnation = '', time = ''] = ENTRY.exec(word) ?? [];
     const isWrong = checkId(id) !== null || Number(incarnation) < 1;
     if (isWrong || !Number.isSafeInteger(Number(incarnation)) || !Number.isSafeInteger(Number(time))) {
-      throw new BaristaError('ERR_OPTION', `"${word}" is no ID#INCARNATION:TIME`);
+      throw new BaristaError('ERR_OPTION', `"${word}" is not of the form ID#INCARNATION:TIME`);
     }
     vector.raise(originOf(id as ReplicaId, Number(incarnation)), Number(time));
   }

@@ -37,7 +37,7 @@ export interface WatchesParts<Op, Value> {
 
 const TOO_MANY_RERUN = refused(
   'ERR_FOLDED',
-  `what came late changes more than ${RERUN_MAX} keys that were told, by operations that read it: they are not told one by one`,
+  `cannot resume the watch: a late write changed more than ${RERUN_MAX} keys that were already delivered`,
 );
 
 type Reply<Value> = WatchReply<Value> | Refused;
@@ -61,7 +61,7 @@ export class Watches<Op, Value> {
     if (from.kind === 'now') return this.upToDate();
     if (from.kind === 'stamp') {
       const told = walk.upTo(from.stamp);
-      if (log.isAheadOf(told)) return walk.compacted('what stands after the stamp');
+      if (log.isAheadOf(told)) return walk.compacted('this stamp');
       return replyOf([], { told, target: log.seen.clone(), store: null }, true);
     }
     const { cursor } = from;
@@ -170,9 +170,9 @@ export class Watches<Op, Value> {
     const asOf = reading(now);
     const { baseTime: time, baseVector } = log;
     if (store !== null && !(store.time === time && target.dominates(baseVector))) {
-      return walk.compacted('what comes after a part of a base store');
+      return walk.compacted('this snapshot page');
     }
-    if (told.highestTime() > 0) return walk.compacted('what comes next');
+    if (told.highestTime() > 0) return walk.compacted('this cursor');
     pin(now);
     const within = target.clone();
     within.merge(baseVector);

@@ -96,7 +96,7 @@ export class Answers {
     for (const procedure of this.#core.lacks) {
       if (this.#lacks.has(procedure)) continue;
       this.#lacks.add(procedure);
-      const what = `the replica lacks merge procedure ${procedure}: values that need it cannot be read, and nothing after them is folded. Start it with --procedures`;
+      const what = `the replica lacks merge procedure ${procedure}: values that need it cannot be read, and compaction stops there. Start it with --procedures`;
       this.#parts.log.warn({ code: 'ERR_PROCEDURE', procedure }, what);
     }
   }

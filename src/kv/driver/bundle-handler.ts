@@ -105,11 +105,14 @@ function checkOffer<Op>(
     return BaristaError.of(refusal.code, `the bundle of ${from} is refused: ${refusal.message}`);
   const lacking = replica.seen().missing(since);
   if (lacking !== null) {
-    return new BaristaError('ERR_BUNDLE_GAP', `the bundle of ${from} goes on from what this replica lacks: ${lacking}`);
+    return new BaristaError(
+      'ERR_BUNDLE_GAP',
+      `the bundle of ${from} builds on writes that this replica lacks: ${lacking}`,
+    );
   }
   if (!isOwn) return null;
   if (replica.seen().dominates(seen)) return 'nothing';
-  const message = `the bundle is this replica's own, ${from}, and holds what the replica has lost`;
-  const advice = 'Start the replica with --new-incarnation, and import the bundle then.';
+  const message = `the bundle was exported by this replica, ${from}, and contains writes that it has lost`;
+  const advice = 'Start the replica with --new-incarnation, then import the bundle.';
   return new BaristaError('ERR_IDENTITY', message, { advice });
 }

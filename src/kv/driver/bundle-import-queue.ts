@@ -36,7 +36,7 @@ export class BundleImportQueue<Op> {
   /** Pulls everything that `way` offers, and answers once that is durable. */
   pull(offer: BundleOffer, way: PeerConnection<Op>, done: Done<void>): void {
     if (this.#underWay >= this.#parts.max) {
-      return done(fail(new BaristaError('ERR_OVERLOADED', `${this.#parts.max} bundles are being taken already`)));
+      return done(fail(new BaristaError('ERR_OVERLOADED', `${this.#parts.max} bundles are already being imported`)));
     }
     this.#underWay += 1;
     this.#attempt(offer, way, 1, (outcome) => {
@@ -71,11 +71,11 @@ export class BundleImportQueue<Op> {
         if (hasBegunAgain && attempt < ATTEMPTS_MAX) return this.#attempt(offer, way, attempt + 1, done);
         const ended: Outcome<void> = outcome.ok ? settled : outcome;
         if (!ended.ok && ended.error.code === 'ERR_NOT_LINKED') {
-          const message = `the link to replica ${peer} was made, or cut, meanwhile: import the bundle once more`;
+          const message = `replica ${peer} was linked or unlinked during the import: import the bundle again`;
           return done(fail(new BaristaError('ERR_BEHIND', message)));
         }
         if (!ended.ok || holds(offer)) return done(ended);
-        done(fail(new BaristaError('ERR_BEHIND', `the replica takes over something else first: import it once more`)));
+        done(fail(new BaristaError('ERR_BEHIND', 'the replica must catch up first: import the bundle again')));
       });
     });
   }

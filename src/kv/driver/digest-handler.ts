@@ -45,11 +45,11 @@ export class DigestHandler {
     const asOf = Math.max(request.asOf, core().reading(clock.now()));
     const ranges = new Ranges(request);
     const step = (): void => {
-      if (this.#isClosed) return done(fail(new BaristaError('ERR_CLOSED', 'the replica ends')));
+      if (this.#isClosed) return done(fail(new BaristaError('ERR_CLOSED', 'the replica is shutting down')));
       const gone = outage();
       if (gone !== null) return done(fail(gone));
       if (core().isBehind) {
-        const message = `${core().origin} takes over what it missed, and cannot be compared meanwhile`;
+        const message = `${core().origin} is catching up, and cannot be compared until it is done`;
         return done(fail(new BaristaError('ERR_BEHIND', message)));
       }
       const refused = ranges.step(core(), asOf);

@@ -240,8 +240,8 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   }
 
   authenticate(_request: AuthenticateRequest, done: Done<AuthenticateReply>): void {
-    const advice = 'Leave out the token: replicas without certificates serve everybody.';
-    done(fail(new BaristaError('ERR_DENIED', 'this replica knows no users', { advice })));
+    const advice = 'Omit the token: a replica without certificates does not authenticate clients.';
+    done(fail(new BaristaError('ERR_DENIED', 'this replica has no users', { advice })));
   }
 
   pull(request: PullRequest, done: Done<PullBatch<KvOperation>>): void {
@@ -253,7 +253,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       const next = link.following(request);
       if (next !== null)
         return this.#serve(next.request, done, (batch) => link.numbered(batch, next.request, next.number));
-      return done(fail(new BaristaError('ERR_BEHIND', 'nothing follows from what the requester was answered last')));
+      return done(fail(new BaristaError('ERR_BEHIND', 'there is no batch to pipeline after the last reply')));
     }
     this.#serve(request, done, (batch) => link.numbered(batch, request, null));
     link.holds(request.from, request.seen);
@@ -392,7 +392,9 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   ): void {
     if (this.#outage.ofWrites !== null) return done(fail(this.#outage.ofWrites));
     if (!this.#requests.has(request)) {
-      return done(fail(new BaristaError('ERR_STORAGE', 'the replica went back to what was durable during the pull')));
+      return done(
+        fail(new BaristaError('ERR_STORAGE', 'the replica rolled back to its durable state during the pull')),
+      );
     }
     const wasBehind = this.#replica.isBehind;
     const { repaired } = this.#replica.comparisons;
@@ -419,7 +421,8 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     this.#answers.changed();
     if (outcome.kind !== 'integrated') return;
     const { log } = this.#config;
-    if (batch.writes.length > 0) log.debug?.({ peer, writes: batch.writes.length }, `writes of replica ${peer} came`);
+    if (batch.writes.length > 0)
+      log.debug?.({ peer, writes: batch.writes.length }, `received writes from replica ${peer}`);
     if (outcome.more) return;
     this.#prune();
     if (!this.#hasAntiEntropy) return;
@@ -453,14 +456,11 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   }
 
   failing(peer: ReplicaId, error: BaristaError): void {
-    this.#config.log.warn(
-      { peer, code: error.code },
-      `no writes come from replica ${peer}, which is tried again: ${error.message}`,
-    );
+    this.#config.log.warn({ peer, code: error.code }, `cannot pull from replica ${peer}, retrying: ${error.message}`);
   }
 
   recovered(peer: ReplicaId, lastedMs: number): void {
-    this.#config.log.info({ peer, lastedMs }, `writes of replica ${peer} come again`);
+    this.#config.log.info({ peer, lastedMs }, `pulling from replica ${peer} works again`);
   }
 
   /** Pushes writes to a peer that cannot pull. This is a reverse pull, so it also reveals what the peer holds. */
@@ -564,7 +564,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       (outcome) => {
         if (!outcome.ok) {
           const { code, message } = outcome.error;
-          this.#config.log.warn({ code }, `no new incarnation could be taken: ${message}`);
+          this.#config.log.warn({ code }, `cannot take a new incarnation: ${message}`);
           this.#outage.retryLater();
           return;
         }
@@ -572,7 +572,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
         this.#open();
         for (const link of this.#links.values()) link.reincarnated();
         const { origin } = this.#replica;
-        const why = successor === null ? '' : `, later than ${successor}, and hands on what it has accepted`;
+        const why = successor === null ? '' : `, superseding ${successor}, and keeps its accepted writes`;
         this.#config.log.warn(
           { origin, formerly },
           `${formerly} continues as ${origin}${isShared ? `: another machine runs as replica ${id}` : why}`,
@@ -584,12 +584,12 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   }
 
   deferred(peer: ReplicaId, { origin, aheadMs }: Drift): void {
-    const what = `a write of ${origin} is ${aheadMs} ms ahead of the wall clock: the rest of what replica ${peer} has waits`;
+    const what = `a write of ${origin} is ${aheadMs} ms ahead of the wall clock: the remaining writes from replica ${peer} are deferred`;
     this.#config.log.warn({ peer, code: 'ERR_CLOCK_DRIFT', origin, aheadMs }, what);
   }
 
   released(peer: ReplicaId): void {
-    this.#config.log.info({ peer }, `what replica ${peer} has waits no longer`);
+    this.#config.log.info({ peer }, `writes from replica ${peer} are no longer deferred`);
   }
 
   /** Pulls the announced writes that the finished pull did not deliver. */

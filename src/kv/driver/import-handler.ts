@@ -57,7 +57,7 @@ export class ImportHandler<Op> {
   receive({ number, batch }: ImportBatch<Op>, done: Done<ImportReply>): void {
     const turned = this.#imports.get(number);
     if (turned !== undefined) return turned.answer(batch, done);
-    const message = `there is no import ${number}: it has ended, or its next part did not come in time`;
+    const message = `import ${number} has ended or timed out`;
     done(fail(new BaristaError('ERR_CLOSED', message)));
   }
 
@@ -98,7 +98,7 @@ class ReversePull<Op> implements PeerConnection<Op> {
     if (this.#asked === null) return;
     this.#cancelTimeout?.();
     this.#cancelTimeout = this.#timers.after(this.#partTimeoutMs, () => {
-      const message = `the next part of the bundle did not come within ${this.#partTimeoutMs} ms`;
+      const message = `the next part of the bundle did not arrive within ${this.#partTimeoutMs} ms`;
       this.#settle(fail(new BaristaError('ERR_TIMEOUT', message)));
     });
   }
@@ -109,7 +109,7 @@ class ReversePull<Op> implements PeerConnection<Op> {
 
   answer(batch: Outcome<PullBatch<Op>>, caller: Done<ImportReply>): void {
     if (this.#asked === null) {
-      const message = `import ${this.#number} has not asked for this: a call of it is under way`;
+      const message = `import ${this.#number} already has a call in flight`;
       return caller(fail(new BaristaError('ERR_PROTOCOL', message)));
     }
     this.#caller = caller;
@@ -123,7 +123,7 @@ class ReversePull<Op> implements PeerConnection<Op> {
   }
 
   close(): void {
-    this.#settle(fail(new BaristaError('ERR_CLOSED', 'the replica ends')));
+    this.#settle(fail(new BaristaError('ERR_CLOSED', 'the replica is shutting down')));
   }
 
   #settle(outcome: Outcome<PullBatch<Op>>): void {

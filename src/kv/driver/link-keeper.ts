@@ -152,7 +152,7 @@ export class LinkKeeper {
   #linkBack(request: LinkRequest, done: Done<void>): void {
     const { peer, incarnation } = request;
     if (this.#cut.has(peer)) {
-      const message = `the link of replica ${this.#id} to replica ${peer} was cut by an operator, who can link them again`;
+      const message = `an operator unlinked replica ${this.#id} from replica ${peer}, and only an operator can link them again`;
       return done(fail(new BaristaError('ERR_NOT_LINKED', message)));
     }
     const link = this.#parts.driver.linkTo(peer);
@@ -315,7 +315,7 @@ export class LinkKeeper {
       const peer = nameAddress(kept.addresses[0] as Address);
       this.#parts.log.warn(
         { code: error.code, peer },
-        `the replica at ${peer} cannot be linked yet, which is tried again: ${error.message}`,
+        `cannot link the replica at ${peer} yet, retrying: ${error.message}`,
       );
     }
     const delayMs = Math.min(RETRY_MS * 2 ** kept.failures, RETRY_MS_MAX);
@@ -347,7 +347,7 @@ export class LinkKeeper {
     const id = replicaIdOf(origin);
     const { cluster } = this.#parts;
     if (terms.cluster !== cluster) {
-      const message = `the replica at ${where} is of cluster ${terms.cluster}, not ${cluster}`;
+      const message = `the replica at ${where} belongs to cluster ${terms.cluster}, not ${cluster}`;
       return new BaristaError('ERR_CLUSTER_MISMATCH', message);
     }
     if (expectedId !== null && id !== expectedId) {
@@ -355,7 +355,7 @@ export class LinkKeeper {
       return new BaristaError('ERR_IDENTITY', `the replica at ${where} is ${id}, not ${expectedId}`, { advice });
     }
     if (id !== this.#id) return null;
-    const advice = 'Give the address of the other replica. If there are two with this id, start one under another.';
+    const advice = 'Give the address of the other replica. If two replicas have this id, start one under another id.';
     return new BaristaError('ERR_IDENTITY', `the replica at ${where} is ${id} itself, or has its id`, { advice });
   }
 }

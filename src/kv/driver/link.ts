@@ -415,7 +415,9 @@ export class Link<Op> {
     if (this.#turn === null) this.#begin();
     else if (isLive && this.#alternate === null && !this.#works) {
       // The peer is unreachable at its address, but has connected to this replica.
-      this.#end(fail(new BaristaError('ERR_CONN', `replica ${this.peer} came by itself before it was reached`)));
+      this.#end(
+        fail(new BaristaError('ERR_CONN', `replica ${this.peer} connected to this replica before it could be reached`)),
+      );
     }
   }
 
@@ -425,7 +427,7 @@ export class Link<Op> {
     this.#cancelTimer?.();
     this.#connection.close();
     this.#peerHeartbeat.signal();
-    this.#end(fail(new BaristaError('ERR_NOT_LINKED', `the link to replica ${this.peer} was cut`)));
+    this.#end(fail(new BaristaError('ERR_NOT_LINKED', `the link to replica ${this.peer} was closed`)));
   }
 
   /** Runs once a period. With heartbeats, the interval between pulls grows with the time since the last change. */
@@ -540,7 +542,9 @@ export class Link<Op> {
     (this.#alternate?.source ?? this.#connection).pull(request, this.#settings.pullTimeoutMs, (outcome) => {
       if (isDirect && this.#alternate?.isLive === true && isAnswered(outcome)) {
         // A peer that is pulled from stops pushing, so nothing more arrives on this way.
-        this.#end(fail(new BaristaError('ERR_CONN', `replica ${this.peer} was reached after all, and brings nothing`)));
+        this.#end(
+          fail(new BaristaError('ERR_CONN', `replica ${this.peer} is reachable again, and has stopped pushing`)),
+        );
       }
       answer.give({ outcome, askedAt, at: this.#clock.now() });
     });

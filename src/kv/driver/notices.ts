@@ -83,7 +83,7 @@ export class Notices {
     add('copied', copiedNotice(core));
     const outdated = core.outdated.map(replicaIdOf).join(', ');
     if (outdated !== '')
-      add('outdated', `upgrade ${outdated}: an earlier version cannot take writes that arrive after compaction`);
+      add('outdated', `upgrade ${outdated}: an earlier version cannot accept writes that arrive after compaction`);
     add('namesakes', namesakesNotice(core));
     const [failing] = [...this.#links.values()].filter(({ lastError }) => lastError !== null);
     // The error is a part of the topic, so that another reason is logged too.
@@ -109,16 +109,16 @@ export class Notices {
     if (this.#links.size === 0) return this.#unmetReason(core.unmet);
     const ahead = core.lastOwnAheadMs(this.#clock.now());
     if (ahead > 0) {
-      return `the clock of this machine was ${spanOf(ahead)} ahead when they were accepted. They are stamped again when a peer confirms that, unless it is a matter of minutes`;
+      return `the clock of this machine was ${spanOf(ahead)} ahead when they were accepted. They are restamped when a peer confirms that, unless the error is only minutes`;
     }
     if (failing !== undefined) {
       return core.unmet.includes(failing.peer) ? this.#unmetReason([failing.peer], failing) : failureReason(failing);
     }
     const asking = [...this.#links.values()].find((link) => link.wasAsked(ASKED_MS));
     if (asking !== undefined) {
-      return `replica ${asking.peer} asks for them, and has taken none. If that lasts, \`barista status\` there says why: the clock of this machine may be ahead, or the disk there full`;
+      return `replica ${asking.peer} requests them, but has accepted none. If that persists, run \`barista status\` there: the clock of this machine may be ahead, or that disk full`;
     }
-    return 'no peer asks for them. Check that peers reach this replica where it listens, or where --advertise says';
+    return 'no peer requests them. Check that peers can reach this replica at its listening or --advertise address';
   }
 
   /** `failing` is the link to the only one of them, if there is one. */
@@ -128,13 +128,13 @@ export class Notices {
       .find(({ code }) => !isUnreachable(code));
     if (refusal !== undefined) return `${refusal.message}. ${refusal.advice}`;
     if (failing !== undefined && !isUnreachable(failing.lastError)) return failureReason(failing);
-    return `${unmet.join(', ')} could never be reached. Check that the address is right`;
+    return `${unmet.join(', ')} has never been reachable. Check the address`;
   }
 }
 
 function failureReason({ peer, lastError }: Failing): string {
   if (isUnreachable(lastError)) {
-    return `replica ${peer} cannot be reached. They are kept, and leave by themselves when it can be`;
+    return `replica ${peer} is unreachable. They are kept, and replicate automatically when it returns`;
   }
   return `the exchange with replica ${peer} fails with ${lastError}. ${adviceOf(lastError)}`;
 }
@@ -148,7 +148,7 @@ function spanOf(ms: number): string {
 
 function copiedNotice({ id, copied }: Core): string | null {
   if (copied === null) return null;
-  return `replica ${id} refuses writes, and what it accepted last may be on no other replica: ${copied}. ${adviceOf('ERR_COPIED')}`;
+  return `replica ${id} refuses writes, and its latest writes may not be replicated: ${copied}. ${adviceOf('ERR_COPIED')}`;
 }
 
 /** The notice for machines that were started under the same id. All but one of them continue under another id. */
@@ -157,5 +157,5 @@ function namesakesNotice({ origin, id, members }: Core): string | null {
   const others = members.filter((member) => member !== origin && givenNameOf(replicaIdOf(member)) === name);
   if (others.length === 0) return null;
   const they = others.map(replicaIdOf).join(', ');
-  return `several machines were started as replica ${name}: this one goes on as ${id}, beside ${they}. No write is lost; but start each under an id of its own (--id, and with a data directory --new-incarnation), and retire the names that are left`;
+  return `several machines were started as replica ${name}: this one continues as ${id}, beside ${they}. No write is lost. Restart each under its own id (--id, and with a data directory --new-incarnation), and retire the unused names`;
 }

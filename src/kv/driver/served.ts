@@ -44,6 +44,6 @@ function checkPeer(principal: Principal, from: Origin): BaristaError | null {
     principal.kind === 'nobody'
       ? 'no certificate'
       : `the certificate of ${principal.kind === 'user' ? `user ${principal.name}` : `replica ${principal.id}`}`;
-  const message = `replica ${id} shows ${shown}. Start it with the certificate of replica ${id}`;
+  const message = `replica ${id} presented ${shown}. Start it with the certificate of replica ${id}`;
   return new BaristaError('ERR_TLS', message);
 }

@@ -60,7 +60,7 @@ export class Waits {
       return null;
     }
     if (this.#waiting.size >= this.#waitsMax) {
-      return new BaristaError('ERR_OVERLOADED', `${this.#waitsMax} calls already wait for what is to come`);
+      return new BaristaError('ERR_OVERLOADED', `${this.#waitsMax} calls are already waiting`);
     }
     const wait: Wait = {
       poll: (last) => {

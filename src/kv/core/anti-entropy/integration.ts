@@ -81,7 +81,8 @@ export class Integration<Op, Value> {
     now: number,
   ): Integrated | DeferredPull | Refused | Renewal {
     const { transfers, clock, log, members, self, trust, save } = this.#parts;
-    if (members.isRetired(self)) return refused('ERR_RETIRED', `${self} was retired, and has yet to begin again`);
+    if (members.isRetired(self))
+      return refused('ERR_RETIRED', `${self} was retired, and has not taken a new incarnation yet`);
     if (!transfers.isActive(peer)) return ASK_AGAIN;
     const base = whole.resumed && request.resume !== null ? request.resume.received : request.seen;
     const wrong = checkBatch(whole, peer, request, base, self, log) ?? this.#checkSender(whole);
@@ -120,9 +121,11 @@ export class Integration<Op, Value> {
   #checkSender({ from, edition = 1 }: PullBatch<Op>): Refused | null {
     const { members } = this.#parts;
     if (edition >= 3) return null;
-    if (members.isRetired(from)) return refused('ERR_BEHIND', `${from} was retired, and has not heard of it yet`);
+    if (members.isRetired(from)) return refused('ERR_BEHIND', `${from} was retired, but does not know that yet`);
     const successor = members.successorOf(from);
-    return successor === null ? null : refused('ERR_IDENTITY', `${from} answers, but ${successor} is known`);
+    return successor === null
+      ? null
+      : refused('ERR_IDENTITY', `the reply is from ${from}, which ${successor} has superseded`);
   }
 
   /** Drops the writes that their replica has restamped. True if there was a new correction. */
@@ -169,7 +172,7 @@ export class Integration<Op, Value> {
     const outcome = this.#applyWrites(peer, batch, skipped, now);
     if (denied === null || outcome.kind !== 'integrated') return outcome;
     const key = JSON.stringify(denied.key);
-    return refused('ERR_DENIED', `replica ${peer} brings a write under ${key}, which its rights do not cover`);
+    return refused('ERR_DENIED', `replica ${peer} sent a write to ${key}, for which it has no permission`);
   }
 
   #applyWrites(peer: ReplicaId, batch: PullBatch<Op>, base: VersionVector, now: number): Integrated | DeferredPull {

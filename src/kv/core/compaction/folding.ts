@@ -130,7 +130,7 @@ function applyAll<Op, Value>(
     part ??= write.part;
   }
   const folded = fold.folded();
-  assert(folded?.kind !== 'unknown', 'only what can be told is compacted');
+  assert(folded?.kind !== 'unknown', 'only computable values are compacted');
   if (folded === null || summary === initial) return start;
   return totalOf(folded.last, machine.total(folded.value, folded.expires), summary, part);
 }

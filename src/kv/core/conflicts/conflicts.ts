@@ -64,7 +64,7 @@ export class Conflicts<Op, Value> {
   /** Returns the next conflicts, or ERR_BEHIND while this replica is catching up. */
   next({ prefix, from, conflictsMax }: ConflictsRequest): Reply<Op> {
     const { log, walk, isBehind } = this.#parts;
-    if (isBehind()) return refused('ERR_BEHIND', 'the replica is itself taking over what it missed');
+    if (isBehind()) return refused('ERR_BEHIND', 'the replica is catching up');
     if (from.kind === 'cursor') {
       const { cursor } = from;
       return walk.refusal(cursor.target) ?? this.#nextFrom(prefix, cursor, conflictsMax);

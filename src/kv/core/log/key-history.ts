@@ -158,7 +158,7 @@ interface Unknown {
 
 /** The error message for a value that cannot be computed. */
 export function missingProcedureMessage(key: string, { lacks }: Unknown): string {
-  return `what is under ${JSON.stringify(key)} rests on the merge procedure ${lacks}, which this replica has not`;
+  return `the value of ${JSON.stringify(key)} needs the merge procedure ${lacks}, which this replica does not have`;
 }
 
 /** The value under a key; null if the key is absent. */
@@ -223,7 +223,7 @@ export function readingsOf<Op, Value>(
   { machine, readings }: KeyRules<Op, Value>,
 ): readonly KeyReading<Value>[] {
   if (machine.reads(write.operation).length === 0) return NOTHING;
-  assert(readings !== undefined, 'operations read other keys only where what stood there is kept');
+  assert(readings !== undefined, 'operations read other keys only if the whole history is kept');
   return readings.of(write);
 }
 

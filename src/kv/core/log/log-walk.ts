@@ -5,7 +5,10 @@ import { VersionVector } from '../version-vector.js';
 import type { AcceptStamp } from '../write.js';
 import type { WriteLog } from './write-log.js';
 
-const LOST = refused('ERR_FOLDED', 'what was told is lost with the replica that told it, or has a new stamp');
+const LOST = refused(
+  'ERR_FOLDED',
+  'cannot resume: the cursor depends on writes that were lost with their replica, or restamped',
+);
 
 /** Iterates over the claimed writes from a cursor that the client holds, without per-client state. */
 export class LogWalk<Op, Value> {
@@ -48,7 +51,10 @@ export class LogWalk<Op, Value> {
   /** The refusal for a cursor that precedes compacted writes. */
   compacted(what: string): Refused {
     const { baseTime } = this.#log;
-    return refused('ERR_FOLDED', `${what} was folded, up to ${baseTime}: what was deleted there has left no trace`);
+    return refused(
+      'ERR_FOLDED',
+      `cannot resume the watch: the log is compacted past ${what} (up to accept time ${baseTime})`,
+    );
   }
 
   /** True if the missing writes are lost with their replicas. The client cannot skip them: they may still turn up. */

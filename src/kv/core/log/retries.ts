@@ -17,7 +17,7 @@ export function answerRetry<Op, Value>(log: WriteLog<Op, Value>, request: Submis
   const same = earlier.filter((write) => write.clientTime === clientTime).sort(log.order);
   const [first] = same;
   if (first === undefined) {
-    const message = `client ${client} wrote this key at its time ${earlier[0]?.clientTime} already, so its time ${clientTime} is past`;
+    const message = `client time ${clientTime} is stale: client ${client} already wrote this key at client time ${earlier[0]?.clientTime}`;
     return refused('ERR_CLIENT_TIME', message);
   }
   const isOther = found.some((write, i) => {
@@ -26,7 +26,7 @@ export function answerRetry<Op, Value>(log: WriteLog<Op, Value>, request: Submis
   });
   if (isOther || hasOthers(log, first, parts)) {
     const what = isBatch(request) ? 'another operation' : 'another operation on this key';
-    return refused('ERR_CLIENT_TIME', `time ${clientTime} of client ${client} already names ${what}`);
+    return refused('ERR_CLIENT_TIME', `client ${client} already used client time ${clientTime} for ${what}`);
   }
   return { kind: 'accepted', stamp: stampOf(first) };
 }

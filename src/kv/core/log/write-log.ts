@@ -211,7 +211,7 @@ export class WriteLog<Op, Value> {
 
   remove(key: string, position: number, count = 1): void {
     const writes = this.storage.history(key).slice(position, position + count);
-    assert(writes.length === count, 'only what is there is removed');
+    assert(writes.length === count, 'the removed writes exist');
     this.options.beforeChange(key, null);
     this.#storage.remove(key, position, count);
     for (const write of writes) {
@@ -223,7 +223,7 @@ export class WriteLog<Op, Value> {
   /** Makes the first write on the key its base. */
   settle(key: string): void {
     const write = this.storage.history(key)[0];
-    assert(write !== undefined, 'only what is there is folded');
+    assert(write !== undefined, 'the compacted write exists');
     this.options.beforeChange(key, null);
     this.#storage.settle(key, true);
     this.histories.removed(write, 0);
@@ -279,7 +279,7 @@ export class WriteLog<Op, Value> {
       const { key, operation } = write;
       const history = this.storage.history(key);
       const last = history.at(-1);
-      assert(last === undefined || this.order(last, write) < 0, 'an accepted write stands after all that is here');
+      assert(last === undefined || this.order(last, write) < 0, 'an accepted write follows all others');
       if (!isBlind(operation) && !isPatch(operation)) this.insert(write, history.length);
       else {
         const base = this.baseTime === 0 ? null : (this.storage.base(key) ?? this.archive.tombstone(key));
@@ -542,7 +542,7 @@ export class WriteLog<Op, Value> {
   }
 
   #pruneBefore(write: Write<Op>): void {
-    assert(this.seen.includes(write), 'only what may be claimed replaces older writes');
+    assert(this.seen.includes(write), 'only claimed writes replace older ones');
     const isAlone = this.storage.history(write.key).length === 1;
     if (isAlone || !this.rules.machine.isBlind(write.operation) || !this.options.prunes()) return;
     const first = this.histories.firstOf(write);

@@ -38,7 +38,7 @@ export class CopyDetector {
     if (!seen.has(from)) return null;
     const known = this.#runs.get(from);
     if (known !== undefined && life < known.number) {
-      return refused('ERR_COPIED', `another process has spoken for ${from} since this one was started`);
+      return refused('ERR_COPIED', `another process has run as ${from} since this one started`);
     }
     // Compare with the peer's last claim, not the local vector: a later write may have overtaken this request.
     const claimed = theirs.get(from);

@@ -227,7 +227,7 @@ export class Outage {
         const { code, message } = recovered.error;
         this.#ofReads = recovered.error;
         if (this.#unreadable.failed(this.#parts.clock.now())) {
-          this.#parts.log.warn({ code }, `the data cannot be read again yet, which is tried again: ${message}`);
+          this.#parts.log.warn({ code }, `cannot read the data yet, retrying: ${message}`);
         }
       }
       this.retryLater();
@@ -271,7 +271,7 @@ export class StallWatch {
     if (now < this.#resumedAt || now >= this.#resumedAt + READING_MS) return null;
     return new BaristaError(
       'ERR_OVERLOADED',
-      'the replica stood still for long, and what it is asked may have waited since',
+      'the replica was suspended, and this request may be too old to deduplicate',
     );
   }
 

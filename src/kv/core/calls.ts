@@ -1,17 +1,6 @@
 import type { Done } from '../../base/outcome.js';
 import { ANYBODY, type Principal } from '../../base/principal.js';
-import type {
-  LinkRequest,
-  LogReply,
-  LogRequest,
-  RetireRequest,
-  StabilizeReply,
-  StabilizeRequest,
-  Status,
-  StoreReply,
-  StoreRequest,
-  UnlinkRequest,
-} from './messages/admin.js';
+import type * as admin from './messages/admin.js';
 import type { BundleOffer, ExportReply, ExportRequest, ImportBatch, ImportReply } from './messages/bundle.js';
 import type { ConflictsReply, ConflictsRequest } from './messages/conflict.js';
 import type { DigestReply, DigestRequest } from './messages/digest.js';
@@ -27,16 +16,7 @@ import type {
   WriteReply,
   WriteRequest,
 } from './messages/messages.js';
-import type {
-  HoldsReply,
-  HoldsRequest,
-  ReadManyReply,
-  ReadManyRequest,
-  ScanReply,
-  ScanRequest,
-  WriteState,
-  WriteStateRequest,
-} from './messages/read.js';
+import type * as read from './messages/read.js';
 import type { WatchReply, WatchRequest } from './messages/watch.js';
 
 type Call<Request, Reply> = readonly [Request, Reply];
@@ -48,23 +28,23 @@ type Call<Request, Reply> = readonly [Request, Reply];
 interface Calls<Op, Value> {
   readonly write: Call<Submission<Op>, WriteReply>;
   readonly read: Call<ReadRequest, ReadReply<Value>>;
-  readonly readMany: Call<ReadManyRequest, ReadManyReply<Value>>;
-  readonly scan: Call<ScanRequest, ScanReply<Value>>;
-  readonly holds: Call<HoldsRequest, HoldsReply>;
-  readonly writeState: Call<WriteStateRequest, WriteState>;
+  readonly readMany: Call<read.ReadManyRequest, read.ReadManyReply<Value>>;
+  readonly scan: Call<read.ScanRequest, read.ScanReply<Value>>;
+  readonly holds: Call<read.HoldsRequest, read.HoldsReply>;
+  readonly writeState: Call<read.WriteStateRequest, read.WriteState>;
   readonly watch: Call<WatchRequest, WatchReply<Value>>;
   readonly history: Call<HistoryRequest, HistoryReply<Op>>;
   readonly conflicts: Call<ConflictsRequest, ConflictsReply<Op>>;
   readonly authenticate: Call<AuthenticateRequest, AuthenticateReply>;
   readonly pull: Call<PullRequest, PullBatch<Op>>;
   readonly news: Call<UpdateNotice, void>;
-  readonly status: Call<undefined, Status>;
-  readonly link: Call<LinkRequest, void>;
-  readonly unlink: Call<UnlinkRequest, void>;
-  readonly stabilize: Call<StabilizeRequest, StabilizeReply>;
-  readonly store: Call<StoreRequest, StoreReply<Value>>;
-  readonly log: Call<LogRequest, LogReply<Op>>;
-  readonly retire: Call<RetireRequest, void>;
+  readonly status: Call<undefined, admin.Status>;
+  readonly link: Call<admin.LinkRequest, void>;
+  readonly unlink: Call<admin.UnlinkRequest, void>;
+  readonly stabilize: Call<admin.StabilizeRequest, admin.StabilizeReply>;
+  readonly store: Call<admin.StoreRequest, admin.StoreReply<Value>>;
+  readonly log: Call<admin.LogRequest, admin.LogReply<Op>>;
+  readonly retire: Call<admin.RetireRequest, void>;
   readonly digest: Call<DigestRequest, DigestReply>;
   /** Returns the next part of a bundle. The call is stateless. */
   readonly exportBatch: Call<ExportRequest, ExportReply<Op>>;

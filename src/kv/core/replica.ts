@@ -97,7 +97,7 @@ export class Replica<Op, Value> {
   readonly #parts: CoreParts<Op, Value>;
   readonly #clock: AcceptClock;
   readonly #log: WriteLog<Op, Value>;
-  readonly #members: Membership;
+  readonly membership: Membership;
   readonly #integration: Integration<Op, Value>;
   readonly #correction: ClockCorrection<Op, Value>;
   readonly #undeliverable: Undeliverable<Op, Value>;
@@ -131,7 +131,7 @@ export class Replica<Op, Value> {
     const log = new WriteLog(storage, rules, {
       isWhole: terms.history === 'whole',
       uptime: () => retention.uptime,
-      areMembersCurrent: () => this.#members.areCurrent,
+      areMembersCurrent: () => this.membership.areCurrent,
       prunes: () => !trust?.own(),
       beforeChange: (key, write) => {
         this.reader.changing(key, write);
@@ -152,7 +152,7 @@ export class Replica<Op, Value> {
     const transfers = new Transfers(state?.resume ?? null, (peer) => this.limitsOf(peer) !== null, save);
     const comparisons = new Comparisons(log);
     const parts = { self: origin, log, clock, members, stamps, transfers, retention, comparisons, trust, save };
-    [this.#parts, this.#log, this.#clock, this.#members] = [parts, log, clock, members];
+    [this.#parts, this.#log, this.#clock, this.membership] = [parts, log, clock, members];
     const integration = new Integration(parts, stored);
     // An earlier edition may have stopped in the middle of a snapshot transfer.
     if (isUpgraded && (state?.store != null || log.isAheadOf(log.seen))) {
@@ -169,7 +169,7 @@ export class Replica<Op, Value> {
 
   /** The state from which it answers surveys; null while its claims have gaps. */
   get standpoint(): SurveyState | null {
-    return this.#integration.isBehind ? null : this.#members.standpoint;
+    return this.#integration.isBehind ? null : this.membership.standpoint;
   }
 
   /** A copy of the version vector. */
@@ -217,7 +217,7 @@ export class Replica<Op, Value> {
     const stamp = { origin: this.#movedTo ?? this.origin, acceptTime };
     const after = (ms: number): number => this.#clock.after(acceptTime, ms, now);
     const { machine } = this.#log.rules;
-    const amongReleased = this.#members.hasEarlier;
+    const amongReleased = this.membership.hasEarlier;
     const writes = writesOf(request, stamp, (operation) => machine.accepted(operation, after, amongReleased));
     const isFirst = this.#hasCopies && stamps.issued(acceptTime);
     // A copy with a logical clock issues the same accept times, so only those sent in batches count there.
@@ -279,7 +279,7 @@ export class Replica<Op, Value> {
     // Not ERR_COPIED, which would make the peer fence itself.
     if (this.#copies.copied !== null)
       return refused('ERR_FORGED_STAMPS', `${this.origin} is refused: ${this.#copies.copied}`);
-    const refusal = checkRequest(request, this.origin, this.terms, this.#log.seen, this.#members);
+    const refusal = checkRequest(request, this.origin, this.terms, this.#log.seen, this.membership);
     // The peer may still name the stamps that were moved.
     if (refusal?.code !== 'ERR_FORGED_STAMPS' || this.#movedTo === null) return refusal;
     return refused('ERR_BEHIND', `replica ${this.id} is about to take a new incarnation`);
@@ -295,7 +295,7 @@ export class Replica<Op, Value> {
 
   /** Records a later incarnation of this replica in a peer's `vector`. This replica must then supersede it. */
   noteSuccessor(vector: VersionVector): void {
-    const successor = this.#members.successorIn(vector);
+    const successor = this.membership.successorIn(vector);
     if (successor !== null) this.#log.addMember(successor);
     // The replica takes a new incarnation anyway, and may not learn again that a copy issued stamps.
     if (this.successor !== null && !this.#parts.stamps.heard(vector.get(this.origin))) this.#isForked = true;
@@ -303,7 +303,7 @@ export class Replica<Op, Value> {
 
   /** The latest incarnation of its id that the replica knows of; null if that is this one. */
   get successor(): Origin | null {
-    return this.#members.successorOf(this.origin);
+    return this.membership.successorOf(this.origin);
   }
 
   /**
@@ -325,8 +325,8 @@ export class Replica<Op, Value> {
     if (log.isAheadOf(log.seen)) return refused('ERR_BEHIND', `replica ${this.id} is catching up`);
     this.#clock.observe(request.seen.highestTime(this.#clock.limit(now)));
     if (isPeer) log.addMember(request.from);
-    if (isPeer && this.#members.runs(request.from, request.edition)) this.#saveState();
-    const report = request.report ? this.#members.report(this.#clock, now) : null;
+    if (isPeer && this.membership.runs(request.from, request.edition)) this.#saveState();
+    const report = request.report ? this.membership.report(this.#clock, now) : null;
     if (report !== null) this.#saveState();
     const { resume, compare } = request;
     const resumed = resume !== null && log.seen.dominates(resume.target);
@@ -341,7 +341,7 @@ export class Replica<Op, Value> {
     if (more) for (const { origin, acceptTime } of writes) if (origin === this.origin) stamps.claim(acceptTime);
     let left = more && resume === null && !isPaged ? log.countMissing(known) - writes.length : null;
     if (store?.after === null) left = this.#storage.keyCount + this.#storage.size - store.entries.length;
-    const standing = { base: log.baseTime, floor: 0, clock: this.#members.attested, members: this.members.length };
+    const standing = { base: log.baseTime, floor: 0, clock: this.membership.attested, members: this.members.length };
     const batch: Mutable<PullBatch<Op>> = {
       from: this.origin,
       resumed,
@@ -395,7 +395,7 @@ export class Replica<Op, Value> {
       store: this.#integration.store,
       report: limits.report === true,
       reportHops: limits.reportHops,
-      clock: this.#members.attested,
+      clock: this.membership.attested,
       life: this.#run,
       outside: false,
       compacted: this.#log.baseTime === 0 ? undefined : Math.min(this.#log.emptyUpTo, this.#log.baseTime),
@@ -424,7 +424,7 @@ export class Replica<Op, Value> {
     const outcome = this.#integration.take(peer, request, batch, now);
     // The writes that were dropped may have dragged the clock along.
     if (corrections !== this.#integration.corrections && this.#clock.isWrong(this.#clock.latest, now)) {
-      this.#clock.reset(Math.max(this.#correction.highestTime, this.#members.attested));
+      this.#clock.reset(Math.max(this.#correction.highestTime, this.membership.attested));
     }
     const isTrusted = this.limitsOf(peer) === null;
     if (isTrusted) this.#parts.stamps.noteCompacted(batch.standing.base);
@@ -453,7 +453,7 @@ export class Replica<Op, Value> {
 
   /** True if a peer of an earlier edition has not admitted this replica, but would on the next request. */
   mayEnter(request: PullRequest, { seen, standing: { floor } }: PullBatch<Op>): boolean {
-    return request.clock < floor && floor <= this.#members.attested && this.lastOwn === 0 && !seen.has(this.origin);
+    return request.clock < floor && floor <= this.membership.attested && this.lastOwn === 0 && !seen.has(this.origin);
   }
 
   /** Records a peer's claim to this replica's writes. False if it reveals another process under this origin. */
@@ -529,9 +529,9 @@ export class Replica<Op, Value> {
   retire(id: ReplicaId): Refused | null {
     if (id === this.id)
       return refused('ERR_IDENTITY', `replica ${id} cannot retire itself: run the command against another replica`);
-    const origin = this.#members.view().find((member) => replicaIdOf(member) === id);
+    const origin = this.membership.view().find((member) => replicaIdOf(member) === id);
     if (origin === undefined) return refused('ERR_UNKNOWN_ID', `replica ${this.id} knows of no member ${id}`);
-    this.#members.retire(origin);
+    this.membership.retire(origin);
     const { awaited } = this.#integration;
     if (awaited !== null && replicaIdOf(awaited.from) === id) this.#integration.awaited = null;
     this.#saveState();
@@ -544,7 +544,7 @@ export class Replica<Op, Value> {
     const move = (origin: Origin, after: number | null, shift: Shift | null = null): void => {
       if (after === null) return;
       const movedTo = moveWrites(log, origin, after, `${this.#run} ${now}`, shift);
-      this.#members.retire(movedTo);
+      this.membership.retire(movedTo);
       retention.arrived(log.first(movedTo, 0)?.acceptTime ?? after, now);
       if (origin === this.origin) this.#movedTo = movedTo;
     };
@@ -554,18 +554,13 @@ export class Replica<Op, Value> {
       else if (this.#correction.isDue) this.#correction.apply(now, move);
       else move(this.origin, this.#undeliverable.dropOwn());
     }
-    this.#members.leave();
+    this.membership.leave();
     this.#parts.transfers.reset();
     this.#saveState();
   }
 
-  /** The newest incarnation of a replica id that this replica knows of; 0 if it knows none. */
-  latestOf(id: ReplicaId): number {
-    return this.#members.latestOf(id);
-  }
-
   get members(): readonly Origin[] {
-    return this.#members.view();
+    return this.membership.view();
   }
 
   /** The accept time of its own last write; 0 if it has none. */
@@ -594,12 +589,7 @@ export class Replica<Op, Value> {
 
   /** True if the replica has left, and so must be opened under a new incarnation. */
   get hasLeft(): boolean {
-    return this.#members.isRetired(this.origin);
-  }
-
-  /** Yields the value of every present key, ascending by key, after `after` if it is not null. */
-  entries(after: string | null, now: number): Generator<{ readonly key: string; readonly value: Value }> {
-    return this.reader.entries(after, now);
+    return this.membership.isRetired(this.origin);
   }
 
   /** Yields the log after `after` in stamp order, including the writes of unfinished transfers. */
@@ -631,15 +621,6 @@ export class Replica<Op, Value> {
     return this.#parts.comparisons.counts;
   }
 
-  hasEnded(origin: Origin): boolean {
-    return this.#members.hasEnded(origin);
-  }
-
-  /** The members that run an earlier edition, and so cannot take late writes. */
-  get outdated(): readonly Origin[] {
-    return this.#members.outdated;
-  }
-
   /** True if the store may show writes that came in pages, and are not claimed yet. */
   get isJoining(): boolean {
     return this.#integration.awaited !== null;
@@ -652,7 +633,7 @@ export class Replica<Op, Value> {
 
   /** Every member is known to hold every write up to this accept time; 0 if unknown. */
   get stable(): number {
-    return this.#members.stable(this.#clock.latest);
+    return this.membership.stable(this.#clock.latest);
   }
 
   /** The writes that unfinished transfers have delivered. */
@@ -670,23 +651,9 @@ export class Replica<Op, Value> {
     return this.#copies.copied;
   }
 
-  /** The members that keep writes from being stable. */
-  get waitsFor(): readonly Origin[] {
-    return this.#members.waitsFor();
-  }
-
   /** The names of the missing merge procedures that operations in the log need. */
   get lacks(): readonly string[] {
     return this.#log.lacking.names();
-  }
-
-  /** The linked peers that have never responded, by id or address. The first compaction waits for them. */
-  get unmet(): readonly string[] {
-    return this.#members.unmet;
-  }
-
-  get retired(): readonly Origin[] {
-    return this.#members.retired;
   }
 
   /**
@@ -698,7 +665,7 @@ export class Replica<Op, Value> {
     return [
       `${this.origin} ${this.#run} clock ${this.#clock.latest} ${this.#pin.fingerprint()}`,
       this.#log.fingerprint(),
-      this.#members.fingerprint(),
+      this.membership.fingerprint(),
       this.#parts.transfers.fingerprint(this.#log.seen, restarts),
       this.#integration.fingerprint(),
       lives ? `${this.#copies.fingerprint()} ${this.#parts.stamps.fingerprint()}` : `${this.#copies.copied}`,
@@ -719,10 +686,10 @@ export class Replica<Op, Value> {
       baseTime,
       baseVector: baseVector.clone(),
       replaced: replaced.clone(),
-      retired: this.#members.retired,
-      clock: this.#members.attested,
+      retired: this.membership.retired,
+      clock: this.membership.attested,
       delivered: this.#parts.stamps.delivered,
-      current: this.#members.current,
+      current: this.membership.current,
       resume: latest && { received: latest.received, target: latest.target },
       store: this.#integration.store,
       compaction: {
@@ -734,7 +701,7 @@ export class Replica<Op, Value> {
         snapshot,
         corrections,
         starts: { of: this.origin, gaps: this.#parts.stamps.gaps },
-        isMixed: this.#members.isMixed,
+        isMixed: this.membership.isMixed,
       },
     });
   }

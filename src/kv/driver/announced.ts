@@ -1,14 +1,8 @@
 import type { ReplicaId } from '../../base/ids.js';
 import type { VersionVector } from '../core/version-vector.js';
+import type { Link } from './link.js';
 
-/** The part of a `Link` that deals with announced writes. */
-interface Announcer {
-  readonly announced: VersionVector | null;
-  readonly pulling: boolean;
-  expects(vector: VersionVector): boolean;
-  forgetAnnounced(): void;
-  pull(done: () => void): void;
-}
+type Announcer = Pick<Link<never>, 'announced' | 'pulling' | 'expects' | 'forgetAnnounced' | 'pull'>;
 
 /** Pulls announced writes, unless a pull in flight from another neighbour should deliver the same ones. */
 export function pullAnnounced(

@@ -1,54 +1,26 @@
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { compareIds, type ReplicaId } from '../../base/ids.js';
-import type { Log } from '../../base/log.js';
 import { type Done, fail, outcomeOf, succeed } from '../../base/outcome.js';
-import type { Clock, Timers } from '../../base/time.js';
-import {
-  type LogReply,
-  type LogRequest,
-  PAGE_BYTES_MAX,
-  type Status,
-  type StoreReply,
-  type StoreRequest,
-} from '../core/messages/admin.js';
-import type { ConflictsReply, ConflictsRequest } from '../core/messages/conflict.js';
-import type { HistoryReply, HistoryRequest } from '../core/messages/history.js';
-import type { ReadReply, ReadRequest } from '../core/messages/messages.js';
-import type {
-  FoundValue,
-  HoldsReply,
-  HoldsRequest,
-  ReadManyReply,
-  ReadManyRequest,
-  ScanReply,
-  ScanRequest,
-  WriteState,
-  WriteStateRequest,
-} from '../core/messages/read.js';
+import type { Answering } from '../core/calls.js';
+import { PAGE_BYTES_MAX, type StoreReply } from '../core/messages/admin.js';
+import type { FoundValue } from '../core/messages/read.js';
 import type { Heard } from '../core/reader.js';
 import { hasSameStamp, type Write } from '../core/write.js';
 import { type KvOperation, kvMachine } from '../machine/kv.js';
+import type { ReadContext } from './context.js';
 import { DigestHandler } from './digest-handler.js';
 import type { Link } from './link.js';
-import type { FlushGate } from './loop/flush-gate.js';
 import type { Waiting } from './observation.js';
-import type { DriverSettings } from './settings.js';
 import { AwaitedStates, Waits } from './waits.js';
 import { type Core, WatchHandler } from './watch-handler.js';
 
 /** The total size of the values in one reply that is not divided into pages. */
 const VALUES_BYTES_MAX = 8 * 1024 * 1024;
 
+type Calls = Answering<KvOperation, Uint8Array>;
 type StoredEntry = StoreReply<Uint8Array>['entries'][number];
 
-interface AnswersParts {
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly settings: DriverSettings;
-  readonly gate: FlushGate;
-  readonly log: Log;
-  /** The error while nothing can be read; null if reads are possible. */
-  readonly outage: () => BaristaError | null;
+interface AnswersParts extends ReadContext {
   readonly links: ReadonlyMap<ReplicaId, Link<KvOperation>>;
   readonly notices: () => readonly string[];
   /** Returns what is known of the writes that other replicas hold. */
@@ -72,7 +44,7 @@ export class Answers {
   constructor(core: Core, parts: AnswersParts) {
     this.#core = core;
     this.#parts = parts;
-    this.#waits = new Waits(parts.timers, parts.settings, parts.askNeighbours);
+    this.#waits = new Waits(parts, parts.askNeighbours);
     this.watches = new WatchHandler(core, parts);
     this.digests = new DigestHandler({ ...parts, core: () => this.#core });
   }
@@ -108,14 +80,14 @@ export class Answers {
     this.digests.close();
   }
 
-  read(request: ReadRequest, done: Done<ReadReply<Uint8Array>>): void {
+  readonly read: Calls['read'] = (request, done) => {
     if (this.#refuses(done)) return;
     // Writes of other replicas are durable there, so the answer waits for own writes only.
     const reply = this.#core.read(request, this.#parts.clock.now());
     this.#parts.gate.answer(done, outcomeOf(reply), 'own writes', reply.kind === 'found' ? reply.value.length : 0);
-  }
+  };
 
-  readMany(request: ReadManyRequest, done: Done<ReadManyReply<Uint8Array>>): void {
+  readonly readMany: Calls['readMany'] = (request, done) => {
     if (this.#refuses(done)) return;
     const reply = this.#core.reader.readMany(request, this.#parts.clock.now());
     const bytes = reply.kind === 'values' ? bytesOf(reply.values) : 0;
@@ -124,24 +96,24 @@ export class Answers {
       return done(fail(new BaristaError('ERR_FRAME_TOO_LARGE', message, { advice: 'Read fewer keys at a time.' })));
     }
     this.#parts.gate.answer(done, outcomeOf(reply), 'own writes', bytes);
-  }
+  };
 
-  scan(request: ScanRequest, done: Done<ScanReply<Uint8Array>>): void {
+  readonly scan: Calls['scan'] = (request, done) => {
     if (this.#refuses(done)) return;
     const reply = this.#core.reader.scan(request, this.#parts.clock.now());
     this.#parts.gate.answer(done, outcomeOf(reply), 'own writes', reply.kind === 'page' ? bytesOf(reply.entries) : 0);
-  }
+  };
 
-  holds({ needs, budgetMs }: HoldsRequest, done: Done<HoldsReply>): void {
+  readonly holds: Calls['holds'] = ({ needs, budgetMs }, done) => {
     const poll = () => {
       const missing = this.#core.reader.missing(needs);
       const value = needs.size > 0 ? { missing } : { missing, now: this.#core.reading(this.#parts.clock.now()) };
       return { value, isEnough: missing === null };
     };
     this.#wait(budgetMs, poll, done);
-  }
+  };
 
-  writeState(request: WriteStateRequest, done: Done<WriteState>): void {
+  readonly writeState: Calls['writeState'] = (request, done) => {
     const { stamp, holders, stable, budgetMs } = request;
     const poll = () => {
       const value = this.#core.reader.stateOf(stamp, this.#parts.heard());
@@ -152,39 +124,40 @@ export class Answers {
       forget();
       done(outcome);
     });
-  }
+  };
 
-  history(request: HistoryRequest, done: Done<HistoryReply<KvOperation>>): void {
+  readonly history: Calls['history'] = (request, done) => {
     if (this.#refuses(done)) return;
     const reply = this.#core.reader.history(request, this.#parts.heard(), this.#parts.clock.now());
     const bytes = reply.kind === 'history' ? sizeOf(reply.base ? [reply.base, ...reply.writes] : reply.writes) : 0;
     // The reply says that each write is durable here, so it waits for every change.
     this.#parts.gate.answer(done, succeed(reply), 'anything', bytes);
-  }
+  };
 
-  conflicts(request: ConflictsRequest, done: Done<ConflictsReply<KvOperation>>): void {
+  readonly conflicts: Calls['conflicts'] = (request, done) => {
     if (this.#refuses(done)) return;
     const reply = this.#core.reader.conflicts(request);
     const bytes = reply.kind === 'conflicts' ? sizeOf(reply.conflicts) : 0;
-    this.#parts.gate.answer(done, outcomeOf<ConflictsReply<KvOperation>>(reply), 'own writes', bytes);
-  }
+    this.#parts.gate.answer(done, outcomeOf(reply), 'own writes', bytes);
+  };
 
-  status(done: Done<Status>): void {
+  readonly status: Calls['status'] = (done) => {
     if (this.#refuses(done, null)) return;
     const links = [...this.#parts.links.values()]
       .map(({ peer, address, lastError, drift, progress, oneWay }) => {
         return { peer, address, lastError, drift, progress, ...(oneWay === null ? {} : { oneWay }) };
       })
       .sort((a, b) => compareIds(a.peer, b.peer));
-    const { origin, terms, logSize: writes, base, stable, waitsFor, unmet, retired, lacks } = this.#core;
+    const { origin, terms, logSize: writes, base, stable, lacks, horizon, membership } = this.#core;
+    const { unmet, retired } = membership;
     const seen = this.#core.seen();
-    const told = { waitsFor, unmet, retired, lacks, horizon: this.#core.horizon, notices: this.#parts.notices() };
-    this.#parts.gate.answer(done, succeed({ origin, terms, seen, writes, base, stable, ...told, links }));
-  }
+    const rest = { waitsFor: membership.waitsFor(), unmet, retired, lacks, horizon, notices: this.#parts.notices() };
+    this.#parts.gate.answer(done, succeed({ origin, terms, seen, writes, base, stable, ...rest, links }));
+  };
 
-  store(request: StoreRequest, done: Done<StoreReply<Uint8Array>>): void {
+  readonly store: Calls['store'] = (request, done) => {
     if (this.#refuses(done, null)) return;
-    const entries = this.#core.entries(request.after, this.#parts.clock.now());
+    const entries = this.#core.reader.entries(request.after, this.#parts.clock.now());
     let page: ReturnType<typeof takePage<StoredEntry>>;
     try {
       page = takePage(entries, request.entriesMax, bytesOfEntry);
@@ -192,16 +165,16 @@ export class Answers {
       return done(fail(toBaristaError(thrown)));
     }
     this.#parts.gate.answer(done, succeed({ entries: page.items, more: page.more }), 'anything', page.bytes);
-  }
+  };
 
-  log(request: LogRequest, done: Done<LogReply<KvOperation>>): void {
+  readonly log: Calls['log'] = (request, done) => {
     if (this.#refuses(done, null)) return;
     const replica = this.#core;
     const bytesOfWrite = (write: Write<KvOperation>): number => replica.bytesOf(write);
     // Writes with the same stamp stay on one page, because the next page begins after a stamp.
     const page = takePage(replica.log(request.after), request.writesMax, bytesOfWrite, hasSameStamp);
     this.#parts.gate.answer(done, succeed({ entries: page.items, more: page.more }), 'anything', page.bytes);
-  }
+  };
 
   /** Fails the call during a storage outage or an overload. True if it did. */
   #refuses(done: Done<never>, overload = this.#parts.gate.overload()): boolean {

@@ -1,7 +1,6 @@
 import { BaristaError } from '../../base/errors.js';
 import type { ReplicaId } from '../../base/ids.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
-import type { Clock, Timers } from '../../base/time.js';
 import {
   type BundleOffer,
   type ExportReply,
@@ -13,24 +12,11 @@ import {
 import type { PullBatch, PullRequest } from '../core/messages/messages.js';
 import type { BundleService, PeerConnection } from '../core/ports.js';
 import type { Replica } from '../core/replica.js';
-import { BundleImportQueue } from './bundle-import-queue.js';
+import { BundleImportQueue, type BundleImportQueueParts } from './bundle-import-queue.js';
 import { ImportHandler } from './import-handler.js';
-import { Link, type LinkSteps, NO_CONNECTION } from './link.js';
-import type { DriverSettings } from './settings.js';
 
-export interface BundleHandlerParts<Op> {
-  readonly settings: DriverSettings;
-  readonly timers: Timers;
-  readonly clock: Clock;
-  readonly steps: LinkSteps<Op>;
-  /** Returns the current core, which may be replaced. */
-  readonly replica: () => Replica<Op, unknown>;
-  readonly link: (peer: ReplicaId) => Link<Op> | undefined;
+interface BundleHandlerParts<Op> extends BundleImportQueueParts<Op> {
   readonly serve: (request: PullRequest, done: Done<PullBatch<Op>>) => void;
-  /** Answers once all earlier changes are durable. */
-  readonly settle: (done: Done<void>) => void;
-  /** Called when the last import from an unlinked peer has ended. */
-  readonly onIdle: (peer: ReplicaId) => void;
 }
 
 /** Exports and imports bundles. An export answers anonymous pull requests, and an import pulls from the bundle. */
@@ -40,20 +26,9 @@ export class BundleHandler<Op> implements BundleService<Op> {
   readonly #imports: ImportHandler<Op>;
 
   constructor(parts: BundleHandlerParts<Op>) {
-    const { settings, timers, clock, steps, replica, link, settle, onIdle } = parts;
-    const own = { ...settings, antiEntropyMs: null };
-    const nowhere = { host: '', port: 0 };
     this.#parts = parts;
-    this.#queue = new BundleImportQueue<Op>({
-      max: settings.importsMax,
-      link,
-      makeLink: (peer) => new Link<Op>(peer, nowhere, NO_CONNECTION, steps, own, timers, clock),
-      origin: () => (replica().hasLeft ? null : replica().origin),
-      holds: ({ seen }) => replica().seen().dominates(seen),
-      settle,
-      onIdle,
-    });
-    this.#imports = new ImportHandler((offer, way, done) => this.pullThrough(offer, way, done), timers, settings);
+    this.#queue = new BundleImportQueue(parts);
+    this.#imports = new ImportHandler((offer, way, done) => this.pullThrough(offer, way, done), parts);
   }
 
   exportBatch({ since: seen, ...progress }: ExportRequest, done: Done<ExportReply<Op>>): void {
@@ -101,7 +76,10 @@ function checkOffer<Op>(
   const isOwn = from === replica.origin;
   const refusal = replica.refusalOf({ terms, from: isOwn ? NOBODY : from, to: replica.id, fresh: seen });
   // The writes of an ended incarnation are valid.
-  if (refusal !== null && !(replica.hasEnded(from) && ['ERR_RETIRED', 'ERR_IDENTITY'].includes(refusal.code)))
+  if (
+    refusal !== null &&
+    !(replica.membership.hasEnded(from) && ['ERR_RETIRED', 'ERR_IDENTITY'].includes(refusal.code))
+  )
     return BaristaError.of(refusal.code, `the bundle of ${from} is refused: ${refusal.message}`);
   const lacking = replica.seen().missing(since);
   if (lacking !== null) {

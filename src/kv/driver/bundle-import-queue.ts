@@ -3,20 +3,19 @@ import { type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { type Done, fail, type Outcome } from '../../base/outcome.js';
 import type { BundleOffer } from '../core/messages/bundle.js';
 import type { PeerConnection } from '../core/ports.js';
-import type { Link } from './link.js';
+import type { Replica } from '../core/replica.js';
+import type { DriverContext } from './context.js';
+import { Link, type LinkSteps, NO_CONNECTION } from './link.js';
 
 /** The attempts to import a bundle. An attempt is repeated only if the replica took a new incarnation. */
 const ATTEMPTS_MAX = 4;
+const NOWHERE = { host: '', port: 0 };
 
-interface BundleImportQueueParts<Op> {
-  readonly max: number;
+export interface BundleImportQueueParts<Op> extends DriverContext {
+  readonly steps: LinkSteps<Op>;
+  /** Returns the current core, which may be replaced. */
+  readonly replica: () => Replica<Op, unknown>;
   readonly link: (peer: ReplicaId) => Link<Op> | undefined;
-  /** Creates a link for an unlinked peer. It never starts a pull. */
-  readonly makeLink: (peer: ReplicaId) => Link<Op>;
-  /** The replica's origin; null between two incarnations. */
-  readonly origin: () => Origin | null;
-  /** True if the replica's vector covers all that the bundle offers. */
-  readonly holds: (offer: BundleOffer) => boolean;
   /** Answers once all earlier changes are durable. */
   readonly settle: (done: Done<void>) => void;
   /** Called when the last import from the peer has ended. */
@@ -27,7 +26,7 @@ interface BundleImportQueueParts<Op> {
 export class BundleImportQueue<Op> {
   readonly #parts: BundleImportQueueParts<Op>;
   readonly #ownLinks = new Map<ReplicaId, Link<Op>>();
-  #underWay = 0;
+  #inFlight = 0;
 
   constructor(parts: BundleImportQueueParts<Op>) {
     this.#parts = parts;
@@ -35,12 +34,13 @@ export class BundleImportQueue<Op> {
 
   /** Pulls everything that `way` offers, and answers once that is durable. */
   pull(offer: BundleOffer, way: PeerConnection<Op>, done: Done<void>): void {
-    if (this.#underWay >= this.#parts.max) {
-      return done(fail(new BaristaError('ERR_OVERLOADED', `${this.#parts.max} bundles are already being imported`)));
+    const { importsMax } = this.#parts.settings;
+    if (this.#inFlight >= importsMax) {
+      return done(fail(new BaristaError('ERR_OVERLOADED', `${importsMax} bundles are already being imported`)));
     }
-    this.#underWay += 1;
+    this.#inFlight += 1;
     this.#attempt(offer, way, 1, (outcome) => {
-      this.#underWay -= 1;
+      this.#inFlight -= 1;
       done(outcome);
     });
   }
@@ -57,7 +57,8 @@ export class BundleImportQueue<Op> {
   }
 
   #attempt(offer: BundleOffer, way: PeerConnection<Op>, attempt: number, done: Done<void>): void {
-    const { link, origin, settle, holds, onIdle } = this.#parts;
+    const { link, replica, settle, onIdle } = this.#parts;
+    const origin = (): Origin | null => (replica().hasLeft ? null : replica().origin);
     const peer = replicaIdOf(offer.from);
     const before = origin();
     (link(peer) ?? this.#ownLink(peer)).pullThrough(way, offer.live === true, (outcome) => {
@@ -67,24 +68,23 @@ export class BundleImportQueue<Op> {
           this.cut(peer);
           onIdle(peer);
         }
-        const hasBegunAgain = !outcome.ok && settled.ok && origin() !== before && origin() !== null;
-        if (hasBegunAgain && attempt < ATTEMPTS_MAX) return this.#attempt(offer, way, attempt + 1, done);
+        const isReincarnated = !outcome.ok && settled.ok && origin() !== before && origin() !== null;
+        if (isReincarnated && attempt < ATTEMPTS_MAX) return this.#attempt(offer, way, attempt + 1, done);
         const ended: Outcome<void> = outcome.ok ? settled : outcome;
         if (!ended.ok && ended.error.code === 'ERR_NOT_LINKED') {
           const message = `replica ${peer} was linked or unlinked during the import: import the bundle again`;
           return done(fail(new BaristaError('ERR_BEHIND', message)));
         }
-        if (!ended.ok || holds(offer)) return done(ended);
+        if (!ended.ok || replica().seen().dominates(offer.seen)) return done(ended);
         done(fail(new BaristaError('ERR_BEHIND', 'the replica must catch up first: import the bundle again')));
       });
     });
   }
 
   #ownLink(peer: ReplicaId): Link<Op> {
-    const there = this.#ownLinks.get(peer);
-    if (there !== undefined) return there;
-    const made = this.#parts.makeLink(peer);
-    this.#ownLinks.set(peer, made);
-    return made;
+    const context = { ...this.#parts, settings: { ...this.#parts.settings, antiEntropyMs: null } };
+    const link = this.#ownLinks.get(peer) ?? new Link(peer, NOWHERE, NO_CONNECTION, this.#parts.steps, context);
+    this.#ownLinks.set(peer, link);
+    return link;
   }
 }

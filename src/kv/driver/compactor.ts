@@ -1,7 +1,8 @@
 import type { ReplicaId } from '../../base/ids.js';
-import type { Cancel, Timers } from '../../base/time.js';
+import type { Cancel } from '../../base/time.js';
+import type { DriverContext } from './context.js';
 
-export interface CompactorSteps {
+interface CompactorParts extends DriverContext {
   /** Compacts some of the stable writes, and calls `done` once that is durable, with true if more are left. */
   compact(done: (more: boolean) => void): void;
   neighbours(): readonly ReplicaId[];
@@ -10,9 +11,7 @@ export interface CompactorSteps {
 
 /** Periodically requests stability reports, compacts in steps, and schedules a comparison with one neighbour. */
 export class Compactor {
-  readonly #steps: CompactorSteps;
-  readonly #timers: Timers;
-  readonly #periodMs: number | null;
+  readonly #parts: CompactorParts;
   /** The neighbours whose next pull asks for a report, with the number of hops over which each forwards the request. */
   readonly #due = new Map<ReplicaId, number>();
   readonly #toCompare = new Set<ReplicaId>();
@@ -22,10 +21,8 @@ export class Compactor {
   #cancelTimer: Cancel | null = null;
   #closed = false;
 
-  constructor(steps: CompactorSteps, timers: Timers, periodMs: number | null) {
-    this.#steps = steps;
-    this.#timers = timers;
-    this.#periodMs = periodMs;
+  constructor(parts: CompactorParts) {
+    this.#parts = parts;
     this.#wait();
   }
 
@@ -63,9 +60,9 @@ export class Compactor {
   }
 
   #step(): void {
-    this.#steps.compact((more) => {
+    this.#parts.compact((more) => {
       if (more && !this.#closed) {
-        this.#timers.soon(() => this.#step());
+        this.#parts.timers.soon(() => this.#step());
         return;
       }
       this.#running = false;
@@ -74,10 +71,11 @@ export class Compactor {
   }
 
   #wait(): void {
-    if (this.#periodMs === null || this.#closed) return;
-    this.#cancelTimer = this.#timers.after(this.#periodMs, () => {
-      const neighbours = this.#steps.neighbours();
-      if (this.#steps.hasToCompact()) this.ask(neighbours);
+    const { compactMs } = this.#parts.settings;
+    if (compactMs === null || this.#closed) return;
+    this.#cancelTimer = this.#parts.timers.after(compactMs, () => {
+      const neighbours = this.#parts.neighbours();
+      if (this.#parts.hasToCompact()) this.ask(neighbours);
       if (neighbours.length > 0) this.#toCompare.add(neighbours[this.#periods++ % neighbours.length] as ReplicaId);
       this.run(() => this.#wait());
     });

@@ -2,14 +2,13 @@ import { BaristaError } from '../../base/errors.js';
 import { Digest } from '../../base/hash.js';
 import { compareKeys } from '../../base/ids.js';
 import { assert, type Done, fail, isRefused, type Refused, succeed } from '../../base/outcome.js';
-import type { Clock, Timers } from '../../base/time.js';
 import { type DigestReply, type DigestRequest, RANGES_MAX, type RangeDigest } from '../core/messages/digest.js';
 import type { FoundValue } from '../core/messages/read.js';
 import type { KeyEntry } from '../core/ports.js';
 import type { Replica } from '../core/replica.js';
 import { VersionVector } from '../core/version-vector.js';
 import type { KvOperation } from '../machine/kv.js';
-import type { FlushGate } from './loop/flush-gate.js';
+import type { ReadContext } from './context.js';
 
 /** The maximum number of keys examined for one reply. */
 const KEYS_MAX = 65_536;
@@ -19,13 +18,8 @@ const STEP_BYTES = 1024 * 1024;
 
 type Found = FoundValue<Uint8Array> | null;
 
-export interface DigestHandlerParts {
+interface DigestHandlerParts extends ReadContext {
   readonly core: () => Replica<KvOperation, Uint8Array>;
-  readonly gate: FlushGate;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  /** The error while nothing can be read; null if reads are possible. */
-  readonly outage: () => BaristaError | null;
 }
 
 /** Computes digests of ranges of keys, in steps, between which the replica serves others. */

@@ -1,15 +1,13 @@
 import { BaristaError, type ErrorCode } from '../../base/errors.js';
 import { namesakeOf, type Origin, originOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
-import type { Log } from '../../base/log.js';
 import type { Metrics } from '../../base/metrics.js';
 import { type Done, fail, isRefused, outcomeOf, type Refused, succeed } from '../../base/outcome.js';
-import type { Cancel, Clock, Timers } from '../../base/time.js';
+import type { Cancel } from '../../base/time.js';
 import { reversePull } from '../core/anti-entropy/turned-pull.js';
 import type { AuthenticateReply, AuthenticateRequest, Submission } from '../core/calls.js';
-import type { LinkRequest, RetireRequest, Status, UnlinkRequest } from '../core/messages/admin.js';
+import type { LinkRequest, RetireRequest, UnlinkRequest } from '../core/messages/admin.js';
 import type {
   DeferredPull,
-  Drift,
   Integrated,
   PullBatch,
   PullRequest,
@@ -26,13 +24,14 @@ import { Answers } from './answers.js';
 import { BatchPipeline } from './batch-pipeline.js';
 import { BundleHandler } from './bundle-handler.js';
 import { Compactor } from './compactor.js';
+import type { DriverContext } from './context.js';
 import { DuplicateSuppression } from './duplicate-suppression.js';
 import { Link, type LinkSteps, type PullOptions } from './link.js';
 import { FlushGate, Outage } from './loop/flush-gate.js';
 import { type Arrival, Pace } from './loop/pace.js';
 import { Notices } from './notices.js';
 import { type Observation, observe } from './observation.js';
-import { type DriverSettings, OVERTAKEN_MAX, RENEWALS_MAX, RENEWALS_WITHIN_MS } from './settings.js';
+import { OVERTAKEN_MAX, RENEWALS_MAX, RENEWALS_WITHIN_MS } from './settings.js';
 import { Stabilizer } from './stabilizer.js';
 import { SurveyHandler } from './survey-handler.js';
 
@@ -48,16 +47,12 @@ type Calls = ReplicaService<KvOperation, Uint8Array>;
 /** The part of a link that the link keeper uses. */
 export type LinkView = Pick<Link<KvOperation>, 'address' | 'lastError' | 'oneWay' | 'works' | 'wasAsked' | 'pull'>;
 
-export interface DriverConfig {
+export interface DriverConfig extends DriverContext {
   /** Opens the core on the storage: at the start, and after a rollback. */
   readonly openReplica: (peers: Iterable<string>) => Replica<KvOperation, Uint8Array>;
   readonly storage: FlushedStorage<KvOperation>;
   readonly dialer: PeerDialer<KvOperation>;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly log: Log;
   readonly metrics?: Metrics | undefined;
-  readonly settings: DriverSettings;
   /** Called once, after a shutdown request was acknowledged. */
   readonly onShutdown: () => void;
   /** Gives the storage an incarnation above its current one and `latest`, for `openReplica` to open as `id`. */
@@ -102,7 +97,8 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   constructor(config: DriverConfig) {
     this.#config = config;
     this.#replica = config.openReplica(this.peers);
-    this.#outage = new Outage(config, {
+    this.#outage = new Outage({
+      ...config,
       // Reopen the core on the durable data, so that it never exposes anything that was rolled back.
       recovered: () => {
         this.#requests = new WeakSet();
@@ -121,26 +117,28 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       config.settings.heldBytesMax,
       config.metrics,
     );
-    this.#notices = new Notices(() => this.#replica, this.#links, this.unmetBecause, config);
-    this.#compactor = new Compactor(
-      {
-        compact: (done) => {
-          const claimed = this.#replica.seen();
-          const more = this.#outage.ofWrites === null && this.#replica.compact(config.clock.now());
-          this.#gate.changed('claims');
-          // Compaction may have claimed writes of replicas that are gone.
-          if (!claimed.dominates(this.#replica.seen())) this.#notifyNeighbours();
-          this.#answers.changed();
-          // Without anti-entropy, unreplicated writes are expected, and no reason for a warning.
-          if (config.settings.antiEntropyMs !== null) this.#notices.check();
-          this.#gate.answer((outcome) => done(more && outcome.ok), succeed(undefined));
-        },
-        neighbours: () => [...this.#links.keys()],
-        hasToCompact: () => this.#replica.hasToCompact(config.clock.now()),
+    this.#notices = new Notices({
+      ...config,
+      core: () => this.#replica,
+      links: this.#links,
+      unmetBecause: this.unmetBecause,
+    });
+    this.#compactor = new Compactor({
+      ...config,
+      compact: (done) => {
+        const claimed = this.#replica.seen();
+        const more = this.#outage.ofWrites === null && this.#replica.compact(config.clock.now());
+        this.#gate.changed('claims');
+        // Compaction may have claimed writes of replicas that are gone.
+        if (!claimed.dominates(this.#replica.seen())) this.#notifyNeighbours();
+        this.#answers.changed();
+        // Without anti-entropy, unreplicated writes are expected, and no reason for a warning.
+        if (config.settings.antiEntropyMs !== null) this.#notices.check();
+        this.#gate.answer((outcome) => done(more && outcome.ok), succeed(undefined));
       },
-      config.timers,
-      config.settings.compactMs,
-    );
+      neighbours: () => [...this.#links.keys()],
+      hasToCompact: () => this.#replica.hasToCompact(config.clock.now()),
+    });
     this.bundles = new BundleHandler<KvOperation>({
       ...config,
       steps: this,
@@ -150,7 +148,9 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       settle: (done) => this.#gate.answer(done, succeed(undefined)),
       onIdle: (peer) => this.#pipelines.delete(peer),
     });
-    this.#stabilizer = new Stabilizer(config, this.#compactor, {
+    this.#stabilizer = new Stabilizer({
+      ...config,
+      compactor: this.#compactor,
       neighbours: () => this.#links.keys(),
       pullFrom: (peer, done) => this.#pullFrom(peer, done),
       answer: (done, outcomes) => this.#gate.answer(done, succeed({ outcomes, seen: this.#replica.seen() })),
@@ -220,6 +220,8 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   readonly watch: Calls['watch'] = (request, done) => this.#answers.watches.watch(request, done);
   readonly history: Calls['history'] = (request, done) => this.#answers.history(request, done);
   readonly conflicts: Calls['conflicts'] = (request, done) => this.#answers.conflicts(request, done);
+  readonly status: Calls['status'] = (done) => this.#answers.status(done);
+  readonly arriving = (): void => this.bundles.arriving();
   readonly store: Calls['store'] = (request, done) => this.#answers.store(request, done);
   readonly log: Calls['log'] = (request, done) => this.#answers.log(request, done);
   readonly digest: Calls['digest'] = (request, done) => this.#answers.digests.digest(request, done);
@@ -295,7 +297,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
 
   link(request: LinkRequest, done: Done<void>): void {
     const { peer, address, incarnation } = request;
-    const { settings, timers, clock, dialer } = this.#config;
+    const { settings, dialer } = this.#config;
     if (peer === this.#replica.id) {
       const advice = 'Name another replica.';
       return done(fail(new BaristaError('ERR_IDENTITY', `replica ${peer} cannot be its own peer`, { advice })));
@@ -312,7 +314,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       this.bundles.cut(peer);
       this.#surveys.forget(peer);
       this.peers.add(peer);
-      this.#links.set(peer, new Link(peer, address, dialer.dial(peer, address), this, settings, timers, clock));
+      this.#links.set(peer, new Link(peer, address, dialer.dial(peer, address), this, this.#config));
     }
     this.#gate.answer(done, succeed(undefined));
   }
@@ -326,10 +328,6 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
     done(succeed(undefined));
   }
 
-  status(done: Done<Status>): void {
-    this.#answers.status(done);
-  }
-
   /** Returns the state of the replica for operators. It costs a search for each link and origin. */
   observe(): Observation {
     return observe({
@@ -340,10 +338,6 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
       waiting: { flush: this.#gate.waiting, ...this.#answers.waiting },
       now: this.#config.clock.now(),
     });
-  }
-
-  arriving(): void {
-    this.bundles.arriving();
   }
 
   retire({ id }: RetireRequest, done: Done<void>): void {
@@ -453,14 +447,6 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   interrupted(peer: ReplicaId): void {
     this.#replica.interrupted(peer);
     this.#duplicates.lost(peer, this.#missing);
-  }
-
-  failing(peer: ReplicaId, error: BaristaError): void {
-    this.#config.log.warn({ peer, code: error.code }, `cannot pull from replica ${peer}, retrying: ${error.message}`);
-  }
-
-  recovered(peer: ReplicaId, lastedMs: number): void {
-    this.#config.log.info({ peer, lastedMs }, `pulling from replica ${peer} works again`);
   }
 
   /** Pushes writes to a peer that cannot pull. This is a reverse pull, so it also reveals what the peer holds. */
@@ -578,18 +564,9 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
           `${formerly} continues as ${origin}${isShared ? `: another machine runs as replica ${id}` : why}`,
         );
       },
-      this.#replica.latestOf(next),
+      this.#replica.membership.latestOf(next),
       next,
     );
-  }
-
-  deferred(peer: ReplicaId, { origin, aheadMs }: Drift): void {
-    const what = `a write of ${origin} is ${aheadMs} ms ahead of the wall clock: the remaining writes from replica ${peer} are deferred`;
-    this.#config.log.warn({ peer, code: 'ERR_CLOCK_DRIFT', origin, aheadMs }, what);
-  }
-
-  released(peer: ReplicaId): void {
-    this.#config.log.info({ peer }, `writes from replica ${peer} are no longer deferred`);
   }
 
   /** Pulls the announced writes that the finished pull did not deliver. */

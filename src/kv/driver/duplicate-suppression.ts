@@ -4,24 +4,14 @@ import type { UpdateNotice } from '../core/messages/messages.js';
 import type { SurveyNews } from '../core/messages/survey.js';
 import type { Replica } from '../core/replica.js';
 import { VersionVector } from '../core/version-vector.js';
+import type { Link } from './link.js';
 
-/**
- * The largest number of neighbours that a notice names as notified. With more, the names would be most of the notice.
- */
+/** The maximum number of notified neighbours that a notice names, so that the names do not dominate it. */
 const NAMED_MAX = 16;
-/**
- * The limit for notices with a survey, since each neighbour that is not named forwards the survey to all the others.
- */
+/** The same for notices with a survey, since each unnamed neighbour forwards the survey to all the others. */
 const ASKED_NAMED_MAX = 256;
 
-interface Neighbour {
-  /** True if this replica notifies it of new writes. */
-  readonly isNotified: boolean;
-  notify(): void;
-  /** Records that the neighbour may hold `lacking`, which this replica lacks. */
-  announce(lacking: VersionVector): void;
-}
-
+type Neighbour = Pick<Link<never>, 'isNotified' | 'notify' | 'announce'>;
 type NoticeSource = Pick<Replica<never, never>, 'terms' | 'origin' | 'nextNews'>;
 
 /** A neighbour that notifies others. */

@@ -5,7 +5,7 @@ import type { Cancel, Timers } from '../../base/time.js';
 import type { BundleOffer, ImportBatch, ImportReply } from '../core/messages/bundle.js';
 import type { PullBatch, PullRequest, UpdateNotice } from '../core/messages/messages.js';
 import type { PeerConnection } from '../core/ports.js';
-import type { DriverSettings } from './settings.js';
+import type { DriverContext } from './context.js';
 
 /** Pulls through `way` what a bundle offers, and answers once everything is taken. */
 type Pull<Op> = (offer: BundleOffer, way: PeerConnection<Op>, done: Done<void>) => void;
@@ -16,58 +16,51 @@ type Pull<Op> = (offer: BundleOffer, way: PeerConnection<Op>, done: Done<void>) 
  */
 export class ImportHandler<Op> {
   readonly #pull: Pull<Op>;
-  readonly #timers: Timers;
-  readonly #partTimeoutMs: number;
-  readonly #livePartTimeoutMs: number;
+  readonly #context: DriverContext;
   readonly #imports = new Map<number, ReversePull<Op>>();
   /** The imports of replicas that push their writes, at most one each. */
   readonly #live = new Map<ReplicaId, ReversePull<Op>>();
   #last = 0;
 
-  constructor(
-    pull: Pull<Op>,
-    timers: Timers,
-    settings: Pick<DriverSettings, 'importPartTimeoutMs' | 'livePartTimeoutMs'>,
-  ) {
+  constructor(pull: Pull<Op>, context: DriverContext) {
     this.#pull = pull;
-    this.#timers = timers;
-    this.#partTimeoutMs = settings.importPartTimeoutMs;
-    this.#livePartTimeoutMs = settings.livePartTimeoutMs;
+    this.#context = context;
   }
 
   begin(offer: BundleOffer, done: Done<ImportReply>): void {
     this.#last += 1;
     const number = this.#last;
     const isLive = offer.live === true;
-    const partTimeoutMs = isLive ? this.#livePartTimeoutMs : this.#partTimeoutMs;
-    const turned = new ReversePull<Op>(number, this.#timers, partTimeoutMs, done);
+    const { settings, timers } = this.#context;
+    const partTimeoutMs = isLive ? settings.livePartTimeoutMs : settings.importPartTimeoutMs;
+    const reverse = new ReversePull<Op>(number, timers, partTimeoutMs, done);
     const peer = replicaIdOf(offer.from);
-    this.#imports.set(number, turned);
+    this.#imports.set(number, reverse);
     if (isLive) {
       this.#live.get(peer)?.close();
-      this.#live.set(peer, turned);
+      this.#live.set(peer, reverse);
     }
-    this.#pull(offer, turned, (outcome) => {
+    this.#pull(offer, reverse, (outcome) => {
       this.#imports.delete(number);
-      if (this.#live.get(peer) === turned) this.#live.delete(peer);
-      turned.end(outcome);
+      if (this.#live.get(peer) === reverse) this.#live.delete(peer);
+      reverse.end(outcome);
     });
   }
 
   receive({ number, batch }: ImportBatch<Op>, done: Done<ImportReply>): void {
-    const turned = this.#imports.get(number);
-    if (turned !== undefined) return turned.answer(batch, done);
+    const reverse = this.#imports.get(number);
+    if (reverse !== undefined) return reverse.answer(batch, done);
     const message = `import ${number} has ended or timed out`;
     done(fail(new BaristaError('ERR_CLOSED', message)));
   }
 
   /** Extends the deadlines, because a part of a large call has arrived. */
   arriving(): void {
-    for (const turned of this.#imports.values()) turned.extend();
+    for (const reverse of this.#imports.values()) reverse.extend();
   }
 
   close(): void {
-    for (const turned of this.#imports.values()) turned.close();
+    for (const reverse of this.#imports.values()) reverse.close();
   }
 }
 

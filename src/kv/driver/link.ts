@@ -5,7 +5,7 @@ import { ORIGINS_MAX } from '../../base/limits.js';
 import { HeldPoll, LongPoll } from '../../base/long-poll.js';
 import { type Done, fail, type Outcome, type Refused, succeed } from '../../base/outcome.js';
 import { isUnreachable } from '../../base/retry/failures.js';
-import type { Cancel, Clock, Timers } from '../../base/time.js';
+import type { Cancel } from '../../base/time.js';
 import { pullAhead, substitutesFor } from '../core/anti-entropy/pull-ahead.js';
 import type { OneWay, Progress } from '../core/messages/admin.js';
 import type {
@@ -19,11 +19,11 @@ import type {
 } from '../core/messages/messages.js';
 import type { ImportConnection, LinkConnection, PeerConnection } from '../core/ports.js';
 import { VersionVector } from '../core/version-vector.js';
+import type { DriverContext } from './context.js';
 import { Deferred } from './loop/deferred.js';
 import { FailureLog } from './loop/failure-log.js';
 import { Pace } from './loop/pace.js';
 import { Notifier } from './notifier.js';
-import type { DriverSettings } from './settings.js';
 
 /** Failures to pull that end within this time, in milliseconds, are not logged. */
 const LOG_AFTER_MS = 2_000;
@@ -72,20 +72,12 @@ export interface LinkSteps<Op> {
     done: Done<Integrated | DeferredPull | Refused | Renewal>,
   ): void;
   interrupted(peer: ReplicaId): void;
-  /** Reports that pulls from `peer` have failed for some time: when that begins, and at intervals. */
-  failing(peer: ReplicaId, error: BaristaError): void;
-  /** Reports the end of failures that were reported, and how long they lasted. */
-  recovered(peer: ReplicaId, lastedMs: number): void;
   /** Pushes everything that the replica holds to the peer. */
   push(connection: ImportConnection<Op>, done: Done<void>): void;
   /** Reports that the reply to `request` ends this incarnation. */
   renew(peer: ReplicaId, request: PullRequest): void;
   /** Reports that a peer refused `request`, because this replica runs on copied or rolled-back data. */
   copied(request: PullRequest, error: BaristaError): void;
-  /** Reports once that the pull from `peer` waits for the wall clock to catch up. */
-  deferred(peer: ReplicaId, drift: Drift): void;
-  /** Reports that the pull from `peer` no longer waits. */
-  released(peer: ReplicaId): void;
   /** Reports that a pull has ended, and that its callers were answered. */
   pullEnded(): void;
   /** The next notice, or null. The peer knows of `known`, and believes that this replica notifies `named`. */
@@ -129,9 +121,7 @@ export class Link<Op> {
   readonly address: Address;
   readonly #connection: LinkConnection<Op>;
   readonly #steps: LinkSteps<Op>;
-  readonly #settings: DriverSettings;
-  readonly #timers: Timers;
-  readonly #clock: Clock;
+  readonly #context: DriverContext;
   readonly #notifier: Notifier;
   readonly #heartbeat: LongPoll;
   /** The peer's heartbeat. Answering it early makes the peer pull. */
@@ -198,17 +188,14 @@ export class Link<Op> {
     address: Address,
     connection: LinkConnection<Op>,
     steps: LinkSteps<Op>,
-    settings: DriverSettings,
-    timers: Timers,
-    clock: Clock,
+    context: DriverContext,
   ) {
+    const { settings, timers, clock } = context;
     this.peer = peer;
     this.address = address;
     this.#connection = connection;
     this.#steps = steps;
-    this.#settings = settings;
-    this.#timers = timers;
-    this.#clock = clock;
+    this.#context = context;
     this.#pace = new Pace(settings.batchBytesMax);
     // Numbers begin above those of an earlier process.
     this.#lastNumber = clock.now();
@@ -256,7 +243,7 @@ export class Link<Op> {
   get oneWay(): OneWay | null {
     if (this.#pushes) return 'out';
     const isUnreached = this.#lastError !== null && isUnreachable(this.#lastError);
-    const isPushed = this.#peerPushedAt !== null && this.#clock.now() - this.#peerPushedAt < 2 * IDLE_PULL_MS_MAX;
+    const isPushed = this.#peerPushedAt !== null && this.#now - this.#peerPushedAt < 2 * IDLE_PULL_MS_MAX;
     return isUnreached && isPushed && this.wasAsked(PRESENT_MS) ? 'in' : null;
   }
 
@@ -281,7 +268,7 @@ export class Link<Op> {
 
   /** Records that the peer pulls, so that nothing need be pushed to it. */
   asked(): void {
-    this.#askedAt = this.#clock.now();
+    this.#askedAt = this.#now;
     this.#pushes = false;
     this.#peerHeartbeat.acknowledge();
   }
@@ -305,7 +292,7 @@ export class Link<Op> {
 
   /** True if the peer pulled within so many milliseconds, or has nothing to pull and a heartbeat outstanding. */
   wasAsked(withinMs: number): boolean {
-    return this.#askedAt !== null && (this.#peerHeartbeat.isQuiet || this.#clock.now() - this.#askedAt < withinMs);
+    return this.#askedAt !== null && (this.#peerHeartbeat.isQuiet || this.#now - this.#askedAt < withinMs);
   }
 
   /** Pushes writes to the peer, which cannot pull, until it can. */
@@ -331,7 +318,7 @@ export class Link<Op> {
   /** The progress of the current pull; null if there is none, or it has only one batch. */
   get progress(): Progress | null {
     if (this.#turn === null || this.#total === null) return null;
-    const seconds = Math.max(this.#clock.now() - this.#begunAt, 1) / 1_000;
+    const seconds = Math.max(this.#now - this.#begunAt, 1) / 1_000;
     const total = Math.max(this.#total, this.#received);
     return { done: this.#received, total, perSecond: Math.round(this.#received / seconds) };
   }
@@ -430,6 +417,10 @@ export class Link<Op> {
     this.#end(fail(new BaristaError('ERR_NOT_LINKED', `the link to replica ${this.peer} was closed`)));
   }
 
+  get #now(): number {
+    return this.#context.clock.now();
+  }
+
   /** Runs once a period. With heartbeats, the interval between pulls grows with the time since the last change. */
   #tick(periodMs: number): void {
     const next = (): void => {
@@ -437,13 +428,13 @@ export class Link<Op> {
       this.#startHeartbeat();
       // On a slow link, pulls that find nothing take a small part of the time.
       const delayMs = Math.max(this.oneWay === 'in' ? UNREACHABLE_MS : this.#pauseMs, periodMs);
-      this.#cancelTimer = this.#timers.after(delayMs, () => {
+      this.#cancelTimer = this.#context.timers.after(delayMs, () => {
         this.#idleMs += delayMs;
         this.#sinceSyncMs += delayMs;
         this.#tick(periodMs);
       });
     };
-    if (this.#settings.heartbeatMs === null || this.lastError !== null) this.#idleMs = 0;
+    if (this.#context.settings.heartbeatMs === null || this.lastError !== null) this.#idleMs = 0;
     const intervalMs = this.#idleMs * (this.#steps.needsReport(this.peer) ? REPORT_FRACTION : 1 / 2);
     if (this.#sinceSyncMs >= Math.min(intervalMs, IDLE_PULL_MS_MAX)) this.#sync(next);
     else next();
@@ -454,7 +445,7 @@ export class Link<Op> {
     if (this.#closed) return;
     this.#sinceSyncMs = 0;
     this.pull((outcome) => {
-      const now = this.#clock.now();
+      const now = this.#now;
       const isEmpty = outcome.ok && this.#received === 0;
       this.#pauseMs = isEmpty ? Math.min(IDLE_FACTOR * (now - this.#begunAt), IDLE_MS_MAX) : 0;
       if (outcome.ok && this.#nextPush === null && Math.abs(now - this.#pushedAt) >= PUSH_MS)
@@ -465,7 +456,7 @@ export class Link<Op> {
 
   /** A one-way link has one heartbeat instead of two, and so can afford twice the rate to keep a NAT mapping open. */
   #startHeartbeat(): void {
-    const { heartbeatMs } = this.#settings;
+    const { heartbeatMs } = this.#context.settings;
     if (heartbeatMs === null || this.#closed || !this.#works) return;
     this.#heartbeat.start(() => (this.#pushes ? heartbeatMs / 2 : heartbeatMs));
   }
@@ -481,7 +472,7 @@ export class Link<Op> {
     this.#steps.push(this.#connection, (outcome) => {
       const next = this.#nextPush ?? [];
       this.#nextPush = null;
-      this.#pushedAt = this.#clock.now();
+      this.#pushedAt = this.#now;
       done(outcome);
       if (next.length === 0) return;
       this.#push((again) => {
@@ -492,7 +483,7 @@ export class Link<Op> {
 
   #begin(): void {
     this.#turn = {};
-    this.#begunAt = this.#clock.now();
+    this.#begunAt = this.#now;
     this.#pace.begin();
     this.#received = 0;
     this.#total = null;
@@ -513,7 +504,7 @@ export class Link<Op> {
   #step(ahead: PipelinedRequest<Op> | null = null): void {
     const turn = this.#turn;
     // A bundle is read as fast as the disk allows.
-    const bytesMax = this.#alternate?.isLive === false ? this.#settings.batchBytesMax : this.#pace.bytes;
+    const bytesMax = this.#alternate?.isLive === false ? this.#context.settings.batchBytesMax : this.#pace.bytes;
     const mayReport = ahead === null && (this.#alternate !== null || this.oneWay !== 'in');
     this.#steps.nextPull(this.peer, { bytesMax, mayReport }, (next) => {
       if (this.#turn !== turn) return;
@@ -537,16 +528,16 @@ export class Link<Op> {
 
   #call(request: PullRequest): Deferred<Answer<Op>> {
     const answer = new Deferred<Answer<Op>>();
-    const askedAt = this.#clock.now();
+    const askedAt = this.#now;
     const isDirect = this.#alternate === null;
-    (this.#alternate?.source ?? this.#connection).pull(request, this.#settings.pullTimeoutMs, (outcome) => {
+    (this.#alternate?.source ?? this.#connection).pull(request, this.#context.settings.pullTimeoutMs, (outcome) => {
       if (isDirect && this.#alternate?.isLive === true && isAnswered(outcome)) {
         // A peer that is pulled from stops pushing, so nothing more arrives on this way.
         this.#end(
           fail(new BaristaError('ERR_CONN', `replica ${this.peer} is reachable again, and has stopped pushing`)),
         );
       }
-      answer.give({ outcome, askedAt, at: this.#clock.now() });
+      answer.give({ outcome, askedAt, at: this.#now });
     });
     return answer;
   }
@@ -567,13 +558,13 @@ export class Link<Op> {
     if (ahead === null) return this.#integrate(request, batch, null);
     // The new request is sent before this thread is busy with the batch.
     const turn = this.#turn;
-    this.#timers.soon(() => {
+    this.#context.timers.soon(() => {
       if (this.#turn === turn) this.#integrate(request, batch, ahead);
     });
   }
 
   #integrate(request: PullRequest, batch: PullBatch<Op>, ahead: PipelinedRequest<Op> | null): void {
-    const turn = this.#turn;
+    const [turn, { peer }, { log }] = [this.#turn, this, this.#context];
     this.#steps.integrate(this.peer, request, batch, (outcome) => {
       if (this.#turn !== turn) return;
       if (!outcome.ok) return this.#fail(outcome.error);
@@ -590,13 +581,13 @@ export class Link<Op> {
         this.#works = true;
         this.#lastError = null;
         this.#peerPushedAt = null;
-      } else if (this.#alternate.isLive) this.#peerPushedAt = this.#clock.now();
-      const lastedMs = this.#failures.succeeded(this.#clock.now());
-      if (lastedMs !== null) this.#steps.recovered(this.peer, lastedMs);
+      } else if (this.#alternate.isLive) this.#peerPushedAt = this.#now;
+      const lastedMs = this.#failures.succeeded(this.#now);
+      if (lastedMs !== null) log.info({ peer, lastedMs }, `pulling from replica ${peer} works again`);
       if (outcome.value.more) return this.#step(ahead);
-      if (this.#drift !== null) this.#steps.released(this.peer);
+      if (this.#drift !== null) log.info({ peer }, `writes from replica ${peer} are no longer deferred`);
       this.#drift = null;
-      if (this.#alternate?.isLive !== false) this.#currentAt = this.#clock.now();
+      if (this.#alternate?.isLive !== false) this.#currentAt = this.#now;
       this.#end(succeed(undefined));
     });
   }
@@ -635,8 +626,9 @@ export class Link<Op> {
     this.#works = true;
     this.#drift = { origin, aheadMs };
     this.#lastError = 'ERR_CLOCK_DRIFT';
-    if (!known) this.#steps.deferred(this.peer, this.#drift);
     const what = `replica ${this.peer} has a write of ${origin} that is ${aheadMs} ms ahead of the wall clock`;
+    const fields = { peer: this.peer, code: 'ERR_CLOCK_DRIFT', origin, aheadMs };
+    if (!known) this.#context.log.warn(fields, `${what}: its remaining writes are deferred`);
     this.#end(fail(new BaristaError('ERR_CLOCK_DRIFT', what)));
   }
 
@@ -647,7 +639,9 @@ export class Link<Op> {
       if (isUnreachable(error.code)) this.#pace.broke();
       this.#works = false;
       this.#lastError = error.code;
-      if (this.oneWay !== 'in' && this.#failures.failed(this.#clock.now())) this.#steps.failing(this.peer, error);
+      const [{ peer }, { code, message }] = [this, error];
+      const isLogged = this.oneWay !== 'in' && this.#failures.failed(this.#now);
+      if (isLogged) this.#context.log.warn({ peer, code }, `cannot pull from replica ${peer}, retrying: ${message}`);
     }
     this.#end(fail(error));
   }

@@ -1,9 +1,9 @@
 import { adviceOf, type BaristaError, type ErrorCode } from '../../base/errors.js';
 import { givenNameOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
-import type { Log } from '../../base/log.js';
 import { isUnreachable } from '../../base/retry/failures.js';
-import type { Clock } from '../../base/time.js';
 import type { Replica } from '../core/replica.js';
+import type { KvOperation } from '../machine/kv.js';
+import type { DriverContext } from './context.js';
 import type { Link } from './link.js';
 import { awaitedLinks } from './observation.js';
 
@@ -12,21 +12,14 @@ const COUNTED_MAX = 1_000;
 /** A peer that pulled within this time, in milliseconds, still asks for writes. */
 const ASKED_MS = 60_000;
 
-type Links = ReadonlyMap<ReplicaId, Pick<Link<unknown>, 'peer' | 'lastError' | 'held' | 'wasAsked'>>;
-type Core = Pick<
-  Replica<unknown, unknown>,
-  | 'origin'
-  | 'id'
-  | 'copied'
-  | 'members'
-  | 'retired'
-  | 'outdated'
-  | 'unmet'
-  | 'ownWritesAfter'
-  | 'lastOwn'
-  | 'lastOwnAheadMs'
-  | 'delivered'
->;
+type Core = Replica<KvOperation, Uint8Array>;
+
+interface NoticesParts extends DriverContext {
+  readonly core: () => Core;
+  readonly links: ReadonlyMap<ReplicaId, Link<KvOperation>>;
+  /** The errors of the peers that have never responded. */
+  readonly unmetBecause: ReadonlyMap<string, BaristaError>;
+}
 
 /** A link whose last pull failed. */
 interface Failing {
@@ -36,27 +29,13 @@ interface Failing {
 
 /** Produces warnings for the operator: why a replica's writes do not replicate, and what to do about it. */
 export class Notices {
-  readonly #core: () => Core;
-  readonly #links: Links;
-  /** Why some of the peers that are `unmet` cannot be linked. */
-  readonly #unmetBecause: ReadonlyMap<string, BaristaError>;
-  readonly #clock: Clock;
-  readonly #log: Log;
+  readonly #parts: NoticesParts;
   /** The replica's last write at the last call of `check`. */
   #lastSeen: { readonly origin: Origin; readonly time: number } | null = null;
-  #told = new Set<string>();
+  #logged = new Set<string>();
 
-  constructor(
-    core: () => Core,
-    links: Links,
-    unmetBecause: ReadonlyMap<string, BaristaError>,
-    { clock, log }: { readonly clock: Clock; readonly log: Log },
-  ) {
-    this.#core = core;
-    this.#links = links;
-    this.#unmetBecause = unmetBecause;
-    this.#clock = clock;
-    this.#log = log;
+  constructor(parts: NoticesParts) {
+    this.#parts = parts;
   }
 
   /** All current notices. */
@@ -67,34 +46,34 @@ export class Notices {
   /** Logs new warnings. Call it periodically: a write that existed at the last call should be replicated by now. */
   check(): void {
     const all = this.#all();
-    for (const [topic, text] of all) if (!this.#told.has(topic)) this.#log.warn({ topic }, text);
-    this.#told = new Set(all.keys());
-    const { origin, lastOwn: time } = this.#core();
+    for (const [topic, text] of all) if (!this.#logged.has(topic)) this.#parts.log.warn({ topic }, text);
+    this.#logged = new Set(all.keys());
+    const { origin, lastOwn: time } = this.#parts.core();
     this.#lastSeen = { origin, time };
   }
 
   /** The current notices by topic. A topic is logged once while it lasts. */
   #all(): ReadonlyMap<string, string> {
-    const core = this.#core();
+    const core = this.#parts.core();
     const notices = new Map<string, string>();
     const add = (topic: string, text: string | null): void => {
       if (text !== null) notices.set(topic, text);
     };
     add('copied', copiedNotice(core));
-    const outdated = core.outdated.map(replicaIdOf).join(', ');
+    const outdated = core.membership.outdated.map(replicaIdOf).join(', ');
     if (outdated !== '')
       add('outdated', `upgrade ${outdated}: an earlier version cannot accept writes that arrive after compaction`);
     add('namesakes', namesakesNotice(core));
-    const [failing] = [...this.#links.values()].filter(({ lastError }) => lastError !== null);
+    const [failing] = [...this.#parts.links.values()].filter(({ lastError }) => lastError !== null);
     // The error is a part of the topic, so that another reason is logged too.
     add(`unsent ${failing?.lastError ?? ''}`.trim(), this.#unsent(core));
     return notices;
   }
 
   #unsent(core: Core): string | null {
-    const links = awaitedLinks(core, this.#links.values());
+    const links = awaitedLinks(core, this.#parts.links.values());
     const held = Math.max(core.delivered, ...links.map((link) => link.held?.[1].get(core.origin) ?? 0));
-    if (links.length + core.unmet.length === 0 || core.lastOwn <= held) return null;
+    if (links.length + core.membership.unmet.length === 0 || core.lastOwn <= held) return null;
     const isOld = this.#lastSeen?.origin === core.origin && this.#lastSeen.time > held;
     const failing = links.flatMap(({ peer, lastError }) => (lastError === null ? [] : [{ peer, lastError }]));
     if (!isOld && (links.length === 0 || failing.length < links.length)) return null;
@@ -106,15 +85,17 @@ export class Notices {
   }
 
   #reason(core: Core, failing: Failing | undefined): string {
-    if (this.#links.size === 0) return this.#unmetReason(core.unmet);
-    const ahead = core.lastOwnAheadMs(this.#clock.now());
+    if (this.#parts.links.size === 0) return this.#unmetReason(core.membership.unmet);
+    const ahead = core.lastOwnAheadMs(this.#parts.clock.now());
     if (ahead > 0) {
       return `the clock of this machine was ${spanOf(ahead)} ahead when they were accepted. They are restamped when a peer confirms that, unless the error is only minutes`;
     }
     if (failing !== undefined) {
-      return core.unmet.includes(failing.peer) ? this.#unmetReason([failing.peer], failing) : failureReason(failing);
+      return core.membership.unmet.includes(failing.peer)
+        ? this.#unmetReason([failing.peer], failing)
+        : failureReason(failing);
     }
-    const asking = [...this.#links.values()].find((link) => link.wasAsked(ASKED_MS));
+    const asking = [...this.#parts.links.values()].find((link) => link.wasAsked(ASKED_MS));
     if (asking !== undefined) {
       return `replica ${asking.peer} requests them, but has accepted none. If that persists, run \`barista status\` there: the clock of this machine may be ahead, or that disk full`;
     }
@@ -124,7 +105,7 @@ export class Notices {
   /** `failing` is the link to the only one of them, if there is one. */
   #unmetReason(unmet: readonly string[], failing?: Failing): string {
     const refusal = unmet
-      .flatMap((peer) => this.#unmetBecause.get(peer) ?? [])
+      .flatMap((peer) => this.#parts.unmetBecause.get(peer) ?? [])
       .find(({ code }) => !isUnreachable(code));
     if (refusal !== undefined) return `${refusal.message}. ${refusal.advice}`;
     if (failing !== undefined && !isUnreachable(failing.lastError)) return failureReason(failing);

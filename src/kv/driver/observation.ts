@@ -112,7 +112,7 @@ export function observe<Op>({ core, storage, links, refusal, waiting, now }: Obs
     ...core.counts,
     ...core.comparisons,
     unstableMs: unstable.ms,
-    waitsFor: unstable.writes === 0 ? [] : core.waitsFor.slice(0, NAMED_MAX).map(replicaIdOf),
+    waitsFor: unstable.writes === 0 ? [] : core.membership.waitsFor().slice(0, NAMED_MAX).map(replicaIdOf),
     clockAheadMs: isHybrid ? Math.max(core.reading(now) / HYBRID_TICKS_PER_MS - now - 1, 0) : 0,
     waiting,
     peers,
@@ -121,11 +121,11 @@ export function observe<Op>({ core, storage, links, refusal, waiting, now }: Obs
 
 /** The links, except those to retired replicas that have not returned. */
 export function awaitedLinks<L extends { readonly peer: ReplicaId }>(
-  { members, retired }: Pick<Replica<unknown, unknown>, 'members' | 'retired'>,
+  { members, membership }: Pick<Replica<unknown, unknown>, 'members' | 'membership'>,
   links: Iterable<L>,
 ): readonly L[] {
   const present = new Set(members.map(replicaIdOf));
-  const gone = new Set(retired.map(replicaIdOf).filter((id) => !present.has(id)));
+  const gone = new Set(membership.retired.map(replicaIdOf).filter((id) => !present.has(id)));
   return [...links].filter(({ peer }) => !gone.has(peer));
 }
 

@@ -8,18 +8,14 @@ import type { SurveyAnswer, SurveyNews } from '../core/messages/survey.js';
 import type { Heard } from '../core/reader.js';
 import type { Replica } from '../core/replica.js';
 import type { VersionVector } from '../core/version-vector.js';
+import type { Link } from './link.js';
 import type { FlushGate } from './loop/flush-gate.js';
-
-interface Neighbour {
-  readonly held: readonly [Origin, VersionVector] | null;
-  notify(): void;
-}
 
 export interface SurveyHandlerParts {
   readonly core: () => Pick<Replica<never, never>, 'standpoint'>;
   readonly clock: Clock;
   readonly gate: FlushGate;
-  readonly links: ReadonlyMap<ReplicaId, Neighbour>;
+  readonly links: ReadonlyMap<ReplicaId, Pick<Link<never>, 'held' | 'notify'>>;
   /** The awaited writes in `seen` for which replicas beyond the neighbours must be asked; null if there are none. */
   readonly awaited: (seen: VersionVector) => Awaited | null;
   /** Reports that others are known to hold more than before. */
@@ -51,13 +47,13 @@ export class SurveyHandler {
     const survey = this.#surveyor.next(awaited, self, now);
     if (survey === null) return;
     this.#relay.begin(survey, now);
-    this.#tell(this.#parts.links.keys());
+    this.#notify(this.#parts.links.keys());
   }
 
   /** Handles surveys and answers that a neighbour forwards. */
   take(from: ReplicaId, news: SurveyNews, told: UpdateNotice['told'] = []): void {
-    const { parents: homes, all, mine } = this.#relay.heard(from, news, told, this.#parts.clock.now());
-    this.#tell(all ? this.#parts.links.keys() : homes);
+    const { parents, all, mine } = this.#relay.heard(from, news, told, this.#parts.clock.now());
+    this.#notify(all ? this.#parts.links.keys() : parents);
     if (all) this.changed();
     this.#learn(mine);
   }
@@ -89,8 +85,8 @@ export class SurveyHandler {
     const say = (isDurable: boolean): void => {
       this.#isAnswering = false;
       if (!isDurable) return;
-      const { parents: homes, mine } = this.#relay.take(answers);
-      this.#tell(homes);
+      const { parents, mine } = this.#relay.take(answers);
+      this.#notify(parents);
       this.#learn(mine);
       this.changed();
     };
@@ -112,7 +108,7 @@ export class SurveyHandler {
     return [...this.#parts.links.values()].flatMap(({ held }) => (held === null ? [] : [held]));
   }
 
-  #tell(peers: Iterable<ReplicaId>): void {
+  #notify(peers: Iterable<ReplicaId>): void {
     for (const peer of peers) this.#parts.links.get(peer)?.notify();
   }
 }

@@ -3,13 +3,7 @@ import type { Cancel, Timers } from '../../base/time.js';
 import type { Awaited } from '../core/anti-entropy/surveyor.js';
 import type { WriteState, WriteStateRequest } from '../core/messages/read.js';
 import { VersionVector } from '../core/version-vector.js';
-
-interface WaitSettings {
-  /** The number of calls that wait at a time. */
-  readonly waitsMax: number;
-  /** The longest time that a call waits, whatever it asks for. */
-  readonly waitMsMax: number;
-}
+import type { DriverContext } from './context.js';
 
 /** The current value that a caller waits for, and whether it is enough. */
 interface Polled<T> {
@@ -29,21 +23,17 @@ const ASK_MS_MAX = 1_024;
 
 /** Holds callers until writes have arrived or replicated, or their budget is spent. */
 export class Waits {
-  readonly #timers: Timers;
-  readonly #waitsMax: number;
-  readonly #waitMsMax: number;
+  readonly #context: DriverContext;
   readonly #ask: () => void;
   readonly #waiting = new Set<Wait>();
-  readonly #lookSoon: CoalescedTask;
+  readonly #pollSoon: CoalescedTask;
   #asking: { readonly delayMs: number; readonly cancel: Cancel } | null = null;
 
   /** `ask` asks the neighbours what they hold. It is called at growing intervals while a caller waits. */
-  constructor(timers: Timers, settings: WaitSettings, ask: () => void) {
-    this.#timers = timers;
-    this.#waitsMax = settings.waitsMax;
-    this.#waitMsMax = settings.waitMsMax;
+  constructor(context: DriverContext, ask: () => void) {
+    this.#context = context;
     this.#ask = ask;
-    this.#lookSoon = new CoalescedTask(timers, () => {
+    this.#pollSoon = new CoalescedTask(context.timers, () => {
       for (const wait of [...this.#waiting]) wait.poll(false);
     });
   }
@@ -59,8 +49,8 @@ export class Waits {
       done(now.value);
       return null;
     }
-    if (this.#waiting.size >= this.#waitsMax) {
-      return new BaristaError('ERR_OVERLOADED', `${this.#waitsMax} calls are already waiting`);
+    if (this.#waiting.size >= this.#context.settings.waitsMax) {
+      return new BaristaError('ERR_OVERLOADED', `${this.#context.settings.waitsMax} calls are already waiting`);
     }
     const wait: Wait = {
       poll: (last) => {
@@ -71,7 +61,7 @@ export class Waits {
         done(value);
         return true;
       },
-      cancel: this.#timers.after(Math.min(budgetMs, this.#waitMsMax), () => wait.poll(true)),
+      cancel: this.#context.timers.after(Math.min(budgetMs, this.#context.settings.waitMsMax), () => wait.poll(true)),
     };
     this.#waiting.add(wait);
     this.#askAgain(ASK_MS);
@@ -80,7 +70,7 @@ export class Waits {
 
   /** Checks the waiting calls soon, because something may have arrived. */
   changed(): void {
-    if (this.#waiting.size > 0) this.#lookSoon.ask();
+    if (this.#waiting.size > 0) this.#pollSoon.ask();
   }
 
   /** Answers all waiting calls with the current state, and cancels every timer. */
@@ -99,7 +89,7 @@ export class Waits {
       this.#ask();
       this.#askAgain(Math.min(2 * delayMs, ASK_MS_MAX));
     };
-    this.#asking = { delayMs, cancel: this.#timers.after(delayMs, ask) };
+    this.#asking = { delayMs, cancel: this.#context.timers.after(delayMs, ask) };
   }
 }
 

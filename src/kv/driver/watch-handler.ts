@@ -1,12 +1,11 @@
 import { BaristaError } from '../../base/errors.js';
 import type { ClientId } from '../../base/ids.js';
 import { type Done, fail, outcomeOf, type Refused } from '../../base/outcome.js';
-import type { Cancel, Clock, Timers } from '../../base/time.js';
+import type { Cancel } from '../../base/time.js';
 import type { WatchCursor, WatchReply, WatchRequest } from '../core/messages/watch.js';
 import type { Replica } from '../core/replica.js';
 import type { KvOperation } from '../machine/kv.js';
-import type { FlushGate } from './loop/flush-gate.js';
-import type { DriverSettings } from './settings.js';
+import type { ReadContext } from './context.js';
 import { CoalescedTask } from './waits.js';
 
 export type Core = Replica<KvOperation, Uint8Array>;
@@ -26,18 +25,9 @@ interface HeldWatch {
   from: WatchCursor | null;
 }
 
-interface WatchHandlerParts {
-  readonly timers: Timers;
-  readonly clock: Clock;
-  readonly gate: FlushGate;
-  /** The error while nothing can be read; null if reads are possible. */
-  readonly outage: () => BaristaError | null;
-  readonly settings: Pick<DriverSettings, 'watchesMax' | 'waitMsMax'>;
-}
-
 /** Serves watches as long polls. A change wakes only the watches of its key's prefixes. */
 export class WatchHandler {
-  readonly #parts: WatchHandlerParts;
+  readonly #parts: ReadContext;
   #core: Core;
   readonly #waiting = new Set<HeldWatch>();
   readonly #named = new Map<ClientId, HeldWatch>();
@@ -49,7 +39,7 @@ export class WatchHandler {
   readonly #lengths = new Map<number, number>();
   readonly #checkSoon: CoalescedTask;
 
-  constructor(core: Core, parts: WatchHandlerParts) {
+  constructor(core: Core, parts: ReadContext) {
     this.#parts = parts;
     this.#core = core;
     this.#checkSoon = new CoalescedTask(parts.timers, () => this.#check());

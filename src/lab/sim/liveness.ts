@@ -106,7 +106,8 @@ function movingMs({ machines, network }: World): number {
   let most = 0;
   for (const { replica, wallMs } of machines.values()) {
     let bytes = (replica?.logSize ?? 0) * WRITE_BYTES;
-    for (const { key, value } of replica?.entries(null, wallMs) ?? []) bytes += key.length + value.length + WRITE_BYTES;
+    for (const { key, value } of replica?.reader.entries(null, wallMs) ?? [])
+      bytes += key.length + value.length + WRITE_BYTES;
     most = Math.max(most, bytes);
   }
   return (1_000 * most * machines.size) / network.slowest;
@@ -136,7 +137,7 @@ function disagreement(world: World): string | null {
 
 function storeOf({ replica, wallMs }: SimMachine): string {
   const lines: string[] = [];
-  for (const { key, value } of replica?.entries(null, wallMs) ?? []) lines.push(key, shownOf(value));
+  for (const { key, value } of replica?.reader.entries(null, wallMs) ?? []) lines.push(key, shownOf(value));
   return lines.join('\n');
 }
 
@@ -152,7 +153,7 @@ function differenceOf(a: SimMachine, b: SimMachine): string | null {
 /** Returns the values that are there at that accept time, which the replica's own clock may not have reached. */
 function valuesOf({ replica, wallMs }: SimMachine, asOf: number): ReadonlyMap<string, string> {
   const values = new Map<string, string>();
-  for (const { key, value } of replica?.entries(null, wallMs) ?? []) {
+  for (const { key, value } of replica?.reader.entries(null, wallMs) ?? []) {
     const reply = replica?.read({ key, needs: null }, wallMs);
     if (reply?.kind === 'found' && (reply.expires ?? Number.POSITIVE_INFINITY) > asOf) values.set(key, shownOf(value));
   }

@@ -11,7 +11,7 @@ export function stateOf(machine: SimMachine, at: number, final: boolean): StateE
   const { replica, wallMs } = machine;
   if (replica === null || replica.isBehind || replica.isJoining || !machine.isSettled) return null;
   const asOf = replica.reading(wallMs);
-  const store = Array.from(replica.entries(null, wallMs), ({ key, value }) => {
+  const store = Array.from(replica.reader.entries(null, wallMs), ({ key, value }) => {
     const reply = replica.read({ key, needs: null }, wallMs);
     assert(reply.kind === 'found', 'what is there can be read');
     const entry = [key, shownOf(value), stampOf(reply.stamp)] as const;

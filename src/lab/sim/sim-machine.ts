@@ -634,5 +634,5 @@ export class SimMachine {
 
 /** Returns the state that a lie could change for longer than the transfer in which it was told. */
 function stateOf(replica: Core): string {
-  return `${replica.seen()} base ${replica.base} writes ${replica.logSize} retired ${replica.retired}`;
+  return `${replica.seen()} base ${replica.base} writes ${replica.logSize} retired ${replica.membership.retired}`;
 }

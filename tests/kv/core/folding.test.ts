@@ -50,7 +50,7 @@ describe('writes are folded', () => {
     settle([a, b]);
     expect([a.base, b.base, a.stable]).toEqual([0, 0, 0]);
     expect(sizes([a, b])).toEqual([1, 1]);
-    expect(a.waitsFor).toContain(c.origin);
+    expect(a.membership.waitsFor()).toContain(c.origin);
     // What it holds may also come by way of another.
     for (let i = 0; i < 4; i++) {
       pull(c, b);

@@ -73,15 +73,15 @@ describe('a replica with peers that it has never heard from', () => {
     const b = replicaOf('b', NO_WINDOW);
     a.accept(put('x', 1, 'k', 'v'), 0);
     fold(a);
-    expect([a.base, a.stable, a.unmet]).toEqual([0, 0, ['b', 'hub.example:7070']]);
+    expect([a.base, a.stable, a.membership.unmet]).toEqual([0, 0, ['b', 'hub.example:7070']]);
     exchange([a, b]);
     for (const replica of [a, b]) fold(replica);
     expect([a.base, b.base, a.stable, b.stable]).toEqual([0, 0, 0, 0]);
-    expect([a.unmet, b.waitsFor]).toEqual([['hub.example:7070'], [a.origin]]);
+    expect([a.membership.unmet, b.membership.waitsFor()]).toEqual([['hub.example:7070'], [a.origin]]);
     // It was not to be one of them after all.
     peers.delete('hub.example:7070');
     settle([a, b]);
-    expect([a.logSize, b.logSize, a.unmet]).toEqual([0, 0, []]);
+    expect([a.logSize, b.logSize, a.membership.unmet]).toEqual([0, 0, []]);
   });
 
   test('promises nothing meanwhile, so that it can still take what others wrote long before', () => {
@@ -157,7 +157,7 @@ describe('a replica with peers that it has never heard from', () => {
     a.accept(put('x', 1, 'k', 'v'), 0);
     fold(a);
     peers.add('b');
-    expect(a.unmet).toEqual([]);
+    expect(a.membership.unmet).toEqual([]);
     a.accept(put('x', 2, 'l', 'v'), 0);
     fold(a);
     expect(a.logSize).toBe(0);

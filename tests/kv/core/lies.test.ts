@@ -82,7 +82,7 @@ describe('more origins than a vector may have', () => {
     });
     expect(answer(replica, { report: retired(ORIGINS_MAX + 1, 'a') })).toBe('ERR_OVERLOADED');
     for (const name of ['a', 'b']) expect(answer(replica, { report: retired(ORIGINS_MAX, name) })).toBe('integrated');
-    expect(replica.retired).toHaveLength(ORIGINS_MAX);
+    expect(replica.membership.retired).toHaveLength(ORIGINS_MAX);
   });
 });
 

@@ -72,7 +72,7 @@ describe('a member that is retired', () => {
 
   test('is waited for no more, by all who hear of it by way of others', () => {
     settle([a.replica, b.replica], LATER);
-    expect([a.replica.logSize, a.replica.waitsFor]).toEqual([1, [c.replica.origin]]);
+    expect([a.replica.logSize, a.replica.membership.waitsFor()]).toEqual([1, [c.replica.origin]]);
     expect(a.replica.retire(c.replica.id)).toBeNull();
     const d = replicaOf('d', SHORT_WINDOW);
     settle([a.replica, b.replica], LATER);
@@ -87,7 +87,7 @@ describe('a member that is retired', () => {
   test('stays so when who heard of it is opened again', () => {
     a.replica.retire(c.replica.id);
     a.replica = openOver(a.storage, 'a', SHORT_WINDOW, { life: 1 });
-    expect(a.replica.retired).toEqual(['c#1']);
+    expect(a.replica.membership.retired).toEqual(['c#1']);
   });
 
   test('is refused, but its writes are taken', () => {
@@ -115,7 +115,7 @@ describe('a member that is retired', () => {
   test('cannot be the replica that is asked, or one that is not known', () => {
     expect(a.replica.retire(a.replica.id)).toMatchObject({ kind: 'refused', code: 'ERR_IDENTITY' });
     expect(a.replica.retire('z' as ReplicaId)).toMatchObject({ kind: 'refused', code: 'ERR_UNKNOWN_ID' });
-    expect(a.replica.retired).toEqual([]);
+    expect(a.replica.membership.retired).toEqual([]);
   });
 
   for (const folded of [false, true]) {

@@ -189,7 +189,7 @@ export function introduce(replicas: readonly KvReplica[]): void {
 
 /** What clients can read, as `key=value`. */
 export function store(replica: KvReplica): string[] {
-  return [...replica.entries(null, 0)].map(({ key, value }) => `${key}=${new TextDecoder().decode(value)}`);
+  return [...replica.reader.entries(null, 0)].map(({ key, value }) => `${key}=${new TextDecoder().decode(value)}`);
 }
 
 export function log(replica: KvReplica): string[] {

@@ -58,7 +58,9 @@ class Store {
   }
 
   contents(): Map<string, string> {
-    return new Map([...this.replica.entries(null, 0)].map(({ key, value }) => [key, new TextDecoder().decode(value)]));
+    return new Map(
+      [...this.replica.reader.entries(null, 0)].map(({ key, value }) => [key, new TextDecoder().decode(value)]),
+    );
   }
 }
 

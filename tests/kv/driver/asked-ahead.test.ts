@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import type { ReplicaId } from '../../../src/base/ids.js';
+import { SILENT_LOG } from '../../../src/base/log.js';
 import { succeed } from '../../../src/base/outcome.js';
 import type { LinkConnection } from '../../../src/kv/core/ports.js';
 import { Link, type LinkSteps, NO_CONNECTION } from '../../../src/kv/driver/link.js';
@@ -26,13 +27,8 @@ function pullFive(isTaken: (batch: number) => boolean): { readonly events: reado
       done(succeed(taken ? to.integrate(peer, request, batch, 0) : { kind: 'integrated', more: true, fresh: false }));
     },
     interrupted: nothing,
-    failing: nothing,
-    recovered: nothing,
     push: nothing,
-    rejoin: nothing,
     copied: nothing,
-    deferred: nothing,
-    released: nothing,
     pullEnded: nothing,
     emptyNews: () => expect.unreachable(),
     needsReport: () => false,
@@ -50,7 +46,12 @@ function pullFive(isTaken: (batch: number) => boolean): { readonly events: reado
   };
   const timers = { after: () => nothing, soon: (run: () => void) => void soon.push(run) };
   const address = { host: 'nowhere', port: 1 };
-  const link = new Link('from' as ReplicaId, address, connection, steps, DEFAULT_SETTINGS, timers, { now: () => 0 });
+  const link = new Link('from' as ReplicaId, address, connection, steps, {
+    settings: DEFAULT_SETTINGS,
+    timers,
+    clock: { now: () => 0 },
+    log: SILENT_LOG,
+  });
   link.pull(() => events.push('done'));
   for (let next = soon.shift(); next !== undefined; next = soon.shift()) next();
   expect(to.seen().equals(from.seen())).toBe(true);

@@ -238,7 +238,7 @@ class Player {
       base: replica.base,
       stable: replica.stable,
       log: Array.from(replica.log(null), loggedOf),
-      store: Array.from(replica.entries(null, 0), ({ key, value }) => {
+      store: Array.from(replica.reader.entries(null, 0), ({ key, value }) => {
         const reply = replica.read({ key, needs: null }, 0);
         if (reply.kind !== 'found') throw new Error(`${key} is there and not there`);
         const entry = [key, textOf(value), stampOf(reply.stamp)] as const;

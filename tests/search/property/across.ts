@@ -163,7 +163,7 @@ class History {
     if (isLast && claimed.length < this.#accepted.length) return `${replica.id} does not hold all`;
     for (const { origin, acceptTime } of replica.log(null)) if (!seen.covers(origin, acceptTime)) return null;
     const expected = this.#plainFold(claimed);
-    const store = new Map(Array.from(replica.entries(null, 0), ({ key, value }) => [key, textOf(value)]));
+    const store = new Map(Array.from(replica.reader.entries(null, 0), ({ key, value }) => [key, textOf(value)]));
     for (const key of this.#keys) {
       const [shown, wanted] = [store.get(key) ?? null, textOf(expected.get(key) ?? bytesOf('')) || null];
       if (shown !== wanted) return `replica ${replica.id} shows ${key} = ${shown}, and not ${wanted}`;

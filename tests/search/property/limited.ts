@@ -179,7 +179,7 @@ export function playLimited(seed: number, areChanged: boolean): string | null {
       for (const [other, { lastOwn, origin }] of others) {
         if (!replica.seen().covers(origin, lastOwn)) return `${id} does not claim what ${other} wrote`;
       }
-      for (const { key } of replica.entries(null, now)) {
+      for (const { key } of replica.reader.entries(null, now)) {
         if (!KEYS.includes(key) && !key.startsWith('thief/')) return `${id} has ${key}`;
       }
     }

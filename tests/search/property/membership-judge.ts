@@ -198,7 +198,7 @@ export function stateOf({ replica, storage }: Node): string {
   const log = [...replica.log(null)].map(
     (write) => `${nameOf(write)} ${write.key} ${write.client}:${write.clientTime}`,
   );
-  const store = [...replica.entries(null, 0)].map(({ key, value }) => {
+  const store = [...replica.reader.entries(null, 0)].map(({ key, value }) => {
     const reply = replica.read({ key, needs: null }, 0);
     return `${key}=${value.join()}@${reply.kind === 'found' ? nameOf(reply.stamp) : ''}`;
   });
@@ -212,7 +212,7 @@ export function nameOf({ origin, acceptTime }: AcceptStamp): string {
 
 /** What it shows, but for what has expired by the accept time `asOf`. */
 function valuesOf({ replica }: Node, asOf: number): string {
-  return [...replica.entries(null, 0)]
+  return [...replica.reader.entries(null, 0)]
     .map(({ key, value }) => {
       const reply = replica.read({ key, needs: null }, 0);
       const expires = reply.kind === 'found' ? reply.expires : undefined;

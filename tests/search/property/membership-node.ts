@@ -275,7 +275,9 @@ export class Node {
     const isShared = this.#overtaken > OVERTAKEN_MAX;
     const id = isShared ? namesakeOf(this.id) : this.id;
     if (isShared) this.#overtaken = 0;
-    this.#replica = this.#open(this.#originAfter(id, Math.max(this.#replica.latestOf(id), incarnationOf(origin))));
+    this.#replica = this.#open(
+      this.#originAfter(id, Math.max(this.#replica.membership.latestOf(id), incarnationOf(origin))),
+    );
   }
 
   #originAfter(id: ReplicaId, latest: number): Origin {

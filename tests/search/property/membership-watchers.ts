@@ -72,7 +72,7 @@ class Watcher {
 
   /** What is wrong with what it was told in all, when there is nothing left to tell. */
   judge(node: Node, now: number): string | null {
-    const there = [...node.replica.entries(null, now)].filter(({ key }) => key.startsWith(this.#prefix));
+    const there = [...node.replica.reader.entries(null, now)].filter(({ key }) => key.startsWith(this.#prefix));
     const expected = there.map(({ key, value }) => `${key}=${value.join()}`).sort();
     const asOf = node.replica.reading(now);
     const left = [...this.#values].filter(([, { expires }]) => expires > asOf);

@@ -34,7 +34,7 @@ function playRestored(seed: number): string | null {
   };
   const renew = (home) => {
     home.replica.leave(now);
-    open(home, home.storage, Math.max(home.latest, home.replica.latestOf(home.replica.id)) + 1);
+    open(home, home.storage, Math.max(home.latest, home.replica.membership.latestOf(home.replica.id)) + 1);
   };
   /** Does as drivers do. Returns why the pull was refused, or null. */
   const pull = (to, from) => {

@@ -366,7 +366,7 @@ describe.skipIf(GIVEN !== undefined)(`${FRAMES} frames of seed ${SEED}`, () => {
         if (outcome.kind !== 'integrated') replica.interrupted(PEER as never);
         while (replica.prune());
         while (replica.compact(NOW + 100_000));
-        for (const { key } of replica.entries(null, 0)) expectBounds({ key });
+        for (const { key } of replica.reader.entries(null, 0)) expectBounds({ key });
         expectWrites([...replica.log(null)]);
       } catch (thrown) {
         throw found(bytes, thrown);

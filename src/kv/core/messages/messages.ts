@@ -3,6 +3,7 @@ import type { ClockKind } from '../clock.js';
 import type { VersionVector } from '../version-vector.js';
 import type { AcceptStamp, TieBreak, Write } from '../write.js';
 import type { Conflict } from './conflict.js';
+import type { FoundValue } from './read.js';
 import type { SurveyNews } from './survey.js';
 
 /** The cluster-wide settings. Replicas with different settings refuse each other. */
@@ -69,18 +70,7 @@ export interface ReadRequest {
 }
 
 export type ReadReply<Value> =
-  | {
-      readonly kind: 'found';
-      readonly value: Value;
-      /** The stamp of the last write that changed the value. */
-      readonly stamp: AcceptStamp;
-      /** The accept time at which the value expires; absent if it does not. */
-      readonly expires?: number;
-      /** The same moment by the replica's wall clock, as an accept time. Absent unless its clock is ahead. */
-      readonly endsAt?: number;
-      /** For each origin, the last write that the value depends on; absent if that is only `stamp`. */
-      readonly basis?: VersionVector;
-    }
+  | ({ readonly kind: 'found' } & FoundValue<Value>)
   /** ERR_KEY. `expired` is the accept time at which the value expired, if that is why the key is absent. */
   | { readonly kind: 'absent'; readonly expired?: number }
   /** ERR_DEP, which is tested before ERR_KEY. */

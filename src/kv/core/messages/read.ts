@@ -17,10 +17,13 @@ export interface ReadManyRequest {
 
 export interface FoundValue<Value> {
   readonly value: Value;
+  /** The stamp of the last write that changed the value. */
   readonly stamp: AcceptStamp;
-  /** As in a `ReadReply`. */
+  /** The accept time at which the value expires; absent if it does not. */
   readonly expires?: number;
+  /** The same moment by the replica's wall clock, as an accept time. Absent unless its clock is ahead. */
   readonly endsAt?: number;
+  /** For each origin, the last write that the value depends on; absent if that is only `stamp`. */
   readonly basis?: VersionVector;
 }
 

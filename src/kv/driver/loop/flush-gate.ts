@@ -125,14 +125,11 @@ export class FlushGate {
 /** A disk counts as recovered after this long without a failed flush. A full disk may accept a small write. */
 const RECOVERED_MS = 10_000;
 
-interface OutageSteps {
+interface OutageParts {
   /** Called when the storage has rolled back to the durable data. */
   recovered(): void;
   /** Called when writes may be tried again. */
   ended(): void;
-}
-
-interface OutageParts {
   readonly storage: { recover(done: Done<void>): void };
   readonly clock: Clock;
   readonly timers: Timers;
@@ -143,8 +140,7 @@ interface OutageParts {
 /** The state after a failed flush: the storage rolls back, reads continue, and writes are retried after a delay. */
 export class Outage {
   readonly #parts: OutageParts;
-  readonly #steps: OutageSteps;
-  #forGood: BaristaError | null = null;
+  #permanent: BaristaError | null = null;
   #ofWrites: BaristaError | null = null;
   #ofReads: BaristaError | null = null;
   readonly #failures = new FailureLog(0);
@@ -154,14 +150,13 @@ export class Outage {
   #cancel: Cancel | null = null;
   #closed = false;
 
-  constructor(parts: OutageParts, steps: OutageSteps) {
+  constructor(parts: OutageParts) {
     this.#parts = parts;
-    this.#steps = steps;
   }
 
   /** The error for writes; null if writes are possible. */
   get ofWrites(): BaristaError | null {
-    return this.#forGood ?? this.#ofWrites;
+    return this.#permanent ?? this.#ofWrites;
   }
 
   /** The error for reads while the durable data cannot be read; null if reads are possible. */
@@ -171,7 +166,7 @@ export class Outage {
 
   /** Permanently refuses writes. */
   refuseWrites(error: BaristaError): void {
-    this.#forGood = error;
+    this.#permanent = error;
   }
 
   begin(error: BaristaError): void {
@@ -204,7 +199,7 @@ export class Outage {
     this.#cancel = this.#parts.timers.after(this.#parts.settings.storageRetryMs, () => {
       if (this.#ofReads !== null) return this.#recover(this.#ofReads);
       this.#ofWrites = null;
-      this.#steps.ended();
+      this.#parts.ended();
     });
   }
 
@@ -222,7 +217,7 @@ export class Outage {
       if (recovered.ok) {
         this.#ofReads = null;
         this.#unreadable.succeeded(this.#parts.clock.now());
-        this.#steps.recovered();
+        this.#parts.recovered();
       } else {
         const { code, message } = recovered.error;
         this.#ofReads = recovered.error;
@@ -266,7 +261,7 @@ export class StallWatch {
   /** The error for a write that was received just now; null if the write can be accepted. */
   refusal(): BaristaError | null {
     const now = this.#clock.now();
-    this.#look(now);
+    this.#check(now);
     // After the clock was set back, the time may lie before the resumption.
     if (now < this.#resumedAt || now >= this.#resumedAt + READING_MS) return null;
     return new BaristaError(
@@ -279,7 +274,7 @@ export class StallWatch {
     this.#cancel();
   }
 
-  #look(now: number): void {
+  #check(now: number): void {
     if (now - this.#checkAt <= this.#stallMs) return;
     this.#resumedAt = now;
     this.#checkAt = now + this.#periodMs;
@@ -289,7 +284,7 @@ export class StallWatch {
     this.#checkAt = now + this.#periodMs;
     return this.#timers.after(this.#periodMs, () => {
       const then = this.#clock.now();
-      this.#look(then);
+      this.#check(then);
       this.#cancel = this.#wait(then);
     });
   }

@@ -1,0 +1,18 @@
+import type { BaristaError } from '../../base/errors.js';
+import type { Log } from '../../base/log.js';
+import type { Clock, Timers } from '../../base/time.js';
+import type { FlushGate } from './loop/flush-gate.js';
+import type { DriverSettings } from './settings.js';
+
+export interface DriverContext {
+  readonly settings: DriverSettings;
+  readonly timers: Timers;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+export interface ReadContext extends DriverContext {
+  readonly gate: FlushGate;
+  /** The error while nothing can be read; null if reads are possible. */
+  readonly outage: () => BaristaError | null;
+}

@@ -4,7 +4,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import type { Address } from '../../src/base/address.js';
 import { type ClientId, originOf, type ReplicaId } from '../../src/base/ids.js';
 import { succeed } from '../../src/base/outcome.js';
-import { reversePull } from '../../src/kv/core/anti-entropy/turned-pull.js';
+import { reversePull } from '../../src/kv/core/anti-entropy/reverse-pull.js';
 import { HYBRID_TICKS_PER_MS } from '../../src/kv/core/clock.js';
 import type { StabilizeReply } from '../../src/kv/core/messages/admin.js';
 import type { ExportReply } from '../../src/kv/core/messages/bundle.js';

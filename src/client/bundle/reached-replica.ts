@@ -1,5 +1,5 @@
 import type { Done } from '../../base/outcome.js';
-import { reversePull } from '../../kv/core/anti-entropy/turned-pull.js';
+import { reversePull } from '../../kv/core/anti-entropy/reverse-pull.js';
 import type { BundleOffer, ExportReply, ExportRequest } from '../../kv/core/messages/bundle.js';
 import type { BundleConnection, PeerConnection } from '../../kv/core/ports.js';
 import type { KvOperation } from '../../kv/machine/kv.js';

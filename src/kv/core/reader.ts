@@ -6,7 +6,7 @@ import type { Integration } from './anti-entropy/integration.js';
 import type { Collected } from './anti-entropy/surveyor.js';
 import { stampsOf } from './compaction/summary.js';
 import { Conflicts } from './conflicts/conflicts.js';
-import { historyPage } from './log/histories.js';
+import { historyPage } from './log/history-page.js';
 import { isExpired, missingProcedureMessage, type ValueUnder } from './log/key-history.js';
 import { LogWalk } from './log/log-walk.js';
 import type { ConflictsReply, ConflictsRequest } from './messages/conflict.js';

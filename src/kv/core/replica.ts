@@ -2,15 +2,16 @@ import { compareKeys, type Origin, type ReplicaId, replicaIdOf } from '../../bas
 import { ARCHIVE_KEYS } from '../../base/limits.js';
 import { type Refused, refused } from '../../base/outcome.js';
 import type { StateMachine } from '../../base/state-machine.js';
-import { buildPage, SnapshotPin } from './anti-entropy/base-transfer.js';
 import { Comparisons } from './anti-entropy/comparison.js';
 import { Integration } from './anti-entropy/integration.js';
+import { buildPage, SnapshotPin } from './anti-entropy/snapshot-transfer.js';
 import { Transfers } from './anti-entropy/transfers.js';
 import { askWithin, newsWithin, partOf, type ReplicaRestrictions, type Trust } from './anti-entropy/trust.js';
 import { Undeliverable } from './anti-entropy/undeliverable.js';
+import { checkAddress, checkRequest } from './anti-entropy/validation.js';
 import { isBatch, partsOf, type Submission } from './calls.js';
 import { AcceptClock, acceptTimeSpan } from './clock.js';
-import { hasExpired } from './compaction/folding.js';
+import { hasExpired } from './compaction/compact.js';
 import { compactDue } from './compaction/policy.js';
 import { Retention } from './compaction/retention.js';
 import { CORE_LIMITS, type CoreLimits } from './limits.js';
@@ -42,7 +43,6 @@ import type { SurveyState } from './messages/survey.js';
 import type { CoreParts } from './parts.js';
 import type { ReplicaStorage } from './ports.js';
 import { Reader } from './reader.js';
-import { checkAddress, checkRequest } from './refusals.js';
 import type { VersionVector } from './version-vector.js';
 import { type AcceptStamp, stampOrder, type Write } from './write.js';
 

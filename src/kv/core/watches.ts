@@ -1,6 +1,5 @@
 import { isRefused, type Refused, refused } from '../../base/outcome.js';
 import type { BatchLimits } from './anti-entropy/batch.js';
-import { isDecidedByBase, outcomesOf } from './fates.js';
 import {
   foldHistory,
   isExpired,
@@ -11,6 +10,7 @@ import {
   type ValueUnder,
 } from './log/key-history.js';
 import type { LogWalk } from './log/log-walk.js';
+import { isDecidedByBase, outcomesOf } from './log/outcomes.js';
 import type { WriteLog } from './log/write-log.js';
 import type { Change, WatchCursor, WatchFrom, WatchReply, WatchRequest } from './messages/watch.js';
 import { VersionVector } from './version-vector.js';

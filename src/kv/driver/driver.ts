@@ -3,7 +3,7 @@ import { namesakeOf, type Origin, originOf, type ReplicaId, replicaIdOf } from '
 import type { Metrics } from '../../base/metrics.js';
 import { type Done, fail, isRefused, outcomeOf, type Refused, succeed } from '../../base/outcome.js';
 import type { Cancel } from '../../base/time.js';
-import { reversePull } from '../core/anti-entropy/turned-pull.js';
+import { reversePull } from '../core/anti-entropy/reverse-pull.js';
 import type { AuthenticateReply, AuthenticateRequest, Submission } from '../core/calls.js';
 import type { LinkRequest, RetireRequest, UnlinkRequest } from '../core/messages/admin.js';
 import type {
@@ -29,11 +29,11 @@ import { DuplicateSuppression } from './duplicate-suppression.js';
 import { Link, type LinkSteps, type PullOptions } from './link.js';
 import { FlushGate, Outage } from './loop/flush-gate.js';
 import { type Arrival, Pace } from './loop/pace.js';
-import { Notices } from './notices.js';
 import { type Observation, observe } from './observation.js';
 import { OVERTAKEN_MAX, RENEWALS_MAX, RENEWALS_WITHIN_MS } from './settings.js';
 import { Stabilizer } from './stabilizer.js';
 import { SurveyHandler } from './survey-handler.js';
+import { Notices } from './warnings.js';
 
 /** The hop limit of a request for stability reports. */
 const REPORT_HOPS = 4;

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../../src/base/ids.js';
-import { compactLog } from '../../../src/kv/core/compaction/folding.js';
+import { compactLog } from '../../../src/kv/core/compaction/compact.js';
 import { WriteLog } from '../../../src/kv/core/log/write-log.js';
 import type { AcceptStamp } from '../../../src/kv/core/write.js';
 import { stampOrder } from '../../../src/kv/core/write.js';

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { originOf, replicaIdOf } from '../../../src/base/ids.js';
 import { promised, succeed } from '../../../src/base/outcome.js';
-import { reversePull } from '../../../src/kv/core/anti-entropy/turned-pull.js';
+import { reversePull } from '../../../src/kv/core/anti-entropy/reverse-pull.js';
 import { PROTOCOL_VERSION } from '../../../src/kv/core/messages/messages.js';
 import { Replica } from '../../../src/kv/core/replica.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';

@@ -4,7 +4,7 @@ import { isExpired } from '../log/key-history.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { CompareRequest, Comparison } from '../messages/messages.js';
 import type { VersionVector } from '../version-vector.js';
-import { buildPage, joinPage } from './base-transfer.js';
+import { buildPage, joinPage } from './snapshot-transfer.js';
 
 /** The approximate size of a range's values, and the limit for the log writes in a repair. */
 const RANGE_BYTES_MAX = 2 * 1024 * 1024;

@@ -16,11 +16,11 @@ import {
 } from '../messages/messages.js';
 import type { CoreParts } from '../parts.js';
 import type { AwaitedSnapshot, CompactionState, SnapshotProgress } from '../ports.js';
-import { checkBatch, firstAhead } from '../refusals.js';
 import type { VersionVector } from '../version-vector.js';
 import type { Write } from '../write.js';
-import { dropCompacted, dropForgotten, joinPage } from './base-transfer.js';
+import { dropCompacted, dropForgotten, joinPage } from './snapshot-transfer.js';
 import { admitted, type ReplicaRestrictions } from './trust.js';
+import { checkBatch, firstAhead } from './validation.js';
 
 const NOTHING_MORE: Integrated = { kind: 'integrated', more: false, fresh: false };
 

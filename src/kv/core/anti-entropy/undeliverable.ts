@@ -1,6 +1,6 @@
 import { type Origin, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
-import { iterable } from '../conflicts/archive.js';
-import { nameOf } from '../fates.js';
+import { iterable } from '../compaction/archive.js';
+import { nameOf } from '../log/outcomes.js';
 import { dropWrites } from '../membership/restamp.js';
 import type { CoreParts } from '../parts.js';
 import type { VersionVector } from '../version-vector.js';

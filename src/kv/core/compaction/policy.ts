@@ -1,10 +1,10 @@
 import { isSameReplica } from '../../../base/ids.js';
 import type { Integration } from '../anti-entropy/integration.js';
-import { iterable } from '../conflicts/archive.js';
 import type { CoreParts } from '../parts.js';
 import { VersionVector } from '../version-vector.js';
 import type { AcceptStamp, Write } from '../write.js';
-import { compactLog, hasExpired } from './folding.js';
+import { iterable } from './archive.js';
+import { compactLog, hasExpired } from './compact.js';
 
 /** Reasons outside compaction to keep writes in the log. */
 interface Holds {

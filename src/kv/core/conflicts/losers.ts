@@ -1,6 +1,6 @@
 import type { ClientId, Origin } from '../../../base/ids.js';
-import { isDecidedByBase, nameOf, outcomesOf } from '../fates.js';
 import { type KeyRules, knows, positionOf, SeenWrites } from '../log/key-history.js';
+import { isDecidedByBase, nameOf, outcomesOf } from '../log/outcomes.js';
 import type { Concurrent, Conflict, LossRule } from '../messages/conflict.js';
 import type { Fate, WriteName } from '../messages/history.js';
 import type { VersionVector } from '../version-vector.js';

@@ -1,7 +1,7 @@
 import { isSameReplica, type Origin } from '../../../base/ids.js';
 import type { Integration } from '../anti-entropy/integration.js';
 import { acceptTimeSpan } from '../clock.js';
-import { iterable } from '../conflicts/archive.js';
+import { iterable } from '../compaction/archive.js';
 import type { PullBatch, PullRequest } from '../messages/messages.js';
 import type { CoreParts } from '../parts.js';
 import type { Shift } from './restamp.js';

@@ -1,7 +1,7 @@
 import { hashText } from '../../../base/hash.js';
 import { type Origin, originOf, replicaIdOf, setApartFrom } from '../../../base/ids.js';
 import { WRONG_MS } from '../clock.js';
-import { iterable } from '../conflicts/archive.js';
+import { iterable } from '../compaction/archive.js';
 import { positionOf } from '../log/key-history.js';
 import type { WriteLog } from '../log/write-log.js';
 import { type AcceptStamp, marked, type Write, withCausality, withOperation } from '../write.js';

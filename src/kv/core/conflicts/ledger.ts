@@ -1,13 +1,13 @@
-import type { Archive } from '../conflicts/archive.js';
-import { conflictOf, losersOf } from '../conflicts/losers.js';
-import { nameOf } from '../fates.js';
+import type { Archive } from '../compaction/archive.js';
+import { anchored, commutes, isIncluded, join, summaryOf } from '../compaction/summary.js';
 import type { CoreLimits } from '../limits.js';
 import { isExpired, type KeyRules, knows, startOf } from '../log/key-history.js';
+import { nameOf } from '../log/outcomes.js';
 import type { Conflict } from '../messages/conflict.js';
 import type { ReplicaStorage } from '../ports.js';
 import { VersionVector } from '../version-vector.js';
 import { type AcceptStamp, hasSameStamp, nameStamp, nameWrite, type Write } from '../write.js';
-import { anchored, commutes, isIncluded, join, summaryOf } from './summary.js';
+import { conflictOf, losersOf } from './losers.js';
 
 /** How many writes after the compacted ones are searched for a patch that overwrites one of these. */
 const PATCHES_AHEAD = 256;

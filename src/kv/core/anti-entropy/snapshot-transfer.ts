@@ -1,6 +1,6 @@
 import { compareKeys } from '../../../base/ids.js';
+import { iterable } from '../compaction/archive.js';
 import { isIncluded, isRetryOf, join, stampsOf, summaryOf, withShare } from '../compaction/summary.js';
-import { iterable } from '../conflicts/archive.js';
 import type { WriteLog } from '../log/write-log.js';
 import type { Conflict } from '../messages/conflict.js';
 import type { SnapshotPage } from '../messages/messages.js';

@@ -1,8 +1,8 @@
-import type { ClientId } from '../../base/ids.js';
-import { anchored, isIncluded, join, summaryOf } from './compaction/summary.js';
-import { Effects, type KeyRules, readingsOf, yieldsTo } from './log/key-history.js';
-import type { Fate, WriteName } from './messages/history.js';
-import { stampOf, type Write } from './write.js';
+import type { ClientId } from '../../../base/ids.js';
+import { anchored, isIncluded, join, summaryOf } from '../compaction/summary.js';
+import type { Fate, WriteName } from '../messages/history.js';
+import { stampOf, type Write } from '../write.js';
+import { Effects, type KeyRules, readingsOf, yieldsTo } from './key-history.js';
 
 const EFFECTIVE: Fate = { kind: 'stands' };
 const EXPIRED: Fate = { kind: 'expired' };

@@ -1,14 +1,14 @@
-import { compareKeys, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
-import { BATCH_BYTES_MAX, BATCH_PARTS_MAX, ORIGINS_MAX } from '../../base/limits.js';
-import { type Refused, refused } from '../../base/outcome.js';
-import { stampsOf } from './compaction/summary.js';
-import { needsWholeHistory } from './log/key-history.js';
-import type { WriteLog } from './log/write-log.js';
-import type { Membership } from './membership/membership.js';
-import { NOBODY } from './messages/bundle.js';
-import type { ClusterTerms, PullBatch, PullRequest, SnapshotPage, UpdateNotice } from './messages/messages.js';
-import type { VersionVector } from './version-vector.js';
-import { type AcceptStamp, areOneBatch, hasSameStamp, type Write } from './write.js';
+import { compareKeys, type Origin, type ReplicaId, replicaIdOf } from '../../../base/ids.js';
+import { BATCH_BYTES_MAX, BATCH_PARTS_MAX, ORIGINS_MAX } from '../../../base/limits.js';
+import { type Refused, refused } from '../../../base/outcome.js';
+import { stampsOf } from '../compaction/summary.js';
+import { needsWholeHistory } from '../log/key-history.js';
+import type { WriteLog } from '../log/write-log.js';
+import type { Membership } from '../membership/membership.js';
+import { NOBODY } from '../messages/bundle.js';
+import type { ClusterTerms, PullBatch, PullRequest, SnapshotPage, UpdateNotice } from '../messages/messages.js';
+import type { VersionVector } from '../version-vector.js';
+import { type AcceptStamp, areOneBatch, hasSameStamp, type Write } from '../write.js';
 
 /** The maximum overhead of a write, as `WriteLog.bytesOf` counts it. */
 const PART_BYTES_MAX = 32;

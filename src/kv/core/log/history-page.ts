@@ -1,8 +1,8 @@
-import { outcomesOf } from '../fates.js';
 import type { Fate, HistoryReply, HistoryRequest, PastBase, PastWrite, Stage } from '../messages/history.js';
 import { type AcceptStamp, stampOf, type Write } from '../write.js';
 import { positionOf } from './key-history.js';
 import { windowOf } from './key-window.js';
+import { outcomesOf } from './outcomes.js';
 import type { WriteLog } from './write-log.js';
 
 /** The limits of one page, regardless of the request. */

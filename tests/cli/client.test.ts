@@ -842,7 +842,7 @@ describe('export and import', () => {
     for (const [path, at, error] of [
       [cut, b.at, `ERR_BUNDLE: ${cut}: the bundle cannot be used, from byte `],
       [join(folder, 'absent'), b.at, 'ERR_BUNDLE: '],
-      [back, b.at, 'ERR_BUNDLE_GAP: the bundle of a#1 goes on from what this replica lacks: a#1:'],
+      [back, b.at, 'ERR_BUNDLE_GAP: the bundle of a#1 builds on writes that this replica lacks: a#1:'],
       [all, other.at, 'ERR_CLUSTER_MISMATCH: the bundle of a#1 is refused: '],
       [all, NOBODY, 'ERR_CONN: '],
     ] as const) {

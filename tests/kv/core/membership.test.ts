@@ -77,7 +77,7 @@ describe('a member that is retired', () => {
     const d = replicaOf('d', SHORT_WINDOW);
     settle([a.replica, b.replica], LATER);
     tryPull(d, b.replica, LATER);
-    expect([a.replica, b.replica, d].map(({ retired }) => retired)).toEqual([['c#1'], ['c#1'], ['c#1']]);
+    expect([a.replica, b.replica, d].map(({ membership }) => membership.retired)).toEqual([['c#1'], ['c#1'], ['c#1']]);
     // The newcomer has taken the base store, which pauses compaction for a minute.
     settle([a.replica, b.replica, d], LATER + 60_000);
     expect([a.replica, b.replica, d].map(({ logSize }) => logSize)).toEqual([0, 0, 0]);

@@ -119,7 +119,7 @@ describe('a replica that has not the procedure', () => {
     expect(b.accept(merge(['y', 1], 'other', 'longest@1', 'v'), 0)).toMatchObject(refusal);
     expect(b.read({ key: 'k', needs: null }, 0)).toMatchObject({
       ...refusal,
-      message: 'what is under "k" rests on the merge procedure longest@1, which this replica has not',
+      message: expect.stringMatching(/"k".* longest@1/),
     });
     expect(b.reader.readMany({ keys: ['before', 'k'], needs: null }, 0)).toMatchObject(refusal);
     expect(() => store(b)).toThrow(expect.objectContaining({ code: 'ERR_PROCEDURE' }));

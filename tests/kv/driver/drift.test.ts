@@ -33,7 +33,7 @@ describe('a neighbour whose clock is an hour ahead', () => {
     expect(link?.drift?.aheadMs).toBeGreaterThan(HOUR - MINUTE);
     world.sleep(5 * MINUTE);
     // Once, not at every period.
-    expect(world.said.filter((line) => line.startsWith('right: a write of fast#1 is 3'))).toHaveLength(1);
+    expect(world.said.filter((line) => line.startsWith('right: replica fast has a write of fast#1 that is 3'))).toHaveLength(1);
     expect([world.has(right, 'from-fast'), world.has(fast, 'from-right')]).toEqual([false, true]);
     expect(world.status(fast).links).toMatchObject([{ lastError: null, drift: null }]);
   });
@@ -46,7 +46,7 @@ describe('a neighbour whose clock is an hour ahead', () => {
     world.sleep(2 * MINUTE);
     expect(world.has(right, 'k')).toBe(true);
     expect(world.status(right).links).toMatchObject([{ lastError: null, drift: null }]);
-    expect(world.said.at(-1)).toBe('right: what replica fast has waits no longer');
+    expect(world.said.at(-1)).toBe('right: writes from replica fast are no longer deferred');
   });
 
   test('is taken from at once by a replica that allows it', () => {

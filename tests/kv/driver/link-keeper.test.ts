@@ -124,7 +124,7 @@ describe('a link', () => {
     exchange(hub, van, 'l');
     expect(waysOf(hub, van)).toEqual([[[null, 'in']], [[null, 'out']]]);
     // The hub keeps trying, but not so that anybody notices.
-    expect(world.said.filter((line) => line.startsWith('hub: no writes come from')).length).toBeLessThan(2);
+    expect(world.said.filter((line) => line.startsWith('hub: cannot pull from')).length).toBeLessThan(2);
   });
 
   test('does not wait for a connection that nobody answers when the peer comes by itself', () => {
@@ -325,7 +325,7 @@ test('a peer that was reached and is the wrong one is not told of as out of reac
   world.put(till, 'k');
   world.sleep(25_000);
   expect(world.status(till).notices).toEqual([
-    expect.stringMatching(/reached no other replica yet: the replica at \S+ is of cluster another, not test\. Only /),
+    expect.stringMatching(/reached no other replica yet: the replica at \S+ belongs to cluster another, not test\. Only /),
   ]);
 });
 
@@ -339,8 +339,8 @@ test('a peer that stays away is told of when it goes, when it is back, and now a
   b.host.process.resume();
   world.sleep(30_000);
   const said = world.said.filter((line) => line.startsWith('a: '));
-  expect(said[0]).toMatch(/^a: no writes come from replica b, which is tried again/);
-  expect(said.at(-1)).toMatch(/^a: writes of replica b come again/);
+  expect(said[0]).toMatch(/^a: cannot pull from replica b, retrying/);
+  expect(said.at(-1)).toMatch(/^a: pulling from replica b works again/);
   expect(said.length).toBeLessThan(20);
   exchange(a, b, 'k');
 });

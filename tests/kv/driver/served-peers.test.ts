@@ -9,9 +9,9 @@ const from = originOf('a~2' as ReplicaId, 1);
 test.each<readonly [Principal, string | null]>([
   [{ kind: 'anybody' }, null],
   [{ kind: 'replica', id: 'a' }, null],
-  [{ kind: 'replica', id: 'b' }, 'replica a shows the certificate of replica b'],
-  [{ kind: 'user', name: 'alice' }, 'replica a shows the certificate of user alice'],
-  [{ kind: 'nobody' }, 'replica a shows no certificate'],
+  [{ kind: 'replica', id: 'b' }, 'replica a presented the certificate of replica b'],
+  [{ kind: 'user', name: 'alice' }, 'replica a presented the certificate of user alice'],
+  [{ kind: 'nobody' }, 'replica a presented no certificate'],
 ])('%j may exchange writes as replica a only with its certificate', (principal, refusal) => {
   const service = served(
     { ...memoryService(), authenticate: () => undefined } as never,

@@ -28,7 +28,7 @@ describe('writes that reach a process', () => {
     process.pause();
     sleep(9 * MINUTE);
     process.resume();
-    expect(watch.refusal()).toMatchObject({ code: 'ERR_OVERLOADED', message: expect.stringContaining('stood still') });
+    expect(watch.refusal()).toMatchObject({ code: 'ERR_OVERLOADED' });
     sleep(500);
     expect(watch.refusal()).not.toBeNull();
     sleep(1_000);

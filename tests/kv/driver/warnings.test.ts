@@ -19,7 +19,7 @@ test('writes that reached nobody are told of while no peer can be reached, and n
   hub.host.process.pause();
   for (const key of ['a', 'b']) world.put(till, key);
   world.sleep(25_000);
-  const text = '2 writes that were accepted here reached no other replica yet: replica hub cannot be reached.';
+  const text = '2 writes that were accepted here reached no other replica yet: replica hub is unreachable.';
   expect(world.status(till).notices).toEqual([expect.stringContaining(text)]);
   expect(world.said.filter((line) => line.startsWith(`till: ${text}`))).toHaveLength(1);
   hub.host.process.resume();
@@ -36,7 +36,7 @@ test('a peer that was never reached may have another address', () => {
   world.put(till, 'k');
   world.sleep(25_000);
   expect(world.status(till).notices).toEqual([
-    expect.stringMatching(/hub could never be reached\. Check that the address is right$/),
+    expect.stringMatching(/hub has never been reachable\. Check the address$/),
   ]);
 });
 
@@ -60,7 +60,7 @@ test('writes that a peer asks for and takes none of are told of so, and not as i
   world.put(till, 'k');
   world.sleep(25_000);
   expect(world.status(till).notices).toEqual([
-    expect.stringContaining('replica hub asks for them, and has taken none'),
+    expect.stringContaining('replica hub requests them, but has accepted none'),
   ]);
   // The write gets a new stamp when the clock is set right.
   till.host.skewMs = 0;

@@ -116,6 +116,20 @@ function withoutComments(text) {
   return text.replaceAll(/\/\*[\s\S]*?\*\/|\/\/.*$/gm, '');
 }
 
+/** Returns one cycle for each back edge of a depth-first search, and so none only if the graph is acyclic. */
+function cyclesOf(graph: ReadonlyMap<string, readonly string[]>): string[] {
+  const cycles = [];
+  const visited = new Set();
+  const visit = (file, stack) => {
+    if (stack.includes(file)) cycles.push([...stack.slice(stack.indexOf(file)), file].join(' -> '));
+    if (visited.has(file)) return;
+    visited.add(file);
+    for (const target of graph.get(file) ?? []) visit(target, [...stack, file]);
+  };
+  for (const file of graph.keys()) visit(file, []);
+  return cycles;
+}
+
 describe('the source tree', () => {
   test('every file belongs to a module', () => {
     expect(sources.map(({ path }) => path).filter((path) => moduleOf(path) === undefined)).toEqual([]);
@@ -129,6 +143,16 @@ describe('the source tree', () => {
         .map((target) => `${path} imports ${target}`);
     });
     expect(wrong).toEqual([]);
+  });
+
+  test('no file is part of an import cycle, even through types', () => {
+    expect(cyclesOf(new Map(sources.map(({ path, imports }) => [path, imports])))).toEqual([]);
+  });
+
+  test('the search for cycles reports a cycle, but not a diamond', () => {
+    const diamond = { a: ['b', 'c'], b: ['d'], c: ['d'], d: [] };
+    expect(cyclesOf(new Map(Object.entries(diamond)))).toEqual([]);
+    expect(cyclesOf(new Map(Object.entries({ ...diamond, d: ['b'] })))).toEqual(['b -> d -> b']);
   });
 
   test('deterministic modules take time, randomness and I/O as inputs', () => {

@@ -26,6 +26,7 @@ const BENCHES = [
   'metrics',
   'pgbench',
   'tpcc',
+  'release',
 ];
 
 /** Only when named: it takes many minutes and gigabytes, or measures nothing. */

@@ -37,6 +37,8 @@ export interface ServerSpec {
   readonly options?: readonly string[];
   /** Flags of Node, such as the size of the heap. */
   readonly nodeFlags?: readonly string[];
+  /** The command line to run; by default that of this checkout. */
+  readonly program?: string;
 }
 
 export interface Server {
@@ -63,7 +65,7 @@ export async function startServer(spec: ServerSpec): Promise<Server> {
   const tls = certificates === undefined ? null : optionsOfReplica({ cert: certificates }, id);
   if (tls?.cert !== undefined) options.push('--tls-cert', tls.cert);
   const child = minded(
-    spawn(process.execPath, [...flags, CLI, 'server', ...options, '--lifeline'], {
+    spawn(process.execPath, [...flags, spec.program ?? CLI, 'server', ...options, '--lifeline'], {
       stdio: ['pipe', 'pipe', 'pipe', 'ipc'],
     }),
   );

@@ -48,7 +48,7 @@ export function groupStatusLines(report: GroupReport): readonly string[] {
     `group ${group}, applied index ${applied}${order === undefined ? '' : `, order ${order}`}`,
     ...members.map(({ number, replica, address, part, isLeader, holds, behind, trouble }) => {
       const lag = behind === null || behind === 0 ? '' : `, ${behind} behind`;
-      const place = isLeader ? 'leader' : holds === null ? '' : `match index ${holds}${lag}`;
+      const place = isLeader ? 'leads' : holds === null ? '' : `match index ${holds}${lag}`;
       const sql = describePostgres(report.answers.get(number)?.postgres);
       const facts = [place, trouble === 'far behind' ? null : trouble, sql].filter(
         (fact) => fact !== null && fact !== '',

@@ -111,7 +111,7 @@ export class GroupWork {
     const replicas = at.map((address) => ({ address, connection: this.#to(address) }));
     const group = await initGroup(replicas, new Deadline(timeoutMs, undefined), order);
     const leader = await this.#leader();
-    return [`group ${group} has ${at.length} members; ${leader.replica} is the leader`];
+    return [`group ${group} has ${at.length} members; ${leader.replica} leads`];
   }
 
   async untilLeader(): Promise<void> {
@@ -137,7 +137,7 @@ export class GroupWork {
     const until = Date.now() + this.#request.timeoutMs;
     for (let asked = 0; ; await pause()) {
       const leader = await this.#leader();
-      if (leader.number === number) return [`${replica} is the leader of group ${group}`];
+      if (leader.number === number) return [`${replica} leads group ${group}`];
       if (Date.now() > until)
         throw new BaristaError('ERR_TIMEOUT', `${leader.replica} is still the leader of group ${group}`);
       if (Date.now() - asked < LEAD_AGAIN_MS) continue;

@@ -21,7 +21,7 @@ export async function startGroup(ids) {
   );
   const at = replicas.map(({ port }) => `127.0.0.1:${port}`).join();
   const { out } = await runHere(['group', 'found', '--at', at]);
-  const leader = ids.indexOf(/(\w+) is the leader/.exec(out)[1]);
+  const leader = ids.indexOf(/(\w+) leads/.exec(out)[1]);
   return [replicas[leader], ...replicas.filter((_, i) => i !== leader)];
 }
 

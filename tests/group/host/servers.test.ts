@@ -30,7 +30,7 @@ afterAll(() => servers.end());
 
 test('a group is founded once, agrees, outlives its leader, and replaces a member', async () => {
   expect(await barista('tree', 'create', '/config')).toContain('1 barista: ERR_GROUP');
-  expect(await barista('group', 'found')).toMatch(/^group shop has 3 members; [abc] is the leader$/);
+  expect(await barista('group', 'found')).toMatch(/^group shop has 3 members; [abc] leads$/);
   expect(await barista('group', 'found')).toContain('is founded already');
   expect(await barista('tree', 'create', '/config', 'green')).toBe('');
   expect(await barista('tree', 'set', '/config', 'blue', '--if-version', '7')).toContain('has another version, 1');
@@ -89,7 +89,7 @@ test('a removed member is added again, and its old log is set aside', async () =
 test('the leadership is handed to a member that is there', async () => {
   const { leader, members } = await status();
   const { id } = members.find((member) => member.id !== leader);
-  expect(await barista('group', 'lead', id)).toBe(`${id} is the leader of group shop`);
+  expect(await barista('group', 'lead', id)).toBe(`${id} leads group shop`);
   expect((await status()).leader).toBe(id);
   expect(await barista('group', 'lead', 'nobody')).toContain('replica nobody is not a member of group shop');
 });

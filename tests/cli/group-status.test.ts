@@ -32,7 +32,7 @@ test('a group that works is told in a line for each member', () => {
   const state = { ...leading, progress: leading.progress.map((one) => ({ ...one, index: 5_000 })) };
   expect(groupStatusLines(report(state, stateOf(2), stateOf(3)))).toEqual([
     'group shop, applied index 5000',
-    '  a  h:1  voter  leader',
+    '  a  h:1  voter  leads',
     '  b  h:2  voter  match index 5000',
     '  c  h:3  voter  match index 5000',
   ]);

@@ -17,7 +17,7 @@ import { startStopwatch } from './session/arguments.js';
 
 type Connection = ClientConnection<KvOperation, Uint8Array>;
 
-/** Limits how long a write may be sent again. `startStopwatch` measures it, in milliseconds. */
+/** Limits how long a write may be retried. `startStopwatch` measures that time in milliseconds. */
 export interface RetryLimit {
   readonly retryWindowMs: number;
   readonly startStopwatch: () => () => number;
@@ -31,9 +31,9 @@ interface Endpoint {
 }
 
 /**
- * A client: one session over the replicas that it is linked to. It tries them in the order of their ids and returns the
- * first answer that meets its session. It answers `missing` (ERR_DEP) only if every replica that answered lacks
- * something the session needs. If it reaches none it rejects with ERR_CONN; a write may have taken effect all the same.
+ * One session over a set of attached replicas. It tries them in id order and returns the first reply that satisfies the
+ * session. It returns `missing` (ERR_DEP) only if every responding replica is missing a write that the session needs.
+ * If no replica is reachable it rejects with ERR_CONN; a write may still have taken effect.
  */
 export class Client {
   readonly session: Session<KvOperation>;
@@ -47,14 +47,14 @@ export class Client {
     this.#retryLimit = retryLimit;
   }
 
-  /** Links the client to a replica; an older connection to it is closed. */
+  /** Attaches a replica, and closes any previous connection to it. */
   attach(id: ReplicaId, connection: Connection): void {
     this.detach(id);
     this.#endpoints.push({ id, connection });
     this.#endpoints.sort((a, b) => compareIds(a.id, b.id));
   }
 
-  /** Cuts the link to a replica. Idempotent. */
+  /** Closes the connection to a replica. Idempotent. */
   detach(id: ReplicaId): void {
     const at = this.#endpoints.findIndex((endpoint) => endpoint.id === id);
     if (at >= 0) this.#endpoints.splice(at, 1)[0]?.connection.close();
@@ -73,19 +73,19 @@ export class Client {
   }
 
   /**
-   * Adds `by`, a safe integer, to a decimal number. Takes no effect if the value is not a number, or the sum is not a
+   * Adds `by`, a safe integer, to a decimal number. Has no effect if the value is not a number, or the sum is not a
    * safe integer.
    */
   increment(key: string, by: number): Promise<WriteReply> {
     return promised((done) => this.write(key, { kind: 'increment', by }, done));
   }
 
-  /** Appends bytes to the value. Takes no effect if the value would become too long. */
+  /** Appends bytes to the value. Has no effect if the value would become too long. */
   append(key: string, bytes: Uint8Array): Promise<WriteReply> {
     return promised((done) => this.write(key, { kind: 'append', bytes }, done));
   }
 
-  /** Adds a member to a set: a value that is a JSON array of strings, ascending by code point. */
+  /** Adds a member to a set, which is stored as a JSON array of strings sorted by code point. */
   setAdd(key: string, member: string): Promise<WriteReply> {
     return promised((done) => this.write(key, { kind: 'setAdd', member }, done));
   }
@@ -110,8 +110,8 @@ export class Client {
   }
 
   /**
-   * Explains in words why an operation that was accepted under `stamp` changes nothing; null if it does change
-   * something, or that cannot be told. This read does not add to what the session has seen.
+   * Explains why an operation accepted under `stamp` had no effect; null if it had one, or if that is unknown. This
+   * read is not recorded in the session.
    */
   misfit(key: string, operation: KvOperation, stamp: AcceptStamp, done: Done<string | null>): void {
     if (!mayMisfit(operation)) return done(succeed(null));
@@ -170,7 +170,7 @@ export class Client {
     );
   }
 
-  /** Reads several keys from one state of a replica. */
+  /** Reads several keys from one snapshot of a replica. */
   readMany(keys: readonly string[], done: Done<ReadManyReply<Uint8Array>>): void {
     const wrong = keys.map(checkKey).find((error) => error !== null);
     if (wrong !== undefined) return done(fail(wrong));
@@ -218,6 +218,6 @@ function meetsSession({ kind }: { readonly kind: string }): boolean {
 }
 
 function unreachable(cause: BaristaError | null): BaristaError {
-  if (cause === null) return new BaristaError('ERR_CONN', 'the client is linked to no replica');
+  if (cause === null) return new BaristaError('ERR_CONN', 'the client is not connected to any replica');
   return new BaristaError('ERR_CONN', `no replica could be reached: ${cause.message}`, { cause });
 }

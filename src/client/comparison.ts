@@ -4,34 +4,33 @@ import { type DigestReply, type DigestRequest, RANGES_MAX, type RangeDigest } fr
 import { VersionVector } from '../kv/core/version-vector.js';
 import type { AcceptStamp } from '../kv/core/write.js';
 
-/** The number of stored keys in a range: at first, and in each step down into a range that differs. */
+/** The number of stored keys per range at each level of the descent into differing ranges. */
 const RANGE_KEYS: readonly number[] = [4_096, 512, 64, 8, 1];
 
 /**
- * The number of steps in which the ranges that differ are looked at together, so that their round trips pass together.
- * A page has 16 ranges at first, and each is divided into eight: so at most 128 calls wait for a replica.
+ * The number of levels at which differing ranges are compared concurrently, to overlap round trips. A page starts with
+ * 16 ranges and each splits into eight, so at most 128 calls are in flight per replica.
  */
 const PARALLEL_LEVELS = 2;
 
-/** More stored keys than a replica looks at for one reply. */
+/** More stored keys than a replica scans for one reply. */
 const ANY_KEYS = 1_000_000;
 
-/** How often a key is compared before it counts as different, and the pause before each time but the first. */
+/** How many times a key is compared before it counts as different, and the pause between comparisons. */
 const LOOKS = 3;
 const LOOK_AGAIN_MS = 250;
 
-/** With more moving keys than this the comparison is given up. */
+/** With more unsettled keys than this, the comparison is abandoned. */
 const MOVING_KEYS_MAX = 4_096;
-/** With more moving keys than this, they are not looked at again. */
+/** With more unsettled keys than this, they are not rechecked. */
 const MOVING_KEYS_AGAIN = 512;
 
-/** A replica that is compared. */
 export interface Compared {
   readonly origin: Origin;
   digest(request: DigestRequest): Promise<DigestReply>;
 }
 
-/** The value of one replica at a key that differs. */
+/** One replica's state of a key that differs. */
 export interface Shown {
   readonly origin: Origin;
   /** The last write that changed the value; null if the key is absent there. */
@@ -39,20 +38,20 @@ export interface Shown {
 }
 
 export interface Comparison {
-  /** The number of keys with a value at the first replica, as far as the comparison came. */
+  /** The number of keys with a value at the first replica, up to where the comparison stopped. */
   readonly keys: number;
-  /** The first key that differs, though each replica has the writes that the others show; null: there is none. */
+  /** The first key that differs although every replica claims all writes to it; null if there is none. */
   readonly different: { readonly key: string; readonly shown: readonly Shown[] } | null;
-  /** The number of keys on which a replica lacks writes of another, so that they cannot be compared yet. */
+  /** The number of unsettled keys: a replica is missing writes to them, so they cannot be compared yet. */
   readonly moving: number;
-  /** False if there were too many of those to go on. */
+  /** False if the comparison was abandoned because too many keys were unsettled. */
   readonly isWhole: boolean;
 }
 
 /**
- * Compares replicas while they serve. Digests of ranges of keys are compared first, and then what is in a range that
- * differs. Two replicas may differ at a key because one of them lacks a write that the other has. That is no fault, and
- * is told from one by the writes at the key and those that each replica claims.
+ * Compares replicas while they serve. It compares digests of key ranges first, then descends into the ranges that
+ * differ. A key may differ just because one replica is missing a write. To tell that from real divergence, the key's
+ * writes are checked against each replica's version vector.
  */
 export async function compareReplicas(
   replicas: readonly Compared[],
@@ -61,13 +60,13 @@ export async function compareReplicas(
   return new Comparing(replicas, sleep).run();
 }
 
-/** A key that was compared, and the key that it was asked for after. */
+/** A compared key, and the exclusive lower bound with which it was requested. */
 interface Place {
   readonly key: string;
   readonly after: string | null;
 }
 
-/** The keys after one key, up to another; null where there is no such bound. */
+/** The keys in (`after`, `upTo`]; null means unbounded. */
 interface Range {
   readonly after: string | null;
   readonly upTo: string | null;
@@ -107,7 +106,7 @@ class Comparing {
     return reply;
   }
 
-  /** Compares the keys after `after` up to `upTo`. The first replica says where each range ends. */
+  /** Compares the keys in (`after`, `upTo`]. The first replica chooses the range boundaries. */
   async #compare(after: string | null, upTo: string | null, level: number): Promise<Different | null> {
     if (this.#isGivenUp) return null;
     const keysMax = RANGE_KEYS[level];
@@ -118,7 +117,7 @@ class Comparing {
       const { ranges } = await page;
       const end = ranges.at(-1)?.end ?? null;
       const isLast = end === upTo;
-      // The first replica goes on while the others are asked.
+      // Prefetch the first replica's next page while the others are queried.
       const coming = isLast ? null : next(end);
       coming?.catch(() => undefined);
       const told = await Promise.all(this.#others.map((replica) => this.#digestsOf(replica, from, ranges)));
@@ -197,8 +196,8 @@ class Comparing {
   }
 
   /**
-   * Returns the key if its values differ for no good reason. A write may arrive between two replies, so it is looked at
-   * again before that is said.
+   * Returns the key if replication lag does not explain why its values differ. A write may arrive between two replies,
+   * so the key is rechecked first.
    */
   async #judge(place: Place, replies: readonly DigestReply[]): Promise<Different | null> {
     const { key, after } = place;
@@ -219,7 +218,7 @@ class Comparing {
     }
   }
 
-  /** Looks again at the keys that were moving. Most have come to rest by then. */
+  /** Rechecks the unsettled keys. Most have been replicated by now. */
   async #lookAgain(): Promise<Different | null> {
     for (let looks = 0; looks < LOOKS && this.#moving.length > 0; looks++) {
       if (this.#moving.length > MOVING_KEYS_AGAIN) return null;
@@ -239,13 +238,13 @@ function areEqual(one: RangeDigest | undefined, other: RangeDigest): boolean {
   return one !== undefined && one.end === other.end && one.keys === other.keys && one.digest === other.digest;
 }
 
-/** Returns the end that comes first; null stands after every key. */
+/** Returns the lower upper bound; null sorts after every key. */
 function lower(one: string | null, other: string | null): string | null {
   if (one === null || other === null) return one ?? other;
   return compareKeys(one, other) <= 0 ? one : other;
 }
 
-/** True if some replica has a write at the key that another one does not claim. */
+/** True if some replica has a write to the key that another replica does not claim. */
 function isMoving(found: readonly (RangeDigest | undefined)[], replies: readonly DigestReply[]): boolean {
   const all = new VersionVector();
   for (const range of found) if (range?.only !== undefined) all.merge(range.only.writes);

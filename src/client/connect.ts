@@ -16,21 +16,21 @@ import type { Sessions } from './session/session.js';
 
 export interface ConnectOptions {
   /**
-   * The replicas, each as `host:port`, at most 256. The client asks the nearest that answers, by measured round trip.
+   * The replicas, each as `host:port`, at most 256. The client uses the available one with the lowest round-trip time.
    */
   readonly endpoints: readonly string[];
-  /** The cluster that the replicas must belong to. Default: that of the first one to answer. */
+  /** The cluster that the replicas must belong to. Default: the cluster of the first replica to respond. */
   readonly cluster?: string;
-  /** Milliseconds within which a replica must answer. Default: 10,000. */
+  /** The connection timeout in milliseconds: one replica must respond within it. Default: 10,000. */
   readonly timeoutMs?: number;
   /**
-   * Milliseconds that a replica may be silent before the client asks the next one, or the same one over a new
-   * connection. Default: 2,000. An answer that is arriving may take longer.
+   * Milliseconds without a response before the client tries the next replica, or reconnects to the same one. A response
+   * that has started to arrive may take longer. Default: 2,000.
    */
   readonly attemptMs?: number;
   /**
-   * Certificates, as paths of files or as PEM, for replicas that speak TLS. `ca` alone checks that replicas are of the
-   * authority; with `cert`, or with the `token` of a user, they also know who calls. Absent: plain text.
+   * TLS certificates, as file paths or PEM text. With `ca` alone the client verifies the replicas. With `cert`, or a
+   * user's `token`, it also authenticates itself. Default: no TLS.
    */
   readonly tls?: ClientTlsOptions;
   readonly signal?: AbortSignal;
@@ -49,47 +49,50 @@ const CONNECT_OPTIONS: OptionNames<ConnectOptions> = {
 export interface EndpointStatus {
   readonly host: string;
   readonly port: number;
-  /** The replica's id; null until it has answered. */
+  /** The replica's id; null until it has responded. */
   readonly id: string | null;
-  /** The round trip time in milliseconds; null until it was measured. */
+  /** The round-trip time in milliseconds; null until it is measured. */
   readonly roundTripMs: number | null;
-  /** The error code of the last request to it; null if that succeeded. */
+  /** The error code of the last request to the replica; null if it succeeded. */
   readonly lastError: ErrorCode | null;
 }
 
 /** A client of several replicas. Close it when you are done: its connections keep the process running. */
 export interface Client extends Sessions, Bundles, AsyncDisposable {
   readonly cluster: string;
-  /** The replicas, in the order of the option `endpoints`. */
+  /** The state of each replica, in the order of the option `endpoints`. */
   readonly endpoints: readonly EndpointStatus[];
-  /** The tree and keys that the group of the replicas agrees on. */
+  /** The strongly consistent data of the replicas' Raft group: its tree, keys and SQL databases. */
   readonly group: Group;
   /**
-   * Founds a group of the replicas of the option `endpoints`, which were all started for one. Waits for those that are
-   * still starting. This is done once: rejects with ERR_GROUP if the group is founded already. If replicas were restored
-   * from a backup or moved, the group resumes from their data.
+   * Initializes a group from the replicas in `endpoints`, which must all have been started with `--group`. Waits for
+   * replicas that are still starting. Rejects with ERR_GROUP if the group is already initialized. If replicas were
+   * restored from a backup or moved, the group resumes from their data.
    */
   initGroup(options?: GroupCallOptions): Promise<void>;
   /** @deprecated Use `initGroup`. */
   foundGroup(options?: GroupCallOptions): Promise<void>;
-  /** Ends the client. Calls in progress fail with ERR_CLOSED. No timer and no connection is left. */
+  /** Closes all connections and timers. Calls in flight fail with ERR_CLOSED. */
   close(): Promise<void>;
 }
 
 /**
- * Connects to the first replica that answers. Rejects with ERR_OPTION for an invalid option and with ERR_ABORTED if
- * `signal` fires. If no replica serves in time it rejects with the reason, such as ERR_CONN.
+ * Resolves to a client as soon as one replica responds. Rejects with ERR_OPTION for an invalid option, and with
+ * ERR_ABORTED if `signal` fires. If no replica responds in time, it rejects with the cause, such as ERR_CONN.
  */
 export async function connect(options: ConnectOptions): Promise<Client> {
   checkOptions(options, CONNECT_OPTIONS, 'connect');
   const { endpoints, cluster } = options;
   if (!Array.isArray(endpoints) || endpoints.length === 0 || endpoints.length > ENDPOINTS_MAX) {
-    throw new BaristaError('ERR_OPTION', `endpoints are 1 to ${ENDPOINTS_MAX} addresses, each as host:port`);
+    throw new BaristaError(
+      'ERR_OPTION',
+      `endpoints must be an array of 1 to ${ENDPOINTS_MAX} addresses, each as host:port`,
+    );
   }
   const addresses = endpoints.map((text) => {
     const address = readAddress(`${text}`);
     if (address !== null && address.port >= 1 && address.port <= 65_535) return address;
-    throw new BaristaError('ERR_OPTION', `an endpoint is ${JSON.stringify(text)}, not host:port`);
+    throw new BaristaError('ERR_OPTION', `an endpoint must be host:port, not ${JSON.stringify(text)}`);
   });
   const wrong = cluster === undefined ? null : checkId(cluster);
   if (wrong !== null) throw wrong;
@@ -126,7 +129,7 @@ class RemoteClient extends RoutedStore<EndpointPool> implements Client {
     const deadline = new Deadline(options.timeoutMs ?? CONNECT_MS, options.signal);
     await this.route.reachAll('initGroup', deadline);
     await initGroup(this.route.endpoints, deadline);
-    // Its members take a moment to find a leader.
+    // Wait until the members have elected a leader.
     await this.group.tree.get('/', { ...options, timeoutMs: deadline.leftMs });
   }
 

@@ -20,25 +20,24 @@ import { tooManyCalls } from './session/too-many-calls.js';
 
 interface PoolOptions {
   readonly addresses: readonly Address[];
-  /** Secures the connections with TLS; undefined: plain text. */
+  /** Undefined for connections without TLS. */
   readonly secure: SecureDialer | undefined;
-  /** The cluster that the replicas must belong to; null: that of the first replica that answers. */
+  /** The cluster that the replicas must belong to; null adopts that of the first replica to respond. */
   readonly cluster: string | null;
   readonly attemptMs: number;
 }
 
-/** Sends requests over the wire: to the nearest replica that answers, then to the others. */
+/** Sends each request to the nearest available replica, and fails over to the others. */
 export class EndpointPool implements Route {
   readonly endpoints: readonly Endpoint[];
   readonly #attemptMs: number;
-  /** Wakes the calls that wait until a replica may be asked. */
+  /** Callbacks that wake the calls waiting for an available replica. */
   readonly #sleepers = new Set<() => void>();
   #closed = false;
   #retryWindowMs = Number.POSITIVE_INFINITY;
   #cluster: string | null;
   #clock: ClockKind = 'logical';
   #heard = 0;
-  /** Counts the requests in progress: watches, and other calls. */
   readonly #underWay = { watches: 0, calls: 0 };
 
   constructor({ addresses, secure, cluster, attemptMs }: PoolOptions) {
@@ -62,8 +61,8 @@ export class EndpointPool implements Route {
   }
 
   /**
-   * The highest accept time that a replica told. With the hybrid clock it is ignored if it is too far ahead of this
-   * process's clock, so that one replica whose clock is ahead does not make the others refuse the next write.
+   * The highest accept time reported by any replica. With the hybrid clock it is ignored if it is too far ahead of the
+   * local clock, so that one replica with a fast clock cannot make the others reject the next write.
    */
   get heard(): number {
     const latest = this.#clock === 'hybrid' ? acceptTimeSpan('hybrid', Date.now() + AHEAD_MS_MAX) : this.#heard;
@@ -74,18 +73,18 @@ export class EndpointPool implements Route {
     this.#heard = Math.max(this.#heard, acceptTime);
   }
 
-  /** Resolves when a replica has answered. Rejects at the deadline with the reason why none does. */
+  /** Resolves when any replica has responded. At the deadline it rejects with the cause. */
   async open(deadline: Deadline): Promise<void> {
     for (const endpoint of this.endpoints) void endpoint.measure();
     while (!this.endpoints.some(({ id }) => id !== null)) {
-      // To wait is of no use where every replica refuses the caller.
+      // Waiting is pointless if every replica denies access.
       const [refusal] = this.endpoints.map(({ lastError }) => lastError);
       if (refusal != null && this.endpoints.every(({ lastError }) => lastError?.code === 'ERR_DENIED')) throw refusal;
       await this.#awaitOneOf(this.endpoints, 'connect', deadline);
     }
   }
 
-  /** Resolves when every replica has answered, or has refused in a way that will not pass. */
+  /** Resolves when every replica has responded or failed permanently. */
   async reachAll(what: string, deadline: Deadline): Promise<void> {
     const mayAnswer = ({ id, lastError }: Endpoint): boolean =>
       id === null && (lastError === null || courseAfter(lastError.code) !== null);
@@ -99,8 +98,10 @@ export class EndpointPool implements Route {
       options.isWatch === true ? (['watches', WATCHES_MAX] as const) : (['calls', CALLS_MAX] as const);
     if (this.#underWay[kind] >= most) {
       if (kind === 'calls') throw tooManyCalls('this client');
-      const advice = 'End some of them, or watch several keys by a prefix that they share.';
-      throw new BaristaError('ERR_OVERLOADED', `${most} watches of this client are under way`, { advice });
+      const advice = 'Close some of them, or watch several keys through a common prefix.';
+      throw new BaristaError('ERR_OVERLOADED', `this client already has the maximum of ${most} open watches`, {
+        advice,
+      });
     }
     this.#underWay[kind] += 1;
     const { what, deadline, waitsMs = 0 } = options;
@@ -120,7 +121,7 @@ export class EndpointPool implements Route {
         const { connection } = step.to;
         let outcome: Outcome<T>;
         try {
-          // The deadline ends the call but not the connection, which is dropped after a silence as long as an attempt.
+          // The deadline aborts the call but keeps the connection, which is dropped only after the attempt timeout.
           outcome = succeed(await deadline.run<T>(what, (done) => ask(connection, this.#attemptMs + waitsMs, done)));
         } catch (thrown) {
           if (this.#closed) throw closed();
@@ -133,7 +134,7 @@ export class EndpointPool implements Route {
     }
   }
 
-  /** Closes all connections. Calls in progress fail with ERR_CLOSED. */
+  /** Closes all connections. Calls in flight fail with ERR_CLOSED. */
   close(): void {
     this.#closed = true;
     for (const endpoint of this.endpoints) endpoint.close();
@@ -175,7 +176,7 @@ export class EndpointPool implements Route {
   #learn({ cluster, clock, retryWindowMs }: ClusterTerms): void {
     this.#cluster ??= cluster;
     if (cluster !== this.#cluster) {
-      throw new BaristaError('ERR_CLUSTER_MISMATCH', `the replica is of cluster ${cluster}, not ${this.#cluster}`);
+      throw new BaristaError('ERR_CLUSTER_MISMATCH', `the replica belongs to cluster ${cluster}, not ${this.#cluster}`);
     }
     this.#clock = clock;
     if (clock === 'hybrid') this.#retryWindowMs = retryWindowMs;
@@ -209,15 +210,15 @@ function closed(): BaristaError {
 }
 
 /**
- * If a replica takes this long to say who it is, that counts as its first round trip time, and requests may go to it at
- * once.
+ * If identifying a replica takes this long, that time serves as its first round-trip time, so requests need not wait
+ * for a second probe.
  */
 const LONG_TRIP_MS = 1_000;
 
-/** The weight of the older measurements in the moving average of the round trip time. */
+/** The weight of older measurements in the moving average of the round-trip time. */
 const KEPT = 0.7;
 
-/** One replica that a client may ask: its round trip time, and whether to ask it now. */
+/** One replica of the pool, with its round-trip time and backoff state. */
 class Endpoint {
   readonly address: Address;
   readonly connection: ReplicaConnection;
@@ -256,12 +257,12 @@ class Endpoint {
     return nameAddress(this.address);
   }
 
-  /** The replica's id; null until it has told it. Before that no request goes to it. */
+  /** The replica's id; null until it has reported it. No request is sent to it before then. */
   get id(): ReplicaId | null {
     return this.#id;
   }
 
-  /** The round trip time in milliseconds; infinite until it was measured. */
+  /** The round-trip time in milliseconds; infinite until it is measured. */
   get roundTripMs(): number {
     return this.#roundTripMs;
   }
@@ -271,10 +272,7 @@ class Endpoint {
     return this.backoff.lastError;
   }
 
-  /**
-   * Asks the replica for its id, if that is not known, and measures the round trip time. Repeats this from time to
-   * time.
-   */
+  /** Fetches the replica's id if it is unknown, and measures the round-trip time. Repeats periodically. */
   async measure(): Promise<void> {
     try {
       if (this.#id === null) await this.#identify();
@@ -308,7 +306,7 @@ class Endpoint {
     this.#onMeasured();
   }
 
-  /** Measures the round trip time with a request that needs nothing. */
+  /** Measures the round-trip time with a request that has no dependencies. */
   async #time(): Promise<void> {
     const request = { needs: new VersionVector(), budgetMs: 0 };
     const begun = performance.now();

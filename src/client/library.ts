@@ -1,4 +1,4 @@
-/** `import { connect } from 'barista/client'`: a client of replicas elsewhere. */
+/** `import { connect } from 'barista/client'`: a client for remote replicas. */
 
 export type { ClientTlsOptions, TlsOptions } from '../net/tls/options.js';
 export * from './bundle/exports.js';

@@ -17,7 +17,7 @@ interface Progress {
   readonly place: Place;
   /** The last accept time of each origin among the writes that were read. */
   readonly passed: VersionVector;
-  /** The last key of the base store that was read; null if none was. */
+  /** The last snapshot key that was read; null if none was. */
   readonly passedKey: string | null;
 }
 
@@ -26,20 +26,19 @@ interface Question {
   readonly request: PullRequest;
   readonly resumed: boolean;
   readonly base: VersionVector;
-  /**
-   * True if the requester still needs the bundle's base store. `after` is the last key of it that the requester has.
-   */
+  /** True if the requester still needs the bundle's snapshot. `after` is the last snapshot key that it has. */
   readonly wantsStore: boolean;
   readonly after: string | null;
 }
 
 /**
- * Answers pulls from a bundle as the replica that made it would have: the requester says where it stands, and gets what
- * comes next. So the rules of any pull hold. An import may be interrupted and continued, also from another peer, and
+ * Serves pulls from a bundle as the exporting replica would have: the requester states its position and receives the
+ * next batch. The rules of any pull therefore hold: an import may be interrupted, resumed (also from another peer) and
  * repeated.
  *
- * All answers carry the vector, the standing and the report with which the last part was cut. That is sound: a write
- * that was pruned before its part was cut was replaced by a write in a later part, or by one that `since` covers.
+ * Every reply carries the vector, the compaction status and the report from the time the last part was exported. This
+ * is sound: a write that was pruned before its part was exported was replaced by a write in a later part, or by one
+ * that `since` covers.
  */
 export class BundlePeer implements PeerConnection<KvOperation> {
   readonly #bundle: Bundle;
@@ -61,7 +60,9 @@ export class BundlePeer implements PeerConnection<KvOperation> {
     const resumed = resume !== null && end.seen.dominates(resume.target);
     const base = resume !== null && resumed ? resume.received : request.seen;
     if (!base.dominates(head.since)) {
-      return done(fail(new BaristaError('ERR_BUNDLE_GAP', `${request.from} lacks what it goes on from`)));
+      return done(
+        fail(new BaristaError('ERR_BUNDLE_GAP', `${request.from} is missing the writes that the bundle builds on`)),
+      );
     }
     const wantsStore = store !== null && !base.dominates(store.vector);
     const after = wantsStore && request.store?.time === store.time ? request.store.after : null;
@@ -78,13 +79,16 @@ export class BundlePeer implements PeerConnection<KvOperation> {
   close(): void {}
 
   /**
-   * Refuses a replica that the maker of the bundle would have refused. So a replica that is reached by bundles alone
-   * learns that it must take a new incarnation.
+   * Rejects a replica that the exporter would have rejected. This is how a replica that syncs only through bundles
+   * learns that it needs a new incarnation.
    */
   #refusalOf(requester: Origin): BaristaError | null {
     const { head, end } = this.#bundle;
     if (end.report.retired.includes(requester)) {
-      return new BaristaError('ERR_RETIRED', `to ${head.from}, which made the bundle, ${requester} was retired`);
+      return new BaristaError(
+        'ERR_RETIRED',
+        `${requester} is retired according to ${head.from}, which exported the bundle`,
+      );
     }
     return null;
   }
@@ -114,7 +118,7 @@ export class BundlePeer implements PeerConnection<KvOperation> {
     });
   }
 
-  /** Answers with the writes of the part that the requester lacks; null if it lacks none. */
+  /** Returns a batch of the part's writes that the requester is missing; null if there are none. */
   #writesOf(question: Question, { writes }: Part): Batch | null {
     const { base, request } = question;
     const asked = writes.filter(({ origin, acceptTime }) => !base.covers(origin, acceptTime));
@@ -152,7 +156,7 @@ export class BundlePeer implements PeerConnection<KvOperation> {
     this.#progress = { place, passed, passedKey: store?.upTo ?? passedKey };
   }
 
-  /** Reads the part at `#progress`. A part that is sent in pieces, or requested again, is read once. */
+  /** Reads the part at `#progress`. A part that is sent in several batches, or requested again, is read only once. */
   #readPart(done: Done<{ readonly part: Part | null; readonly next: Place }>): void {
     const { place } = this.#progress;
     if (this.#read?.at === place.at) return done(succeed(this.#read));

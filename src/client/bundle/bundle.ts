@@ -14,34 +14,34 @@ import { type Section, SectionIndex } from './section-index.js';
 
 export type Part = BundlePart<KvOperation>;
 
-/** A bundle that was checked from end to end: it is complete, and each part continues the one before. */
+/** A fully validated bundle: it is complete, and each part continues the previous one. */
 export interface Bundle {
   readonly head: BundleHead;
   readonly end: BundleEnd;
-  /** Identifies the base store in the first parts; null if the bundle has none. */
+  /** Identifies the snapshot in the first parts; null if the bundle has none. */
   readonly store: Pick<SnapshotPage<KvOperation>, 'time' | 'vector'> | null;
   readonly bytes: BundleBytes;
   readonly firstPart: Place;
-  /** Null if the bundle is not signed. The signature has yet to be checked. */
+  /** Null if the bundle is not signed. The signature is not verified yet. */
   readonly signed: Signed | null;
-  /** The number of users and replicas for which it has a record of permissions. */
+  /** The number of users and replicas that have a permission record in the bundle. */
   readonly principals: number;
   /** The sections of a backup, by name. */
   readonly sections: ReadonlyMap<string, Section>;
 }
 
-/** A signature, with what it is about. */
+/** A signature and the data that it covers. */
 export interface Signed {
   readonly signature: BundleSignature;
-  /** The signature covers the bytes before it, */
+  /** The offset of the signature, which covers all bytes before it. */
   readonly at: number;
-  /** and the content of the last block, which comes after it. */
+  /** The content of the end block, which follows the signature and is covered too. */
   readonly end: Buffer;
 }
 
 /**
- * Checks a whole bundle, with one part in memory at a time. Fails with ERR_BUNDLE, which says what is wrong, or with
- * ERR_VERSION_MISMATCH if the bundle is of another version and cannot be read.
+ * Validates a whole bundle, with one part in memory at a time. Fails with ERR_BUNDLE, or with ERR_VERSION_MISMATCH if
+ * the bundle is from another version and cannot be read.
  */
 export function openBundle(bytes: BundleBytes, done: Done<Bundle>): void {
   readStart(bytes, (start) => {
@@ -55,8 +55,8 @@ export function openBundle(bytes: BundleBytes, done: Done<Bundle>): void {
 }
 
 /**
- * Reads the part at a place; null at the end block. If the bundle is of another `protocol` than this version's, a part
- * that cannot be decoded fails with ERR_VERSION_MISMATCH.
+ * Reads the part at a position; null at the end block. If `protocol` differs from this version's, a part that cannot be
+ * decoded fails with ERR_VERSION_MISMATCH.
  */
 export function readPart(
   bytes: BundleBytes,
@@ -68,7 +68,7 @@ export function readPart(
     if (!outcome.ok) return done(outcome);
     const { kind, content, next } = outcome.value;
     if (kind === 'end') return done(succeed({ part: null, next }));
-    if (kind === 'head') return done(fail(damaged(place.at, 'it has a second head')));
+    if (kind === 'head') return done(fail(damaged(place.at, 'it has a second header')));
     const part = decoded(bundlePart, content);
     if (typeof part !== 'string') return done(succeed({ part, next }));
     done(fail(protocol === PROTOCOL_VERSION ? damaged(place.at, part) : foreign(protocol)));
@@ -84,7 +84,7 @@ export async function* readSection(
     const { part, next } = await promised<{ readonly part: Part | null; readonly next: Place }>((done) =>
       readPart(bytes, place, head.terms.protocol, done),
     );
-    if (part?.chunk?.name !== name) throw damaged(place.at, 'it was changed while it was read');
+    if (part?.chunk?.name !== name) throw damaged(place.at, 'it changed while it was being read');
     yield part.chunk.bytes;
     offset += part.chunk.bytes.length;
     place = next;
@@ -92,11 +92,11 @@ export async function* readSection(
 }
 
 function foreign(protocol: number): BaristaError {
-  const message = `the bundle is of protocol ${protocol}, this version reads ${PROTOCOL_VERSION}`;
+  const message = `the bundle uses protocol ${protocol}, but this version reads protocol ${PROTOCOL_VERSION}`;
   return new BaristaError('ERR_VERSION_MISMATCH', message);
 }
 
-/** Checks a bundle once, from its first part to its end. */
+/** One validation pass over a bundle, from its first part to its end. */
 class Inspection {
   readonly #bytes: BundleBytes;
   readonly #head: BundleHead;
@@ -136,11 +136,11 @@ class Inspection {
 
   #take(part: Part, place: Place): string | null {
     // The signature does not cover parts after it.
-    if (this.#signature !== null) return 'a part stands behind the signature';
+    if (this.#signature !== null) return 'a part follows the signature';
     const { writes, store, signature, chunk } = part;
     const hasStoreData = writes.length > 0 || store !== null;
     if (signature !== undefined) {
-      if (hasStoreData || chunk !== undefined) return 'a part has a signature, and more';
+      if (hasStoreData || chunk !== undefined) return 'the signature part contains other data';
       this.#signature = { signature, at: place.at };
     }
     if (hasStoreData && (chunk !== undefined || !this.#sections.isEmpty)) return 'writes follow a section';
@@ -152,11 +152,12 @@ class Inspection {
   }
 
   #takePage({ writes }: Part, { time, vector, after, entries, upTo }: SnapshotPage<KvOperation>): string | null {
-    if (writes.length > 0 || this.#hasWrites) return 'a part of the base store stands among writes';
+    if (writes.length > 0 || this.#hasWrites) return 'a snapshot page appears among the writes';
     const goesOn = this.#store === null ? after === null : this.#upTo !== null && after === this.#upTo;
     const isSame = this.#store === null || (this.#store.time === time && this.#store.vector.equals(vector));
-    if (!goesOn || !isSame) return 'a part of the base store does not go on from the one before';
-    if (upTo !== null && after !== null && compareKeys(upTo, after) <= 0) return 'a part of the base store goes back';
+    if (!goesOn || !isSame) return 'a snapshot page does not continue the previous one';
+    if (upTo !== null && after !== null && compareKeys(upTo, after) <= 0)
+      return 'the keys of a snapshot page are out of order';
     this.#store = { time, vector };
     this.#brought.merge(vector);
     this.#upTo = upTo;
@@ -165,7 +166,7 @@ class Inspection {
   }
 
   #takeWrites({ writes }: Part): string | null {
-    if (this.#upTo !== null) return 'the base store ends too early';
+    if (this.#upTo !== null) return 'the snapshot is incomplete';
     this.#hasWrites = true;
     this.#entries += writes.length;
     for (const [i, write] of writes.entries()) {
@@ -173,7 +174,7 @@ class Inspection {
       if (before !== undefined && areOneBatch(before, write)) continue;
       const { origin, acceptTime } = write;
       if (this.#head.since.covers(origin, acceptTime) || !this.#brought.raise(origin, acceptTime)) {
-        return 'a write does not go on from those before';
+        return 'a write is out of order';
       }
     }
     return null;
@@ -203,10 +204,10 @@ class Inspection {
   }
 
   #wrongEnd({ seen, entries }: BundleEnd): string | null {
-    if (this.#upTo !== null) return 'the base store ends too early';
+    if (this.#upTo !== null) return 'the snapshot is incomplete';
     if (this.#sections.unfinished !== null) return this.#sections.unfinished;
-    if (entries !== this.#entries) return `it holds ${this.#entries} entries, and says ${entries}`;
-    return seen.dominates(this.#brought) ? null : 'it holds writes that its vector does not cover';
+    if (entries !== this.#entries) return `it contains ${this.#entries} entries, but declares ${entries}`;
+    return seen.dominates(this.#brought) ? null : 'it contains writes that its version vector does not cover';
   }
 }
 
@@ -220,7 +221,7 @@ function readStruct<T>(
   readBlock(bytes, place, (outcome) => {
     if (!outcome.ok) return done(outcome);
     const { content, next } = outcome.value;
-    if (outcome.value.kind !== kind) return done(fail(damaged(place.at, `it has no ${kind} there`)));
+    if (outcome.value.kind !== kind) return done(fail(damaged(place.at, `the ${kind} block is missing`)));
     const value = decoded(codec, content);
     done(typeof value === 'string' ? fail(damaged(place.at, value)) : succeed({ value, next, content }));
   });

@@ -1,18 +1,18 @@
 import { type Done, type Outcome, succeed } from '../../base/outcome.js';
 import type { BundleBytes } from './format.js';
 
-/** Bytes that are read by whole chunks, each of which is checked. */
+/** Bytes that are read and verified in whole chunks. */
 export abstract class ChunkedBytes implements BundleBytes {
   abstract readonly size: number;
   readonly #chunkBytes: number;
-  /** The chunk that was read last: blocks are read one after the other. */
+  /** Caches the last chunk, since blocks are read sequentially. */
   #last: { readonly number: number; readonly content: Buffer } | null = null;
 
   constructor(chunkBytes: number) {
     this.#chunkBytes = chunkBytes;
   }
 
-  /** Reads a chunk, and fails unless it is what it was. All but the last have `chunkBytes`. */
+  /** Reads and verifies a chunk. All chunks but the last are `chunkBytes` long. */
   protected abstract readChunk(number: number, done: Done<Buffer>): void;
 
   read(at: number, length: number, done: Done<Buffer>): void {
@@ -32,7 +32,8 @@ export abstract class ChunkedBytes implements BundleBytes {
 
   #open(number: number, done: Done<Buffer>): void {
     const last = this.#last;
-    // Answers later, as a file does: a chunk may have thousands of small blocks, and each is read by the one before.
+    // Calls back asynchronously to bound the stack: a chunk may hold thousands of small blocks, each read from the
+    // previous one's callback.
     if (last?.number === number) return queueMicrotask(() => done(succeed(last.content)));
     this.readChunk(number, (outcome: Outcome<Buffer>) => {
       if (outcome.ok) this.#last = { number, content: outcome.value };

@@ -15,14 +15,14 @@ import type { KvOperation } from '../../kv/machine/kv.js';
 import { bundleEnd, bundleHead, bundlePart, encoded } from '../../rpc/kv/bundle-codec.js';
 import { type BlockKind, makeBlock, type Place, START } from './format.js';
 
-/** A part ends at the limit that is reached first. */
+/** A part is complete when it reaches either limit. */
 const PART_WRITES_MAX = 4_096;
 const PART_BYTES_MAX = 1024 * 1024;
 
-/** Limits how often an export may restart because the replica folded writes meanwhile, or took another incarnation. */
+/** Limits how often an export may restart because the replica compacted its log or took a new incarnation. */
 const BEGINNINGS_MAX = 8;
 
-/** Supplies the content of a bundle: a replica in this process, or one that is reached over a connection. */
+/** Supplies the content of a bundle: a replica in this process, or a remote one. */
 export interface BundleSource extends Pick<BundleService<KvOperation>, 'exportBatch'> {
   /** Supplies the sections of a backup, which follow the writes. Absent: there are none. */
   readonly sections?: AsyncIterator<SectionChunk, void> | undefined;
@@ -37,11 +37,11 @@ export interface BundleSink {
 
 /** Signs a bundle. */
 export interface BundleSigner {
-  /** Notes that the bundle begins anew. */
+  /** Resets the signer when the export restarts. */
   restart(): void;
-  /** Takes bytes of the bundle that come before the signature. */
+  /** Adds bytes that precede the signature. */
   add(bytes: Uint8Array): void;
-  /** Signs those, and the content of the last block. */
+  /** Signs the added bytes and the content of the end block. */
   sign(end: Uint8Array): BundleSignature;
 }
 
@@ -49,15 +49,15 @@ export interface BundleSigner {
 export interface Made {
   readonly from: Origin;
   readonly seen: VersionVector;
-  /** Counts writes and keys of the base store. */
+  /** The number of writes and snapshot keys. */
   readonly entries: number;
   readonly bytes: number;
 }
 
 /**
- * Makes a bundle of what a replica holds and `since` does not cover. Any replica that covers `since` can import it. If
- * `since` is empty, or lacks a part of what the replica has folded, any replica of the cluster can. An export is a pull
- * that is written down, so the replica goes on serving, and memory holds one part at a time.
+ * Exports the writes of a replica that `since` does not cover. Any replica that covers `since` can import the bundle.
+ * If `since` is empty, or does not cover the replica's snapshot, any replica of the cluster can. An export is a
+ * recorded pull, so the replica keeps serving and only one part is in memory at a time.
  */
 export function exportBundle(
   source: BundleSource,
@@ -75,7 +75,7 @@ class Export {
   #since: VersionVector;
   readonly #signer: BundleSigner | null;
   readonly #done: Done<Made>;
-  /** The reply that this attempt began with; null before the first. */
+  /** The first reply of the current attempt; null before it arrives. */
   #first: ExportReply<KvOperation> | null = null;
   #beginnings = 0;
   #received: VersionVector;
@@ -115,7 +115,7 @@ class Export {
     });
   }
 
-  /** False if the reply does not continue this bundle but begins another. */
+  /** False if the reply does not continue this bundle, so that the export must restart. */
   #goesOn({ batch }: ExportReply<KvOperation>): boolean {
     if (this.#first === null || batch.from !== this.#first.batch.from) return false;
     if (batch.store !== null) {
@@ -127,10 +127,10 @@ class Export {
 
   #begin(reply: ExportReply<KvOperation>): void {
     const { terms, batch } = reply;
-    // Any other reply continues the attempt that ended here, so the first part must be requested again.
+    // Any other reply continues the abandoned attempt, so the first part must be requested again.
     const isFirst = batch.store === null ? !batch.resumed : batch.store.after === null;
     this.#first = reply;
-    // A bundle with a base store serves every replica.
+    // Any replica can import a bundle that contains a snapshot.
     if (batch.store !== null) this.#since = new VersionVector();
     this.#received = this.#since.clone();
     this.#target = null;
@@ -138,7 +138,7 @@ class Export {
     this.#entries = 0;
     this.#place = START.next;
     if (++this.#beginnings > BEGINNINGS_MAX) {
-      const message = `${batch.from} changes more quickly than a bundle of it is made`;
+      const message = `the export restarted too often because ${batch.from} keeps compacting its log or changing its incarnation`;
       return this.#done(fail(new BaristaError('ERR_OVERLOADED', message)));
     }
     const head = encoded(bundleHead, { terms, from: batch.from, since: this.#since });
@@ -155,7 +155,7 @@ class Export {
     else this.#takePage(store, seen);
     const goOn = (): void => {
       if (more) return this.ask();
-      if (report === null) return this.#done(fail(new BaristaError('ERR_PROTOCOL', 'the last part lacks a report')));
+      if (report === null) return this.#done(fail(new BaristaError('ERR_PROTOCOL', 'the last part has no report')));
       const made = { seen, standing, report, entries: this.#entries, horizon, corrections };
       const optional = {
         ...(replaced === undefined ? {} : { replaced }),

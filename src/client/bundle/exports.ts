@@ -1,4 +1,4 @@
-/** The exports of both `barista` and `barista/client`. */
+/** Exported by both `barista` and `barista/client`. */
 export {
   type BundleOptions,
   type BundleSummary,

@@ -11,46 +11,45 @@ import { type BundleTarget, importBundle } from './import.js';
 import { demandSealed, SealedSink, unsealed } from './sealed.js';
 import { CertificateSigner, checkSignature, type SignatureDemand, SteadyBytes } from './signature.js';
 
-/*
- * Reads and writes bundles in files. No other module of bundles uses the file system.
- */
+/* Reads and writes bundle files. No other bundle module uses the file system. */
 
-/** How a bundle is written. */
 export interface BundleWriting {
-  /** Encrypts the bundle; null: it is not encrypted. */
+  /** The passphrase to encrypt the bundle with; null for no encryption. */
   readonly passphrase?: string | null;
-  /** Signs it; null: it is not signed. */
+  /** Null for an unsigned bundle. */
   readonly signer?: Signer | null;
-  /** Gets the bundle, read back from end to end, before the file gets its name. Absent: it is not read back. */
+  /**
+   * If set, the finished bundle is read back, validated and passed to this function before the file is renamed into
+   * place.
+   */
   readonly check?: (bundle: CheckedBundle) => Promise<void>;
 }
 
-/** How a bundle is read. */
 export interface BundleReading {
-  /** The passphrase of an encrypted bundle; null: it is not encrypted. */
+  /** Null if the bundle is not encrypted. */
   readonly passphrase?: string | null;
-  /** The signature that it must have; null: none. */
+  /** The required signature; null if none is required. */
   readonly signed?: SignatureDemand | null;
 }
 
-/** A bundle that was checked. */
+/** A validated bundle. */
 export interface CheckedBundle extends Bundle {
-  /** The holder of the certificate that signed it; null if no signature was demanded. */
+  /** The subject of the signing certificate; null if no signature was required. */
   readonly signer: SignerName | null;
 }
 
-/** The files of bundles that this process has yet to complete. They get the names of their bundles then. */
+/** The temporary files of this process's exports in progress. */
 const unfinishedFiles = new Set<string>();
 let begun = 0;
 
-/** Removes what this process wrote of bundles that it has yet to complete, since it is about to end. */
+/** Removes the temporary files of exports in progress. Call it before the process exits. */
 export function removeUnfinished(): void {
   for (const file of unfinishedFiles) fs.rmSync(file, { force: true });
 }
 
 /**
- * Makes a bundle in the file at `path`, as `exportBundle` does. The file gets that name once it is complete and synced,
- * and then replaces a file of that name. Fails with ERR_OUTPUT if it cannot be written.
+ * Runs `exportBundle` into a temporary file, syncs it, and renames it to `path`, replacing any existing file. Fails
+ * with ERR_OUTPUT if the file cannot be written.
  */
 export function exportBundleTo(
   path: string,
@@ -63,7 +62,7 @@ export function exportBundleTo(
   if (fs.statSync(path, { throwIfNoEntry: false })?.isDirectory() === true) {
     return done(fail(fileError('ERR_OUTPUT', null, 'write', path, 'EISDIR')));
   }
-  // Each export has a file of its own, since the program may begin another one of this name meanwhile.
+  // The name is unique, since the program may export to the same path concurrently.
   const unfinished = `${path}.${process.pid}.${++begun}.unfinished`;
   unfinishedFiles.add(unfinished);
   const finish = (made: Outcome<Made>): void => {
@@ -104,7 +103,7 @@ export function exportBundleTo(
   });
 }
 
-/** Checks the bundle in the file at `path`, then has the replica import it, as `importBundle` does. */
+/** Validates the bundle file at `path`, then imports it with `importBundle`. */
 export function importBundleFrom(
   path: string,
   target: BundleTarget,
@@ -116,7 +115,7 @@ export function importBundleFrom(
   );
 }
 
-/** Checks the bundle in the file at `path` as for an import, and keeps the file open while `read` runs. */
+/** Validates the bundle file at `path` as for an import, and keeps it open while `read` runs. */
 export function readBundleIn<T>(
   path: string,
   reading: BundleReading,
@@ -132,7 +131,7 @@ export function readBundleIn<T>(
   );
 }
 
-/** Refuses a bundle that is not encrypted if a passphrase was given. */
+/** Rejects an unencrypted bundle if a passphrase was given. */
 function withTrustedBundle<T>(
   path: string,
   reading: BundleReading,
@@ -148,8 +147,8 @@ function withTrustedBundle<T>(
 }
 
 /**
- * Checks the bundle in the file at `path` and answers with its head and end. The file is closed then, so the parts
- * cannot be read. Fails with ERR_BUNDLE.
+ * Validates the bundle file at `path` and returns its head and end. The file is closed afterwards, so the parts cannot
+ * be read. Fails with ERR_BUNDLE.
  */
 export function inspectBundleIn(path: string, done: Done<CheckedBundle>, reading: BundleReading = {}): void {
   withBundle(path, reading, done, (bundle, end) => end(succeed(bundle)));
@@ -212,7 +211,7 @@ class FileBytes implements BundleBytes {
       if (from === length) return done(succeed(bytes));
       fs.read(this.#file, bytes, from, length - from, at + from, (error, count) => {
         if (error !== null) return done(fail(this.#failed(error)));
-        if (count === 0) return done(fail(this.#failed(new Error('it became shorter while it was read'))));
+        if (count === 0) return done(fail(this.#failed(new Error('it was truncated while it was being read'))));
         readOn(from + count);
       });
     };

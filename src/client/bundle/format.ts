@@ -6,18 +6,18 @@ import { FieldError } from '../../net/field-error.js';
 import { FRAME_BYTES_MAX } from '../../net/limits.js';
 
 /*
- * A bundle is the nine bytes of MAGIC, then blocks: a head, any number of parts, an end. A block has:
+ * A bundle is the nine bytes of MAGIC, followed by blocks: a head, any number of parts, and an end. A block has:
  *
  * - its kind, one byte
  * - the length of its deflated content, four bytes
  * - a checksum, four bytes
  * - its content: a struct of barista.thrift in the binary protocol, as one raw deflate stream
  *
- * Numbers are big-endian, as in Thrift. The checksum is a CRC-32 of this block without the checksum, continued from
- * that of the block before. So a block that is missing, repeated or from another bundle is found.
+ * Numbers are big-endian, as in Thrift. The checksum is a CRC-32 of the block without the checksum field, seeded with
+ * the previous block's checksum. This detects a block that is missing, repeated or from another bundle.
  */
 
-/** Begins with a byte that no text has, and ends with the version of the format. */
+/** Starts with a byte that no text file starts with, and ends with the format version. */
 const MAGIC: Buffer = Buffer.from([0x89, ...Buffer.from('BARISTA'), 1]);
 const VERSION_AT = MAGIC.length - 1;
 
@@ -49,10 +49,10 @@ export interface Block {
   readonly next: Place;
 }
 
-/** The bytes of a bundle, wherever they are. */
+/** Random access to the bytes of a bundle. */
 export interface BundleBytes {
   readonly size: number;
-  /** Answers with that many bytes from `at`, all of them before `size`. */
+  /** Reads `length` bytes from offset `at`. The range must lie within `size`. */
   read(at: number, length: number, done: Done<Buffer>): void;
 }
 
@@ -62,7 +62,7 @@ export const START: { readonly bytes: Buffer; readonly next: Place } = {
   next: { at: MAGIC.length, checksum: crc32(MAGIC) },
 };
 
-/** Encodes a block for a position, and answers with the position after it. */
+/** Encodes a block for a position. Returns it with the position of the next block. */
 export function makeBlock(
   kind: BlockKind,
   content: Buffer,
@@ -78,34 +78,37 @@ export function makeBlock(
   return { bytes, next: { at: place.at + bytes.length, checksum } };
 }
 
-/** Checks that the bytes begin as a bundle does, and answers with the position of the first block. */
+/** Checks the magic bytes, and returns the position of the first block. */
 export function readStart(bytes: BundleBytes, done: Done<Place>): void {
   if (bytes.size < MAGIC.length)
-    return done(fail(noBundle(bytes.size === 0 ? 'the file is empty' : 'the file is no bundle, or cut off')));
+    return done(fail(noBundle(bytes.size === 0 ? 'the file is empty' : 'the file is not a bundle, or is truncated')));
   bytes.read(0, MAGIC.length, (outcome) => {
     if (!outcome.ok) return done(outcome);
     if (outcome.value.equals(MAGIC)) return done(succeed(START.next));
     const isKnown = outcome.value.subarray(0, VERSION_AT).equals(MAGIC.subarray(0, VERSION_AT));
-    if (isKnown) return done(fail(damaged(0, `its format is ${outcome.value[VERSION_AT]}, where 1 can be read`)));
-    done(fail(noBundle('the file is no bundle')));
+    if (isKnown)
+      return done(
+        fail(damaged(0, `it has format version ${outcome.value[VERSION_AT]}, but only version 1 is supported`)),
+      );
+    done(fail(noBundle('the file is not a bundle')));
   });
 }
 
 /** Reads the block at a position and verifies its checksum. */
 export function readBlock(bytes: BundleBytes, place: Place, done: Done<Block>): void {
   const { at } = place;
-  if (at + HEAD_BYTES > bytes.size) return done(fail(damaged(at, 'it is cut off')));
+  if (at + HEAD_BYTES > bytes.size) return done(fail(damaged(at, 'it is truncated')));
   bytes.read(at, HEAD_BYTES, (head) => {
     if (!head.ok) return done(head);
     const kind = KINDS[head.value.readUInt8(0) - 1];
     const length = head.value.readUInt32BE(1);
-    if (kind === undefined || length > CONTENT_BYTES_MAX) return done(fail(damaged(at, 'no block begins there')));
-    if (at + HEAD_BYTES + length > bytes.size) return done(fail(damaged(at, 'it is cut off')));
+    if (kind === undefined || length > CONTENT_BYTES_MAX) return done(fail(damaged(at, 'the block header is invalid')));
+    if (at + HEAD_BYTES + length > bytes.size) return done(fail(damaged(at, 'it is truncated')));
     bytes.read(at + HEAD_BYTES, length, (deflated) => {
       if (!deflated.ok) return done(deflated);
       const checksum = checksumOf(head.value, deflated.value, place);
       if (checksum !== head.value.readUInt32BE(SUMMED_BYTES)) {
-        return done(fail(damaged(at, 'a block is not what was written')));
+        return done(fail(damaged(at, 'the checksum of a block does not match')));
       }
       const content = inflate(deflated.value);
       if (typeof content === 'string') return done(fail(damaged(at, content)));
@@ -116,14 +119,14 @@ export function readBlock(bytes: BundleBytes, place: Place, done: Done<Block>): 
 
 function noBundle(message: string): BaristaError {
   return new BaristaError('ERR_BUNDLE', message, {
-    advice: 'Name a file that `barista backup` or `barista export` made.',
+    advice: 'Specify a file created by `barista backup` or `barista export`.',
   });
 }
 
 export function damaged(at: number, what: string): BaristaError {
-  const message = `the bundle cannot be used, from byte ${at} on: ${what}`;
+  const message = `the bundle is invalid at byte ${at}: ${what}`;
   return new BaristaError('ERR_BUNDLE', message, {
-    advice: 'Nothing was imported. Copy the file again, or export another.',
+    advice: 'Nothing was imported. Copy the file again, or export a new bundle.',
   });
 }
 

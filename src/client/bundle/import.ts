@@ -4,13 +4,13 @@ import type { KvOperation } from '../../kv/machine/kv.js';
 import type { Bundle } from './bundle.js';
 import { BundlePeer } from './bundle-peer.js';
 
-/** Imports a bundle: a replica in this process, or one that is reached over a connection. */
+/** Imports a bundle: a replica in this process, or a remote one. */
 export type BundleTarget = Pick<BundleService<KvOperation>, 'pullThrough'>;
 
 /**
- * Has a replica import a bundle, and answers when all of it is durable. Importing it again continues an interrupted
- * import, and changes nothing after a complete one. Fails before anything is imported, with the code of the obstacle:
- * another cluster, another clock, or a bundle that continues from writes that the replica lacks (ERR_BUNDLE_GAP).
+ * Imports a bundle into a replica, and completes when all of it is durable. A repeated import resumes an interrupted
+ * one, and changes nothing after a complete one. Fails before importing anything if the cluster or the clock kind
+ * differs, or if the bundle builds on writes that the replica is missing (ERR_BUNDLE_GAP).
  */
 export function importBundle(target: BundleTarget, bundle: Bundle, done: Done<void>): void {
   const { terms, from, since } = bundle.head;

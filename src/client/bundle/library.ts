@@ -22,53 +22,54 @@ import { ReachedReplica } from './reached-replica.js';
 import { wrongPassphrase } from './sealed.js';
 import { demandOf, wordOfSigner } from './signature.js';
 
-/** The default time limit for one part, which may be 1 MiB over a slow link. */
+/** The default timeout for one part, which may be 1 MiB over a slow link. */
 const PART_TIMEOUT_MS = 600_000;
 
-/** How long a replica may be silent before it sends a part or confirms one. It may wait for a disk. */
+/** How long a replica may take to start sending or to acknowledge a part. It may be waiting for its disk. */
 const PART_SILENCE_MS = 30_000;
 
-/** The time limit for telling a replica that an import was given up. */
+/** The timeout for notifying a replica that an import was aborted. */
 const GIVE_UP_MS = 1_000;
 
-/** Limits of exporting or importing a bundle, however large it is. */
+/** Options for exporting or importing a bundle. */
 export interface BundleOptions {
-  /** Milliseconds that each part of about 1 MiB may take. Default: 600,000. */
-  readonly timeoutMs?: number;
   /**
-   * Ends the call with ERR_ABORTED when it fires. Parts that were imported by then stay, and are not transferred again.
+   * The timeout for each part of about 1 MiB, in milliseconds. The whole transfer has no time limit. Default: 600,000.
    */
+  readonly timeoutMs?: number;
+  /** Aborts the call with ERR_ABORTED. Parts that were already imported are kept, and are not transferred again. */
   readonly signal?: AbortSignal;
   /**
-   * Encrypts the bundle, or decrypts it: whoever lacks the passphrase can neither read it nor change a byte unnoticed.
-   * Absent: a bundle is not encrypted, and an encrypted one is refused with ERR_BUNDLE.
+   * Encrypts or decrypts the bundle. Without the passphrase it can be neither read nor modified undetected. By default
+   * an exported bundle is not encrypted, and importing an encrypted one fails with ERR_BUNDLE.
    */
   readonly passphrase?: string;
 }
 
 export interface ExportOptions extends BundleOptions {
   /**
-   * Signs the bundle with this certificate and its private key, so that others can demand to know who made it. Each is
-   * the path of a file, or PEM itself. Absent: it is not signed.
+   * Signs the bundle with this certificate and private key, so that importers can verify who exported it. Each is a
+   * file path or PEM text. Default: unsigned.
    */
   readonly sign?: Pick<TlsOptions, 'cert' | 'key'>;
   /**
-   * Leaves out writes that the importing replica holds: a version vector as text, such as `seen` of an earlier bundle,
-   * or of that replica's status. Absent: any replica of the cluster can import the bundle, also a new one.
+   * Omits writes that the importing replica already has: a version vector as a string, such as `seen` of an earlier
+   * bundle or of that replica's status. By default any replica of the cluster can import the bundle, including a new
+   * one.
    */
   readonly since?: string;
 }
 
 export interface ImportOptions extends BundleOptions {
-  /** Refuses the bundle with ERR_BUNDLE unless it is signed so. Absent: signatures are not looked at. */
+  /** Rejects the bundle with ERR_BUNDLE unless it has a matching signature. By default signatures are not verified. */
   readonly signed?: SignedBy;
 }
 
-/** The signature that a bundle must have: by the holder of a certificate that is valid and of the bundle's cluster. */
+/** The signature that a bundle must have. The signer's certificate must be valid and belong to the bundle's cluster. */
 export interface SignedBy {
-  /** The certificates of the authorities that are trusted: the path of a file, such as `ca.crt`, or PEM itself. */
+  /** The trusted CA certificates: a file path, such as `ca.crt`, or PEM text. */
   readonly ca: string;
-  /** The holder, or several of them: `replica-ID` or `user-NAME`. Absent: any replica or user of the cluster. */
+  /** The accepted signers, each as `replica-ID` or `user-NAME`. Default: any replica or user of the cluster. */
   readonly by?: string | readonly string[];
 }
 
@@ -76,41 +77,42 @@ const BUNDLE_OPTIONS: OptionNames<BundleOptions> = { timeoutMs: true, signal: tr
 
 /** Summarizes the content of a bundle. */
 export interface BundleSummary {
-  /** The replica that made it, as `id#incarnation`. */
+  /** The replica that exported the bundle, as `id#incarnation`. */
   readonly from: Origin;
   /**
-   * The writes that a replica holds after importing the bundle: a version vector as text, `id#incarnation:time` with
-   * spaces between.
+   * The writes that a replica has after importing the bundle: a version vector, as space-separated
+   * `id#incarnation:time` entries.
    */
   readonly seen: string;
-  /** Counts writes, and keys whose history was folded. */
+  /** The number of writes, plus the number of keys whose history was compacted. */
   readonly entries: number;
-  /** The holder whose signature was checked, as `replica-ID` or `user-NAME`. Absent: none was demanded. */
+  /** The verified signer, as `replica-ID` or `user-NAME`. Absent if no signature was required. */
   readonly signedBy?: string;
 }
 
 /**
- * Anti-entropy by file, for replicas that have no network between them. A replica in this process and a client offer
- * the same methods.
+ * Replication through files, for replicas with no network between them. Embedded replicas and clients have the same
+ * methods.
  */
 export interface Bundles {
   /**
-   * Writes what the replica holds to a file, a bundle. The file gets its name once it is complete, and then replaces a
-   * file of that name. Rejects with ERR_OUTPUT if it cannot be written.
+   * Exports the replica's data to a bundle file. The file appears at `path` only when it is complete, and replaces any
+   * existing file. Rejects with ERR_OUTPUT if it cannot be written.
    */
   exportBundle(path: string, options?: ExportOptions): Promise<BundleSummary>;
   /**
-   * Has the replica import a bundle, and resolves when all of it is on disk. Importing it again continues an
-   * interrupted import, and changes nothing after a complete one. Rejects, with nothing imported, with ERR_BUNDLE if
-   * the bundle is damaged or not signed as demanded, ERR_BUNDLE_GAP if it continues from writes that the replica lacks, and ERR_CLUSTER_MISMATCH
-   * if it is another cluster's.
+   * Imports a bundle into the replica, and resolves when all of it is on disk. A repeated import resumes an interrupted
+   * one, and changes nothing after a complete one. Rejects without importing anything with:
+   * - ERR_BUNDLE if the bundle is corrupt or lacks the required signature
+   * - ERR_BUNDLE_GAP if it builds on writes that the replica is missing
+   * - ERR_CLUSTER_MISMATCH if it belongs to another cluster
    */
   importBundle(path: string, options?: ImportOptions): Promise<BundleSummary>;
 }
 
 /**
- * Reads the bundle in a file from end to end and says what it holds. Rejects with ERR_BUNDLE if it is damaged,
- * encrypted with another passphrase, or not signed as demanded.
+ * Validates a whole bundle file and summarizes its content. Rejects with ERR_BUNDLE if it is corrupt, is encrypted with
+ * another passphrase, or lacks the required signature.
  */
 export async function inspectBundle(
   path: string,
@@ -186,11 +188,11 @@ class RoutedReplica implements BundleConnection<KvOperation> {
   }
 
   /**
-   * Tells the replica that the import was given up. Otherwise it would wait for the next part, and block other bundles
-   * from the same maker until that wait times out.
+   * Notifies the replica that the import was aborted. Otherwise it would wait for the next part, and block other
+   * bundles from the same exporter until that wait times out.
    */
   #giveUp(number: number): void {
-    const batch = fail<PullBatch<KvOperation>>(new BaristaError('ERR_ABORTED', 'who brought the bundle has given up'));
+    const batch = fail<PullBatch<KvOperation>>(new BaristaError('ERR_ABORTED', 'the client aborted the import'));
     const how = { what: 'importBundle', deadline: new Deadline(GIVE_UP_MS, undefined), pin: this.#pin };
     this.#route
       .ask<ImportReply>((connection, ms, done) => connection.importBatch({ number, batch }, ms, done), how)
@@ -222,7 +224,7 @@ function readingOf(options: Pick<ImportOptions, 'passphrase' | 'signed'>): Bundl
 
 function checkedPath(path: string): string {
   if (checkedText('the path', path) !== '' && !path.includes('\0')) return path;
-  throw new BaristaError('ERR_OPTION', `the path is ${JSON.stringify(path)}, which names no file`);
+  throw new BaristaError('ERR_OPTION', `the path ${JSON.stringify(path)} is not a valid file name`);
 }
 
 function checkedPassphrase({ passphrase }: Pick<BundleOptions, 'passphrase'>): string | null {
@@ -234,5 +236,5 @@ function checkedPassphrase({ passphrase }: Pick<BundleOptions, 'passphrase'>): s
 
 function checkedText(name: string, text: string): string {
   if (typeof text === 'string') return text;
-  throw new BaristaError('ERR_OPTION', `${name} is ${typeof text}, not a text`);
+  throw new BaristaError('ERR_OPTION', `${name} must be a string, not ${typeof text}`);
 }

@@ -6,7 +6,7 @@ import type { KvOperation } from '../../kv/machine/kv.js';
 import type { BundleSource } from './export.js';
 import type { BundleTarget } from './import.js';
 
-/** Exports and imports bundles at a replica that is reached over a connection. */
+/** Exports and imports bundles at a remote replica. */
 export class ReachedReplica implements BundleSource, BundleTarget {
   readonly #connection: BundleConnection<KvOperation>;
   readonly #timeoutMs: number;

@@ -14,7 +14,7 @@ import {
   importThrough,
 } from './library.js';
 
-/** The store as a program sees it, over the route to the replicas that it asks. */
+/** The public API of the store, implemented over a route to one or more replicas. */
 export abstract class RoutedStore<R extends Route> implements Sessions, Bundles {
   protected readonly route: R;
 

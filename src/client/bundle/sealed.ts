@@ -6,15 +6,15 @@ import type { BundleSink } from './export.js';
 import { type BundleBytes, damaged } from './format.js';
 
 /*
- * An encrypted bundle is a bundle in chunks, each sealed with AES-256-GCM:
+ * An encrypted bundle is a bundle split into chunks, each sealed with AES-256-GCM:
  *
  * - the nine bytes of MAGIC
- * - a salt for the passphrase and one for the file, 16 bytes each
- * - the chunks: 65,536 bytes of the bundle, the last one fewer, encrypted, and then a tag of 16 bytes
+ * - a passphrase salt and a file salt, 16 bytes each
+ * - the chunks: 65,536 encrypted bytes (the last chunk may be shorter), each followed by a 16-byte tag
  *
- * scrypt makes a key of the passphrase and the first salt, and HKDF-SHA-256 that of the file from it and the second.
- * The nonce of a chunk is its number, and whether it is the last one. The tag covers all before the chunks too. So no
- * byte can be changed, and no chunk moved, repeated or cut off.
+ * scrypt derives a master key from the passphrase and the first salt. HKDF-SHA-256 derives the file key from the master
+ * key and the second salt. A chunk's nonce is its number and a last-chunk flag, and its tag also covers the header. So
+ * modified bytes and moved, repeated or truncated chunks are all detected.
  */
 
 const MAGIC: Buffer = Buffer.from([0x89, ...Buffer.from('BARISTA'), 2]);
@@ -25,15 +25,15 @@ const TAG_BYTES = 16;
 const NONCE_BYTES = 12;
 const KEY_BYTES = 32;
 const PURPOSE = 'barista bundle';
-/** Takes 32 MiB of memory, and some tenths of a second. */
+/** Takes 32 MiB of memory and a few tenths of a second. */
 const COST = { N: 32_768, r: 8, p: 3, maxmem: 64 * 1024 * 1024 } as const;
 
 const PASSPHRASE_BYTES_MAX = 1_024;
 
-/** Says what is wrong with a passphrase; null if nothing is. */
+/** Returns why a passphrase is invalid, or null. */
 export function wrongPassphrase(passphrase: string): string | null {
   if (passphrase === '') return 'is empty';
-  return Buffer.byteLength(passphrase) > PASSPHRASE_BYTES_MAX ? `has more than ${PASSPHRASE_BYTES_MAX} bytes` : null;
+  return Buffer.byteLength(passphrase) > PASSPHRASE_BYTES_MAX ? `is longer than ${PASSPHRASE_BYTES_MAX} bytes` : null;
 }
 
 /** Encrypts a bundle as it is written. */
@@ -43,7 +43,7 @@ export class SealedSink implements BundleSink {
   #master: { readonly salt: Buffer; readonly key: Buffer } | null = null;
   #file: FileKey | null = null;
   #number = 0;
-  /** The bytes that have no chunk yet. */
+  /** Bytes that are not sealed yet. */
   #waiting: Buffer = Buffer.alloc(0);
   /** The number of bytes written. */
   bytes = 0;
@@ -62,7 +62,7 @@ export class SealedSink implements BundleSink {
         this.restart(done);
       });
     }
-    // A new key: the bytes of the attempt before may still be on the disk, and were sealed under the same numbers.
+    // Use a new key: the previous attempt used the same nonces, and its bytes may still be on disk.
     const head = Buffer.concat([MAGIC, this.#master.salt, randomBytes(SALT_BYTES)]);
     this.#file = new FileKey(this.#master.key, head);
     this.#number = 0;
@@ -74,7 +74,7 @@ export class SealedSink implements BundleSink {
   append(bytes: Uint8Array, done: Done<void>): void {
     this.#waiting = Buffer.concat([this.#waiting, bytes]);
     const chunks: Buffer[] = [];
-    // The last chunk stays, since it is sealed as the last one.
+    // Hold back the last chunk, which `end` seals with the last-chunk flag.
     while (this.#waiting.length > CHUNK_BYTES) {
       chunks.push(this.#seal(this.#waiting.subarray(0, CHUNK_BYTES), false));
       this.#waiting = this.#waiting.subarray(CHUNK_BYTES);
@@ -99,20 +99,23 @@ export class SealedSink implements BundleSink {
   }
 }
 
-/** Fails if the passphrase is that of an encrypted bundle, and this one is not encrypted: anybody may have made it. */
+/**
+ * Fails if the bundle is not encrypted. A caller with a passphrase relies on it for authenticity, and anyone could have
+ * created an unencrypted bundle.
+ */
 export function demandSealed(bytes: BundleBytes, done: Done<void>): void {
   const length = Math.min(bytes.size, MAGIC.length);
   bytes.read(0, length, (start) => {
     if (!start.ok) return done(start);
     if (start.value.equals(MAGIC)) return done(succeed(undefined));
-    const advice = 'Import it without a passphrase, if you know where it comes from.';
-    done(fail(new BaristaError('ERR_BUNDLE', 'the bundle is not encrypted, and a passphrase was named', { advice })));
+    const advice = 'If you trust its source, import it without a passphrase.';
+    done(fail(new BaristaError('ERR_BUNDLE', 'the bundle is not encrypted, but a passphrase was given', { advice })));
   });
 }
 
 /**
- * Returns the bytes of the bundle in a file: decrypted, if it is encrypted. Fails with ERR_BUNDLE if the passphrase is
- * wrong, or null where one is needed.
+ * Returns the bytes of a bundle file, decrypted if necessary. Fails with ERR_BUNDLE if the passphrase is wrong or
+ * missing.
  */
 export function unsealed(bytes: BundleBytes, passphrase: string | null, done: Done<BundleBytes>): void {
   if (bytes.size < HEAD_BYTES) return done(succeed(bytes));
@@ -120,7 +123,7 @@ export function unsealed(bytes: BundleBytes, passphrase: string | null, done: Do
     if (!head.ok) return done(head);
     if (!head.value.subarray(0, MAGIC.length).equals(MAGIC)) return done(succeed(bytes));
     if (passphrase === null) {
-      const advice = 'Name the file with its passphrase: --decrypt FILE (the option passphrase).';
+      const advice = 'Provide its passphrase with --decrypt FILE (in the library, the option passphrase).';
       return done(fail(new BaristaError('ERR_BUNDLE', 'the bundle is encrypted', { advice })));
     }
     const salt = head.value.subarray(MAGIC.length, MAGIC.length + SALT_BYTES);
@@ -147,12 +150,12 @@ class SealedBytes extends ChunkedBytes {
     this.size = Math.max(0, sealed - this.#chunks * TAG_BYTES);
   }
 
-  /** Opens the first chunk, so that a wrong passphrase is told from damage. */
+  /** Decrypts the first chunk, to distinguish a wrong passphrase from later corruption. */
   check(done: Done<void>): void {
     this.readChunk(0, (outcome) => {
       if (outcome.ok || outcome.error.code !== 'ERR_BUNDLE') return done(outcome.ok ? succeed(undefined) : outcome);
-      const advice = 'Check the passphrase. If it is right, copy the file again, or export another.';
-      const message = 'the passphrase does not fit the bundle, or its beginning was changed: nothing was taken from it';
+      const advice = 'Check the passphrase. If it is correct, copy the file again or export a new bundle.';
+      const message = 'the passphrase is wrong, or the start of the bundle is corrupt: nothing was imported';
       done(fail(new BaristaError('ERR_BUNDLE', message, { advice })));
     });
   }
@@ -164,12 +167,11 @@ class SealedBytes extends ChunkedBytes {
     this.#bytes.read(at, length, (sealed) => {
       if (!sealed.ok) return done(sealed);
       const content = this.#key.open(sealed.value, number, number === this.#chunks - 1);
-      done(content === null ? fail(damaged(at, 'it is not what was written, or cut off')) : succeed(content));
+      done(content === null ? fail(damaged(at, 'it is corrupt or truncated')) : succeed(content));
     });
   }
 }
 
-/** The key of one file. */
 class FileKey {
   readonly #key: Buffer;
   readonly #head: Buffer;
@@ -184,7 +186,7 @@ class FileKey {
     return Buffer.concat([cipher.update(content), cipher.final(), cipher.getAuthTag()]);
   }
 
-  /** Returns the content of a chunk; null if it is not what was sealed. */
+  /** Decrypts a chunk; null if authentication fails. */
   open(sealed: Buffer, number: number, isLast: boolean): Buffer | null {
     const options = { authTagLength: TAG_BYTES };
     const decipher = createDecipheriv('aes-256-gcm', this.#key, nonceOf(number, isLast), options);
@@ -206,7 +208,7 @@ function nonceOf(number: number, isLast: boolean): Buffer {
 }
 
 function masterKey(passphrase: string, salt: Buffer, done: Done<Buffer>): void {
-  // The same letters can be typed in several forms.
+  // Normalize, since the same characters have several Unicode encodings.
   scrypt(passphrase.normalize('NFKC'), salt, KEY_BYTES, COST, (error, key) => {
     done(error === null ? succeed(key) : fail(new BaristaError('ERR_INTERNAL', `scrypt failed: ${error.message}`)));
   });

@@ -2,7 +2,7 @@ import { printable } from '../../base/printable.js';
 import type { SectionChunk } from '../../kv/core/messages/bundle.js';
 import type { Place } from './format.js';
 
-/** The most sections of a backup. */
+/** The maximum number of sections in a backup. */
 const SECTIONS_MAX = 10_000;
 
 /** A section of a backup. Its chunks are consecutive parts of the bundle. */
@@ -12,7 +12,7 @@ export interface Section {
   readonly first: Place;
 }
 
-/** Collects the sections of a bundle while it is checked. */
+/** Collects the sections of a bundle during validation. */
 export class SectionIndex {
   readonly #complete = new Map<string, Section>();
   #open: (Section & { readonly received: number }) | null = null;
@@ -25,7 +25,7 @@ export class SectionIndex {
     return this.#complete.size === 0 && this.#open === null;
   }
 
-  /** Describes the section that lacks its last chunks; null if there is none. */
+  /** Describes the incomplete section; null if there is none. */
   get unfinished(): string | null {
     return this.#open === null ? null : `section ${printable(this.#open.name)} is incomplete`;
   }
@@ -37,14 +37,14 @@ export class SectionIndex {
     if (this.#complete.size === SECTIONS_MAX) return `it has more than ${SECTIONS_MAX} sections`;
     const open = offset === 0 ? { name, length, first: place, received: 0 } : this.#open;
     const received = offset + bytes.length;
-    // A streamed section has the length 0 until its last chunk, which may be empty.
+    // A streamed section has length 0 until its last chunk, which may be empty.
     const isLast = received === length;
     const isValid =
       open?.length === 0
         ? isLast || (length === 0 && received > offset)
         : open?.length === length && received <= length && received > offset;
     if (open?.received !== offset || !isValid) {
-      return `a chunk of section ${printable(name)} does not continue the one before`;
+      return `a chunk of section ${printable(name)} does not continue the previous one`;
     }
     this.#open = isLast ? null : { ...open, received };
     if (isLast) this.#complete.set(name, { name, length, first: open.first });

@@ -13,22 +13,20 @@ import type { BundleSigner } from './export.js';
 import { type BundleBytes, damaged } from './format.js';
 
 /*
- * A signature of a bundle is about two hashes: that of the bytes before the part that has it, and that of the content of
- * the last block. So the bundle stays one that is read without looking at the signature.
+ * A bundle's signature covers two hashes: one of the bytes before the signature part, and one of the content of the end
+ * block. A signed bundle therefore stays readable by code that ignores the signature.
  */
 
 const PURPOSE = 'barista bundle 1\n';
 const HASH = 'sha256';
-/** The bytes that are read at a time. */
 const CHUNK_BYTES = 1024 * 1024;
 
-/** The signature that a bundle must have. */
 export interface SignatureDemand extends Pick<Credentials, 'authorities' | 'authorityFile'> {
-  /** The holders whose signature is taken; null: any of the cluster. */
+  /** The accepted signers; null accepts any replica or user of the cluster. */
   readonly by: readonly SignerName[] | null;
 }
 
-/** Reads what a program demands. Throws ERR_OPTION for certificates that cannot be used and for names of nobody. */
+/** Parses the option `signed`. Throws ERR_OPTION for unusable certificates and invalid signer names. */
 export function demandOf({
   ca,
   by,
@@ -40,13 +38,13 @@ export function demandOf({
   return { authorities, authorityFile, by: by === undefined ? null : [by].flat().map(signerIn) };
 }
 
-/** Reads the name of a signer, written as the files of `barista certs` are named: `replica-ID` or `user-NAME`. */
+/** Parses a signer name, written like the file names of `barista certs`: `replica-ID` or `user-NAME`. */
 function signerIn(word: string): SignerName {
   const [, kind, name = ''] = /^(replica|user)-(.+)$/su.exec(word) ?? [];
   if (kind === 'replica') return { kind, id: name };
   if (kind === 'user') return { kind, name };
-  const advice = 'Name a replica or a user as the files of their certificates are named: replica-hub, user-ann.';
-  throw new BaristaError('ERR_OPTION', `${JSON.stringify(word)} names nobody who could sign`, { advice });
+  const advice = 'Specify a replica or user by the name of its certificate file, such as replica-hub or user-ann.';
+  throw new BaristaError('ERR_OPTION', `${JSON.stringify(word)} is not a valid signer name`, { advice });
 }
 
 export function wordOfSigner(signer: SignerName): string {
@@ -79,7 +77,7 @@ export class CertificateSigner implements BundleSigner {
   }
 }
 
-/** Answers with the signer of a bundle. Fails with ERR_BUNDLE unless it is signed as demanded. */
+/** Verifies a bundle's signature and returns the signer. Fails with ERR_BUNDLE unless it meets `demand`. */
 export function checkSignature(
   { head, signed, bytes }: Bundle,
   demand: SignatureDemand,
@@ -87,28 +85,33 @@ export function checkSignature(
   done: Done<SignerName>,
 ): void {
   if (signed === null) {
-    return done(refusal('the bundle is not signed', 'Export it with --sign (the option sign).'));
+    return done(refusal('the bundle is not signed', 'Export it with --sign (in the library, the option sign).'));
   }
   const chain = certificatesOf(signed);
-  if (typeof chain === 'string') return done(refusal(chain, 'Copy the file again, or export another.'));
+  if (typeof chain === 'string') return done(refusal(chain, 'Copy the file again, or export a new bundle.'));
   const wrong = wrongSigner(chain, head.terms.cluster, demand, now);
   const [own] = chain;
   const signer = own === undefined ? null : subjectOf(own).principal;
   if (wrong !== null || own === undefined || signer === null) {
-    return done(refusal(`${wrong}`, 'Have it signed with a valid certificate of the authority.'));
+    return done(refusal(`${wrong}`, 'Sign it with a valid certificate issued by the CA.'));
   }
   const { by } = demand;
   if (by !== null && !by.some((one) => wordOfSigner(one) === wordOfSigner(signer))) {
     const message = printable(
-      `${wordOfSigner(signer)} signed the bundle, and not ${by.map(wordOfSigner).join(' or ')}`,
+      `the bundle was signed by ${wordOfSigner(signer)}, not by ${by.map(wordOfSigner).join(' or ')}`,
     );
-    return done(refusal(message, `If you trust ${printable(wordOfSigner(signer))}, name it too.`));
+    return done(refusal(message, `If you trust ${printable(wordOfSigner(signer))}, add it to the accepted signers.`));
   }
   hashUpTo(bytes, signed.at, (hash) => {
     if (!hash.ok) return done(hash);
     const content = hashesOf(hash.value, signed.end);
     if (isSignedWith(own.publicKey, PURPOSE, content, signed.signature.signature)) return done(succeed(signer));
-    done(refusal(`the bundle is not what ${holderOf(own)} signed`, 'Somebody has changed it: export another.'));
+    done(
+      refusal(
+        `the bundle does not match the signature of ${holderOf(own)}`,
+        'It was modified after signing: export a new bundle.',
+      ),
+    );
   });
 }
 
@@ -121,7 +124,7 @@ function certificatesOf({ signature }: Signed): readonly X509Certificate[] | str
   try {
     return signature.certificates.map((one) => new X509Certificate(one));
   } catch (thrown) {
-    return `its signature has a certificate that cannot be read: ${messageOf(thrown)}`;
+    return `its signature has an unreadable certificate: ${messageOf(thrown)}`;
   }
 }
 
@@ -143,7 +146,10 @@ function hashesOf(before: Hash, end: Uint8Array): Buffer {
   return Buffer.concat([before.digest(), createHash(HASH).update(end).digest()]);
 }
 
-/** Bytes that are the same each time they are read: after the check of a signature nobody can exchange them. */
+/**
+ * Fails a read if the bytes differ from an earlier read, so that the file cannot be swapped after its signature was
+ * verified.
+ */
 export class SteadyBytes extends ChunkedBytes {
   readonly size: number;
   readonly #bytes: BundleBytes;

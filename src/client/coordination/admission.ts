@@ -1,6 +1,8 @@
 import type { Group } from '../group/group.js';
 
-/** The most contenders of one client in one queue. Each costs a session and a watch, so the others wait locally. */
+/**
+ * The maximum number of contenders per client and queue. Each costs a session and a watch, so the rest wait locally.
+ */
 const CONTENDERS_MAX = 32;
 
 /** By group and path, the contenders in arrival order, each with the function that admits it. */

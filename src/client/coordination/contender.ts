@@ -48,7 +48,7 @@ const ACQUIRE: OptionNames<AcquireOptions> = { timeoutMs: true, signal: true };
  */
 export class Contender implements Lease {
   readonly #queue: Queue;
-  /** Ends all calls and watches of the contender. Its reason is the error to report. */
+  /** Aborts all calls and watches of the contender. Its reason is the error to report. */
   readonly #stop = new AbortController();
   /** Options for calls that only `#stop` limits, so that they outlast any outage that the session survives. */
   readonly #calls = { timeoutMs: TIMEOUT_MS_MAX, signal: this.#stop.signal };

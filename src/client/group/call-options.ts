@@ -1,7 +1,7 @@
-/** The limits of a call to a group. */
+/** The timeout and cancellation of a call to a group. */
 export interface GroupCallOptions {
-  /** Milliseconds that the call may take, at most an hour. Default: 10,000. */
+  /** The timeout in milliseconds, at most an hour. Default: 10,000. */
   readonly timeoutMs?: number;
-  /** Ends the call with ERR_ABORTED when it fires. A change may take effect all the same. */
+  /** Aborts the call with ERR_ABORTED. An aborted write may still take effect. */
   readonly signal?: AbortSignal;
 }

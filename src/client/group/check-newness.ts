@@ -2,9 +2,9 @@ import { BaristaError } from '../../base/errors.js';
 
 const ALLOWED: readonly unknown[] = ['current', 'leader', 'here'];
 
-/** Throws unless an option says how new the answer to a read must be. */
+/** Throws ERR_OPTION unless `value` is a read consistency level. */
 export function checkNewness(option: string, value: unknown): void {
   if (ALLOWED.includes(value)) return;
-  const allowed = '"current", "leader" and "here" are allowed';
-  throw new BaristaError('ERR_OPTION', `${option} is ${JSON.stringify(value)}, where ${allowed}`);
+  const allowed = '"current", "leader" or "here"';
+  throw new BaristaError('ERR_OPTION', `${option} must be ${allowed}, not ${JSON.stringify(value)}`);
 }

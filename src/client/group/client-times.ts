@@ -2,36 +2,39 @@ import { BaristaError } from '../../base/errors.js';
 import { RingMap } from '../../base/ring-map.js';
 
 /**
- * How far the client times of commands under way may be apart. A group remembers the answers to 1,024 commands of a
- * client, so a command that is sent again must not be older.
+ * The maximum spread of the client times in flight. A group remembers the results of a client's last 1,024 commands, so
+ * a retried command must not be older than that.
  */
 const SPAN_MAX = 1_000;
 
-/** Gives each command of one client a client time of its own, and knows up to where all are answered. */
+/** Assigns a client time to each command of one client, and tracks which commands are complete. */
 export class ClientTimes {
   #last = 0;
   readonly #underWay = new RingMap<true>();
   #answered = 1;
 
-  /** All commands below this client time are answered. */
+  /** All commands below this client time are complete. */
   get answered(): number {
     while (this.#answered <= this.#last && this.#underWay.get(this.#answered) === undefined) this.#answered += 1;
     return this.#answered;
   }
 
-  /** The client time that was given last. */
+  /** The last client time assigned. */
   get last(): number {
     return this.#last;
   }
 
-  /** True if so many requests came after one that waits that no other may begin. */
+  /** True if the oldest command in flight is so far behind that no new command may start. */
   get isFull(): boolean {
     return this.#last + 1 - this.answered >= SPAN_MAX;
   }
 
   begin(): number {
     if (this.isFull) {
-      throw new BaristaError('ERR_OVERLOADED', `a change of this client waits, and ${SPAN_MAX} came after it`);
+      throw new BaristaError(
+        'ERR_OVERLOADED',
+        `a write of this client is still pending, and ${SPAN_MAX} later ones have started`,
+      );
     }
     this.#last += 1;
     this.#underWay.add(this.#last, true);

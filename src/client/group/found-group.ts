@@ -16,9 +16,9 @@ export interface ReachedReplica {
 }
 
 /**
- * Founds a group of replicas that were started for it. Returns its name. If an earlier attempt ended half-way, this one
- * completes it. If replicas have dormant data, the group resumes from that.
- * The group gets the order that a replica was started with, or else `orderDefault`.
+ * Initializes a group from replicas that were started for it, and returns its name. Completes an interrupted earlier
+ * attempt. If replicas have dormant data, the group resumes from it. The election policy is the one that a replica was
+ * started with, or else `orderDefault`.
  */
 export async function initGroup(
   replicas: readonly ReachedReplica[],
@@ -41,18 +41,20 @@ export async function initGroup(
   const names = [...new Set(states.map(({ group }) => group))];
   const [group = ''] = names;
   if (names.length > 1) {
-    const message = `the replicas were started for several groups: ${names.join(', ')}`;
+    const message = `the replicas were started for different groups: ${names.join(', ')}`;
     throw new BaristaError('ERR_GROUP', message, { advice: 'Start each with the same --group.' });
   }
   const ids = [...new Set(states.map(({ id }) => id).filter((id) => id !== null))];
   const begun = states.filter(({ id }) => id !== null).length;
   const hasDormant = states.some(({ dormant }) => dormant !== undefined);
-  // Empty members would outvote a group that may have committed something: one with a majority, or with other members.
+  // Empty members could outvote a group that may have committed entries: one that has a quorum, or other members.
   const isOther = ({ id, members: known, last = 0 }: GroupStatus): boolean =>
     id !== null && (hasDormant || last > 0 || known.length !== replicas.length);
   if (ids.length > 1 || begun > replicas.length / 2 || states.some(isOther)) {
-    const message = `group ${group} is founded already`;
-    throw new BaristaError('ERR_GROUP', message, { advice: 'Add a replica with barista group add, or replace one.' });
+    const message = `group ${group} is already initialized`;
+    throw new BaristaError('ERR_GROUP', message, {
+      advice: 'To change its members, use barista group add or barista group replace.',
+    });
   }
   if (hasDormant) {
     const founders = replicas.map((replica, i) => ({

@@ -34,16 +34,18 @@ import {
 import { PostgresOperator } from './postgres-operator.js';
 import { asFormerMember, rescuePlan } from './rescue-plan.js';
 
-/** Milliseconds within which a member that works answers. */
+/** Milliseconds within which a healthy member responds. */
 const ANSWER_MS = 2_000;
-/** Milliseconds until a leader that has not handed over is asked again. */
+/** Milliseconds before a leadership transfer is requested again. */
 const LEAD_AGAIN_MS = 2_000;
-/** Milliseconds between two looks at a member that is catching up. */
+/** Milliseconds between polls of a member that is catching up. */
 const LOOK_MS = 50;
-/** The most milliseconds that a removal waits for PostgreSQL: for the other voters before it, and for a primary after it. */
+/**
+ * Milliseconds that a removal waits for PostgreSQL at most: for the other voters before it, and for a primary after it.
+ */
 const POSTGRES_MS = 10_000;
 
-/** Sends a call about a group to a replica. */
+/** Sends a group call to a replica. */
 export function askGroup<Name extends GroupCallName>(
   replica: ReplicaConnection,
   name: Name,
@@ -60,17 +62,17 @@ export interface GroupEndpoints {
   readonly tls: ClientTlsOptions | null;
 }
 
-/** The work of one command on a group. */
+/** Executes one administrative command on a group. */
 export class GroupWork {
   readonly #request: GroupEndpoints;
   readonly #connections = new Map<string, ReplicaConnection>();
   readonly #finder: MemberFinder;
-  /** Whether a member has answered. Only then is it worth waiting for a leader. */
+  /** Whether any member has responded. Only then is it worth waiting for a leader. */
   #isHeard = false;
 
   readonly #tlsAt: (at: string) => ClientTlsOptions | null;
 
-  /** `tlsAt` returns the certificates to show at an address; absent: those of the request. */
+  /** `tlsAt` returns the certificates to present at an address. Default: those of the request. */
   constructor(request: GroupEndpoints, tlsAt: (at: string) => ClientTlsOptions | null = () => request.tls) {
     this.#request = request;
     this.#tlsAt = tlsAt;
@@ -81,14 +83,14 @@ export class GroupWork {
     for (const connection of this.#connections.values()) connection.close();
   }
 
-  /** Founds the group, unless its members have gone on by themselves. Returns the id of its leader. */
+  /** Initializes the group, unless its members have resumed from their own data. Returns the leader's id. */
   async leaderOfAll(): Promise<string> {
     const states = await Promise.all(this.#request.at.map((address) => this.#stateAt(address)));
     if (states.some(({ id }) => id === null)) await this.found();
     return (await this.#leader()).replica;
   }
 
-  /** Waits until one member leads PostgreSQL, and the others follow. */
+  /** Waits until one member is the PostgreSQL primary and the others are standbys. */
   async untilPostgresServes(timeoutMs: number): Promise<void> {
     const until = Date.now() + timeoutMs;
     for (;;) {
@@ -127,12 +129,12 @@ export class GroupWork {
     return askGroup(this.#to(address), 'controlPostgres', command, timeoutMs);
   }
 
-  /** Hands the leadership to a member, and waits until it leads. */
+  /** Transfers leadership to a member, and waits until it is the leader. */
   async lead(replica: string): Promise<readonly string[]> {
     const { members, group, id } = await this.#stateOfLeader();
     const member = memberNamed(replica, members, group);
     const { number } = member;
-    // While the leader hands over it takes no changes, so it must not wait for one that is away.
+    // The leader accepts no writes during a transfer, so check first that the target is reachable.
     await this.#promptStateAt(await this.#finder.addressOf(member, id));
     const until = Date.now() + this.#request.timeoutMs;
     for (let asked = 0; ; await pause()) {
@@ -142,14 +144,16 @@ export class GroupWork {
         throw new BaristaError('ERR_TIMEOUT', `${leader.replica} is still the leader of group ${group}`);
       if (Date.now() - asked < LEAD_AGAIN_MS) continue;
       asked = Date.now();
-      // The leader may have changed by now, or have yet to begin.
+      // The leader may have changed by now, or may not be ready yet.
       await this.#ask(leader.address, 'handOver', number).catch((thrown: unknown) => {
         if (!(thrown instanceof BaristaError) || thrown.code !== 'ERR_GROUP' || Date.now() > until) throw thrown;
       });
     }
   }
 
-  /** Has the member at an address go on alone. Without `isSure` it only says what would be lost. */
+  /**
+   * Forces a single-member group from the most up-to-date replica. Without `isSure` it only reports what would be lost.
+   */
   async rescue(isSure: boolean): Promise<readonly string[]> {
     const { address, own } = await this.#bestOfAll();
     const report = await this.#finder.report(own);
@@ -168,7 +172,7 @@ export class GroupWork {
     ];
   }
 
-  /** Returns the state of the replica that holds most, of those that answer. */
+  /** Returns the state of the most up-to-date replica that responds. */
   async #bestOfAll(): Promise<{ readonly address: Address; readonly own: GroupStatus }> {
     const answers = await Promise.allSettled(
       this.#request.at.map(async (address) => ({ address, own: asFormerMember(await this.#stateAt(address)) })),
@@ -184,11 +188,11 @@ export class GroupWork {
 
   async add(address: Address, part: 'voter' | 'witness'): Promise<readonly string[]> {
     const state = await this.#stateOfLeader();
-    // A number is never given twice, and nobody knows those of members that are gone: so it comes from the time.
+    // A member number must never be reused, and those of removed members are not recorded, so derive it from the clock.
     const number = Math.max(Date.now(), ...state.members.map((member) => member.number + 1));
     const added = await this.#memberAt(address, number, part === 'voter' ? 'learner' : part);
     const known = state.members.find(({ replica }) => replica === added.replica);
-    // An earlier command may have ended before the member had caught up.
+    // An earlier command may have exited before the member caught up.
     if (known?.part === 'learner' && part === 'voter' && (await this.#stateAt(address)).number === known.number) {
       await this.promote(known);
       return [`replica ${known.replica} joined group ${state.group}`];
@@ -199,7 +203,7 @@ export class GroupWork {
     }
     const joiner = await this.#checkJoiner(state, address);
     if (joiner.id !== null && joiner.id === state.id) await this.#resetRemoved(address, joiner.id, joiner.number);
-    // It needs the addresses of the others to answer them.
+    // The new member needs the others' addresses to reply to them.
     const { group, id, members, order = 'raft' } = state;
     await this.#ask(address, 'found', { group, id: id ?? '', number, members, order });
     await this.#change((others) => (others.some((other) => other.number === number) ? others : [...others, added]));
@@ -207,7 +211,7 @@ export class GroupWork {
     return [`replica ${added.replica} joined group ${group}`];
   }
 
-  /** Returns the state of a replica that is to join. Throws if it cannot take part in the group. */
+  /** Returns the state of a joining replica. Throws if it cannot join the group. */
   async #checkJoiner(state: GroupStatus, address: Address): Promise<GroupStatus> {
     const joiner = await this.#stateAt(address);
     const name = `the replica at ${nameAddress(address)}`;
@@ -220,7 +224,7 @@ export class GroupWork {
     return joiner;
   }
 
-  /** Has a removed member set its log aside, so that it can join under a new number. */
+  /** Makes a removed member set its log aside, so that it can rejoin under a new number. */
   async #resetRemoved(address: Address, id: string, number: number | null): Promise<void> {
     // Until the removal is committed the group may still need this member's log and vote.
     const { last = 0 } = await this.#stateOfLeader();
@@ -248,7 +252,7 @@ export class GroupWork {
     throw new BaristaError('ERR_GROUP', `replica ${replica} is already a member`, { advice });
   }
 
-  /** Counts a learner as a voter once it holds what the others hold, so that the group never waits for it. */
+  /** Promotes a learner to voter once it has caught up, so that the group never waits for it. */
   async promote({ number, replica, address }: GroupMember): Promise<void> {
     await this.#until(
       ({ members, progress, applied }) => {
@@ -288,8 +292,8 @@ export class GroupWork {
   }
 
   /**
-   * Prepares PostgreSQL for the removal of a member. Throws if that would take a copy of the database away while another
-   * voter lacks one. A primary hands over first, because the election may need its position for a majority.
+   * Prepares PostgreSQL for the removal of a member. Throws if that would remove a copy of the database while another
+   * voter has none. A primary switches over first, because the election may need its position for a quorum.
    */
   async #releasePostgres(replica: string): Promise<readonly string[]> {
     const report = await this.#pollPostgres((polled) => awaitedBeforeRemoval(polled, replica).length === 0);
@@ -315,8 +319,8 @@ export class GroupWork {
   }
 
   /**
-   * Changes the members once the change before is agreed, and waits until the group has agreed. A change that was lost with its
-   * leader is made again, on the members that there are by then.
+   * Changes the membership once the previous change is committed, and waits for the commit. A change that was lost with
+   * its leader is reapplied to the membership at that time.
    */
   async #change(change: (members: readonly GroupMember[]) => readonly GroupMember[]): Promise<void> {
     const until = Date.now() + this.#request.timeoutMs;
@@ -350,7 +354,7 @@ export class GroupWork {
     }
   }
 
-  /** The state of the replica that has applied most. One that was removed may not have heard of that. */
+  /** Returns the state of the replica with the highest applied index. A removed member may not know of its removal. */
   async #latestState(): Promise<GroupStatus> {
     const answers = await Promise.allSettled(this.#request.at.map((address) => this.#promptStateAt(address)));
     const states = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
@@ -363,7 +367,7 @@ export class GroupWork {
     return this.#stateAt((await this.#leader()).address);
   }
 
-  /** Waits for a leader, and returns it with an address at which it answers. */
+  /** Waits for a leader, and returns it with an address at which it responds. */
   async #leader(): Promise<GroupMember> {
     const until = Date.now() + this.#request.timeoutMs;
     let last: unknown = null;
@@ -401,7 +405,7 @@ export class GroupWork {
     return { number, part, replica: givenNameOf(replicaIdOf(origin)), address };
   }
 
-  /** Returns the state of a replica that may be silent, and is not waited for long. */
+  /** Like `#stateAt`, with a short timeout for a replica that may be down. */
   #promptStateAt(address: Address): Promise<GroupStatus> {
     return this.#stateAt(address, Math.min(this.#request.timeoutMs, ANSWER_MS));
   }

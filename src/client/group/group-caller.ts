@@ -9,9 +9,9 @@ type BudgetedName = 'agree' | 'readNode' | 'watchNodes' | 'keepSession' | 'sql' 
 
 export interface GroupAskOptions<Reply> extends GroupRules<Reply> {
   readonly deadline: Deadline;
-  /** The id of the replica to ask first; null or absent: the nearest one. */
+  /** The id of the replica to try first. Default: the nearest one. */
   readonly first?: string | null;
-  /** Records, when the call fails, whether the request may have taken effect or may yet. */
+  /** If the call fails, records whether the request may have taken effect or still may. */
   readonly trace?: { isUnknown: boolean };
 }
 

@@ -50,7 +50,7 @@ import { openGroupWatch } from './group-watch.js';
 import { listNames, pageOf } from './list-pages.js';
 import { NodeError } from './node-error.js';
 
-/** The most changes in one batch. */
+/** The maximum number of changes in a batch. */
 const PARTS_MAX = 128;
 /** The default number of entries in a page with values. */
 const PAGE_ENTRIES = 1_000;
@@ -76,11 +76,11 @@ const PART: OptionNames<Record<string, unknown>> = {
   ttlMs: true,
 };
 
-/** One client of a group, as the group knows it: its id, and the client times of its commands. */
+/** One client as the group knows it: its id and the client times of its commands. */
 export class GroupClient {
   #id: string;
   readonly route: Route;
-  /** Throws if the client has a session that is over. */
+  /** Throws if the client's session has expired or was closed. */
   readonly check: () => void;
   readonly hasSession: boolean;
   #times = new ClientTimes();
@@ -94,7 +94,8 @@ export class GroupClient {
 
   async agree(what: string, action: AgreeRequest['action'], deadline: Deadline): Promise<Answer> {
     this.check();
-    // One change may wait while thousands of others are made, which then go on under another id. A session has but one.
+    // One write may stay pending while thousands of others complete, so those continue under a new id. A session cannot
+    // change its id.
     if (this.#times.isFull && !this.hasSession) {
       this.#id = randomUUID();
       this.#times = new ClientTimes();
@@ -115,7 +116,7 @@ type Reader = (
   part: Pick<NodeRequest, 'isAlone' | 'after' | 'limit' | 'hasValues'>,
 ) => Promise<NodeReply>;
 
-/** A space of a group as a program sees it: the calls that the tree and the keys have in common. */
+/** The methods that a group's tree and keys have in common. */
 class GroupSpace<V> {
   protected readonly client: GroupClient;
   protected readonly codec: ValueCodec<V>;
@@ -177,7 +178,7 @@ class GroupSpace<V> {
     for (const change of changes) {
       this.#checkPath(change.path, 'change');
       if (change.kind === 'create' && change.isEphemeral && !this.client.hasSession) {
-        const message = `${change.path} is to end with a session, and this tree has none`;
+        const message = `${change.path} is ephemeral, but this tree has no session`;
         throw new BaristaError('ERR_OPTION', message, { advice: 'Create it with the tree of group.session().' });
       }
     }
@@ -216,7 +217,7 @@ class GroupSpace<V> {
       askMembers(this.client.route, 'readNode', { space: this.#space, path, at, ...part }, { what, deadline });
   }
 
-  /** `below`: the names that begin with the path are meant, so it may be empty for keys. */
+  /** With `below` the path is a prefix, which may be empty for keys. */
   #checkPath(path: string, use: 'change' | 'read' | 'below'): void {
     if (this.#space === 'keys' && use === 'below') return checkPrefix(path);
     checkText(path, this.#space === 'tree' ? 'the path' : 'the key');
@@ -335,7 +336,7 @@ export class GroupKeys<V> extends GroupSpace<V> implements Keys<V> {
   }
 }
 
-/** The tree and the keys for a client, with text as values. */
+/** Returns a client's tree and keys, with string values. */
 export function spacesFor(client: GroupClient): { readonly tree: Tree; readonly keys: Keys } {
   return { tree: new GroupTree(client, utf8), keys: new GroupKeys(client, utf8) };
 }
@@ -343,33 +344,39 @@ export function spacesFor(client: GroupClient): { readonly tree: Tree; readonly 
 function checkParts(parts: readonly { readonly kind: string }[], kinds: readonly string[]): void {
   if (!Array.isArray(parts)) throw new BaristaError('ERR_OPTION', `batch takes an array, not ${kindName(parts)}`);
   if (parts.length < 1 || parts.length > PARTS_MAX) {
-    const advice = `A batch of a group makes 1 to ${PARTS_MAX} changes.`;
+    const advice = `A group batch must have 1 to ${PARTS_MAX} parts.`;
     throw new BaristaError('ERR_BATCH', `the batch has ${parts.length} parts`, { advice });
   }
   for (const part of parts) {
     checkOptions(part, PART as OptionNames<typeof part>, 'a part of a batch');
     if ('ttlMs' in part && part.ttlMs !== undefined && !(part.kind === 'put' && 'key' in part)) {
-      throw new BaristaError('ERR_OPTION', 'only the put of a key takes ttlMs');
+      throw new BaristaError('ERR_OPTION', 'ttlMs is only valid for a put of a key');
     }
     if (kinds.includes(part.kind)) continue;
-    throw new BaristaError('ERR_OPTION', `a part has the kind ${JSON.stringify(part.kind)}, not ${kinds.join(', ')}`);
+    throw new BaristaError(
+      'ERR_OPTION',
+      `the kind of a part must be one of ${kinds.join(', ')}, not ${JSON.stringify(part.kind)}`,
+    );
   }
 }
 
 function checkPositive(name: string, value: number): void {
   if (Number.isSafeInteger(value) && value >= 1) return;
-  throw new BaristaError('ERR_OPTION', `${name} is ${value}, not a whole number from 1`);
+  throw new BaristaError('ERR_OPTION', `${name} must be a positive integer, not ${value}`);
 }
 
 function checkOf(path: string, version: number): Extract<NodeChange, { kind: 'check' }> {
   const checked = checkedVersion(version);
   if (checked !== null) return { kind: 'check', path, version: checked };
-  throw new BaristaError('ERR_OPTION', `${path} has no version to compare with: give a number, 0 if it must be absent`);
+  throw new BaristaError(
+    'ERR_OPTION',
+    `${path} needs a version to compare with: pass a number, or 0 if it must not exist`,
+  );
 }
 
-/** Returns the version as a change has it: null if any will do. */
+/** Returns the expected version of a change; null accepts any version. */
 function checkedVersion(version: number | undefined): number | null {
   if (version === undefined) return null;
   if (Number.isSafeInteger(version) && version >= 0) return version;
-  throw new BaristaError('ERR_OPTION', `version is ${version}, not a whole number from 0`);
+  throw new BaristaError('ERR_OPTION', `version must be a non-negative integer, not ${version}`);
 }

@@ -2,15 +2,15 @@ import type { Address } from '../../base/address.js';
 import type { GroupStatus } from '../../group/host/calls.js';
 import type { Position } from '../../group/raft/entry.js';
 
-/** All that members have said of a group at one time. */
+/** The states that a group's members reported in one poll. */
 export interface GroupReport {
-  /** The state at the leader; without one, at the member that has applied most. */
+  /** The leader's state; without a leader, that of the member with the highest applied index. */
   readonly state: GroupStatus;
-  /** By number, the members that answered, each with its own state. */
+  /** The state of each responding member, by number. */
   readonly answers: ReadonlyMap<number, GroupStatus>;
-  /** By number, the address of each member that answered at another address than `state` has for it. */
+  /** By number, the address of each member that responded at an address other than the one in `state`. */
   readonly elsewhere?: ReadonlyMap<number, Address>;
-  /** The addresses at which members of another group of the same name answered. */
+  /** The addresses at which members of a different group with the same name responded. */
   readonly foreign?: readonly Address[];
 }
 

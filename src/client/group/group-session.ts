@@ -11,10 +11,10 @@ import type { Group, GroupSession, GroupSessionOptions, Keys, Tree } from './gro
 import { askMembers } from './group-caller.js';
 import { GroupClient, spacesFor } from './group-client.js';
 
-/** The default silence, and the shortest, after which a session ends, in milliseconds. */
+/** The default and minimum session TTL, in milliseconds. */
 const SILENCE_MS = 10_000;
 const SILENCE_MS_MIN = 1_000;
-/** A session says this many times in its silence that it lives. */
+/** The number of heartbeats per TTL. */
 const SIGNS = 4;
 /** Milliseconds before a heartbeat or a close is repeated, after the client's own call limit has rejected it. */
 const RETRY_MS = 50;
@@ -27,9 +27,9 @@ const OPTIONS: OptionNames<GroupSessionOptions> = {
   signal: true,
 };
 
-/** Returns the group whose members the route reaches. */
+/** Returns the group whose members the route connects to. */
 export function openGroup(route: Route): Group {
-  // Programs ask for a database wherever they need it, and read there what they have written elsewhere.
+  // Share one client per database, so that a program reads its own writes wherever it calls `sql(name)`.
   const databases = new Map<string, SqlDatabase>();
   return {
     ...spacesFor(new GroupClient(randomUUID(), route)),
@@ -47,7 +47,7 @@ export function openGroup(route: Route): Group {
   };
 }
 
-/** A session that says from time to time that its program lives. */
+/** A session that keeps itself alive with heartbeats. */
 class LiveSession implements GroupSession {
   readonly id = randomUUID();
   readonly tree: Tree;
@@ -55,7 +55,7 @@ class LiveSession implements GroupSession {
   readonly #client: GroupClient;
   readonly #silenceMs: number;
   readonly #lost = new AbortController();
-  /** The milliseconds since the last sign of life that the group has heard was sent. */
+  /** Milliseconds since the last acknowledged heartbeat was sent. */
   #silentMs = startStopwatch();
   #timer: NodeJS.Timeout | null = null;
   #closed: Promise<void> | null = null;
@@ -64,8 +64,8 @@ class LiveSession implements GroupSession {
     checkOptions(options, OPTIONS, 'session');
     const { silenceMs = SILENCE_MS, ttlMs = silenceMs, timeoutMs = TIMEOUT_MS, signal } = options;
     if (!Number.isInteger(ttlMs) || ttlMs < SILENCE_MS_MIN || ttlMs > TIMEOUT_MS_MAX) {
-      const allowed = `${SILENCE_MS_MIN} to ${TIMEOUT_MS_MAX} milliseconds are allowed`;
-      throw new BaristaError('ERR_OPTION', `ttlMs is ${ttlMs}, where ${allowed}`);
+      const allowed = `an integer from ${SILENCE_MS_MIN} to ${TIMEOUT_MS_MAX} milliseconds`;
+      throw new BaristaError('ERR_OPTION', `ttlMs must be ${allowed}, not ${ttlMs}`);
     }
     const session = new LiveSession(route, ttlMs);
     const action = { kind: 'open', timeoutMs: ttlMs } as const;
@@ -137,7 +137,7 @@ class LiveSession implements GroupSession {
     if (this.#closed !== null || this.signal.aborted) return;
     const { code, message } = cause;
     this.#lost.abort(code === 'ERR_SESSION' ? cause : new BaristaError('ERR_SESSION', message, { cause }));
-    // The group may not have missed it yet. Others wait for its nodes.
+    // The session may not have expired in the group yet, and other clients are waiting for its nodes.
     void this.#end();
   }
 
@@ -146,7 +146,7 @@ class LiveSession implements GroupSession {
     const action = { kind: 'end' } as const;
     const request = { client: this.id, clientTime: 0, answered: 0, action };
     const deadline = new Deadline(Math.min(this.#silenceMs, TIMEOUT_MS), undefined);
-    // Without an answer the session ends all the same, by its silence.
+    // If this fails, the session still expires after its TTL.
     await retrying(() => askMembers(this.#client.route, 'agree', request, { what: 'close', deadline }), {
       pauseMs: RETRY_MS,
       withinMs: deadline.timeoutMs,
@@ -156,6 +156,6 @@ class LiveSession implements GroupSession {
 }
 
 function silent(silenceMs: number, cause?: BaristaError): BaristaError {
-  const message = `the group has heard nothing of the session for ${silenceMs} ms`;
+  const message = `the session expired: no heartbeat was acknowledged for ${silenceMs} ms`;
   return new BaristaError('ERR_SESSION', message, { cause });
 }

@@ -11,9 +11,9 @@ import type { GroupEvent, GroupWatch, GroupWatchOptions } from './group.js';
 import { askMembers } from './group-caller.js';
 import { listNames } from './list-pages.js';
 
-/** The most nodes that are read at once. */
+/** The maximum number of concurrent node reads. */
 const READS_MAX = 32;
-/** Beyond so many paths a watch forgets those that it need not know. */
+/** Above this many paths, a watch evicts those that it no longer needs. */
 const KNOWN_MIN = 1_000;
 /**
  * The milliseconds after which a watch polls in the background. Most loops continue or close sooner, and the request of a
@@ -31,7 +31,7 @@ const OPTIONS: OptionNames<GroupWatchOptions> = {
 
 export interface WatchedSpace<V> {
   readonly route: Route;
-  /** Throws if the watch must end. */
+  /** Throws if the watch must stop. */
   readonly check: () => void;
   readonly space: Space;
   readonly path: string;
@@ -42,10 +42,10 @@ export function openGroupWatch<V>(watched: WatchedSpace<V>, options: GroupWatchO
   checkOptions(options, OPTIONS, 'watch');
   const { deep = false, recursive = deep, from = 'now', timeoutMs = WATCH_TIMEOUT_MS, signal } = options;
   if (from !== 'now' && from !== 'start' && !(Number.isSafeInteger(from) && from >= 0)) {
-    const message = `from is ${JSON.stringify(from)}, where "now", "start" and the index of a change are allowed`;
+    const message = `from must be "now", "start" or the index of a change, not ${JSON.stringify(from)}`;
     throw new BaristaError('ERR_OPTION', message);
   }
-  // Checks both now, so that a wrong option fails at the call.
+  // Validates both options now, so that an invalid one fails at the call.
   new Deadline(timeoutMs, signal);
   return new NodeWatch(watched, recursive, from, timeoutMs, signal);
 }
@@ -58,12 +58,12 @@ class NodeWatch<V> implements GroupWatch<V> {
   readonly #ending = new AbortController();
   readonly #beginning: Promise<void>;
   #place: number | null = null;
-  /** By path, the index up to which the loop knows of it. */
+  /** By path, the index up to which the loop has seen its state. */
   readonly #known = new Map<string, number>();
-  /** The nodes that the loop has received, each with the index of its last change; null if it has not received all. */
+  /** The nodes delivered to the loop, each with the index of its last change; null unless the watch is from `start`. */
   readonly #present: Map<string, number> | null;
   #isIterated = false;
-  /** The position of the next request. It is ahead of `place` while the loop has events to consume. */
+  /** The position of the next request. It is ahead of the public cursor while the loop has events to consume. */
   #cursor = { after: 0, skip: 0 };
   /**
    * The next events, which are requested in the background. So the cursor follows the log even while the loop is not
@@ -177,7 +177,7 @@ class NodeWatch<V> implements GroupWatch<V> {
     this.#forget();
   }
 
-  /** Tells of all that is there and was not told, and of all that was told and is gone. */
+  /** Lists the path again and emits the differences from what was delivered. */
   async *#lookAnew(): AsyncGenerator<GroupEvent<V>> {
     const { path, space } = this.#watched;
     const first = await this.#read(path, null);
@@ -208,7 +208,7 @@ class NodeWatch<V> implements GroupWatch<V> {
     for (const gone of [...present.keys()].filter((each) => !there.has(each))) {
       yield* this.#show(gone, await this.#read(gone, first.index), first.index);
     }
-    // Changes after it come as events, those that the reads had already too: `known` leaves these out.
+    // Later changes arrive as events, even those that the reads already reflected. `#known` filters those out.
     this.#caughtUp();
   }
 
@@ -219,14 +219,14 @@ class NodeWatch<V> implements GroupWatch<V> {
       const some = news.slice(at, at + READS_MAX);
       const replies = await Promise.all(some.map(({ path, index }) => this.#read(path, index)));
       for (const [i, { path, index }] of some.entries()) {
-        // Changes that were made as one have one index.
+        // The changes of one batch share an index.
         this.#place = news[at + i + 1]?.index === index ? index - 1 : Math.min(index, upTo);
         if (index > (this.#known.get(path) ?? 0)) yield* this.#show(path, replies[i] as NodeReply, index);
       }
     }
   }
 
-  /** Forgets what no event to come can repeat. */
+  /** Evicts the paths that no future event can duplicate. */
   #forget(): void {
     const place = this.#place as number;
     if (this.#known.size <= 2 * (this.#present?.size ?? 0) + KNOWN_MIN) return;
@@ -235,14 +235,14 @@ class NodeWatch<V> implements GroupWatch<V> {
     }
   }
 
-  /** Tells how a node is, unless the loop knows. `index` is that of the change which led here. */
+  /** Emits a node's state unless the loop has seen it. `index` is that of the triggering change. */
   *#show(path: string, { node, index: upTo }: NodeReply, index: number): Generator<GroupEvent<V>> {
     const before = this.#known.get(path) ?? 0;
     const wasThere = this.#present?.has(path) !== false;
     this.#known.set(path, upTo);
     if (node !== null) {
       const { version, changed } = node;
-      // A restore takes a node back to an earlier change.
+      // A restore can roll a node back to an earlier change.
       if (this.#present === null ? changed <= before : changed === this.#present.get(path)) return;
       this.#present?.set(path, changed);
       yield { path, value: this.#valueOf(path, node.value), version, index: changed };
@@ -252,7 +252,7 @@ class NodeWatch<V> implements GroupWatch<V> {
     }
   }
 
-  /** A node without a value is read as undefined, unless the codec has a value that takes no bytes. */
+  /** An empty value reads as undefined, unless the codec can decode zero bytes. */
   #valueOf(path: string, bytes: Uint8Array): V | undefined {
     const { codec } = this.#watched;
     if (bytes.length > 0) return decodeValue(codec, path, bytes);
@@ -273,7 +273,7 @@ class NodeWatch<V> implements GroupWatch<V> {
     return { ...(first as NodeReply), children };
   }
 
-  /** Reads a node as it was at `index` or later; null: as new as all that was answered before. */
+  /** Reads a node as of `index` or later. With null the read is linearizable. */
   async #read(
     path: string,
     index: number | null,
@@ -312,6 +312,6 @@ class NodeWatch<V> implements GroupWatch<V> {
 }
 
 function missed(path: string): BaristaError {
-  const message = `no member has all changes of ${path} since the watch was last served`;
+  const message = `cannot resume the watch of ${path}: no member still has all changes since its cursor`;
   return new BaristaError('ERR_FOLDED', message);
 }

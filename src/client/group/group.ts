@@ -5,9 +5,11 @@ import type { GroupCallOptions } from './call-options.js';
 
 export interface GroupReadOptions extends GroupCallOptions {
   /**
-   * - `current`, the default: the answer has all that was answered before, to anybody. It needs a majority.
-   * - `leader`: the answer is as new as the leader has it, which does not make sure that it still leads. It is quicker.
-   * - `here`: the answer is as new as the member that is asked has it. It also comes while no majority is in reach.
+   * The consistency of the read:
+   * - `current` (default): linearizable. It sees every write acknowledged to any client before the read, and needs a
+   *   quorum.
+   * - `leader`: reads the leader's state without confirming its leadership. Faster, but may be stale after a failover.
+   * - `here`: reads the state of the contacted member. It may be stale, and works without a quorum.
    */
   readonly read?: 'current' | 'leader' | 'here';
   /** @deprecated Use `read`. */
@@ -17,7 +19,7 @@ export interface GroupReadOptions extends GroupCallOptions {
 export interface GroupListOptions extends GroupReadOptions {
   /** Lists only the names after this one: the `next` of a page, or the last name of an earlier list. */
   readonly after?: string | undefined;
-  /** The most names or entries. Default: all names; with `values`, 1,000 entries. */
+  /** The maximum number of names or entries. Default: all names; with `values`, 1,000 entries. */
   readonly limit?: number;
   /** True to get a page of entries with their values instead of names. Default: false. */
   readonly values?: boolean;
@@ -33,34 +35,37 @@ export interface GroupPage<V> {
 }
 
 export interface GroupChangeOptions extends GroupCallOptions {
-  /** The version that the node or key must have; 0: it must be absent. Absent: any will do. */
+  /** The version that the node or key must have; 0 if it must not exist. Default: any version. */
   readonly version?: number;
 }
 
 export interface KeysPutOptions extends GroupChangeOptions {
   /**
-   * The time to live in milliseconds. The group then removes the key, never earlier, unless it was written again. Absent:
-   * the key does not expire, even if it did before.
+   * The time to live in milliseconds. The group removes the key after that time, never earlier, unless it is written
+   * again. By default the key does not expire, and any previous TTL is cleared.
    */
   readonly ttlMs?: number;
 }
 
 export interface CreateOptions extends GroupCallOptions {
-  /** True for a node that ends with its session. Only the tree of a session creates such nodes. Default: false. */
+  /**
+   * True for a node that is removed when its session closes or expires. Only a session's tree can create one. Default:
+   * false.
+   */
   readonly ephemeral?: boolean;
-  /** True to put the next number of the parent behind the path, in ten digits. Default: false. */
+  /** True to append the parent's next sequence number to the path, as ten digits. Default: false. */
   readonly sequential?: boolean;
   /** @deprecated Use `sequential`. */
   readonly numbered?: boolean;
 }
 
-/** A change that the group has agreed on. */
+/** A committed change. */
 export interface GroupChange {
-  /** The path or the key; the path of a numbered node has its number. */
+  /** The path or key. The path of a sequential node includes its number. */
   readonly path: string;
   /** The version after the change; 0 if the node was removed. */
   readonly version: number;
-  /** The place in the log of the group. Each later change has a higher one, so it serves as a fencing number. */
+  /** The change's index in the group's log. Later changes have higher ones, so it can serve as a fencing token. */
   readonly index: number;
 }
 
@@ -68,13 +73,13 @@ export interface GroupChange {
 export interface GroupNode<V> {
   readonly path: string;
   readonly value: V;
-  /** 1 when it was created, and one more with each change. */
+  /** Starts at 1 on creation, and increases by one with each change. */
   readonly version: number;
   /** The `index` of the change that created it. */
   readonly created: number;
   /** The `index` of its last change. */
   readonly changed: number;
-  /** The id of the session that it ends with; null if it stays. */
+  /** The id of the session that owns an ephemeral node; null for a persistent one. */
   readonly session: string | null;
   /** The remaining time to live of a key in milliseconds; absent if it does not expire. */
   readonly ttlMs?: number;
@@ -108,85 +113,86 @@ export type KeysPart<V> =
   | { readonly kind: 'check'; readonly key: string; readonly version: number };
 
 export interface GroupWatchOptions extends GroupCallOptions {
-  /** True to be told of all nodes below the path too, or of all keys that begin with the text. Default: false. */
+  /** True to also watch all descendants of the path, or all keys with the prefix. Default: false. */
   readonly recursive?: boolean;
   /** @deprecated Use `recursive`. */
   readonly deep?: boolean;
   /**
-   * - `now`, the default: changes from now on;
-   * - `start`: first all that is there, parents first, and then changes;
+   * Where the watch starts:
+   * - `now` (default): only future changes.
+   * - `start`: all existing nodes or keys, parents first, and then changes.
    * - the `index` of a change, or the `cursor` of a watch: all changes after it.
    */
   readonly from?: 'now' | 'start' | number;
-  /** Milliseconds without a member that can serve the watch, before it fails. Default: 60,000. */
+  /** The watch fails if no member can serve it for this many milliseconds. Default: 60,000. */
   readonly timeoutMs?: number;
 }
 
-/** Says how a node or key is after a change. */
+/** The state of a node or key after a change. */
 export interface GroupEvent<V> {
   readonly path: string;
-  /** The present value; `undefined` if it was removed, or has none that the codec reads. */
+  /** The current value; `undefined` if the node was removed, or has an empty value that the codec cannot decode. */
   readonly value: V | undefined;
-  /** The present version; 0 if it was removed. */
+  /** The current version; 0 if the node was removed. */
   readonly version: number;
   readonly index: number;
 }
 
 /**
- * The changes of nodes or keys, to be iterated once. It goes on at any member, and misses no change; of several that
- * follow each other at once it may tell only the last. Leaving the loop ends it.
+ * A stream of changes to nodes or keys, which can be iterated once. It fails over between members without missing a
+ * change, but may coalesce rapid changes of one node into the last. Leaving the loop closes it.
  */
 export interface GroupWatch<V> extends AsyncIterable<GroupEvent<V>>, AsyncDisposable {
-  /** The place behind the last change that the loop got, from which another watch goes on; null until it has begun. */
+  /** The position after the last delivered change; null until the watch has started. Pass it as `from` to resume. */
   readonly cursor: number | null;
   /** @deprecated Use `cursor`. */
   readonly place: number | null;
-  /** Resolves when the watch has begun: changes that are made from then on are told. */
+  /** Resolves when the watch has started. All later changes are reported. */
   begun(): Promise<void>;
-  /** Ends the watch: the loop ends. */
+  /** Closes the watch and ends its loop. */
   close(): void;
 }
 
 /**
- * The tree that a group agrees on. Paths are written like `/locks/printer`. A change counts once a majority of the
- * members has it on disk. One that cannot be made rejects with a NodeError.
+ * A group's strongly consistent tree of nodes, with paths like `/locks/printer`. A change is committed once a quorum of
+ * members has it on disk. A change whose precondition fails rejects with a NodeError.
  */
 export interface Tree<V = string> {
-  /** Resolves to the node; to `undefined` if it is absent. */
+  /** Resolves to the node, or to `undefined` if it does not exist. */
   get(path: string, options?: GroupReadOptions): Promise<GroupNode<V> | undefined>;
-  /** Resolves to the names of the nodes right below, in ascending order; to none if the node is absent. */
+  /** Resolves to the names of the node's children in ascending order; empty if the node does not exist. */
   list(path: string, options?: GroupListOptions & { readonly values?: false }): Promise<readonly string[]>;
-  /** Resolves to a page of the nodes right below, with their values. */
+  /** Resolves to a page of the node's children, with their values. */
   list(path: string, options: GroupListOptions & { readonly values: true }): Promise<GroupPage<V>>;
-  /** Creates a node, without a value if `value` is undefined. Its parent must be there. */
+  /** Creates a node, with no value if `value` is undefined. Its parent must exist. */
   create(path: string, value?: V, options?: CreateOptions): Promise<GroupChange>;
-  /** Sets the value of a node that is there. */
+  /** Sets the value of an existing node. */
   set(path: string, value: V, options?: GroupChangeOptions): Promise<GroupChange>;
-  /** Sets the value, and creates the node if it is absent. */
+  /** Sets the value, and creates the node if it does not exist. */
   put(path: string, value: V, options?: GroupChangeOptions): Promise<GroupChange>;
-  /** Removes a node that has none below it. */
+  /** Removes a node that has no children. */
   remove(path: string, options?: GroupChangeOptions): Promise<GroupChange>;
-  /** Makes 1 to 128 changes as one: all of them, or none. */
+  /** Applies 1 to 128 changes atomically. */
   batch(parts: readonly TreePart<V>[], options?: GroupCallOptions): Promise<readonly GroupChange[]>;
   watch(path: string, options?: GroupWatchOptions): GroupWatch<V>;
-  /** Returns the same tree with values of another codec. */
+  /** Returns a view of the same tree that uses another codec. */
   withCodec<W>(codec: ValueCodec<W>): Tree<W>;
 }
 
-/** The keys that a group agrees on. They have no parents, and are apart from the tree and from the store. */
+/** A group's strongly consistent keys: a flat namespace, separate from the tree and from the key-value store. */
 export interface Keys<V = string> {
-  /** Resolves to the key's value and version; to `undefined` if it is absent. */
+  /** Resolves to the key's value and version, or to `undefined` if it does not exist. */
   get(key: string, options?: GroupReadOptions): Promise<GroupNode<V> | undefined>;
-  /** Resolves to the keys that begin with a text and are longer, in ascending order. */
+  /** Resolves to the keys that start with `prefix`, in ascending order. A key equal to `prefix` is not included. */
   list(prefix: string, options?: GroupListOptions & { readonly values?: false }): Promise<readonly string[]>;
   /** Resolves to a page of the same keys, with their values. */
   list(prefix: string, options: GroupListOptions & { readonly values: true }): Promise<GroupPage<V>>;
   put(key: string, value: V, options?: KeysPutOptions): Promise<GroupChange>;
-  /** Removes a key. Without a `version` an absent key is no failure. */
+  /** Deletes a key. Without `version`, deleting a key that does not exist succeeds. */
   delete(key: string, options?: GroupChangeOptions): Promise<GroupChange>;
   /**
-   * Sets the value if the key has the version; 0: if it is absent. Resolves to `undefined`, with nothing changed, if it
-   * has another one.
+   * Sets the value if the key has `version`; 0 means that it must not exist. Otherwise changes nothing and resolves to
+   * `undefined`.
    */
   compareAndSet(
     key: string,
@@ -194,17 +200,17 @@ export interface Keys<V = string> {
     value: V,
     options?: Omit<KeysPutOptions, 'version'>,
   ): Promise<GroupChange | undefined>;
-  /** Makes 1 to 128 changes as one: all of them, or none. */
+  /** Applies 1 to 128 changes atomically. */
   batch(parts: readonly KeysPart<V>[], options?: GroupCallOptions): Promise<readonly GroupChange[]>;
   watch(key: string, options?: GroupWatchOptions): GroupWatch<V>;
-  /** Returns the same keys with values of another codec. */
+  /** Returns a view of the same keys that uses another codec. */
   withCodec<W>(codec: ValueCodec<W>): Keys<W>;
 }
 
 export interface GroupSessionOptions extends GroupCallOptions {
   /**
-   * Milliseconds of silence after which the group ends the session, from 1,000 to an hour. A new leader takes about a
-   * second to be found. Default: 10,000.
+   * The session expires after this many milliseconds without a heartbeat, from 1,000 to an hour. Allow about a second
+   * for a leader election. Default: 10,000.
    */
   readonly ttlMs?: number;
   /** @deprecated Use `ttlMs`. */
@@ -212,31 +218,33 @@ export interface GroupSessionOptions extends GroupCallOptions {
 }
 
 /**
- * Says that this program lives. The nodes that its tree created with `ephemeral` are there until it is closed, or silent
- * for too long.
+ * A session that is kept alive by heartbeats. The `ephemeral` nodes that its tree creates exist until it is closed or
+ * expires.
  */
 export interface GroupSession extends AsyncDisposable {
   readonly id: string;
   readonly tree: Tree;
   readonly keys: Keys;
   /**
-   * Fires when the session is lost, with a BaristaError (ERR_SESSION) as its reason. Its nodes are gone then, or will be
-   * soon, and its calls fail. `close` does not fire it.
+   * Fires when the session is lost, with a BaristaError (ERR_SESSION) as its reason. Its nodes are removed, or soon
+   * will be, and its calls fail. `close` does not fire it.
    */
   readonly signal: AbortSignal;
-  /** Ends the session, and its nodes at once. If no majority is in reach, they end with its time-out. */
+  /**
+   * Closes the session and removes its ephemeral nodes. Without a quorum, they are removed when the session expires.
+   */
   close(): Promise<void>;
 }
 
-/** The data that the replicas of a group agree on, each change before it counts. */
+/** The strongly consistent data of a Raft group. Each change is committed by a quorum before it takes effect. */
 export interface Group {
   readonly tree: Tree;
   readonly keys: Keys;
-  /** Returns the SQL database with a name. It is there with the first change, if the members were started with `--sql`. */
+  /** Returns the named SQL database, which its first write creates. The members must have been started with `--sql`. */
   sql(name: string): SqlDatabase;
-  /** Resolves to the SQL databases, in the order of their names. */
+  /** Resolves to the SQL databases, sorted by name. */
   databases(options?: GroupCallOptions): Promise<readonly SqlDatabaseSize[]>;
-  /** Begins a session, which says by itself that this program lives. */
+  /** Opens a session, which sends heartbeats automatically. */
   session(options?: GroupSessionOptions): Promise<GroupSession>;
 }
 

@@ -8,8 +8,8 @@ interface Found {
 }
 
 /**
- * Finds the members of a group from the command's machine. A member is looked for at the address that the group has
- * for it and at the addresses of `--at`, since the group's address may be stale or private.
+ * Locates the members of a group from the command's machine. It tries each member's registered address and the
+ * addresses of `--at`, since the registered one may be stale or private.
  */
 export class MemberFinder {
   readonly #given: readonly Address[];
@@ -22,7 +22,10 @@ export class MemberFinder {
     this.#stateAt = stateAt;
   }
 
-  /** An address at which the member answers. Rejects with the error at its own address if there is none. */
+  /**
+   * Returns an address at which the member responds. If there is none, rejects with the error from its registered
+   * address.
+   */
   async addressOf(member: GroupMember, id: string | null): Promise<Address> {
     const key = `${id} ${member.number}`;
     const known = this.#known.get(key);

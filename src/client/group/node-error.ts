@@ -2,32 +2,32 @@ import { BaristaError } from '../../base/errors.js';
 import type { NodeFault } from '../../group/machine/nodes.js';
 
 const FAULTS: Readonly<Record<NodeFault, string>> = {
-  exists: 'is there already',
-  absent: 'is not there',
-  'no parent': 'has no node above it',
-  'has children': 'has nodes below it',
-  version: 'has another version',
-  'parent is ephemeral': 'would stand below a node that ends with its session',
-  'no session': 'needs a session to end with',
-  full: 'has no room: the group holds as much as it may',
-  forgotten: 'is that of a request whose outcome the group has forgotten',
+  exists: 'already exists',
+  absent: 'does not exist',
+  'no parent': 'has no parent node',
+  'has children': 'has children',
+  version: 'has a different version',
+  'parent is ephemeral': 'cannot be created under an ephemeral node',
+  'no session': 'is ephemeral and needs a session',
+  full: 'cannot be stored: the group has reached its size limit',
+  forgotten: 'belongs to a request whose outcome the group no longer remembers',
 };
 
 const ADVICE: Readonly<Partial<Record<NodeFault, string>>> = {
-  exists: 'Nothing was changed. Set it, or choose another path.',
+  exists: 'Nothing was changed. Set its value, or choose another path.',
   absent: 'Check the path, or create it first.',
-  'no parent': 'Nothing was changed. Create the nodes above it first.',
-  'has children': 'Nothing was changed. Remove these first.',
+  'no parent': 'Nothing was changed. Create its parent first.',
+  'has children': 'Nothing was changed. Remove its children first.',
 };
 
-/** Says that a change of a group cannot be made. Nothing was changed. */
+/** The group rejected a change to its tree or keys. Nothing was changed. */
 export class NodeError extends BaristaError {
   readonly fault: NodeFault;
-  /** The path or key that is in the way. */
+  /** The path or key that caused the failure. */
   readonly path: string;
-  /** Its present version; 0 if it is absent. */
+  /** Its current version; 0 if it does not exist. */
   readonly version: number;
-  /** The place in the log of the group at which this was so. */
+  /** The log index at which the change was rejected. */
   readonly index: number;
 
   constructor(path: string, fault: NodeFault, version: number, index: number) {

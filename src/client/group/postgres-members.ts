@@ -2,7 +2,7 @@ import type { GroupMember, PostgresState } from '../../group/host/calls.js';
 import { obeysCommands } from '../../group/host/postgres-command.js';
 import type { GroupReport } from './group-report.js';
 
-/** A member that answered and runs PostgreSQL, with the address at which it answered. */
+/** A responding member that runs PostgreSQL, with the address at which it responded. */
 export interface PostgresPeer extends GroupMember {
   readonly postgres: PostgresState;
   readonly hasLeader: boolean;

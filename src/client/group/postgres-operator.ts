@@ -8,7 +8,7 @@ import { type PostgresPeer, postgresPeersOf } from './postgres-members.js';
 
 /** The milliseconds between two polls of the members. */
 const POLL_MS = 100;
-/** The most milliseconds for withdrawing a switchover. */
+/** The timeout for withdrawing a switchover, in milliseconds. */
 const WITHDRAW_MS = 5_000;
 
 export const SEE_STATUS = 'See barista group status.';

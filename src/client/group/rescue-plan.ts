@@ -5,9 +5,9 @@ import { isBehind } from '../../group/raft/entry.js';
 import { endOf, type GroupReport } from './group-report.js';
 
 export interface RescuePlan {
-  /** The id of the group as it is now. */
+  /** The group's current id. */
   readonly id: string;
-  /** Lines that say what a rescue does, and what may be lost. */
+  /** Output lines that describe the rescue and what may be lost. */
   readonly plan: readonly string[];
 }
 
@@ -18,7 +18,7 @@ export function asFormerMember(status: GroupStatus): GroupStatus {
   return { ...status, id, number, members, last, lastEpoch };
 }
 
-/** Plans a rescue from one member. Throws if the group needs none, or if another member is the better one. */
+/** Plans a rescue from one member. Throws if the group needs none, or if another member is more up to date. */
 export function rescuePlan(own: GroupStatus, { state, answers }: GroupReport): RescuePlan {
   const { group, id, number, members } = own;
   const refuse = (message: string, advice: string): never => {

@@ -13,7 +13,7 @@ const POLL_MS = 50;
 /** A restored log skips at least this many indexes, which the lost group may have used as fencing tokens. */
 const SKIPPED_MIN = 2 ** 32;
 
-/** A replica that is to be a member of the new group. */
+/** A future member of the new group. */
 export interface Founder extends Pick<GroupMember, 'replica' | 'address'> {
   readonly connection: ReplicaConnection;
   readonly status: GroupStatus;
@@ -22,8 +22,8 @@ export interface Founder extends Pick<GroupMember, 'replica' | 'address'> {
 type Holder = Founder & { readonly dormant: DormantState };
 
 /**
- * Founds a group from the dormant data of some of the replicas. The most recent log becomes the log of the group. Copies
- * of the same configuration keep their logs and databases; all other replicas join as new members.
+ * Initializes a group from the dormant data of some replicas. The most recent log becomes the group's log. Copies with
+ * the same configuration keep their logs and databases; all other replicas join as new members.
  */
 export async function resumeGroup(founders: readonly Founder[], deadline: Deadline): Promise<void> {
   const holders = founders.flatMap((founder): Holder[] =>
@@ -58,10 +58,10 @@ export async function resumeGroup(founders: readonly Founder[], deadline: Deadli
 function planOf(holders: readonly Holder[]): { readonly best: Holder; readonly copies: readonly Holder[] } {
   if (new Set(holders.map(({ dormant }) => `${dormant.isBackup} ${dormant.id}`)).size > 1) {
     const message = `${holders.map(({ replica }) => replica).join(', ')} hold dormant data of different origins`;
-    throw refusal(message, 'Leave out those whose data is not wanted, and add them later with barista group add.');
+    throw refusal(message, 'Omit the replicas whose data you do not want, and add them later with barista group add.');
   }
   const [best] = holders.filter((holder) => !isWitness(holder)).sort((a, b) => (isBehind(endOf(a), endOf(b)) ? 1 : -1));
-  if (best === undefined) throw refusal('only witnesses have dormant data', 'Also name a member that has data.');
+  if (best === undefined) throw refusal('only witnesses have dormant data', 'Also specify a member that has data.');
   if (best.dormant.isBackup) return { best, copies: [] };
   const counted = best.dormant.members.filter(({ part }) => part !== 'learner');
   const named = counted.flatMap(({ number }) => {
@@ -72,7 +72,7 @@ function planOf(holders: readonly Holder[]): { readonly best: Holder; readonly c
   if (named.length <= counted.length / 2) {
     const message = `the replicas hold copies of only ${named.length} of the group's ${counted.length} members`;
     const advice =
-      'Name a majority. If the other members are running: barista group replace. If they are lost: barista group rescue.';
+      'Specify a majority. If the other members are running: barista group replace. If they are lost: barista group rescue.';
     throw refusal(message, advice);
   }
   // A copy with another configuration would count the votes differently.
@@ -99,7 +99,7 @@ function refusal(message: string, advice: string): BaristaError {
   return new BaristaError('ERR_GROUP', message, { advice: `Nothing was changed. ${advice}` });
 }
 
-/** The group that is being founded. All its members are among the founders. */
+/** The group being initialized. All its members are in `#founders`. */
 class NewGroup {
   readonly id: string = randomUUID();
   readonly #founders: readonly Founder[];

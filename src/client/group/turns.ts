@@ -1,7 +1,7 @@
 import { succeed } from '../../base/outcome.js';
 import type { Deadline } from '../session/arguments.js';
 
-/** Has a number of calls under way at a time. Others wait, and begin in the order in which they came. */
+/** Limits the number of concurrent calls. Further calls wait in FIFO order. */
 export class Turns {
   #free: number;
   readonly #waiting = new Set<() => void>();
@@ -10,14 +10,14 @@ export class Turns {
     this.#free = most;
   }
 
-  /** Begins a call at once if it may. Returns false if it must wait. */
+  /** Takes a slot if one is free. Returns false if the call must wait. */
   begin(): boolean {
     if (this.#free === 0) return false;
     this.#free -= 1;
     return true;
   }
 
-  /** Resolves when a call that had to wait has begun. Rejects at its deadline, and then it never does. */
+  /** Resolves when the call has a slot. Rejects at the deadline, without holding one. */
   async wait(what: string, deadline: Deadline): Promise<void> {
     let hasBegun = false;
     let next = (): void => undefined;
@@ -32,7 +32,7 @@ export class Turns {
       await turn;
     } catch (thrown) {
       this.#waiting.delete(next);
-      // Its turn came just after its time.
+      // The slot was granted just after the deadline.
       if (hasBegun) this.end();
       throw thrown;
     }

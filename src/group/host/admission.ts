@@ -19,7 +19,7 @@ export function admit(command: ClientCommand): Outcome<Uint8Array> {
   }
   const bytes = encodeCommand(command);
   if (bytes.length <= COMMAND_BYTES_MAX) return succeed(bytes);
-  const message = `the changes take ${bytes.length} bytes, where ${COMMAND_BYTES_MAX} are allowed`;
+  const message = `the changes take ${bytes.length} bytes, but the limit is ${COMMAND_BYTES_MAX}`;
   return fail(new BaristaError('ERR_FRAME_TOO_LARGE', message, { advice: 'Nothing was changed. Split the batch.' }));
 }
 
@@ -29,13 +29,13 @@ function changeError(space: Space, change: NodeChange): BaristaError | null {
       return new BaristaError('ERR_OPTION', 'only keys have a time to live', { advice: 'Use an ephemeral node.' });
     }
     if (change.ttlMs < 1 || change.ttlMs > TTL_MS_MAX) {
-      return new BaristaError('ERR_OPTION', `ttlMs is ${change.ttlMs}, where 1 to ${TTL_MS_MAX} are allowed`);
+      return new BaristaError('ERR_OPTION', `ttlMs must be between 1 and ${TTL_MS_MAX}, not ${change.ttlMs}`);
     }
   }
   if (space === 'keys') return null;
   const bytesMax = DEFAULT_LIMITS.keyBytesMax - NUMBER_DIGITS;
   if (change.kind === 'create' && change.isNumbered && utf8Length(change.path) > bytesMax) {
-    return new BaristaError('ERR_INVALID_KEY', `the path of a numbered node takes at most ${bytesMax} bytes`);
+    return new BaristaError('ERR_INVALID_KEY', `the path of a sequential node takes at most ${bytesMax} bytes`);
   }
   return pathError(change.path);
 }

@@ -2,8 +2,8 @@ import type { MemberEntry, MemberNumber, Members } from '../raft/entry.js';
 import type { GroupRecords } from '../raft/member.js';
 
 /**
- * Returns the records with which a member goes on as the only one, with all that it holds: also the entries on which
- * the others may not have agreed. The change of the members has an epoch of its own, so no log of the others has it.
+ * Returns the records that make a member the only one of its group. It keeps its whole log, including uncommitted
+ * entries. The membership change gets a new epoch, so no other member's log contains it.
  */
 export function aloneWith(records: GroupRecords, self: MemberNumber, entry: MemberEntry): GroupRecords {
   const { state, snapshot, entries } = records;
@@ -14,7 +14,7 @@ export function aloneWith(records: GroupRecords, self: MemberNumber, entry: Memb
   return { ...records, state: { epoch, supports: null }, entries: [...entries, change] };
 }
 
-/** The members after the last entry of the log. */
+/** The membership after the last entry of the log. */
 export function membersIn({ snapshot, entries }: GroupRecords): Members {
   return entries.findLast(({ members }) => members !== null)?.members ?? snapshot.members;
 }

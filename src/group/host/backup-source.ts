@@ -55,7 +55,9 @@ export class BackupSource {
     }
     if (this.#databases !== undefined) return this.#databases.copySql({ database, copy, offset }, done);
     const advice = 'Back up a member that was started with --sql.';
-    done(fail(new BaristaError('ERR_GROUP', `this member does not keep the group's database ${database}`, { advice })));
+    done(
+      fail(new BaristaError('ERR_GROUP', `this member does not store the group's database ${database}`, { advice })),
+    );
   }
 
   close(): void {

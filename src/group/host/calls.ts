@@ -12,7 +12,7 @@ import type { OrderName } from '../raft/order.js';
 import type { Events, WatchedNodes } from './events.js';
 import type { PostgresCommand } from './postgres-command.js';
 
-/** A command of a client to the group, to be done within `budgetMs`. */
+/** A client's command, to be committed within `budgetMs`. */
 export interface AgreeRequest {
   readonly client: string;
   readonly clientTime: number;
@@ -28,11 +28,11 @@ export interface NodeRequest {
   readonly space: Space;
   readonly path: string;
   /**
-   * `current`: as new as all that was answered before. `leader`: as new as the leader has it, which may have been deposed.
-   * `here`: as new as the member that is asked has it.
+   * `current`: linearizable. `leader`: the state of the leader, which may have been deposed. `here`: the local state of
+   * the member that is asked.
    */
   readonly at: 'current' | 'leader' | 'here';
-  /** True to leave out the children, which take time to name. */
+  /** True to omit the children, which take time to list. */
   readonly isAlone?: boolean;
   /** True for Barista's own reads, which see reserved keys. It is not on the wire. */
   readonly isInternal?: true;
@@ -52,7 +52,7 @@ export interface ReadNode extends Node {
 }
 
 export interface NodeReply {
-  /** The index up to which the answer holds. A watch may go on from there. */
+  /** The log index that the reply reflects. A watch can start from it. */
   readonly index: number;
   readonly node: ReadNode | null;
   readonly children: readonly string[];
@@ -69,7 +69,7 @@ export interface WatchNodesRequest extends WatchedNodes {
   readonly budgetMs: number;
 }
 
-/** A member, and the replica that takes its part. */
+/** A member, and the replica that runs it. */
 export interface GroupMember {
   readonly number: MemberNumber;
   readonly part: Part;
@@ -83,26 +83,29 @@ export type PostgresState = MemberState;
 export interface GroupStatus {
   /** The name of the group that the replica was started for. */
   readonly group: string;
-  /** Null while the replica waits to be founded with others, or to be added. */
+  /** Null until the replica is initialized with its group, or added to it. */
   readonly id: string | null;
   readonly number: MemberNumber | null;
   readonly leader: MemberNumber | null;
   readonly members: readonly GroupMember[];
   readonly applied: number;
   readonly progress: readonly MemberProgress[];
-  /** The last index in the replica's own log, on which the group may not have agreed; absent: the replica does not tell. */
+  /** The last index in the replica's log, which may be uncommitted; absent: the replica does not report it. */
   readonly last?: number;
-  /** The epoch of that entry. Of two logs the one that ends with the later epoch holds more. */
+  /** The epoch of that entry. Of two logs, the one that ends in the later epoch is more up-to-date. */
   readonly lastEpoch?: number;
-  /** The error of its disk, for which it takes no part; absent: there is none. */
+  /** The disk error that keeps it out of the group; absent: there is none. */
   readonly fault?: string;
-  /** The milliseconds that its disk has taken for the present flush, or took for the last one. */
+  /** The duration of the current or last disk flush, in milliseconds. */
   readonly flushMs?: number;
   /** Absent: no PostgreSQL runs beside the member. */
   readonly postgres?: PostgresState;
   /** The SQL databases that it has yet to copy from another member; absent: none. */
   readonly copying?: readonly string[];
-  /** The group's leader election protocol; absent: `raft`. Before founding: the replica's `--order`, if it has one. */
+  /**
+   * The group's leader election protocol; absent: `raft`. Before initialization: the replica's `--order`, if it has
+   * one.
+   */
   readonly order?: OrderName;
   /** The newest group version that the replica reads; absent: 1. */
   readonly version?: number;
@@ -112,7 +115,7 @@ export interface GroupStatus {
   readonly dormant?: DormantState;
 }
 
-/** Describes group data that was copied, or restored from a backup. It serves nobody until it resumes. */
+/** Describes group data that was copied, or restored from a backup. It serves no requests until it resumes. */
 export interface DormantState {
   /** The group that the data came from, and the number that the member had there. */
   readonly id: string;
@@ -150,22 +153,25 @@ export interface BackupChunk extends SqlCopyPiece {
   readonly omission?: string;
 }
 
-/** Says, at the leader, how far another member is. */
+/** The replication progress of a follower, as the leader sees it. */
 export interface MemberProgress {
   readonly number: MemberNumber;
-  /** The index up to which it holds the log. */
+  /** The highest log index known to be replicated on it. */
   readonly index: number;
-  /** The milliseconds since the leader heard it. */
+  /** The milliseconds since its last message to the leader. */
   readonly silentMs?: number;
 }
 
-/** Has a member go on alone with all that it holds. `id` is that of its group, and `newId` that of the next. */
+/** Forces a new single-member group from one member's data. `id` is the current group id, and `newId` the next. */
 export interface RescueRequest {
   readonly id: string;
   readonly newId: string;
 }
 
-/** Makes a replica a member: of a new group, or of one whose leader adds it; then `members` are the others. */
+/**
+ * Initializes a replica as a member of a new group, or of an existing one whose leader adds it. In that case `members`
+ * are the current members.
+ */
 export interface FoundRequest {
   readonly group: string;
   readonly id: string;
@@ -194,7 +200,7 @@ export interface Probe {
   readonly dialed?: Address;
 }
 
-/** Messages from one member to another. */
+/** Raft messages from one member to another. */
 export interface TellRequest {
   readonly id: string;
   readonly sender: MemberNumber;
@@ -204,22 +210,23 @@ export interface TellRequest {
 }
 
 export interface TellReply {
-  /** Messages back; empty if there are none yet. */
+  /** Raft messages for the caller; empty if there are none yet. */
   readonly messages: Uint8Array;
   readonly probe?: Probe;
 }
 
-/** A request of a client about an SQL database. */
+/** A client's request to an SQL database. */
 export interface SqlRequest {
   readonly database: string;
   /**
-   * - `read`: a statement that changes nothing. Any member carries it out.
-   * - `run`, `script`: one statement, or a text of several. The leader carries them out.
-   * - `begin`, `commit`, `rollback`: a transaction over several requests. `keep` says that its client lives.
-   * - `replace`: the next piece of a file, as the only parameter, that replaces the database when the transaction commits.
-   * - `check`: has the members compare the database. `digest`: asks a member for its checksums at the index `after`.
-   * - `drop`: ends the database. One of the same name begins anew.
-   * - `release`: the client needs no more pieces of the answer to its request of this client time.
+   * - `read`: a read-only statement. Any member executes it.
+   * - `run`, `script`: one statement, or several. The leader executes them.
+   * - `begin`, `commit`, `rollback`: a transaction that spans requests. `keep` is its heartbeat.
+   * - `replace`: the only parameter is the next chunk of a file that replaces the database when the transaction
+   *   commits.
+   * - `check`: makes the members compare their copies. `digest`: requests a member's checksums at the index `after`.
+   * - `drop`: deletes the database. A later one of the same name starts empty.
+   * - `release`: the client needs no more chunks of the result of the request with this client time.
    */
   readonly kind:
     | 'read'
@@ -235,25 +242,25 @@ export interface SqlRequest {
     | 'drop'
     | 'release';
   readonly text: string;
-  /** As `encodeParameters` writes them. */
+  /** Encoded by `encodeParameters`. */
   readonly parameters: Uint8Array;
   readonly client: string;
-  /** Names the request for good, also when it is sent again, elsewhere. */
+  /** Identifies the request across retries, at any member. */
   readonly clientTime: number;
-  /** The client has the answers to all requests below this client time. */
+  /** The client has received the results of all requests below this client time. */
   readonly answered: number;
-  /** The client time of the `begin` whose transaction the request belongs to; 0 if it stands alone. */
+  /** The client time of the transaction's `begin`; 0 outside a transaction. */
   readonly transaction: number;
   /** For reads. */
   readonly at: 'current' | 'leader' | 'here';
-  /** The rows must have all up to this index of the log. */
+  /** The result must reflect the log at least up to this index. */
   readonly after: number;
-  /** Whether changes must respect foreign keys, and whether a text in double quotes may be a string. */
+  /** Whether foreign keys are enforced, and whether double quotes may delimit a string. */
   readonly foreignKeys: boolean;
   readonly looseQuotes: boolean;
-  /** True if it was sent before, and nobody answered: that one may yet arrive. */
+  /** True for a retry. An earlier, unanswered attempt may still arrive. */
   readonly isAgain: boolean;
-  /** The number of the wanted piece of a long answer, from 0; absent: the answer is one piece, or it is refused. */
+  /** The chunk of a large result to return, from 0; absent: a result that exceeds one reply is an error. */
   readonly piece?: number;
   /** Absent: the call executes on a connection that keeps nothing for the next one. */
   readonly session?: SqlSessionCall;
@@ -261,20 +268,20 @@ export interface SqlRequest {
 }
 
 export interface SqlReply {
-  /** The index up to which the answer holds. */
+  /** The log index that the result reflects. */
   readonly index: number;
-  /** As `encodeAnswer` writes it. */
+  /** Encoded by `encodeAnswer`. */
   readonly answer: Uint8Array;
-  /** True if another piece follows. The member that gave this one has it. */
+  /** True if another chunk follows. It must be requested from the same member. */
   readonly isPart?: boolean;
-  /** The id of the replica that leads, if it is known and another one. */
+  /** The replica id of the leader, if it is known and is another member. */
   readonly leader?: string;
 }
 
-/** Asks a member for a piece of a copy of a database. */
+/** Requests a chunk of a database copy from a member. */
 export interface SqlCopyRequest {
   readonly database: string;
-  /** The copy that a first request has begun; 0 to begin one. */
+  /** The number of a copy in progress; 0 to start one. */
   readonly copy: number;
   readonly offset: number;
 }
@@ -283,12 +290,12 @@ export interface SqlCopyPiece {
   readonly copy: number;
   /** The copy has all changes up to this index of the log. */
   readonly index: number;
-  /** The bytes of the whole copy. */
+  /** The size of the whole copy in bytes. */
   readonly length: number;
   readonly bytes: Uint8Array;
 }
 
-/** Asks for the databases whose names begin with a text. */
+/** Lists the databases whose names start with a prefix. */
 export interface SqlDatabasesRequest {
   readonly prefix: string;
   readonly budgetMs: number;
@@ -297,13 +304,13 @@ export interface SqlDatabasesRequest {
 /** A database of the group. */
 export interface SqlDatabaseState {
   readonly name: string;
-  /** The bytes that its files take at the member that is asked. */
+  /** The size of its files at the member that is asked, in bytes. */
   readonly bytes: number;
 }
 
 type Call<Request, Reply> = readonly [Request, Reply];
 
-/** Every call about a group, with its request and its reply. Any member takes those of clients. */
+/** Every group call, with its request and its reply. Any member accepts client calls. */
 export interface GroupCalls {
   readonly agree: Call<AgreeRequest, Answer>;
   readonly keepSession: Call<{ readonly client: string; readonly budgetMs: number }, void>;
@@ -314,10 +321,10 @@ export interface GroupCalls {
   readonly changeMembers: Call<readonly GroupMember[], number>;
   readonly tell: Call<TellRequest, TellReply>;
   readonly confirm: Call<undefined, number>;
-  /** Asks the leader to let another voter lead. */
+  /** Asks the leader to transfer leadership to another voter. */
   readonly handOver: Call<MemberNumber, void>;
   readonly rescue: Call<RescueRequest, void>;
-  /** Has a member of the group with this id give its part up for good. */
+  /** Makes a member leave the group with this id permanently. */
   readonly leave: Call<string, void>;
   readonly resume: Call<ResumeRequest, void>;
   readonly backup: Call<BackupRequest, BackupChunk>;
@@ -329,7 +336,7 @@ export interface GroupCalls {
 
 export type GroupCallName = keyof GroupCalls;
 
-/** The methods that answer these calls. Each calls `done` exactly once. `principal` makes the call; absent: anybody. */
+/** The handlers of these calls. Each calls `done` exactly once. `principal` is the caller; absent: unrestricted. */
 export type GroupService = {
   readonly [Name in GroupCallName]: (
     request: GroupCalls[Name][0],
@@ -338,7 +345,7 @@ export type GroupService = {
   ) => void;
 };
 
-/** The end of the message of a replica whose group has yet to be founded. Clients of release 0.1.0 match it. */
+/** The end of the error message for an uninitialized group. Clients of release 0.1.0 match it. */
 export const UNFOUNDED = 'is not founded here yet';
 
 export const DORMANT_ADVICE =
@@ -349,12 +356,13 @@ const refuse = (_: unknown, done: Done<never>): void =>
   done(
     fail(
       new BaristaError('ERR_GROUP', 'this replica takes part in no group', {
-        advice: 'Ask a member, or have this one take part: openReplica({ group }), barista server --group NAME.',
+        advice:
+          'Connect to a member, or start this replica with a group: openReplica({ group }), barista server --group NAME.',
       }),
     ),
   );
 
-/** The answers of a replica that takes part in no group. */
+/** The handlers of a replica that has no group. */
 export const NO_GROUP: GroupService = {
   agree: refuse,
   keepSession: refuse,

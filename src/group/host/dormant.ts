@@ -7,9 +7,9 @@ import type { DormantState } from './calls.js';
 import type { Identity } from './ports.js';
 
 /*
- * Group data that was copied, or restored from a backup, is dormant: the replica keeps it and takes no part in the
- * group. The original may still be running, or may have voted and acknowledged entries since. Dormant data resumes
- * only under a new group id, which no member of the old group accepts.
+ * Group data that was copied, or restored from a backup, is dormant: the replica keeps it, but does not join the group.
+ * The original may still be running, or may have voted and acknowledged entries since. Dormant data resumes only under
+ * a new group id, which no member of the old group accepts.
  */
 
 /** The log with which a dormant member resumes. */

@@ -14,30 +14,30 @@ const WHOLE_BYTES_MAX = 16 * 1024 * 1024 - 4_096;
 /** The size of an event on the wire, without its path. */
 const EVENT_BYTES = 30;
 
-/** The nodes that a watch is told of: one, and with `isDeep` all below it. */
+/** The scope of a watch: one node, and with `isDeep` all its descendants. */
 export interface WatchedNodes {
   readonly space: Space;
   readonly path: string;
   readonly isDeep: boolean;
 }
 
-/** A change of a node in the space that is watched. */
+/** A change of a node in the watched space. */
 export type ToldEvent = Omit<IndexedEvent, 'space'>;
 
 export type Events =
   /**
-   * `upTo` is the index of the log from which the watch goes on, at any member. `skip` is set if the reply ends within the
+   * `upTo` is the log index from which the watch continues, at any member. `skip` is set if the reply ends within the
    * next entry: it counts the events of that entry that need not be sent again.
    */
   | { readonly kind: 'events'; readonly events: readonly ToldEvent[]; readonly upTo: number; readonly skip?: number }
-  /** The events after the index are no longer kept: look at the nodes, and go on from `upTo`. */
+  /** The events after the index have been discarded: reread the nodes, and continue from `upTo`. */
   | { readonly kind: 'missed'; readonly upTo: number };
 
-/** The last changes of the nodes, by the index of the log, so that a watch misses none when it moves to another member. */
+/** Recent node changes by log index, so that a watch misses none when it moves to another member. */
 export class EventHistory {
   readonly #events: IndexedEvent[] = [];
   #characters = 0;
-  /** All events after this index are here. */
+  /** The history is complete after this index. */
   #since: number;
   #upTo: number;
 
@@ -99,7 +99,7 @@ export class EventHistory {
   }
 }
 
-/** The text with which the paths below a deep watch begin. */
+/** The common prefix of the paths below a recursive watch. */
 export function prefixOf({ space, path }: WatchedNodes): string {
   return space === 'keys' || path === '/' ? path : `${path}/`;
 }

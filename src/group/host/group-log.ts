@@ -30,18 +30,18 @@ import type { Batch, GroupRecords, MemberState } from '../raft/member.js';
  */
 
 const KINDS = ['state', 'truncate', 'entry', 'start', 'part', 'stagedStart', 'stagedEntry', 'commit'] as const;
-/** A snapshot is divided into records, of which this many fill a flush. */
+/** A snapshot is split into records, of which this many fill a flush. */
 const PARTS_PER_FLUSH = 8;
 const START_FILE = /^start-(\d{8})$/;
 
 /** An upper bound of the size of an entry's record without its command. */
 const ENTRY_BYTES = 32;
 
-/** The most bytes that the snapshot of a group takes. The limits of the state machine keep it smaller. */
+/** The size limit of a group's snapshot. The limits of the state machine keep it smaller. */
 export const SNAPSHOT_BYTES_MAX = 2 ** 31 - 1;
 
 export interface GroupLogOptions extends WriteAheadLogOptions {
-  /** Records that wait for a flush start another group beyond this many bytes. Default: 128 MiB. */
+  /** Unflushed records beyond this many bytes start a new record group. Default: 128 MiB. */
   readonly pendingBytesMax?: number;
 }
 
@@ -60,7 +60,7 @@ export class GroupLog {
     this.#started = started;
   }
 
-  /** Opens the log, and reads what is there: null if no member was ever founded here. */
+  /** Opens and replays the log. `found` is null if no member was ever initialized here. */
   static open(
     directory: LogDirectory,
     checksum: Checksum,
@@ -79,10 +79,10 @@ export class GroupLog {
     return { log: new GroupLog(directory, log, first, pendingBytesMax), found: replay.found };
   }
 
-  /** Makes the work of a batch durable. A snapshot that came from the leader takes effect with its last piece. */
+  /** Makes a batch durable. A snapshot from the leader takes effect with its last chunk. */
   persist(batch: Batch, state: MemberState, done: Done<void>): void {
     let whole: Pick<GroupRecords, 'snapshot' | 'data'> | null = null;
-    // A member that was away may be brought several snapshots at once. The entries are those behind the last one.
+    // A lagging member may receive several snapshots in one batch. The entries follow the last one.
     for (const { snapshot, offset, bytes, isLast } of batch.pieces) {
       if (offset === 0) this.#pieces = [];
       this.#pieces.push(bytes);
@@ -98,11 +98,11 @@ export class GroupLog {
     this.#log.flush(done);
   }
 
-  /** Writes a new start, which stands for all before it. */
+  /** Writes a new start record, which supersedes all earlier records. */
   begin({ state, snapshot, data, entries }: GroupRecords, done: Done<void>): void {
-    assert(data.length <= SNAPSHOT_BYTES_MAX, 'the machine keeps its state within the limit');
+    assert(data.length <= SNAPSHOT_BYTES_MAX, 'the state machine keeps its snapshot within the limit');
     let segment = 0;
-    // Answers before the flush of what follows, which begins that segment.
+    // The callback runs before the following records, which begin that segment, are flushed.
     this.#log.flushAndRotate((rotated) => {
       if (rotated.ok) segment = rotated.value;
     });
@@ -140,7 +140,7 @@ export class GroupLog {
   }
 
   #append(kind: (typeof KINDS)[number], write: (writer: ByteWriter) => void): void {
-    // A large change has entries for several groups of records.
+    // The entries of a large change span several record groups.
     if (this.#log.pendingBytes > this.#pendingBytesMax) this.#log.flushAndRotate(() => undefined);
     const writer = this.#writer;
     writer.number(KINDS.indexOf(kind));
@@ -149,7 +149,7 @@ export class GroupLog {
   }
 }
 
-/** Reads the records of a log, in order. */
+/** Rebuilds a member's durable state from the records of its log. */
 class Replay {
   #state: MemberState | null = null;
   #snapshot: SnapshotHead | null = null;
@@ -175,7 +175,7 @@ class Replay {
         return this.#truncate(reader.number());
       case 'entry': {
         const entry = readEntry(reader);
-        // A start may have the entries of a batch that is written after it.
+        // A start record may already include the entries of a batch that is written after it.
         if (entry.index <= (this.#entries.at(-1)?.index ?? 0)) this.#truncate(entry.index);
         this.#entries.push(entry);
         return;
@@ -201,7 +201,7 @@ class Replay {
         return;
       }
       case undefined:
-        throw corruptLog('the log of the group', 0, 'a record is of no known kind');
+        throw corruptLog('the log of the group', 0, 'unknown record kind');
     }
   }
 

@@ -4,8 +4,8 @@ import type { MemberNumber } from '../raft/entry.js';
 import type { TellReply } from './calls.js';
 
 /**
- * The milliseconds that a call waits at most. The second number is for a member that can be answered in no other way, so
- * that an answer may wait for a slow disk.
+ * The longest hold in milliseconds. The second applies to a peer that only replies can reach, so that a response can
+ * wait for a slow disk.
  */
 const HELD_MS = 20;
 const HELD_UNKNOWN_MS = 500;
@@ -16,7 +16,7 @@ interface Held {
   readonly cancel: Cancel;
 }
 
-/** Holds the calls that bring messages of other members until there is an answer, which needs no call of its own then. */
+/** Holds the calls that carry a peer's Raft messages, so that responses can ride on the reply instead of a new call. */
 export class HeldTells {
   readonly #timers: Timers;
   readonly #held = new Map<MemberNumber, Held>();
@@ -25,7 +25,7 @@ export class HeldTells {
     this.#timers = timers;
   }
 
-  /** `isKnown`: messages reach the member by calls, too. */
+  /** `isKnown`: this member can also call the peer. */
   hold(from: MemberNumber, isKnown: boolean, done: Done<TellReply>): void {
     const held = this.#held.get(from);
     if (held !== undefined) return void held.calls.push(done);
@@ -33,17 +33,16 @@ export class HeldTells {
     this.#held.set(from, { calls: [done], cancel });
   }
 
-  /** True if a call of the member is held. */
   has(from: MemberNumber): boolean {
     return this.#held.has(from);
   }
 
-  /** Answers the calls of a member with messages for it. False if none waits. */
+  /** Replies to a peer's held calls with messages for it. Returns false if none is held. */
   answer(to: MemberNumber, messages: Uint8Array): boolean {
     return this.#end(to, { messages });
   }
 
-  /** Answers all calls. */
+  /** Replies to all held calls. */
   release(): void {
     for (const from of [...this.#held.keys()]) this.#end(from, NOTHING);
   }

@@ -25,14 +25,14 @@ import { SessionTimers } from './session-timers.js';
 import { WatchRegistry } from './watch-registry.js';
 
 export interface GroupLimits extends MemberLimits {
-  /** The log is cut once this many entries, or bytes of commands, stand behind the last snapshot. */
+  /** The log is compacted once this many entries, or command bytes, follow the last snapshot. */
   readonly entriesKept: number;
   readonly bytesKept: number;
-  /** The most bytes of a piece of a snapshot. */
+  /** The size limit of a snapshot chunk. */
   readonly pieceBytes: number;
-  /** The most commands that wait for the group at one member. */
+  /** The most uncommitted proposals at one member. */
   readonly waitingMax: number;
-  /** The milliseconds after which a member that prepares a copy of a database must show that it is there. */
+  /** The liveness timeout for a member that is preparing a database copy, in milliseconds. */
   readonly silenceMs: number;
 }
 
@@ -48,28 +48,28 @@ export const GROUP_LIMITS: GroupLimits = {
 /** Reads are cheaper than commands, so this many times as many may wait. */
 const READS_PER_COMMAND = 10;
 
-/** About what an entry takes beside its command. */
+/** The approximate size of an entry without its command. */
 const ENTRY_BYTES = 100;
 
-/** How many times as much stands behind the snapshot at most while it is brought to another member. */
+/** While a snapshot is being sent, the log may grow to this multiple of its usual limit. */
 const BRINGING_FACTOR = 4;
 
-/** The part of `bytesKept` that may come behind a snapshot while it is made, without a second one being made. */
+/** If more than this fraction of `bytesKept` is appended while a snapshot is encoded, a second snapshot is taken. */
 const TAIL_SHARE = 1 / 8;
 
-/** The part of `bytesKept` that deletes must have freed before a snapshot is made for them. */
+/** Deletes trigger a snapshot only after freeing this fraction of `bytesKept`. */
 const FREED_SHARE = 1 / 8;
 
-/** The pause before a request that no leader took is tried again. */
+/** The delay before retrying a request that no leader accepted. */
 const TRY_AGAIN_MS = 20;
 
 /**
- * The most milliseconds that one leader is given for a request. One whose disk hangs has resigned by then, and cannot
- * answer: the next one can.
+ * The timeout of a forwarded request. By then a leader with a stalled disk has stepped down, and its successor can
+ * answer.
  */
 const LEADER_MS = 2_000;
 
-/** The outcome of a try, of which there are many while a group has no leader: so it is made once. */
+/** Allocated once, because many attempts fail while a group has no leader. */
 const NO_LEADER = noLeader();
 
 export interface GroupHostParts {
@@ -82,9 +82,9 @@ export interface GroupHostParts {
   readonly random: Random;
   readonly order?: Order;
   readonly limits?: GroupLimits;
-  /** Absent: this member keeps no SQL databases. */
+  /** Absent: this member stores no SQL databases. */
   readonly databases?: GroupDatabases;
-  /** Called when the log cannot be written any more. The member has stopped. */
+  /** Called when a log write fails. The member has stopped. */
   readonly onBroken: (error: BaristaError) => void;
 }
 
@@ -93,13 +93,13 @@ interface Encoding {
   readonly epoch: number;
   readonly bytes: number;
   readonly steps: Generator<void, Uint8Array, void>;
-  /** True if it takes the place of one that too much came behind. */
+  /** True if it replaces a snapshot whose log tail grew too long. */
   readonly isSecond: boolean;
 }
 
 /**
- * A member at work: it steps the core, keeps its log, applies what is agreed, and answers clients. Any member takes any
- * request, and passes on what only the leader can do.
+ * Runs a member: steps the Raft core, persists its log, applies committed entries, and serves clients. Any member
+ * accepts any request, and forwards it to the leader if necessary.
  */
 export class GroupHost {
   readonly #parts: Omit<GroupHostParts, 'found'>;
@@ -112,41 +112,40 @@ export class GroupHost {
   /** The highest version of the commands that this member's log has held. */
   #logVersion = 1;
   #applied: number;
-  /** The snapshot that other members are brought. */
+  /** The snapshot that is sent to lagging followers. */
   #snapshot: Pick<GroupRecords, 'snapshot' | 'data'>;
   /**
-   * The members with which this one began. One that joins is brought the log from its start, whose members may not have the
-   * leader yet: it must be able to answer it.
+   * The membership that this member started with. A joining member receives the log from its beginning, where the
+   * leader may not be a member yet, and must still be able to respond to it.
    */
   readonly #founders: Members;
   #pieces: Uint8Array[] = [];
   #bytesSince = 0;
   /** The largest size of the tree and the keys since the last snapshot began. */
   #nodeBytesPeak = 0;
-  /** The snapshot that is being made of the state at `index`; null if there is none. */
+  /** The snapshot being encoded; null if there is none. */
   #encoding: Encoding | null = null;
   #isWorking = false;
   #isWorkDue = false;
-  /** The error that calls get, since this member has stopped; null while it runs. */
+  /** The error for all calls after this member has stopped; null while it runs. */
   #stopped: BaristaError | null = null;
   #cancelTick: Cancel = () => undefined;
-  /** By index, the commands of clients that this member has put into the log as the leader. */
+  /** The uncommitted proposals of this leader, by log index. */
   readonly #proposed = new RingMap<{ readonly epoch: number; readonly done: Done<Answer> }>();
   readonly #reads = new RingMap<Done<number>>();
   #readNumber = 0;
   /** Callers that wait until the log is applied up to an index. */
   #waiting: { readonly index: number; readonly until: number; readonly done: Done<void> }[] = [];
-  /** True if this member was brought a part of the log without its data. */
+  /** True if this member has received entries without their data. */
   #lacksData = false;
-  /** Commands that the leader carries out for clients of this member. */
+  /** The number of commands in flight that were forwarded to the leader. */
   #passedOn = 0;
   #wasLeader = false;
-  /** When each flush under way began. */
+  /** The start time of each flush in flight. */
   readonly #flushing: number[] = [];
   #flushMs = 0;
-  /** The epoch of the last entry that was applied. */
   #appliedEpoch: number;
-  /** The epoch in which the databases were told that this member leads; null if it does not. */
+  /** The epoch last reported to the databases as led by this member; null if it is not the leader. */
   #ledIn: number | null = null;
 
   constructor({ found, ...parts }: GroupHostParts) {
@@ -175,8 +174,8 @@ export class GroupHost {
   }
 
   /**
-   * True if this member is a witness, which holds no data. The leader knows that first: before the member learns its part,
-   * it is brought a log without bytes.
+   * True if this member is a witness, which stores no data. It may receive entries without data before the entry that
+   * makes it one.
    */
   get isWitness(): boolean {
     return this.#lacksData || this.members.get(this.self)?.part === 'witness';
@@ -195,12 +194,12 @@ export class GroupHost {
     return this.#stopped === null;
   }
 
-  /** The index up to which this member has applied the log. */
+  /** The last applied log index. */
   get applied(): number {
     return this.#applied;
   }
 
-  /** The nodes as this member has them. `confirm` tells when they are current. */
+  /** The local nodes, which may be stale. Call `confirm` first for a linearizable read. */
   nodes(space: Space): ReadableNodes {
     return this.#state.nodes(space);
   }
@@ -221,34 +220,34 @@ export class GroupHost {
     return Math.max(this.#logVersion, this.#state.version);
   }
 
-  /** All that the group remembers of its SQL databases, as this member has it. */
+  /** The SQL part of the local state machine. */
   get sql(): Pick<SqlState, 'answerTo' | 'databases'> {
     return this.#state.sql;
   }
 
-  /** For a leader: how far each other member is known to hold the log. */
+  /** At the leader: the match index of each follower. */
   get matches(): ReadonlyMap<MemberNumber, number> | null {
     return this.#member.matches;
   }
 
-  /** For a leader: the milliseconds since it heard each other member. */
+  /** At the leader: the milliseconds since each follower's last message. */
   get silences(): ReadonlyMap<MemberNumber, number> {
     const now = this.#parts.clock.now();
     return new Map([...(this.#member.heardAt ?? [])].map(([number, heard]) => [number, Math.max(now - heard, 0)]));
   }
 
-  /** The last entry in the log of this member, on which the group may not have agreed. */
+  /** The last position in the local log, which may be uncommitted. */
   get last(): Position {
     return this.#member.last;
   }
 
-  /** The milliseconds that the disk has taken for the present flush, or took for the last one, whichever is more. */
+  /** The duration of the current or the last flush, whichever is longer, in milliseconds. */
   get flushMs(): number {
     const [oldest] = this.#flushing;
     return oldest === undefined ? this.#flushMs : Math.max(this.#parts.clock.now() - oldest, this.#flushMs);
   }
 
-  /** All that this member holds. */
+  /** The member's durable state. */
   get records(): GroupRecords {
     return { ...this.#member.held, data: this.#snapshot.data };
   }
@@ -264,8 +263,8 @@ export class GroupHost {
   }
 
   /**
-   * Hands the leadership over to a member, if this one has it. Without one named, the member that holds most takes it, so
-   * that nobody waits for a time-out after a clean end. False if there is no other.
+   * Transfers leadership if this member has it. The default target is the most up-to-date voter, which spares the group
+   * an election timeout after a clean shutdown. Returns false if there is no target.
    */
   handOver(to: MemberNumber | null = null): boolean {
     const matches = [...(this.#member.matches ?? [])].filter(([number]) => this.members.get(number)?.part === 'voter');
@@ -275,7 +274,7 @@ export class GroupHost {
     return next !== undefined;
   }
 
-  /** Takes messages of another member. */
+  /** Processes Raft messages from a peer. */
   told(from: MemberNumber, messages: readonly Message[]): void {
     this.#step((now) => {
       this.#member.isWaiting = this.#passedOn + this.#waiting.length > 0 || this.#watches.hasWaiters;
@@ -284,8 +283,8 @@ export class GroupHost {
   }
 
   /**
-   * Has the group carry out a command, and answers once this member has applied it. If no answer comes in time, the
-   * command may still take effect: sent again under its client time it counts once.
+   * Proposes a command, and completes once this member has applied it. After a timeout the command may still commit; a
+   * retry with the same client time is applied once.
    */
   agree(command: Uint8Array, timeoutMs: number, done: Done<Answer>): void {
     this.#tryAgain(timeoutMs, done, (leftMs, answered) => {
@@ -301,7 +300,7 @@ export class GroupHost {
     });
   }
 
-  /** Answers when the nodes of this member are at least as new as all that was answered before the call. */
+  /** The read barrier: completes once this member has applied every write that was acknowledged before the call. */
   confirm(timeoutMs: number, done: Done<number>): void {
     this.#tryAgain(timeoutMs, done, (leftMs, answered) => {
       const applied: Done<number> = (outcome) => {
@@ -313,7 +312,7 @@ export class GroupHost {
     });
   }
 
-  /** Notes that the client of a session lives. */
+  /** Records a session heartbeat. */
   keep(client: string, timeoutMs: number, done: Done<void>): void {
     this.#tryAgain(timeoutMs, done, (leftMs, answered) => {
       if (!this.#member.isLeader) {
@@ -321,23 +320,23 @@ export class GroupHost {
           this.#parts.peers.keep(leader, client, Math.min(leftMs, LEADER_MS), answered),
         );
       }
-      // A leader that was deposed and has not heard of it may take for open what the next one has ended.
+      // A deposed leader may still see a session that its successor has closed.
       this.#confirmHere((confirmed) => {
         if (!confirmed.ok) return answered(confirmed);
         if (!this.#state.hasSession(client)) {
-          return answered(fail(new BaristaError('ERR_SESSION', 'the group has ended the session')));
+          return answered(fail(new BaristaError('ERR_SESSION', 'the group has closed the session')));
         }
         answered(this.#sessions.keep(client, this.#parts.clock.now()) ? succeed(undefined) : fail(NO_LEADER));
       });
     });
   }
 
-  /** Answers with the events after an index, once there are some. Returns a function that ends the watch. */
+  /** Replies with the events after an index, once there are some. Returns a function that cancels the watch. */
   watch(after: number, watched: WatchedNodes, done: Done<Events>, skip?: number): Cancel {
     return this.#watches.watch(after, skip, watched, done);
   }
 
-  /** Changes the members. Null if this member does not lead, or another change is under way. */
+  /** Proposes a membership change. Returns null if this member is not the leader, or another change is in progress. */
   change(members: Members): number | null {
     let index: number | null = null;
     this.#step(() => {
@@ -346,18 +345,18 @@ export class GroupHost {
     return index;
   }
 
-  /** Puts a change of a database, which this leader has carried out, into the log. Answers once it is agreed and applied. */
+  /** Proposes a database change that this leader has executed. Completes once it is committed and applied. */
   commit(commit: SqlCommit, done: Done<number>): void {
     this.#put(encodeSqlCommit(commit), (outcome) => done(outcome.ok ? succeed(outcome.value.index) : outcome));
   }
 
-  /** Has the leader answer a request about a database: this member with `here`, or another one. */
+  /** Runs an SQL request at the leader: through `here` if that is this member, and otherwise by forwarding it. */
   atLeader(request: SqlRequest, here: SqlAnswering, done: Done<SqlReply>): void {
     let { isAgain } = request;
     let isUnderWay = false;
     const told: Done<SqlReply> = (outcome) => {
       if (outcome.ok || outcome.error.code !== 'ERR_SQL_BUSY' || !isUnderWay) return done(outcome);
-      // This one has not begun, but another that nobody has answered yet may.
+      // This attempt has not started, but an earlier, unanswered one may still execute.
       done(
         fail(
           new BaristaError('ERR_OUTCOME', outcome.error.message, {
@@ -368,7 +367,7 @@ export class GroupHost {
       );
     };
     this.#tryAgain(request.budgetMs, told, (budgetMs, answered) => {
-      // The databases hear late that this member leads no more if its disk hangs. Each change would be made in vain.
+      // With a stalled disk the databases learn late that leadership is lost, and would execute changes in vain.
       const leads = this.#ledIn !== null && this.#member.takesCommands;
       if (leads) return here(isAgain === request.isAgain ? request : { ...request, isAgain }, answered);
       this.#atLeader(answered, (leader) => {
@@ -381,7 +380,7 @@ export class GroupHost {
     });
   }
 
-  /** Has the leader answer a read: this member, or another one. */
+  /** Serves a read from the leader's state, forwarding it if necessary. */
   readAtLeader(request: NodeRequest, done: Done<NodeReply>): void {
     this.#tryAgain(request.budgetMs, done, (leftMs, answered) => {
       if (this.#member.isSettled) return answered(this.read(request));
@@ -392,7 +391,7 @@ export class GroupHost {
 
   #propose(command: Uint8Array, done: Done<Answer>): void {
     if (this.#proposed.size >= this.#limits.waitingMax) {
-      return done(fail(new BaristaError('ERR_OVERLOADED', `${this.#proposed.size} commands wait for the group`)));
+      return done(fail(new BaristaError('ERR_OVERLOADED', `${this.#proposed.size} commands are waiting to commit`)));
     }
     if (versionOfCommand(command) === 1) return this.#put(command, done);
     // The group clock is known only after all entries of earlier leaders are applied.
@@ -424,7 +423,7 @@ export class GroupHost {
 
   #confirmHere(done: Done<number>): void {
     if (this.#reads.size >= READS_PER_COMMAND * this.#limits.waitingMax) {
-      return done(fail(new BaristaError('ERR_OVERLOADED', `${this.#reads.size} reads wait for the group`)));
+      return done(fail(new BaristaError('ERR_OVERLOADED', `${this.#reads.size} reads are waiting for a quorum`)));
     }
     this.#step(() => {
       const read = ++this.#readNumber;
@@ -439,7 +438,7 @@ export class GroupHost {
     else ask(leader);
   }
 
-  /** Tries until there is an answer, since a new leader may be found at any moment. */
+  /** Retries until the timeout, because a new leader may be elected at any moment. */
   #tryAgain<T>(timeoutMs: number, done: Done<T>, attempt: (leftMs: number, answered: Done<T>) => void): void {
     const { clock, timers } = this.#parts;
     const until = clock.now() + timeoutMs;
@@ -458,7 +457,7 @@ export class GroupHost {
     tryOnce();
   }
 
-  /** Answers once this member has applied the log up to `index`. One that was removed, or cut off, may never do so. */
+  /** Completes once `index` is applied locally. On a removed or partitioned member that may never happen. */
   reach(index: number, done: Done<void>, timeoutMs = Number.POSITIVE_INFINITY): void {
     if (this.#stopped !== null) done(fail(this.#stopped));
     else if (this.#applied >= index) done(succeed(undefined));
@@ -479,7 +478,7 @@ export class GroupHost {
     this.#endVainWaits();
   }
 
-  /** Steps the core. The work of all steps that come together is done together. */
+  /** Steps the Raft core. Steps of the same event loop turn share one batch. */
   #step(step: (now: number) => void): void {
     if (this.#stopped !== null) return;
     step(this.#parts.clock.now());
@@ -492,7 +491,7 @@ export class GroupHost {
   }
 
   #work(): void {
-    // Work that answers somebody may lead to another step.
+    // A callback may step the core again.
     if (this.#isWorking) return;
     this.#isWorking = true;
     for (let batch = this.#member.take(); batch !== null && this.#stopped === null; batch = this.#member.take()) {
@@ -525,7 +524,7 @@ export class GroupHost {
     this.#compact();
   }
 
-  /** A leader changes databases only from a state that has all before its epoch. */
+  /** A leader may change databases only after it has applied all entries of earlier epochs. */
   #tellWhoLeads(): void {
     const { isLeader, epoch } = this.#member;
     const ledIn = isLeader && this.#appliedEpoch === epoch ? epoch : null;
@@ -536,18 +535,18 @@ export class GroupHost {
     this.#parts.databases?.lead(ledIn);
   }
 
-  /** Writes to the disk, in order, once the messages of this turn have left: so the others write at the same time. */
+  /** Queues a disk write after this turn's messages have been sent, so that the followers write in parallel. */
   #store(write: (storage: GroupStorage) => void): void {
     this.#parts.timers.soon(() => {
       if (this.#stopped === null) write(this.#parts.storage);
     });
   }
 
-  /** Without its log a member ends. */
+  /** Stops the member if a log write has failed. */
   #isStored(outcome: Outcome<void>): boolean {
     if (this.#stopped !== null) return false;
     if (outcome.ok) return true;
-    this.stop(new BaristaError('ERR_CLOSED', `this member takes no part in the group: ${outcome.error.message}`));
+    this.stop(new BaristaError('ERR_CLOSED', `this member is out of service: ${outcome.error.message}`));
     this.#parts.onBroken(outcome.error);
     return false;
   }
@@ -562,7 +561,7 @@ export class GroupHost {
     this.#bytesSince += command?.length ?? 0;
     this.#nodeBytesPeak = Math.max(this.#nodeBytesPeak, this.#state.nodeBytes);
     let events: readonly IndexedEvent[] = [];
-    // A witness is brought commands without their bytes, also those before the entry that removes it.
+    // A witness receives commands without their bytes, up to the entry that removes it.
     if (command?.length === 0) this.#lacksData = true;
     if (command !== null && command.length > 0) {
       const { events: changed, ...answer } = isSqlCommit(command)
@@ -593,7 +592,7 @@ export class GroupHost {
     return { index, result: { kind: 'changed', nodes: [] }, events: [] };
   }
 
-  /** Answers who waits for what is applied by now. */
+  /** Resolves waiters up to the applied index. */
   #endWaits(): void {
     const due = this.#waiting.filter(({ index }) => index <= this.#applied);
     if (due.length === 0) return;
@@ -609,7 +608,7 @@ export class GroupHost {
     for (const { done } of vain) done(fail(NO_LEADER));
   }
 
-  /** Answers all that wait for this member as the leader. Their commands may yet take effect, and count once. */
+  /** Fails all pending proposals. They may still commit, and a retry is applied once. */
   #giveUp(error: BaristaError): void {
     const proposed = this.#proposed.entries();
     this.#proposed.clear();
@@ -656,7 +655,7 @@ export class GroupHost {
     this.#expiry.synchronize(now);
   }
 
-  /** Takes a piece of a snapshot. With the last one the machine goes on from there. */
+  /** Collects a snapshot chunk. After the last one it restores the state machine. */
   #takePiece({ snapshot, offset, bytes, isLast }: Piece): void {
     if (offset === 0) this.#pieces = [];
     this.#pieces.push(bytes);
@@ -674,8 +673,8 @@ export class GroupHost {
   }
 
   /**
-   * Begins a snapshot once there is about as much behind the last one as it holds, so that its cost is a part of theirs.
-   * It also begins one when deletes have halved the data, to return their disk space.
+   * Starts a snapshot once the log is about as large as the last snapshot, which amortizes the cost. It also starts one
+   * when deletes have halved the data, to free their disk space.
    */
   #compact(): void {
     const { entriesKept, bytesKept } = this.#limits;
@@ -702,7 +701,7 @@ export class GroupHost {
     this.#encode();
   }
 
-  /** Makes a step of the snapshot that is under way, and the next one after the inputs that wait. */
+  /** Encodes one step of the snapshot, and schedules the next behind pending input. */
   #encode(): void {
     const encoding = this.#encoding;
     if (encoding === null || this.#stopped !== null) return;
@@ -716,11 +715,11 @@ export class GroupHost {
     else databases.flush(encoding.index, encoding.epoch, () => this.#cut(encoding, value));
   }
 
-  /** Lets a snapshot stand for the log up to it, unless the member has taken another one meanwhile. */
+  /** Compacts the log up to the encoded snapshot, unless one from the leader has replaced it meanwhile. */
   #cut(encoding: Encoding, value: Uint8Array): void {
     if (this.#encoding !== encoding || this.#stopped !== null) return;
-    // The entries behind a snapshot are written once more with it, while all else waits. The rest of a large change of a
-    // database would take seconds.
+    // The entries after a snapshot are rewritten with it, which blocks the log. The tail of a large database change
+    // would take seconds.
     const isTailLong = this.#bytesSince - encoding.bytes > Math.max(TAIL_SHARE * this.#limits.bytesKept, value.length);
     if (isTailLong && !encoding.isSecond) return this.#beginSnapshot(true);
     this.#encoding = null;
@@ -733,7 +732,7 @@ export class GroupHost {
 }
 
 function noLeader(cause?: BaristaError): BaristaError {
-  return new BaristaError('ERR_NO_MAJORITY', 'the group has no leader in reach', { cause });
+  return new BaristaError('ERR_NO_MAJORITY', 'the group has no reachable leader', { cause });
 }
 
 function notUpgraded(): BaristaError {

@@ -1,7 +1,7 @@
 import { BaristaError } from '../../base/errors.js';
 import type { GroupStatus } from './calls.js';
 
-/** Checks that a replica can take part in a group. `name` names the replica in the error; null if it can. */
+/** Returns why a replica cannot join a group; null if it can. `name` names the replica in the error. */
 export function joinError(
   { group, order = 'raft', requiredVersion = 1 }: Pick<GroupStatus, 'group' | 'order' | 'requiredVersion'>,
   replica: GroupStatus,

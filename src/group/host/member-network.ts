@@ -106,7 +106,7 @@ export class MemberNetwork implements GroupPeers {
   }
 
   sql(leader: MemberEntry, request: SqlRequest, done: Done<SqlReply>): void {
-    // At the end of the budget the leader still reports why the request waits.
+    // The extra time lets the leader report why the request timed out.
     this.call('sql', leader, request, request.budgetMs + TELL_MS, done);
   }
 
@@ -224,14 +224,14 @@ export class MemberNetwork implements GroupPeers {
       }
       messages = decodeMessages(bytes);
     } catch (thrown) {
-      return new BaristaError('ERR_PROTOCOL', `these are no messages of a member: ${messageOf(thrown)}`);
+      return new BaristaError('ERR_PROTOCOL', `malformed Raft messages: ${messageOf(thrown)}`);
     }
     if (messages.length > 0) this.#host?.told(from, messages);
     return null;
   }
 }
 
-/** The error of a call to a member whose link is cut. */
+/** The error of a call to a member whose link has been removed. */
 export function apart(): BaristaError {
-  return new BaristaError('ERR_CONN', 'the link to that member is cut');
+  return new BaristaError('ERR_CONN', 'there is no link to that member');
 }

@@ -51,7 +51,7 @@ function withTtl(node: Node, clock: number): ReadNode {
 }
 
 function tooLarge(path: string): BaristaError {
-  const advice = 'List it by the page: set limit, or upgrade the client.';
+  const advice = 'List it in pages: set limit, or upgrade the client.';
   return new BaristaError('ERR_FRAME_TOO_LARGE', `the list of ${JSON.stringify(path)} does not fit one reply`, {
     advice,
   });

@@ -6,16 +6,16 @@ import type { HeldTells } from './held-tells.js';
 /** The most bytes of messages in one call. */
 const TOLD_BYTES_MAX = 8 * 1024 * 1024;
 
-/** Brings messages to a member. Calls `ended` when the call has, whether they arrived or not. */
+/** Sends messages to a member. Calls `ended` when the call completes, whether or not they arrived. */
 export type Bring = (to: MemberNumber, member: MemberEntry, messages: Uint8Array, ended: () => void) => void;
 
-/** Sends a member's messages to the others, by calls or by the answers to theirs. */
+/** Sends Raft messages to peers, in new calls or in the replies to theirs. */
 export class Outbox {
   readonly #held: HeldTells;
   readonly #bring: Bring;
   /**
-   * By member, the piece of a snapshot that is on its way. Its sender repeats one that may be lost; over a slow link that
-   * is before the first one has arrived, and the next would wait behind all its copies.
+   * The snapshot chunk in flight to each member. Over a slow link Raft resends a chunk before it has arrived, and the
+   * next chunk would queue behind the duplicates.
    */
   readonly #pieces = new Map<MemberNumber, string>();
 
@@ -24,7 +24,7 @@ export class Outbox {
     this.#bring = bring;
   }
 
-  /** `member` is null if the address is not known: then only the answer to a call brings anything. */
+  /** `member` is null if the address is unknown. Then only the reply to a held call can carry the messages. */
   tell(to: MemberNumber, member: MemberEntry | null, messages: readonly Message[], header: Header | null): void {
     const others: Message[] = [];
     for (const message of messages) {

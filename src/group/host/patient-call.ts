@@ -7,16 +7,15 @@ import type { GroupConnection } from './ports.js';
 export interface PatientCallParts {
   readonly connection: GroupConnection;
   readonly timers: Pick<Timers, 'after'>;
-  /** The most milliseconds that the work for the answer may take. */
+  /** The timeout of the call itself, in milliseconds. */
   readonly workMs: number;
-  /** The milliseconds without an answer after which the other replica must show that it is there. */
+  /** The interval and timeout of the liveness checks, in milliseconds. */
   readonly silenceMs: number;
 }
 
 /**
- * Makes a call whose answer may take long to prepare. Until it comes, the other replica is asked again and again for its
- * state, which it answers at once. If it does not, the call is given up. An answer of which bytes still arrive is waited
- * for, as with any call.
+ * Makes a call that may take long. Meanwhile it polls the peer's status, and fails the call if a poll gets no reply. As
+ * with any call, a reply whose bytes are still arriving does not time out.
  */
 export function callPatiently<Name extends GroupCallName>(
   { connection, timers, workMs, silenceMs }: PatientCallParts,

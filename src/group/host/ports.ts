@@ -21,27 +21,27 @@ import type {
   SqlRequest,
 } from './calls.js';
 
-/** Keeps the log of a member. */
+/** Stores a member's Raft log. */
 export interface GroupStorage {
-  /** Makes the work of a batch durable. */
+  /** Makes a batch durable. */
   persist(batch: Batch, state: MemberState, done: Done<void>): void;
-  /** Writes a snapshot, which stands for all before it. */
+  /** Replaces the whole log with these records. */
   begin(records: GroupRecords, done: Done<void>): void;
   close(done: Done<void>): void;
 }
 
-/** Says which member of which group a log belongs to. */
+/** Identifies the group and the member that a log belongs to. */
 export interface Identity {
   /** The name of the group. */
   readonly group: string;
-  /** The id that the group got when it was founded. */
+  /** The id that the group got when it was initialized. */
   readonly id: string;
   readonly number: MemberNumber;
-  /** The ids that the group had before it was rescued. Their members are refused; absent: there are none. */
+  /** The ids that the group had before each rescue. Members with those ids are rejected. */
   readonly rescuedFrom?: readonly string[];
-  /** True until the log has the change with which a rescued group begins. */
+  /** True until the log contains the membership change that starts a rescued group. */
   readonly isToBeAlone?: boolean;
-  /** The leader election protocol, fixed when the group was founded; absent: `raft`. */
+  /** The leader election protocol, fixed when the group was initialized; absent: `raft`. */
   readonly order?: OrderName;
   /** Absent: the member has not learned anything about its peers beyond the log. */
   readonly contacts?: Contacts;
@@ -62,34 +62,33 @@ export interface Contacts {
  */
 export type Locate = (peer: Address | null, done: Done<Address>) => void;
 
-/** The place where a replica keeps its part in a group. */
+/** A replica's storage for its group. */
 export interface GroupDisk {
-  /** Returns the member whose log is here; null if there is none. Throws if that cannot be told. */
+  /** Returns the identity of the stored log; null if there is none. Throws if it is unreadable. */
   identity(): Identity | null;
-  /** Opens that log. */
   open(done: Done<{ readonly found: GroupRecords; readonly storage: GroupStorage }>): void;
-  /** Begins the log of a member. Any other log is set aside. */
+  /** Creates a member's log. An existing log is set aside. */
   begin(identity: Identity, records: GroupRecords, done: Done<GroupStorage>): void;
-  /** Says anew whose log is here. */
+  /** Rewrites the identity. */
   keep(identity: Identity, done: Done<void>): void;
-  /** Moves the log and the databases to a place where the replica does not look for them, and logs that place. */
+  /** Moves the log and the databases out of the way, and logs their new path. */
   setAside(): void;
 }
 
-/** Keeps the SQL databases of a member, beside its tree. Their work takes time, and the member does not wait for it. */
+/** A member's SQL databases. They apply entries asynchronously; the member does not wait for them. */
 export interface GroupDatabases {
-  /**
-   * Begins with what a snapshot of the group up to `index` says: by name, the index of the last entry that changed a
-   * database.
-   */
+  /** Restores from a snapshot at `index`. `databases` has the index of the last change of each database. */
   restore(databases: ReadonlyMap<string, number>, index: number): void;
-  /** Takes a change that the group has agreed on. They come in order, and once more after a restart. */
+  /** Applies a committed change. Changes arrive in log order, and are replayed after a restart. */
   apply(index: number, epoch: number, commit: SqlCommit): void;
-  /** Says in which epoch this member leads and has applied all before it; null if it does not. */
+  /**
+   * Reports the epoch in which this member is the leader and has applied all earlier entries; null if it is not the
+   * leader.
+   */
   lead(epoch: number | null): void;
-  /** Calls `done` once nothing up to `index`, an entry of `epoch`, is needed of the log any more. */
+  /** Calls `done` once the log up to `index`, an entry of `epoch`, may be compacted. */
   flush(index: number, epoch: number, done: () => void): void;
-  /** Answers requests from here on. */
+  /** Starts serving requests. */
   serve(host: DatabaseHost): void;
   /** The databases that are yet to be copied from another member. */
   readonly copying: readonly string[];
@@ -99,32 +98,35 @@ export interface GroupDatabases {
   close(done: () => void): void;
 }
 
-/** Answers a request at this member. */
+/** Handles a request locally. */
 export type SqlAnswering = (request: SqlRequest, done: Done<SqlReply>) => void;
 
 /** The member, as its databases see it. */
 export interface DatabaseHost {
-  /** Puts a change, which this leader has carried out, into the log. Answers with its index once it is agreed and applied. */
+  /** Proposes a change that this leader has executed. Returns its index once it is committed and applied. */
   commit(commit: SqlCommit, done: Done<number>): void;
-  /** Answers when this member has applied all that was answered before the call. */
+  /** The read barrier: completes once this member has applied every write that was acknowledged before the call. */
   confirm(timeoutMs: number, done: Done<number>): void;
-  /** All that the group remembers of its databases. */
+  /** The SQL part of the state machine. */
   readonly sql: Pick<SqlState, 'answerTo' | 'databases'>;
   readonly applied: number;
-  /** Answers once this member has applied the log up to `index`. One that was removed, or cut off, may never do so. */
+  /** Completes once `index` is applied locally. On a removed or partitioned member that may never happen. */
   reach(index: number, done: Done<void>, timeoutMs: number): void;
-  /** Has the leader answer: this member with `here` if it leads, or the other one. Tries again while there may be a new one. */
+  /**
+   * Runs a request at the leader: through `here` if that is this member, and otherwise by forwarding it. Retries across
+   * elections.
+   */
   atLeader(request: SqlRequest, here: SqlAnswering, done: Done<SqlReply>): void;
-  /** Lets another member lead, if this one does. False if there is no other. */
+  /** Transfers leadership if this member has it. Returns false if there is no other voter. */
   handOver(): boolean;
   /** The number of this member. */
   readonly self: MemberNumber;
-  /** Asks each other member that has data. The reply of one that does not answer is null. */
+  /** Sends a request to every other member that stores data. A failed call yields a null reply. */
   askOthers(
     request: SqlRequest,
     done: (answers: readonly { readonly member: MemberNumber; readonly reply: SqlReply | null }[]) => void,
   ): void;
-  /** Asks other members for a piece of a copy, the leader last. Answers with the first that has one. */
+  /** Requests a chunk of a copy from the other members in turn, the leader last, until one supplies it. */
   copySql(
     request: SqlCopyRequest,
     from: MemberNumber | null,
@@ -132,7 +134,7 @@ export interface DatabaseHost {
   ): void;
 }
 
-/** A connection to another replica, which may be lost. */
+/** A connection to another replica. It may fail at any time. */
 export interface GroupConnection {
   call<Name extends GroupCallName>(
     name: Name,
@@ -143,22 +145,22 @@ export interface GroupConnection {
   close(): void;
 }
 
-/** The other members. A call may be lost: then it answers with an error, or never. */
+/** The other members. A lost call fails, or never completes. */
 export interface GroupPeers {
   /**
-   * Brings messages to a member, in order. Messages on a connection that breaks are lost. `member` is null if this one has
-   * yet to learn where the other is reached: then only the answer to a call of the other can bring them. A member that does
-   * not read `version` (default: 1) rejects the messages.
+   * Sends messages to a member, in order. Messages on a connection that breaks are lost. `member` is null if its
+   * address is not known yet; then only the reply to one of its calls can carry them. A member that does not read
+   * `version` (default: 1) rejects the messages.
    */
   tell(number: MemberNumber, member: MemberEntry | null, messages: readonly Message[], version?: number): void;
   /** The group version that a member has last reported; undefined if it has never been reached. */
   versionOf(number: MemberNumber): number | undefined;
-  /** Has the leader carry out a command. */
+  /** Forwards a command to the leader. */
   agree(leader: MemberEntry, command: Uint8Array, timeoutMs: number, done: Done<Answer>): void;
-  /** Asks the leader for the index up to which a read must see the log. */
+  /** Asks the leader for the read index: the index that a linearizable read must wait for. */
   confirm(leader: MemberEntry, timeoutMs: number, done: Done<number>): void;
   sql(leader: MemberEntry, request: SqlRequest, done: Done<SqlReply>): void;
   read(leader: MemberEntry, request: NodeRequest, done: Done<NodeReply>): void;
-  /** Tells the leader that the client of a session lives. */
+  /** Forwards a session heartbeat to the leader. */
   keep(leader: MemberEntry, client: string, timeoutMs: number, done: Done<void>): void;
 }

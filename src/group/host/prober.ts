@@ -15,7 +15,7 @@ const ANY_HOST: readonly string[] = ['0.0.0.0', '::'];
 export interface ProberParts {
   readonly self: MemberNumber;
   readonly stored: Contacts | undefined;
-  /** True if the member was founded or added by this process, not opened from disk. */
+  /** True if the member was initialized or added by this process, not opened from disk. */
   readonly isJoining: boolean;
   readonly electionMs: number;
   readonly timers: Timers;
@@ -46,7 +46,7 @@ export class Prober {
   readonly reachability: Reachability;
   readonly #parts: ProberParts;
   readonly #versions: Map<MemberNumber, number>;
-  /** The probes in flight, by member and address. True if there was news after the probe was sent. */
+  /** The probes in flight, by member and address. True if the gossip changed after the probe was sent. */
   readonly #inFlight = new Map<string, boolean>();
   #host: GroupHost | null = null;
   #cancelRound: Cancel = () => undefined;
@@ -103,7 +103,7 @@ export class Prober {
     const successor = this.reachability.takeSuccessor(members, isResponsive);
     if (successor === null) return;
     const { replica } = this.addresses.resolve(members.get(successor) as MemberEntry);
-    log.warn({ peer: replica }, `other members cannot connect to this leader: handing leadership over to ${replica}`);
+    log.warn({ peer: replica }, `other members cannot connect to this leader: transferring leadership to ${replica}`);
     host.handOver(successor);
   }
 

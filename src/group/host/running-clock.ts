@@ -1,8 +1,8 @@
 import type { Clock } from '../../base/time.js';
 
 /**
- * A clock that counts only while this process runs. After a longer gap between two looks, as when the machine was held up,
- * what others said meanwhile has yet to be read, and must not be taken for silence.
+ * A clock that advances only while this process runs. After a long pause, such as a suspended VM, the peers' messages
+ * are still unread, and the gap must not trigger timeouts.
  */
 export class RunningClock implements Clock {
   readonly #clock: Clock;

@@ -61,34 +61,34 @@ import type {
 import type { PostgresCommand } from './postgres-command.js';
 import { reservedError } from './reserved.js';
 
-/** Milliseconds after which a member whose disk failed tries it again. */
+/** The delay before a failed disk is retried, in milliseconds. */
 const TRY_DISK_MS = 2_000;
-/** The most milliseconds in which a member has a copy of a large database ready. */
+/** The time that a member may take to prepare a copy of a large database, in milliseconds. */
 const COPY_MS = 600_000;
 
 export interface ServedGroupParts {
   /** The name of the group. */
   readonly name: string;
-  /** Keeps the log; null: it is in memory, and the replica comes back as another member. */
+  /** Null: the log is in memory, and after a restart the replica must rejoin as a new member. */
   readonly disk: GroupDisk | null;
   readonly reach: (replica: string, address: Address) => GroupConnection;
-  /** The address at which a replica is linked, which may have moved since it became a member; null if it is not linked. */
+  /** The address of the link to a replica, which may have moved since it joined; null if there is no link. */
   readonly linkedAt: (replica: string) => Address | null;
   /** Absent: the member never announces a new address. */
   readonly locate?: Locate | undefined;
-  /** True if members reach each other only while they are linked, as a master that cuts links needs it. */
+  /** True if members may communicate only over links, so that `barista master` can partition them. */
   readonly needsLinks: boolean;
   /** A monotonic clock. */
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
   readonly log: Log;
-  /** Tells how the PostgreSQL beside this member is; null if none runs. */
+  /** Returns the state of this member's PostgreSQL; null if none runs. */
   readonly postgres?: () => PostgresState | null;
   /** Executes an operator's command. Absent: no PostgreSQL runs beside this member. */
   readonly controlPostgres?: ((command: PostgresCommand, done: Done<void>) => void) | undefined;
   readonly postgresBackups?: () => PostgresBackupSource | null;
-  /** Absent: the replica keeps no SQL databases. */
+  /** Absent: the replica stores no SQL databases. */
   readonly databases?: GroupDatabases | undefined;
   /** The leader election protocol that the group must have. Absent: any; a new group then uses `raft`. */
   readonly order?: OrderName | undefined;
@@ -96,7 +96,7 @@ export interface ServedGroupParts {
   readonly limits?: GroupLimits;
 }
 
-/** The group that a replica takes part in: none until it is founded with others, or added. */
+/** A replica's group service. It has no member until the group is initialized, or the replica is added to it. */
 export class ServedGroup implements GroupService {
   readonly #parts: ServedGroupParts;
   #identity: Identity | null = null;
@@ -104,7 +104,7 @@ export class ServedGroup implements GroupService {
   /** Set whenever `#host` is. */
   #network: MemberNetwork | null = null;
   #storage: GroupStorage = IN_MEMORY;
-  /** The error for which this member takes no part; null if it does. */
+  /** The disk error that has stopped this member; null if there is none. */
   #fault: BaristaError | null = null;
   #cancelTry: Cancel = () => undefined;
   /** True while the log of a former membership is being set aside. */
@@ -112,7 +112,7 @@ export class ServedGroup implements GroupService {
   readonly #backups: BackupSource;
   /** The copied or restored data on the disk; null if there is none. */
   #dormant: { readonly identity: Identity; readonly state: DormantState } | null = null;
-  /** The members that did not give a copy of a database when they were last asked. */
+  /** The members whose last attempt to supply a database copy failed. */
   readonly #withoutCopy = new Set<MemberNumber>();
 
   constructor(parts: ServedGroupParts) {
@@ -122,7 +122,7 @@ export class ServedGroup implements GroupService {
     this.#backups = new BackupSource(parts.timers, parts.databases, () => parts.postgresBackups?.() ?? null);
   }
 
-  /** The member at work; null while this replica is none. */
+  /** Null while this replica is not a member. */
   get host(): GroupHost | null {
     return this.#host;
   }
@@ -146,7 +146,7 @@ export class ServedGroup implements GroupService {
 
   readonly ephemeralNodes = (client: string): Iterable<string> => this.#host?.nodes('tree').ephemeralOf(client) ?? [];
 
-  /** Goes on as the member whose log is on the disk, if there is one. */
+  /** Restarts the member whose log is on disk, if there is one. */
   open(done: Done<void>): void {
     const { disk, name } = this.#parts;
     const identity = disk?.identity() ?? null;
@@ -185,7 +185,7 @@ export class ServedGroup implements GroupService {
     const identity = resumedIdentity(dormant.identity, name, newId, this.#parts.order);
     const mismatch = this.#orderMismatch(identity.order ?? 'raft');
     if (mismatch !== null) return done(fail(mismatch));
-    // Keeps other calls from founding or resuming meanwhile.
+    // Blocks concurrent calls to initialize or resume.
     this.#identity = identity;
     const failed = (error: BaristaError): void => {
       this.#identity = null;
@@ -226,11 +226,11 @@ export class ServedGroup implements GroupService {
     const { name, order: wanted = order } = this.#parts;
     if (wanted === order) return null;
     const message = `group ${name} uses --order ${order}, but this replica was started with --order ${wanted}`;
-    const advice = 'The order is fixed when a group is founded. Start the replica without --order.';
+    const advice = 'The order is fixed when a group is initialized. Start the replica without --order.';
     return new BaristaError('ERR_GROUP', message, { advice });
   }
 
-  /** Hands the leadership over, and ends. */
+  /** Transfers leadership, and shuts down. */
   close(done: () => void): void {
     const host = this.#host;
     const wasLeader = host?.isLeader === true;
@@ -267,10 +267,10 @@ export class ServedGroup implements GroupService {
       if (this.#identity.id === id && this.#identity.number === number) return done(succeed(undefined));
       // The advice of an error does not cross the wire.
       const remedy = this.#identity.id === id ? '' : ': to set its data aside, restart it with --new-incarnation';
-      const message = `this replica is member ${this.#identity.number} of group ${name} already${remedy}`;
-      return refuse(message, 'Leave it out.');
+      const message = `this replica is already member ${this.#identity.number} of group ${name}${remedy}`;
+      return refuse(message, 'Omit this replica.');
     }
-    // No other call may found it meanwhile.
+    // Blocks concurrent calls to initialize.
     this.#identity = identity;
     const snapshot = { index: 0, epoch: 0, members: membersOf(members) };
     const records = { state: { epoch: 0, supports: null }, snapshot, data: new Uint8Array(), entries: [] };
@@ -280,7 +280,7 @@ export class ServedGroup implements GroupService {
         return done(outcome);
       }
       this.#begin(identity, records, outcome.value, true);
-      log.info({ group, member: number }, `member ${number} of group ${group} begins`);
+      log.info({ group, member: number }, `initialized as member ${number} of group ${group}`);
       done(succeed(undefined));
     };
     if (disk === null) begun(succeed(IN_MEMORY));
@@ -355,9 +355,9 @@ export class ServedGroup implements GroupService {
   }
 
   /**
-   * Asks one member after the other until one has a copy. The leader has other work, so it comes last, before only those
-   * that had none the last time. A copy that member `from` has begun goes on there, over a new connection if the first
-   * one is lost: copies of two members have different bytes.
+   * Asks the members in turn until one supplies a copy. The leader is busy, so it is asked after all but those that
+   * failed last time. A copy that member `from` has started must continue there, over a new connection if necessary,
+   * because the copies of two members differ in their bytes.
    */
   #copyFromOthers(
     host: GroupHost,
@@ -387,17 +387,17 @@ export class ServedGroup implements GroupService {
         ask(at + 1, outcome.error);
       });
     };
-    ask(0, new BaristaError('ERR_CONN', 'no other member is there'));
+    ask(0, new BaristaError('ERR_CONN', 'no other member is available'));
   }
 
   #broke(error: BaristaError): void {
     const { log, name } = this.#parts;
-    log.warn({ code: error.code }, `this member takes no part in group ${name}: ${error.message}`);
+    log.warn({ code: error.code }, `this member of group ${name} is out of service: ${error.message}`);
     this.#fault = error;
     this.#tryAgain();
   }
 
-  /** Takes part again once the disk works. What the log has in memory is void: it is read anew. */
+  /** Restarts the member once the disk works. The log in memory is unreliable, so it is read again. */
   #tryAgain(): void {
     const { disk, timers, log, name } = this.#parts;
     const identity = this.#identity;
@@ -406,9 +406,9 @@ export class ServedGroup implements GroupService {
       const ended: Done<void> = (outcome) => {
         if (!outcome.ok) return this.#tryAgain();
         this.#fault = null;
-        log.info({ group: name }, `this member takes part in group ${name} again`);
+        log.info({ group: name }, `this member of group ${name} is back in service`);
       };
-      // A disk that takes no small file takes no log either.
+      // Writing the small identity file tests the disk.
       disk.keep(identity, (kept) => {
         if (!kept.ok) return ended(kept);
         this.#storage.close(() => this.#openLog(identity, disk, ended));
@@ -424,12 +424,13 @@ export class ServedGroup implements GroupService {
       const refuse = (message: string, advice: string): void =>
         done(fail(new BaristaError('ERR_GROUP', message, { advice })));
       if (identity.id !== id)
-        return refuse(`this member belongs to another group, ${identity.id}`, 'Look at its status.');
-      if (host.leader !== null) return refuse('the group has a leader, and needs no rescue', 'Look at its status.');
-      if (!host.members.has(host.self)) return refuse('this replica is no member any more', 'Ask another one.');
+        return refuse(`this member belongs to another group, ${identity.id}`, 'Run barista group status.');
+      if (host.leader !== null)
+        return refuse('the group has a leader, and needs no rescue', 'Run barista group status.');
+      if (!host.members.has(host.self)) return refuse('this replica is no longer a member', 'Ask another member.');
       host.stop();
       const next = { ...identity, id: newId, rescuedFrom: [...(identity.rescuedFrom ?? []), id], isToBeAlone: true };
-      log.warn({ group: name }, `this member goes on without the others of group ${name}`);
+      log.warn({ group: name }, `rescue: this member continues as the only one of group ${name}`);
       const kept: Done<void> = (outcome) => {
         if (outcome.ok) {
           this.#identity = next;
@@ -438,7 +439,7 @@ export class ServedGroup implements GroupService {
         this.#begin(identity, host.records, this.#storage);
         done(outcome);
       };
-      // From here on a restart goes on with it.
+      // Once the identity is stored, a restart completes the rescue.
       if (disk === null) kept(succeed(undefined));
       else disk.keep(next, kept);
     });
@@ -467,15 +468,15 @@ export class ServedGroup implements GroupService {
 
   leave(id: string, done: Done<void>): void {
     if (this.#identity?.id === id) return this.#leave(() => done(succeed(undefined)));
-    const message = `this replica is no member of the group with the id ${id}`;
-    done(fail(new BaristaError('ERR_GROUP', message, { advice: 'Look at its status.' })));
+    const message = `this replica is not a member of the group with the id ${id}`;
+    done(fail(new BaristaError('ERR_GROUP', message, { advice: 'Run barista group status.' })));
   }
 
-  /** Ends the part of a member whose group went on without it. It may join anew. */
+  /** Retires a member whose group has continued without it. The replica can be added again. */
   #leave(done: () => void): void {
     const { disk, log, name } = this.#parts;
     if (this.#identity === null) return done();
-    log.warn({ group: name }, `group ${name} went on without this member: barista group add takes it in again`);
+    log.warn({ group: name }, `group ${name} has continued without this member: add it again with barista group add`);
     this.#identity = null;
     this.#isLeaving = true;
     this.#cancelTry();
@@ -497,25 +498,25 @@ export class ServedGroup implements GroupService {
     return this.#network;
   }
 
-  /** The id of the replica that leads; null if this one does, or none is known. */
+  /** The replica id of the leader; null if that is this member, or unknown. */
   #otherLeader(): string | null {
     const { leader = null, self, members } = this.#host ?? {};
     const member = leader === null || leader === self ? undefined : members?.get(leader);
     return member === undefined ? null : this.#peers.addresses.resolve(member).replica;
   }
 
-  /** Has the member answer, if this replica is one. */
+  /** Calls `answer`, or fails if this replica is not a member. */
   #withHost<T>(done: Done<T>, answer: (host: GroupHost) => void): void {
     if (this.#host !== null) return answer(this.#host);
     const message = `group ${this.#parts.name} ${UNFOUNDED}`;
     const advice =
       this.#dormant === null
-        ? 'Found it once with all its replicas: client.initGroup(), or barista group init --at HOST:PORT,HOST:PORT.'
+        ? 'Initialize it once with all its replicas: client.initGroup(), or barista group init --at HOST:PORT,HOST:PORT.'
         : DORMANT_ADVICE;
     done(fail(new BaristaError('ERR_GROUP', message, { advice, reason: 'not-bootstrapped' })));
   }
 
-  /** Has the member answer from its data. A witness has none, and may learn that it is one while a call waits. */
+  /** Like `#withHost`, but fails at a witness. A member may learn that it is a witness while the call waits. */
   #withData<T>(done: Done<T>, answer: (host: GroupHost, done: Done<T>) => void): void {
     this.#withHost(done, (host) => {
       if (host.isWitness) return done(fail(noData()));
@@ -550,7 +551,7 @@ export class ServedGroup implements GroupService {
 
   watchNodes({ after, skip, budgetMs, ...watched }: WatchNodesRequest, done: Done<Events>): void {
     this.#withData(done, (host, answered) => {
-      // A watch that has something to tell answers before `watch` returns.
+      // If there are events already, the callback runs before `watch` returns.
       let end = (): void => undefined;
       const cancel = this.#parts.timers.after(budgetMs, () => {
         end();
@@ -579,7 +580,7 @@ export class ServedGroup implements GroupService {
         group: this.#parts.name,
         id: this.#identity?.id ?? null,
         number: this.#identity?.number ?? null,
-        // A member without its disk hears nobody.
+        // A member with a failed disk receives no messages, so its leader is stale.
         leader: this.#fault === null ? (host?.leader ?? null) : null,
         members: [...(host?.members ?? [])].map(([number, member]) => ({
           number,
@@ -610,8 +611,8 @@ export class ServedGroup implements GroupService {
       const index = host.change(this.#peers.addresses.toLog(members, host.members));
       if (index !== null) return done(succeed(index));
       const message = host.isLeader
-        ? 'another change of the members is under way'
-        : 'only the leader changes the members';
+        ? 'another membership change is in progress'
+        : 'only the leader can change the membership';
       done(fail(new BaristaError('ERR_GROUP', message, { advice: 'Ask the leader, and try again in a moment.' })));
     });
   }
@@ -620,10 +621,10 @@ export class ServedGroup implements GroupService {
     this.#withHost(done, (host) => {
       if (!host.isLeader) {
         const advice = 'Ask the leader, which barista group status names.';
-        return done(fail(new BaristaError('ERR_GROUP', 'only the leader hands the leadership over', { advice })));
+        return done(fail(new BaristaError('ERR_GROUP', 'only the leader can transfer leadership', { advice })));
       }
       if (host.members.get(to)?.part !== 'voter') {
-        const advice = 'Name another one: barista group status has them.';
+        const advice = 'Choose a voter: barista group status lists them.';
         return done(fail(new BaristaError('ERR_GROUP', `member ${to} cannot lead`, { advice })));
       }
       host.handOver(to);
@@ -651,12 +652,12 @@ export class ServedGroup implements GroupService {
       }
     }
     if (identity?.rescuedFrom?.includes(id) === true) {
-      const message = `group ${identity.group} went on without member ${sender}`;
-      return done(fail(new BaristaError('ERR_RETIRED', message, { advice: 'Add it anew: barista group add.' })));
+      const message = `group ${identity.group} has continued without member ${sender}`;
+      return done(fail(new BaristaError('ERR_RETIRED', message, { advice: 'Add it again: barista group add.' })));
     }
     if (identity === null || this.#host === null || identity.id !== id || identity.number !== receiver) {
       const message = `member ${receiver} of that group is not here`;
-      return done(fail(new BaristaError('ERR_GROUP', message, { advice: 'barista group replace adds it anew.' })));
+      return done(fail(new BaristaError('ERR_GROUP', message, { advice: 'Add it again: barista group replace.' })));
     }
     this.#peers.receive(request, done);
   }
@@ -686,13 +687,13 @@ export class ServedGroup implements GroupService {
     this.#withData(done, (_, answered) => {
       const { databases } = this.#parts;
       if (databases !== undefined) return answer(databases, answered);
-      const advice = 'Have all members keep them: openReplica({ sql: true }), barista server --sql.';
+      const advice = 'Enable SQL on every member: openReplica({ sql: true }), barista server --sql.';
       done(fail(new BaristaError('ERR_GROUP', 'this replica keeps no SQL databases', { advice })));
     });
   }
 }
 
-/** Keeps nothing. A replica without a data directory that ends comes back as another member. */
+/** Stores nothing. After a restart, a replica without a data directory must rejoin as a new member. */
 const IN_MEMORY: GroupStorage = {
   persist: (_batch, _state, done) => done(succeed(undefined)),
   begin: (_records, done) => done(succeed(undefined)),

@@ -7,12 +7,11 @@ export const GROUP_VERSION = 2;
 /** The two sets of nodes that a group holds. */
 export type Space = 'tree' | 'keys';
 
-/** A command of a client to the group. */
 export interface ClientCommand {
   readonly client: string;
-  /** Names the command for good, also when it is sent again, elsewhere. Each command of a client has a higher one. */
+  /** Identifies the command across retries, at any member. It increases with each command of a client. */
   readonly clientTime: number;
-  /** The client has the answers to all commands below this client time. */
+  /** The client has received the results of all commands below this client time. */
   readonly answered: number;
   readonly action: Action;
 }
@@ -20,9 +19,9 @@ export interface ClientCommand {
 export type Action =
   /** If a change has a time to live, the leader sets `now` to the group clock. */
   | { readonly kind: 'change'; readonly space: Space; readonly changes: readonly NodeChange[]; readonly now?: number }
-  /** Begins the client's session, or gives it another time-out. */
+  /** Opens the client's session, or changes its timeout. */
   | { readonly kind: 'open'; readonly timeoutMs: number }
-  /** Ends the session of `client`, which said so, or was silent for as long as its time-out. */
+  /** Closes the session of `client`, at its request or after its timeout. */
   | { readonly kind: 'end' }
   /** Advances the group clock, and removes the keys that have expired. Only a leader proposes it. */
   | { readonly kind: 'expire'; readonly now: number };
@@ -46,7 +45,7 @@ const FAULTS: readonly NodeFault[] = [
   'forgotten',
 ];
 
-/** Commands that follow each other share its buffers. */
+/** Shared by all commands, to reuse its buffers. */
 const COMMANDS = new ByteWriter(8 * 1024);
 
 export function encodeCommand({ client, clientTime, answered, action }: ClientCommand): Uint8Array {
@@ -166,13 +165,13 @@ export function readNode(reader: ByteReader, format: number): readonly [string, 
 export function readList<T>(reader: ByteReader, read: () => T): T[] {
   const count = reader.number();
   const list: T[] = [];
-  // A count that is too large ends with the bytes.
+  // A corrupt count fails at the end of the bytes.
   for (let i = 0; i < count; i++) list.push(read());
   return list;
 }
 
 function oneOf<T>(values: readonly T[], at: number): T {
   const value = values[at];
-  if (value === undefined) throw new RangeError(`${at} names none of ${values.length} values`);
+  if (value === undefined) throw new RangeError(`${at} is out of range for ${values.length} values`);
   return value;
 }

@@ -14,10 +14,10 @@ import {
 import { type Changed, type Node, type NodeEvent, Nodes, type ReadableNodes } from './nodes.js';
 import { SqlState } from './sql-state.js';
 
-/** The most clients whose last answers are remembered. The one that was heard longest ago goes first. */
+/** The most clients with cached results. The least recently active one is evicted first. */
 const CLIENTS_MAX = 100_000;
 
-/** The most answers that are remembered for one client. A client has as many commands under way at most. */
+/** The most cached results per client, which is also the most commands that a client has in flight. */
 const ANSWERS_MAX = 1_024;
 
 /** The limits that apply from version 2 on. They are part of the state machine, so all members must have the same. */
@@ -25,13 +25,13 @@ export interface StateLimits {
   /** The most nodes of the tree, and the most keys. */
   readonly nodesMax: number;
   readonly sessionsMax: number;
-  /** The most bytes of remembered answers. Beyond it the answers of the least recent clients are forgotten. */
+  /** The most bytes of cached results. Beyond it those of the least recently active clients are evicted. */
   readonly answerBytesMax: number;
 }
 
 const STATE_LIMITS: StateLimits = { nodesMax: 2_000_000, sessionsMax: 65_536, answerBytesMax: 64 * 1024 * 1024 };
 
-/** The estimated memory of an answer, and of each path in it, without the text. */
+/** The estimated memory of a result, and of each path in it, without the text. */
 const ANSWER_BYTES = 64;
 /** The most keys that one entry expires. */
 const EXPIRED_MAX = 1_000;
@@ -40,7 +40,7 @@ const TIMEOUT_MS_MAX = 0x7fff_ffff;
 /** Starts a snapshot of version 2 or later. It is not a valid number, so a member of version 1 cannot misread it. */
 const SNAPSHOT_MARK = new Uint8Array(8).fill(0xff);
 
-/** The answer to a command, with the index of the log entry that carried it out. */
+/** The result of a command, with the index of the log entry that executed it. */
 export interface Answer {
   readonly index: number;
   readonly result: Changed;
@@ -53,16 +53,15 @@ export interface IndexedEvent extends NodeEvent {
 }
 
 interface Client {
-  /** Answers that it may not have heard yet. */
+  /** Results that the client may not have received yet. */
   readonly answers: ClientAnswers<Answer>;
-  /** All commands up to this client time are answered, and forgotten. */
+  /** The results up to this client time have been evicted. */
   answered: number;
 }
 
-/** An open session. */
 export interface OpenSession {
   readonly timeoutMs: number;
-  /** The index of the entry that opened it, or gave it another time-out. */
+  /** The index of the entry that opened it, or last changed its timeout. */
   readonly opened: number;
 }
 
@@ -74,14 +73,14 @@ const FORGOTTEN: Changed = { kind: 'fault', fault: 'forgotten', at: 0, version: 
 const FULL: Changed = { kind: 'fault', fault: 'full', at: 0, version: 0 };
 
 /**
- * All that a group holds: the tree, the agreed keys, the sessions, and the answers that a client may ask for again. It
- * changes by the entries of the log alone, so that every member comes to the same.
+ * The replicated state machine of a group: the tree, the keys, the sessions, and the results cached for retries. Only
+ * log entries change it, so it is identical on all members.
  */
 export class GroupState {
   #spaces: Readonly<Record<Space, Nodes>> = { tree: new Nodes(true), keys: new Nodes(false) };
-  /** In the order in which they were last heard. */
+  /** Least recently active first. */
   #clients = new Map<string, Client>();
-  /** The last one of them. */
+  /** The most recently active client. */
   #heardLast = '';
   /** The open sessions, by client. */
   #sessions = new Map<string, OpenSession>();
@@ -136,7 +135,7 @@ export class GroupState {
     return this.#sessions;
   }
 
-  /** Carries out a command, unless it was carried out before: then the answer is the first one. Never throws. */
+  /** Executes a command. A duplicate is not executed, and gets the original result. Never throws. */
   apply(index: number, bytes: Uint8Array): Answer & { readonly events: readonly IndexedEvent[] } {
     const command = tryDecode(bytes);
     // Every member skips a malformed entry. Throwing would crash each of them, again at every restart.
@@ -148,7 +147,7 @@ export class GroupState {
       return { index, result: DONE, events: indexed(expired, 'keys', index) };
     }
     if (action.kind === 'end') {
-      // A leader names the entry that opened the session which was silent. The client may have opened it again since.
+      // A leader names the entry that opened the expired session, because the client may have reopened it since.
       const isOther = clientTime === 0 && answered > 0 && this.#sessions.get(client)?.opened !== answered;
       return { index, result: DONE, events: isOther ? [] : this.#end(client, index) };
     }
@@ -275,7 +274,7 @@ export class GroupState {
     this.#answerBytes -= bytesOf(result);
   };
 
-  /** Forgets a client's oldest answer. A retry of that command then fails with `forgotten`, and is not applied again. */
+  /** Evicts a client's oldest result. A retry of that command then fails with `forgotten`, and is not applied again. */
   #forgetFirst(client: Client): void {
     const { clientTime, answer } = client.answers.forgetFirst();
     client.answered = Math.max(client.answered, clientTime);
@@ -328,7 +327,7 @@ function bytesOf(result: Changed): number {
   return bytes;
 }
 
-/** Nodes of a space: those at the same place belong together. */
+/** The nodes of a space, as parallel arrays. */
 interface AllNodes {
   readonly paths: readonly string[];
   readonly nodes: readonly Node[];

@@ -5,30 +5,30 @@ import { byCodeUnits, Deadlines } from './deadlines.js';
 import { wrongPath } from './tree-path.js';
 
 /*
- * The values that a group agrees on, each with a version. In a tree the name of a node is a path, and its parent must be
- * there; in a table of keys there are no parents. Several changes are one: all of them take effect, or none does.
+ * A versioned value in a group. In the tree a node's name is a path, and its parent must exist; keys have no parents. A
+ * batch of changes is atomic.
  *
- * All that a change does depends on the nodes and on its arguments alone, so every member comes to the same.
+ * A change depends only on the nodes and its arguments, so all members compute the same result.
  */
 
 export interface Node {
   readonly value: Uint8Array;
-  /** 1 when the node was created, and one more with each change of its value. */
+  /** Starts at 1, and increases with each change of the value. */
   readonly version: number;
-  /** The index of the log entry that created the node: it orders nodes, and serves as a fencing number. */
+  /** The index of the log entry that created the node. It orders nodes, and serves as a fencing token. */
   readonly created: number;
   readonly changed: number;
-  /** The session that the node ends with; null if it stays. */
+  /** The session that owns an ephemeral node; null for a permanent one. */
   readonly session: string | null;
-  /** How many numbered children were ever created here. */
+  /** The number of sequential children ever created under this node. */
   readonly numbered: number;
   /** The time on the group clock at which the node expires; absent: never. */
   readonly expires?: number;
 }
 
 /**
- * One change. `version` is the version that the node must have, with 0 for a node that must be absent; null if any will
- * do. A numbered node gets the next number of its parent behind its path.
+ * One change. `version` is the node's expected version: 0 if it must be absent, null for any. A sequential node gets
+ * its parent's next sequence number appended to its path.
  */
 export type NodeChange =
   | {
@@ -50,7 +50,7 @@ export type NodeChange =
   | { readonly kind: 'remove'; readonly path: string; readonly version: number | null }
   | { readonly kind: 'check'; readonly path: string; readonly version: number };
 
-/** Why a change cannot be made. */
+/** The reason why a change was rejected. */
 export type NodeFault =
   | 'exists'
   | 'absent'
@@ -60,15 +60,15 @@ export type NodeFault =
   | 'parent is ephemeral'
   | 'no session'
   | 'full'
-  /** The group no longer knows what became of the command, which came too late or too often. */
+  /** The command's result has been evicted, so the outcome of this late retry is unknown. */
   | 'forgotten';
 
 export type Changed =
   | { readonly kind: 'changed'; readonly nodes: readonly { readonly path: string; readonly version: number }[] }
-  /** `at` is the position of the change that cannot be made, and `version` that of its node, 0 if it is absent. */
+  /** `at` is the index of the rejected change in its batch, and `version` that of its node, 0 if it is absent. */
   | { readonly kind: 'fault'; readonly fault: NodeFault; readonly at: number; readonly version: number };
 
-/** Says that a node changed. The version of a removed node is 0. */
+/** A change of a node. The version of a removed node is 0. */
 export interface NodeEvent {
   readonly path: string;
   readonly version: number;
@@ -77,12 +77,12 @@ export interface NodeEvent {
 /** The most bytes that the names and values of a space take. Each member holds them in memory. */
 export const NODES_BYTES_MAX = 48 * 1024 * 1024;
 
-/** As many digits as the largest count of numbered nodes has, so that they sort by number. */
+/** Sequence numbers are padded to this many digits, so that they sort numerically. */
 export const NUMBER_DIGITS = 10;
 
 const ROOT: Node = { value: new Uint8Array(), version: 1, created: 0, changed: 0, session: null, numbered: 0 };
 
-/** Ends a change that cannot be made. It is an ordinary answer, so it does without the stack of an `Error`. */
+/** Aborts a batch. It is an expected outcome, so it avoids the stack trace of an `Error`. */
 class Fault {
   readonly fault: NodeFault;
   readonly version: number;
@@ -106,9 +106,9 @@ export class Nodes {
   /** All names in order: keys as they are, and nodes of a tree as `PARENT//NAME`, so that siblings are adjacent. */
   readonly #sorted = new SortedMap<string, null>(byCodeUnits);
   readonly #deadlines = new Deadlines();
-  /** By session, the nodes that end with it. */
+  /** The ephemeral nodes of each session. */
   readonly #ephemeral = new Map<string, Set<string>>();
-  /** The nodes as they were before the changes under way; null for absent ones. */
+  /** The undo log of the current batch; null for a node that was absent. */
   #before = new Map<string, Node | null>();
 
   constructor(isTree: boolean, nodes: Iterable<readonly [string, Node]> = [], bytesMax = NODES_BYTES_MAX) {
@@ -136,14 +136,14 @@ export class Nodes {
     return this.#nodes.get(path) ?? null;
   }
 
-  /** The paths of the nodes that end with a session. */
+  /** The paths of a session's ephemeral nodes. */
   ephemeralOf(session: string): Iterable<string> {
     return this.#ephemeral.get(session) ?? [];
   }
 
   /**
-   * The names of the children of a node, ascending by their UTF-16 units; none if there is no such node. Without a tree: all
-   * paths that begin with this one, and are longer.
+   * The names of a node's children, sorted by UTF-16 code units; empty if there is no such node. For keys: all longer
+   * keys with this prefix.
    */
   list(path: string): readonly string[] {
     return [...this.names(path)];
@@ -171,7 +171,10 @@ export class Nodes {
     return [...this.#nodes].sort(([a], [b]) => (a < b ? -1 : 1));
   }
 
-  /** Makes all changes, or none. `session` is that of the client, if it has one, `index` that of the log entry, and `now` the group clock. */
+  /**
+   * Applies the changes atomically. `session` is that of the client, if it has one, `index` that of the log entry, and
+   * `now` the group clock.
+   */
   change(
     changes: readonly NodeChange[],
     session: string | null,
@@ -192,7 +195,7 @@ export class Nodes {
     return { result: { kind: 'changed', nodes }, events: this.#events() };
   }
 
-  /** Removes the nodes that end with the session, children first. */
+  /** Removes a session's ephemeral nodes, children first. */
   end(session: string): readonly NodeEvent[] {
     this.#before = new Map();
     for (const path of [...(this.#ephemeral.get(session) ?? [])].sort().reverse()) this.#put(path, null);
@@ -278,7 +281,7 @@ export class Nodes {
     return { path, version: 1 };
   }
 
-  /** Writes a node, or removes it, and notes what was there before the changes under way. */
+  /** Writes or removes a node, and records its previous state in the undo log. */
   #put(path: string, node: Node | null): void {
     if (!this.#before.has(path)) this.#before.set(path, this.#nodes.get(path) ?? null);
     const before = this.#bytes;
@@ -308,14 +311,13 @@ function updated({ version, created, session, numbered }: Node, value: Uint8Arra
   return { value, version: version + 1, created, changed: index, session, numbered };
 }
 
-/** The path of the node above. */
 export function parentOf(path: string): string {
   const end = path.lastIndexOf('/');
-  assert(end >= 0 && path !== '/', 'only paths below the top have a parent');
+  assert(end >= 0 && path !== '/', 'the root has no parent');
   return end === 0 ? '/' : path.slice(0, end);
 }
 
-/** Returns the error for a text that is no path of a node; null if it is one. */
+/** Returns the error for an invalid node path; null if it is valid. */
 export function pathError(path: string): BaristaError | null {
   const wrong = wrongPath(path);
   if (wrong === null) return null;

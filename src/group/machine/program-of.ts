@@ -1,7 +1,7 @@
-/** The id of a client of the library: its machine, its process, and a word that no other client has. */
+/** The id of a library client: its host, its process id, and a unique suffix. */
 const OF_LIBRARY = /^(.+)\/(\d+)\/[^/]*$/;
 
-/** Names the program whose client has this id, for people who wait for it. */
+/** Describes the process behind a client id, for error messages about locks. */
 export function programOf(client: string): string {
   const [, host, pid] = OF_LIBRARY.exec(client) ?? [];
   return pid === undefined ? `client ${client}` : `process ${pid} on ${host}`;

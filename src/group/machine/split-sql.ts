@@ -1,26 +1,26 @@
-/** A statement of a text. */
+/** One statement of an SQL script. */
 export interface SqlPart {
   /** The statement, with the semicolon at its end if it has one. */
   readonly text: string;
-  /** The place in the whole text at which it begins, behind spaces and comments. */
+  /** Its offset in the script, after whitespace and comments. */
   readonly offset: number;
-  /** False for a last statement without its semicolon, or within a quotation or comment that goes on. */
+  /** False for a last statement without a semicolon, or with an unterminated quotation or comment. */
   readonly isComplete: boolean;
 }
 
-/** Texts and BLOBs, and all that could be taken for one. */
+/** String and BLOB literals, and the comments and quoted names that could be mistaken for them. */
 export const QUOTED = /--.*|\/\*[\s\S]*?\*\/|"[^"]*"|`[^`]*`|\[[^\]]*\]|x'[\da-f]*'|'[^']*(?:''[^']*)*'/gi;
 
-/** Spaces, byte-order marks, or a comment. One that is not closed goes up to the end of the text. */
+/** Whitespace, byte-order marks, or a comment. An unterminated comment extends to the end of the script. */
 const BLANK = /[ \t\r\n\f\ufeff]+|--[^\n]*|\/\*[\s\S]*?(?:\*\/|$)/y;
-/** All at which a statement may end, or within which a semicolon is none. */
+/** A semicolon, or the start of a quotation or comment that may hide one. */
 const STOP = /[;'"`[]|--|\/\*/g;
 const CLOSING: Readonly<Record<string, string>> = { '[': ']', '--': '\n', '/*': '*/' };
 /** The first letters of `create` and `explain`. */
 const TRIGGER_BEGINNINGS = 'CcEe';
 const WORD = /[a-z_]\w*/iy;
 
-/** Cuts a text into its statements, where SQLite sees their ends: a trigger ends with the `;` behind its `end`. */
+/** Splits a script into statements as SQLite does: a trigger ends with the `;` after its `end`. */
 export function splitSql(text: string): readonly SqlPart[] {
   return [...statementsOf(text)];
 }
@@ -36,19 +36,19 @@ export function* statementsOf(text: string): Generator<SqlPart, undefined> {
   return undefined;
 }
 
-/** Returns the first word of the first statement of a text, in capitals; empty if it begins with something else. */
+/** Returns the first word of a script's first statement in upper case; empty if it does not start with a word. */
 export function firstWordOf(text: string): string {
   return wordAt(text, beginningBehind(text, 0)).name;
 }
 
-/** The place of the next statement, behind spaces, comments and semicolons that end nothing. */
+/** The offset of the next statement, after whitespace, comments and empty statements. */
 function beginningBehind(text: string, from: number): number {
   let at = pastBlank(text, from);
   while (text[at] === ';') at = pastBlank(text, at + 1);
   return at;
 }
 
-/** The place behind the semicolon that ends a statement; null if there is none. */
+/** The offset after the semicolon that ends a statement; null if there is none. */
 function endOfStatement(text: string, from: number): number | null {
   const isTrigger = beginsTrigger(text, from);
   for (let at = from; ; ) {
@@ -65,14 +65,14 @@ function endOfStatement(text: string, from: number): number | null {
   }
 }
 
-/** The place behind the next semicolon that is no part of a quotation or comment. */
+/** The offset after the next semicolon outside quotations and comments. */
 function nextSemicolon(text: string, from: number): number | null {
   STOP.lastIndex = from;
   for (let stop = STOP.exec(text); stop !== null; stop = STOP.exec(text)) {
     const [sign] = stop;
     if (sign === ';') return stop.index + 1;
     const closing = CLOSING[sign] ?? sign;
-    // A doubled quote within a quotation ends one and begins the next, which comes to the same.
+    // An escaped (doubled) quote can be treated as two adjacent quotations.
     const end = text.indexOf(closing, stop.index + sign.length);
     if (end < 0) return null;
     STOP.lastIndex = end + closing.length;
@@ -94,7 +94,7 @@ function beginsTrigger(text: string, from: number): boolean {
   return word.name === 'TRIGGER';
 }
 
-/** The word behind spaces and comments, in capitals; empty if something else stands there. */
+/** The word after whitespace and comments, in upper case; empty if there is none. */
 function wordAt(text: string, from: number): { readonly name: string; readonly end: number } {
   WORD.lastIndex = pastBlank(text, from);
   const [word = ''] = WORD.exec(text) ?? [];

@@ -1,36 +1,37 @@
 import { ByteReader, ByteWriter } from '../../base/byte-codec.js';
 import { readList } from './group-codec.js';
 
-/** The answer to a request of a client that has changed a database. */
+/** The result of a client's request that has changed a database. */
 export interface SqlOutcome {
   readonly client: string;
-  /** Names the request for good, also when it is sent again, elsewhere. */
+  /** Identifies the request across retries, at any member. */
   readonly clientTime: number;
-  /** The client has the answers to all requests below this client time. */
+  /** The client has received the results of all requests below this client time. */
   readonly answered: number;
-  /** As `encodeAnswer` writes it; null if it took too much room to be remembered. */
+  /** Encoded by `encodeAnswer`; null if it was too large to cache. */
   readonly answer: Uint8Array | null;
 }
 
 /**
- * A change of a database, or a part of one, as a command in the log of the group. The leader has carried it out, and
- * the others take over its pages.
+ * A database change, or a part of one, as a log command. The leader has executed it, and the followers apply its pages.
  */
 export interface SqlCommit {
   readonly database: string;
   readonly isFirst: boolean;
   readonly isLast: boolean;
-  /** In the last part: the requests that the change has carried out. */
+  /** In the last part: the requests that the change has executed. */
   readonly outcomes: readonly SqlOutcome[];
-  /** The changed bytes of the pages. Without any, the members compare the database as it is here. */
+  /**
+   * The changed bytes of the pages. If there are none, the members compare their copies of the database at this entry.
+   */
   readonly changes: Uint8Array;
-  /** True if the database ends here. One of the same name begins anew. */
+  /** True if the entry drops the database. A later one of the same name starts empty. */
   readonly isDrop?: boolean;
 }
 
-/** The first byte of the command. That of a client begins with the length of the client's name. */
+/** The first byte of the command. A client's command starts with the length of the client's name instead. */
 const MARK = 0;
-/** About what the answer to a change of a row takes. */
+/** The approximate size of the result of a one-row change. */
 const OUTCOME_BYTES = 48;
 
 export function isSqlCommit(command: Uint8Array): boolean {
@@ -59,7 +60,7 @@ export function encodeSqlCommit(commit: SqlCommit): Uint8Array {
   return writer.cut();
 }
 
-/** The changes of the result share the memory of the command. */
+/** The returned `changes` share the memory of the command. */
 export function decodeSqlCommit(command: Uint8Array): SqlCommit {
   const reader = new ByteReader(command);
   reader.number();
@@ -68,7 +69,7 @@ export function decodeSqlCommit(command: Uint8Array): SqlCommit {
   const clients = readList(reader, () => reader.text());
   const outcomes = readList(reader, () => {
     const client = clients[reader.number()];
-    if (client === undefined) throw new RangeError('the answer to a client that is not named');
+    if (client === undefined) throw new RangeError('a result refers to an unlisted client');
     const [clientTime, answered] = [reader.number(), reader.number()];
     return { client, clientTime, answered, answer: reader.number() === 0 ? null : reader.bytes() };
   });

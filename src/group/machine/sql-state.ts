@@ -3,35 +3,35 @@ import { ClientAnswers } from './client-answers.js';
 import { readList } from './group-codec.js';
 import type { SqlCommit, SqlOutcome } from './sql-commit.js';
 
-/** The bytes that all remembered answers take at most. The client that was heard longest ago goes first. */
+/** The most bytes of cached results. The least recently active client is evicted first. */
 const REMEMBERED_BYTES_MAX = 32 * 1024 * 1024;
-/** About what an answer, and what a client, takes beside its texts. */
+/** The approximate memory overhead of a result, and of a client. */
 const ENTRY_BYTES = 200;
 
-/** An answer, with the index of the log entry that carried out the request. */
+/** A cached result, with the index of the log entry that executed the request. */
 export interface SqlRemembered {
   readonly index: number;
-  /** As `encodeAnswer` writes it; null if it took too much room to be remembered. */
+  /** Encoded by `encodeAnswer`; null if it was too large to cache. */
   readonly answer: Uint8Array | null;
 }
 
 interface Client {
-  /** Answers that it may not have heard yet. */
+  /** Results that the client may not have received yet. */
   readonly answers: ClientAnswers<SqlRemembered>;
-  /** All requests below this client time are answered, and forgotten. */
+  /** The results below this client time have been evicted. */
   answered: number;
 }
 
 /**
- * All that a group remembers of its SQL databases beside their pages. It changes by the entries of the log alone, so
- * that every member comes to the same.
+ * The replicated state of a group's SQL databases, apart from their pages. Only log entries change it, so it is
+ * identical on all members.
  */
 export class SqlState {
   /** By name, the index of the last entry that changed a database. */
   #databases = new Map<string, number>();
-  /** In the order in which they were last heard. */
+  /** Least recently active first. */
   #clients = new Map<string, Client>();
-  /** The last one of them. */
+  /** The most recently active client. */
   #heardLast = '';
   #bytes = 0;
 
@@ -39,7 +39,7 @@ export class SqlState {
     return this.#databases;
   }
 
-  /** The answer to a request that was carried out; undefined if it was not. `forgotten`: nobody can tell any more. */
+  /** The cached result of a request; undefined if it was not executed, `forgotten` if that is no longer known. */
   answerTo(client: string, clientTime: number): SqlRemembered | 'forgotten' | undefined {
     const known = this.#clients.get(client);
     const remembered = known?.answers.get(clientTime);

@@ -2,8 +2,8 @@ import { WireType } from '../../base/thrift-types.js';
 import { ThriftReader, ThriftWriter } from './thrift-bytes.js';
 
 /*
- * The values of SQL as they go over the wire: in the structs SqlParameter and SqlAnswer of barista.thrift. The database
- * process writes an answer, and the client reads it; all between them pass its bytes on.
+ * The wire format of SQL values: the structs SqlParameter and SqlAnswer of barista.thrift. The database process encodes
+ * a result and the client decodes it; the layers between them forward the bytes.
  */
 
 /** A value as SQLite stores it: NULL, INTEGER, REAL, TEXT or BLOB. */
@@ -18,7 +18,7 @@ export interface SqlColumn {
   readonly type: string | null;
 }
 
-/** Says why SQLite refuses a statement. */
+/** The reason why SQLite rejected a statement. */
 export interface SqlFailure {
   /** The message of SQLite. */
   readonly message: string;
@@ -26,16 +26,16 @@ export interface SqlFailure {
   readonly errcode: number;
   /** The general text for that code. */
   readonly errstr: string;
-  /** The place in the text of `exec` at which the statement begins that failed; 0 for a single statement. */
+  /** The offset of the failed statement in the script of `exec`; 0 for a single statement. */
   readonly offset: number;
 }
 
-/** Returns the failure of a statement for a reason that has no code of its own. */
+/** Returns a failure with SQLite's generic result code. */
 export function logicError(message: string): SqlFailure {
   return { message, errcode: 1, errstr: 'SQL logic error', offset: 0 };
 }
 
-/** The failure of a text that leaves a transaction open. */
+/** The failure of a script that leaves a transaction open. */
 export const UNENDED: SqlFailure = logicError(
   'the text begins a transaction that it does not end, so it was rolled back',
 );
@@ -90,7 +90,7 @@ export function encodeParameters(params: SqlParams): Uint8Array {
       writer.text(name);
     }
     writer.field(WireType.struct, 2);
-    // A number is a real for SQLite, as node:sqlite has it. A column for integers stores an integer all the same.
+    // A number is bound as REAL, as in node:sqlite. An INTEGER column still stores it as an integer.
     writeValue(writer, values[i] as SqlValue);
     writer.stop();
   }
@@ -123,17 +123,17 @@ export function decodeParameters(bytes: Uint8Array): {
   return { list, named };
 }
 
-/** All values are written here, one after the other, since small buffers take longer to make than to fill. */
+/** Shared by all encoders, because allocating a small buffer takes longer than filling it. */
 const WRITER = new ThriftWriter();
 
-/** The counts of SQLite after a statement. */
+/** SQLite's counters after a statement. */
 export type SqlCounts = Pick<SqlAnswer, 'changes' | 'lastInsertRowid'>;
-/** The counts of a statement that changes nothing. */
+/** The counters of a statement that changes nothing. */
 export const NO_COUNTS: SqlCounts = { changes: 0, lastInsertRowid: 0 };
 
 /**
- * Writes an answer while its rows are found. Integers among them are bigints, and numbers are reals. Returns null if it
- * takes more than `bytesMax`.
+ * Encodes a result while its rows are produced. Bigints become INTEGER, and numbers REAL. Returns null if it exceeds
+ * `bytesMax`.
  */
 export function encodeAnswer(
   columns: readonly SqlColumn[],
@@ -172,7 +172,7 @@ export function encodeAnswer(
   return writer.take();
 }
 
-/** Writes an answer in pieces that have some of the rows each, until one takes `pieceBytes`. */
+/** Encodes a result in chunks of whole rows. A chunk ends once it reaches `pieceBytes`. */
 export function* encodePieces(
   columns: readonly SqlColumn[],
   rows: Iterator<readonly SqlValue[]>,
@@ -192,10 +192,10 @@ export function* encodePieces(
   return undefined;
 }
 
-/** The place of the last byte of the number of columns. */
+/** The offset of the last byte of the column count. */
 const COLUMNS_AT = 7;
 
-/** The answer to a request that has nothing to say. */
+/** The empty result. */
 export const NO_ANSWER = encodeAnswer([], [], () => NO_COUNTS, 1024) as Uint8Array;
 
 export function encodeFailure({ message, errcode, errstr, offset }: SqlFailure): Uint8Array {
@@ -222,7 +222,7 @@ export function encodeFailure({ message, errcode, errstr, offset }: SqlFailure):
   return writer.take();
 }
 
-/** Adds the state of a session to an answer; null says that the session is gone. */
+/** Adds the state of a session to a result; null means that the session is gone. */
 export function withSessionState(answer: Uint8Array, state: SqlSessionState | null): Uint8Array {
   const writer = WRITER.begin();
   writer.field(WireType.struct, 6);
@@ -253,14 +253,14 @@ function readSessionState(reader: ThriftReader): SqlSessionState | null {
   return status === SESSION_STATES.lost ? null : { hasState: status === SESSION_STATES.stateful, lastInsertRowid };
 }
 
-/** The code of SQLite with which a statement has failed; 0 if it has not. */
+/** The SQLite result code of a failed statement; 0 if it succeeded. */
 export function errcodeOf(answer: Uint8Array): number {
-  // A failure stands where an answer without columns and rows ends.
+  // A failure is encoded where an empty result would end.
   const mayFail = answer[COLUMNS_AT] === 0 && answer[NO_ANSWER.length - 1] === WireType.struct;
   return mayFail ? (decodeAnswer(answer, Number).failure?.errcode ?? 0) : 0;
 }
 
-/** Reads an answer. `integer` makes the value for an integer. With `isSliced` the rows are decoded on demand. */
+/** Decodes a result. `integer` converts each INTEGER. With `isSliced` the rows are decoded on demand. */
 export function decodeAnswer(
   bytes: Uint8Array,
   integer: (value: number | bigint) => SqlValue,
@@ -362,7 +362,7 @@ function readFailure(reader: ThriftReader): SqlFailure {
 function listOf<T>(reader: ThriftReader, read: () => T): readonly T[] {
   const count = reader.list();
   const list: T[] = [];
-  // A count that is too large ends with the bytes.
+  // A corrupt count fails at the end of the bytes.
   for (let i = 0; i < count; i++) list.push(read());
   return list;
 }

@@ -9,7 +9,7 @@ import { bytesMinOf, STOP, WireType } from '../../base/thrift-types.js';
 /** The fixed-size types that take fewer than 8 bytes. */
 const SHORT_TYPES: readonly number[] = [WireType.bool, WireType.byte, WireType.i16, WireType.i32];
 const BYTES_MIN = 4 * 1024;
-/** The size up to which memory is kept for what is written next. */
+/** A buffer up to this size is reused. */
 const BYTES_KEPT_MAX = 1024 * 1024;
 /** The length up to which a loop is faster than a call. */
 const SHORT = 48;
@@ -23,7 +23,7 @@ export class ThriftWriter {
     return this.#at;
   }
 
-  /** Drops all that was written, and begins anew. */
+  /** Resets the writer. */
   begin(): this {
     this.#at = 0;
     if (this.#bytes.length > BYTES_KEPT_MAX) this.#allocate(BYTES_MIN);
@@ -48,7 +48,7 @@ export class ThriftWriter {
     this.#bytes[this.#at++] = STOP;
   }
 
-  /** Begins a list. Returns a place for `setCount`. */
+  /** Starts a list. Returns the offset for `setCount`. */
   list(type: number, count: number): number {
     this.#room(5);
     this.#bytes[this.#at] = type;
@@ -119,10 +119,10 @@ export class ThriftWriter {
   }
 }
 
-/** Holds a number while it is read. A view of the bytes themselves would take longer to make than a short answer to read. */
+/** Scratch space for numbers. Creating a view of the input would take longer than decoding a short result. */
 const EIGHT = new DataView(new ArrayBuffer(8));
 
-/** Reads what is known to be well-formed as far as its lengths go. Throws a RangeError beyond the end. */
+/** Validates only lengths: throws a RangeError when reading past the end. */
 export class ThriftReader {
   readonly #bytes: Uint8Array;
   #at = 0;
@@ -136,7 +136,7 @@ export class ThriftReader {
     return new ThriftReader(this.#bytes.subarray(this.#at));
   }
 
-  /** Reads the fields of a struct: `read` reads the one with an id, or returns false if it does not know it. */
+  /** Reads the fields of a struct. `read` consumes the field with an id, or returns false to skip it. */
   fields(read: (id: number) => boolean): void {
     for (let type = this.#byte(); type !== STOP; type = this.#byte()) {
       const id = (this.#byte() << 8) | this.#byte();
@@ -208,7 +208,7 @@ export class ThriftReader {
 
   #take(length: number): number {
     const at = this.#at;
-    if (length < 0 || at + length > this.#bytes.length) throw new RangeError('a length beyond the end');
+    if (length < 0 || at + length > this.#bytes.length) throw new RangeError('a length exceeds the end of the data');
     this.#at = at + length;
     return at;
   }

@@ -16,7 +16,7 @@ interface Peer {
   isPinging: boolean;
 }
 
-/** The connections of other members to the primary. It ends those of a member that has left, or has gone silent. */
+/** The connections of other members to the primary. It closes those of a member that has left or timed out. */
 export class MemberConnections {
   readonly #peers: Peers;
   readonly #members = new Map<number, Peer>();

@@ -18,7 +18,7 @@ export interface MemberGroupParts {
   readonly isRevoked?: ((replica: string) => boolean) | undefined;
 }
 
-/** Gives the failover state machine the group of this replica. */
+/** Adapts this replica's group to the port of the failover state machine. */
 export class MemberGroup implements Group {
   /** The status at the last call of `view`. */
   status: GroupStatus | null = null;
@@ -35,7 +35,7 @@ export class MemberGroup implements Group {
 
   view(): GroupView | null {
     const { group, isRevoked } = this.#parts;
-    // The member answers these two calls before they return.
+    // The local member completes this call, and that in `read`, synchronously.
     group.groupState(undefined, (outcome) => {
       this.status = outcome.ok ? outcome.value : null;
     });

@@ -72,7 +72,7 @@ export class PostgresMember implements Inside {
     this.server.close();
   }
 
-  /** Holds the responses of the primary until a majority stores all WAL that has been written by now. */
+  /** Holds the responses of the primary until a quorum stores the WAL written so far. */
   hold(): void {
     if (this.#agent === null) return;
     this.#agent.hold();

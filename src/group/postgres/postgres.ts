@@ -21,9 +21,9 @@ export interface PostgresOptions {
   readonly directPort: number | null;
   /** The certificate with host names that clients are shown; absent: that of the replica, if it has one. */
   readonly tls?: CertificatePaths | undefined;
-  /** The folder of PostgreSQL's programs; null: they are looked for. */
+  /** The directory of PostgreSQL's binaries; null: search for them. */
   readonly programs: string | null;
-  /** The data directory of the replica; null: the database ends with the replica. */
+  /** The data directory of the replica; null: the database is deleted when the replica exits. */
   readonly dataDir: string | null;
 }
 
@@ -39,7 +39,7 @@ export interface RunningPostgres {
   state(): MemberState | null;
   /** Executes a command of `barista postgres`. */
   control(command: PostgresCommand, done: Done<void>): void;
-  /** Has the direct port present the current files of the host certificate. The proxy checks them at each connection. */
+  /** Reloads the host certificate for the direct port. The proxy checks the files at each connection. */
   reloadCertificate(): void;
   close(): Promise<void>;
 }

@@ -16,7 +16,7 @@ export function readMembers(reader: ByteReader): Members {
   const members = new Map<number, MemberEntry>();
   for (let left = reader.number(); left > 0; left--) {
     const [number, part] = [reader.number(), PARTS[reader.number()]];
-    if (part === undefined) throw new RangeError('a member takes a part that is not known');
+    if (part === undefined) throw new RangeError('unknown member role');
     members.set(number, { part, name: reader.newText() });
   }
   return members;

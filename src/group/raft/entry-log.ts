@@ -1,11 +1,11 @@
 import { assert } from '../../base/outcome.js';
 import type { Entry, Members, Position, SnapshotHead } from './entry.js';
 
-/** The entries of a member since its snapshot, without holes. */
+/** The log entries that follow a member's snapshot, without gaps. */
 export class EntryLog {
   #start: SnapshotHead;
   #entries: Entry[];
-  /** The entries that changed the members, ascending. */
+  /** The membership changes, by ascending index. */
   #changes: Entry[];
 
   constructor(start: SnapshotHead, entries: readonly Entry[] = []) {
@@ -15,7 +15,7 @@ export class EntryLog {
     this.append(entries);
   }
 
-  /** The snapshot that stands for the entries before the first one here. */
+  /** The snapshot that precedes the first entry. */
   get start(): SnapshotHead {
     return this.#start;
   }
@@ -29,12 +29,12 @@ export class EntryLog {
     return this.#changes.at(-1)?.members ?? this.#start.members;
   }
 
-  /** The members before the last change of them. */
+  /** The membership before the last change. */
   get membersBefore(): Members {
     return this.#changes.at(-2)?.members ?? this.#start.members;
   }
 
-  /** The index of the last entry that changed the members; 0 if there is none since the snapshot. */
+  /** The index of the last membership change; 0 if there is none since the snapshot. */
   get changedAt(): number {
     return this.#changes.at(-1)?.index ?? 0;
   }
@@ -50,9 +50,12 @@ export class EntryLog {
     return this.at(index)?.epoch === epoch;
   }
 
-  /** The entries from `from` on, up to `upTo`, of about `bytesMax` bytes: at least one if there is any. */
+  /**
+   * The entries from `from` through `upTo`, limited to about `bytesMax` bytes. The first is returned even if it is
+   * larger.
+   */
   slice(from: number, upTo: number, bytesMax = Number.POSITIVE_INFINITY): readonly Entry[] {
-    assert(from > this.#start.index, 'entries before the snapshot are gone');
+    assert(from > this.#start.index, 'entries before the snapshot are compacted');
     const entries: Entry[] = [];
     let bytes = 0;
     for (let at = from - this.#start.index - 1; at < this.#entries.length; at++) {
@@ -67,7 +70,10 @@ export class EntryLog {
   append(entries: readonly Entry[]): void {
     for (const entry of entries) {
       const { index, epoch } = this.last;
-      assert(entry.index === index + 1 && entry.epoch >= epoch, 'a log has no holes, and its epochs never fall');
+      assert(
+        entry.index === index + 1 && entry.epoch >= epoch,
+        'log indexes are consecutive, and epochs never decrease',
+      );
       this.#entries.push(entry);
       if (entry.members !== null) this.#changes.push(entry);
     }
@@ -75,15 +81,15 @@ export class EntryLog {
 
   /** Removes the entries from `from` on. */
   truncate(from: number): void {
-    assert(from > this.#start.index, 'a snapshot is never taken back');
+    assert(from > this.#start.index, 'a snapshot is never truncated');
     this.#entries.length = Math.min(this.#entries.length, from - this.#start.index - 1);
     this.#changes = this.#changes.filter(({ index }) => index < from);
   }
 
-  /** Lets a snapshot of the state at `index` stand for the entries up to there. */
+  /** Discards the entries up to `index`, which a snapshot now covers. */
   compact(index: number): SnapshotHead {
     const position = this.at(index);
-    assert(position !== null, 'a snapshot stands for entries that are here');
+    assert(position !== null, 'the compaction index is in the log');
     const members = this.#changes.findLast((entry) => entry.index <= index)?.members ?? this.#start.members;
     this.#entries = this.#entries.slice(index - this.#start.index);
     this.#changes = this.#changes.filter((entry) => entry.index > index);
@@ -91,7 +97,7 @@ export class EntryLog {
     return this.#start;
   }
 
-  /** Begins again after a snapshot that came from another member. */
+  /** Discards the whole log in favour of a snapshot from the leader. */
   restart(start: SnapshotHead): void {
     this.#start = start;
     this.#entries = [];

@@ -1,54 +1,53 @@
 /**
- * Names a member of a group. A number is given once: a member that lost its disk comes back under another one, so that
- * nobody counts on what it has forgotten.
+ * Identifies a member of a group. Numbers are never reused: a member that lost its disk rejoins under a new one, so
+ * that no quorum relies on the votes and entries that it has forgotten.
  */
 export type MemberNumber = number;
 
 /**
- * The part that a member takes:
+ * The role of a member:
  *
- * - A `voter` holds the data, and may lead.
- * - A `witness` votes and holds the positions of the log, but no data, so it never leads. It serves people with two
- *   machines and a small third one.
- * - A `learner` holds the data, and is not counted.
+ * - A `voter` stores the data, and may lead.
+ * - A `witness` votes and stores log positions, but no data, so it never leads. It is the tiebreaker for two full-size
+ *   machines.
+ * - A `learner` stores the data, and does not count towards a quorum.
  */
 export type Part = 'voter' | 'witness' | 'learner';
 
 export interface MemberEntry {
   readonly part: Part;
-  /** Where others reach the member, as its caller writes it. Members need it to elect a leader, so it is in the log. */
+  /** The member's address, opaque to Raft. It is in the log because members need it to elect a leader. */
   readonly name: string;
 }
 
 /** The members of a group, by number. */
 export type Members = ReadonlyMap<MemberNumber, MemberEntry>;
 
-/** The part of a member; null if there is none of this number. */
+/** The role of a member; null if there is no such member. */
 export function partOf(members: Members, number: MemberNumber): Part | null {
   return members.get(number)?.part ?? null;
 }
 
-/** A place in the log. Two logs that have the same position are equal up to there. */
+/** A log position. Two logs that contain the same position are identical up to it (Log Matching). */
 export interface Position {
   readonly index: number;
-  /** The epoch of the leader that gave the entry its place. */
+  /** The epoch (Raft's term) of the leader that appended the entry. */
   readonly epoch: number;
 }
 
-/** An entry of the log. */
 export interface Entry extends Position {
-  /** The command; null for an entry with which a leader begins, or which changes the members. */
+  /** Null for a new leader's no-op entry, and for a membership change. */
   readonly command: Uint8Array | null;
-  /** The members from this entry on; null if they stay. They count as soon as the entry is in the log. */
+  /** The new membership; null if it is unchanged. It takes effect when the entry is appended, not when it commits. */
   readonly members: Members | null;
 }
 
-/** The position up to which a snapshot stands for the log, and the members there. */
+/** The last position that a snapshot covers, and the membership at that position. */
 export interface SnapshotHead extends Position {
   readonly members: Members;
 }
 
-/** True if a log that ends at `a` may lack entries that one which ends at `b` has. */
+/** True if a log that ends at `a` is less up-to-date than one that ends at `b` (Raft, section 5.4.1). */
 export function isBehind(a: Position, b: Position): boolean {
   return a.epoch === b.epoch ? a.index < b.index : a.epoch < b.epoch;
 }

@@ -1,31 +1,31 @@
 import { isSamePosition, type MemberNumber, type Members, type SnapshotHead } from './entry.js';
 import type { Appended, PieceTaken } from './message.js';
 
-/** The rounds that a follower may have left unanswered and still be asked in the next one. */
+/** A follower with this many unacknowledged read rounds is skipped in the next one. */
 const ROUNDS_MAX = 8;
 
 interface Follower {
-  /** The index up to which its log is known to equal the leader's. */
+  /** Raft's matchIndex: the highest index known to be replicated on the follower. */
   match: number;
-  /** The index of the next entry to bring. */
+  /** Raft's nextIndex: the next entry to send. */
   next: number;
-  /** True until it has said where its log meets the leader's: then one message at a time is on its way. */
+  /** True until the match index is found. Meanwhile only one message is in flight. */
   isProbed: boolean;
-  /** The last index of each message on its way. */
+  /** The last index of each message in flight. */
   sent: number[];
   heard: number;
-  /** The last round that it was asked in, and the last one that it has answered. */
+  /** The last read round sent to the follower, and the last one that it acknowledged. */
   askedRound: number;
   round: number;
-  /** The index up to which it was told that entries are agreed. */
+  /** The last commit index sent to the follower. */
   told: number;
-  /** True if somebody waits there for what is agreed. */
+  /** True if a request at the follower is waiting for the commit index. */
   isWaiting: boolean;
-  /** The snapshot that it is brought, with the number of bytes that it has. */
+  /** The snapshot being sent, and the acknowledged offset. */
   snapshot: { readonly head: SnapshotHead; offset: number; sentAt: number } | null;
 }
 
-/** Tracks how far the other members are, for their leader. */
+/** The leader's view of each follower's replication progress. */
 export class Followers {
   readonly #messagesMax: number;
   readonly #followers = new Map<MemberNumber, Follower>();
@@ -34,7 +34,7 @@ export class Followers {
     this.#messagesMax = messagesMax;
   }
 
-  /** Follows these members, except `self`. New ones are first asked where their log meets the leader's, at `last`. */
+  /** Tracks exactly these members, except `self`. New ones are probed starting at the index `last`. */
   follow(members: Members, self: MemberNumber, last: number, now: number): void {
     for (const number of this.#followers.keys()) if (!members.has(number)) this.#followers.delete(number);
     for (const number of members.keys()) {
@@ -67,13 +67,13 @@ export class Followers {
     return (this.#followers.get(number)?.heard ?? Number.NEGATIVE_INFINITY) > since;
   }
 
-  /** Notes that a follower is there. */
+  /** Records that a follower is alive. */
   hear(number: MemberNumber, now: number): void {
     const follower = this.#followers.get(number);
     if (follower !== undefined) follower.heard = now;
   }
 
-  /** When each follower was last heard. */
+  /** The time of the last message from each follower. */
   heardAt(): ReadonlyMap<MemberNumber, number> {
     return new Map([...this.#followers].map(([number, { heard }]) => [number, heard]));
   }
@@ -82,7 +82,7 @@ export class Followers {
     return this.#of(number).next;
   }
 
-  /** True if another message with entries may be on its way to the follower. */
+  /** True if the follower's window has room for another message with entries. */
   mayBring(number: MemberNumber): boolean {
     const { isProbed, sent } = this.#of(number);
     return sent.length < (isProbed ? 1 : this.#messagesMax);
@@ -94,7 +94,10 @@ export class Followers {
     if (!follower.isProbed) follower.next = upTo + 1;
   }
 
-  /** The followers that have the entry at `agreed`, were not told that it is agreed, and wait for it. `isDue`: all of them. */
+  /**
+   * The followers that have been sent the entry at `agreed`, but not that commit index. Unless `isDue`, only those that
+   * wait for it.
+   */
   toTell(agreed: number, isDue: boolean): readonly MemberNumber[] {
     const due: MemberNumber[] = [];
     for (const [number, { told, next, isWaiting }] of this.#followers) {
@@ -111,7 +114,7 @@ export class Followers {
     this.#of(number).askedRound = round;
   }
 
-  /** The followers that answer about as fast as they are asked. Over a slow link more rounds would queue up. */
+  /** The followers that keep up with the read rounds. Over a slow link more rounds would queue up. */
   prompt(): readonly MemberNumber[] {
     return [...this.#followers].flatMap(([number, { askedRound, round }]) =>
       askedRound - round < ROUNDS_MAX ? [number] : [],
@@ -123,7 +126,7 @@ export class Followers {
     if (follower !== undefined) follower.isWaiting = true;
   }
 
-  /** Takes an answer. False if it says nothing new. */
+  /** Processes an append response. Returns false if it is stale. */
   answered(number: MemberNumber, { isTaken, index, before, round, isWaiting }: Appended, now: number): boolean {
     const follower = this.#followers.get(number);
     if (follower === undefined) return false;
@@ -133,13 +136,13 @@ export class Followers {
     if (isTaken) {
       follower.match = Math.max(follower.match, index);
       follower.next = Math.max(follower.next, follower.match + 1);
-      // The message that found out where the logs meet is sent again: it may be lost, and no later one would tell.
+      // The probe's entries are sent again: they may have been lost, and no later message would reveal that.
       follower.sent = follower.isProbed ? [] : follower.sent.filter((upTo) => upTo > index);
       follower.isProbed = false;
       follower.snapshot = null;
       return true;
     }
-    // An answer to a message from before the last one was refused.
+    // A stale rejection.
     if (before <= follower.match || before >= follower.next) return false;
     this.#probe(follower, Math.min(index, before - 1) + 1);
     return true;
@@ -151,7 +154,7 @@ export class Followers {
     follower.sent = [];
   }
 
-  /** Where the next piece of the snapshot begins; null if one is on its way since `lostAt`. */
+  /** The offset of the next snapshot chunk to send; null if one that was sent after `lostAt` is in flight. */
   offsetOf(number: MemberNumber, head: SnapshotHead, now: number, lostAt: number): number | null {
     const follower = this.#of(number);
     if (follower.snapshot === null || !isSamePosition(follower.snapshot.head, head)) {
@@ -162,12 +165,12 @@ export class Followers {
     return follower.snapshot.offset;
   }
 
-  /** True if a follower that was heard since then is on its way through a snapshot. */
+  /** True if a follower that has been active after `since` is receiving a snapshot. */
   isBringing(since: number): boolean {
     return [...this.#followers.values()].some(({ snapshot, heard }) => snapshot !== null && heard > since);
   }
 
-  /** Takes the answer to a piece. True if there is more to bring. */
+  /** Processes the response to a snapshot chunk. Returns true if there is more to send. */
   tookPiece(number: MemberNumber, { index, offset }: PieceTaken, now: number): boolean {
     const follower = this.#followers.get(number);
     if (follower === undefined) return false;
@@ -179,7 +182,7 @@ export class Followers {
       return true;
     }
     const { snapshot } = follower;
-    // A piece that came twice is answered twice.
+    // A duplicate chunk gets a duplicate response.
     if (snapshot === null || snapshot.head.index !== index || snapshot.offset === offset) return false;
     snapshot.offset = offset;
     snapshot.sentAt = Number.NEGATIVE_INFINITY;
@@ -188,7 +191,7 @@ export class Followers {
 
   #of(number: MemberNumber): Follower {
     const follower = this.#followers.get(number);
-    if (follower === undefined) throw new RangeError(`member ${number} is not followed`);
+    if (follower === undefined) throw new RangeError(`member ${number} is not a tracked follower`);
     return follower;
   }
 }

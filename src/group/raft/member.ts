@@ -16,33 +16,36 @@ import type { Append, Appended, Ask, Envelope, Fetch, Message, Piece, Support, T
 import type { Order } from './order.js';
 
 /*
- * A member of a group that agrees on a log. It knows no time, no network and no disk, in the manner of etcd's raft: each
- * method is one step, and `take` returns what its caller has to do. The duties of the caller, in this order:
+ * The Raft state machine of one member. Like etcd/raft it has no clock, network or disk: each method is one step, and
+ * `take` returns the I/O that the caller must perform. An epoch is Raft's term. The caller's duties, in order:
  *
- * 1. Step: call `receive`, `tick`, `propose`, `read` and the others one at a time, with the time as an argument.
- * 2. Take: after one or more steps, call `take`. Do the work of one batch before that of the next.
- * 3. Send what is in `send`, at once.
- * 4. Persist: write `state`, cut the log at `truncateFrom`, append `entries`, store `pieces`, and flush.
+ * 1. Step: call `receive`, `tick`, `propose`, `read` and the others one at a time, passing the current time.
+ * 2. After one or more steps, call `take`. Process batches in order.
+ * 3. Send the messages in `send` immediately.
+ * 4. Persist: write `state`, truncate the log at `truncateFrom`, append `entries`, store `pieces`, and flush.
  * 5. Then send `answers`, and call `persisted` with the number of the batch.
- * 6. Apply `agreed` to the machine, in order, and answer `reads` once it has applied up to their index.
+ * 6. Apply `agreed` to the state machine in order, and serve `reads` once their index is applied.
  *
- * A step that returns false, or null, has changed nothing.
+ * A step that returns false or null has changed nothing.
  */
 
-/** The promises that a member must never forget. */
+/** Raft's persistent state, apart from the log. */
 export interface MemberState {
   readonly epoch: number;
-  /** The member that this one supports as the leader of `epoch`; null if it supports none yet. */
+  /** The candidate that received this member's vote in `epoch`; null if none has. */
   readonly supports: MemberNumber | null;
 }
 
 export interface MemberLimits {
-  /** A member that hears no leader for this long stands itself. A leader that hears no majority for this long resigns. */
+  /**
+   * The election timeout. A follower campaigns after this long without a leader; a leader steps down after this long
+   * without a quorum.
+   */
   readonly electionMs: number;
   readonly heartbeatMs: number;
-  /** About how many bytes of commands one message carries. */
+  /** The approximate limit on the command bytes in one message. */
   readonly messageBytes: number;
-  /** How many messages with entries may be on their way to a follower. */
+  /** The most messages with entries in flight to one follower. */
   readonly messagesMax: number;
 }
 
@@ -53,10 +56,10 @@ export const MEMBER_LIMITS: MemberLimits = {
   messagesMax: 32,
 };
 
-/** How many times as long as usual a member gives elections at most, where answers take long. */
+/** The highest factor by which slow vote responses can stretch the election timeout. */
 const PATIENCE_MAX = 16;
 
-/** A disk that takes this many elections for a flush hangs. Beside a large change it may take longer than one. */
+/** A flush that takes this many election timeouts means a stalled disk. A large write may take more than one. */
 const HANGING_ELECTIONS = 3;
 
 export interface MemberParts {
@@ -64,34 +67,34 @@ export interface MemberParts {
   readonly order: Order;
   readonly random: Random;
   readonly limits?: MemberLimits;
-  /** The state, the snapshot and the entries that were persisted. */
+  /** The persisted state, snapshot and entries. */
   readonly state: MemberState;
   readonly snapshot: SnapshotHead;
   readonly entries: readonly Entry[];
-  /** The index up to which the machine has applied the log. */
+  /** The last index that the state machine has applied. */
   readonly applied: number;
   readonly now: number;
 }
 
-/** All that a member must not forget, beside the data of its snapshot. */
+/** A member's durable state, without the snapshot's data. */
 export interface Compacted {
   readonly state: MemberState;
   readonly snapshot: SnapshotHead;
   readonly entries: readonly Entry[];
 }
 
-/** The same with the data of the snapshot, as a log keeps it. */
+/** A member's durable state, including the snapshot's data. */
 export interface GroupRecords extends Compacted {
   readonly data: Uint8Array;
 }
 
-/** A read that may be answered once the machine has applied the log up to `index`. */
+/** A linearizable read that may be served once `index` is applied. */
 export interface ConfirmedRead {
   readonly read: number;
   readonly index: number;
 }
 
-/** The work that steps have left for the caller. */
+/** The I/O that the caller must perform, like etcd/raft's `Ready`. */
 export interface Batch {
   readonly number: number;
   readonly send: readonly Envelope[];
@@ -102,24 +105,24 @@ export interface Batch {
   readonly answers: readonly Envelope[];
   readonly agreed: readonly Entry[];
   readonly reads: readonly ConfirmedRead[];
-  /** Reads that this member can no longer confirm, since it does not lead any more. */
+  /** Reads that cannot be confirmed, because this member has lost leadership. */
   readonly lostReads: readonly number[];
 }
 
 type Role = 'follower' | 'candidate' | 'leader';
 
-/** A candidate, with the supporters that it has heard. */
+/** A candidate's election, with the last log position of each member that voted for it. */
 interface Standing {
   readonly epoch: number;
   readonly isTrial: boolean;
   readonly isHandedOver: boolean;
   readonly since: number;
   readonly supporters: Map<MemberNumber, Position>;
-  /** The supporter whose log is being taken over; null if that is not under way. */
+  /** The voter whose log is being fetched; null if none is. */
   source: MemberNumber | null;
 }
 
-/** Reads that wait for a majority to confirm, in the round `round`, that this member leads. */
+/** Reads that wait for a quorum to confirm this member's leadership in `round` (ReadIndex). */
 interface WaitingReads {
   readonly round: number;
   readonly index: number;
@@ -132,7 +135,10 @@ export class Member {
   readonly #random: Random;
   readonly #limits: MemberLimits;
   readonly #log: EntryLog;
-  /** True while somebody waits here for what is agreed. The leader then tells it at once, and else a little later. */
+  /**
+   * True while a local request waits for the commit index. The leader then sends it immediately instead of with the
+   * next tick.
+   */
   isWaiting = false;
   #state: MemberState;
   /** The time of the last step. */
@@ -140,35 +146,35 @@ export class Member {
   #role: Role = 'follower';
   #leader: MemberNumber | null = null;
   #agreed: number;
-  /** The index up to which entries were given to the machine. */
+  /** The last index handed to the state machine. */
   #applied: number;
-  /** The index up to which the log is on disk. */
+  /** The last index on disk. */
   #durable: number;
-  /** When this member acts next if it hears no leader; for a leader, when it looks whether a majority is in reach. */
+  /** When the election timer fires; for a leader, when it next checks its quorum. */
   #deadline: number;
   #heartbeatAt = 0;
-  /** True if this leader is to tell all followers what is agreed, also if nobody waits there. */
+  /** True if the commit index is due at all followers, including those that do not wait for it. */
   #isTellingDue = false;
-  /** When this member last heard from the leader. */
+  /** The time of the last message from the leader. */
   #heard = Number.NEGATIVE_INFINITY;
-  /** The time-outs in a row without a leader. */
+  /** Consecutive election timeouts without a leader. */
   #silences = 0;
-  /** How many times as long as usual this member gives elections: more where the others have answered too late. */
+  /** Multiplies the election timeout. It grows when votes arrive too late. */
   #patience = 1;
   #standing: Standing | null = null;
   #followers: Followers | null = null;
   #round = 0;
-  /** Reads that came since the last round began. */
+  /** Reads that arrived after the last round began. */
   #newReads: number[] = [];
   #waitingReads: WaitingReads[] = [];
   #handingOver: MemberNumber | null = null;
-  /** The piece of a leader's snapshot that is expected next. */
+  /** The snapshot being received, and the offset of its next chunk. */
   #receiving: { readonly snapshot: SnapshotHead; offset: number } | null = null;
 
   #batches = 0;
-  /** Batches that are not on disk yet, with the end of the log in each. */
+  /** Batches that are not on disk yet, each with its last log index. */
   #unflushed: { readonly number: number; readonly since: number; last: number }[] = [];
-  /** True if entries were appended that the followers are not sent yet. */
+  /** True if appended entries have yet to be sent to the followers. */
   #isBringDue = false;
   #send: Envelope[] = [];
   #answers: Envelope[] = [];
@@ -186,7 +192,7 @@ export class Member {
     this.#limits = parts.limits ?? MEMBER_LIMITS;
     this.#state = parts.state;
     this.#log = new EntryLog(parts.snapshot, parts.entries);
-    assert(parts.applied >= parts.snapshot.index, 'the machine holds at least the snapshot');
+    assert(parts.applied >= parts.snapshot.index, 'the applied index is not below the snapshot');
     this.#applied = Math.min(parts.applied, this.#log.last.index);
     this.#agreed = this.#applied;
     this.#durable = this.#log.last.index;
@@ -206,7 +212,7 @@ export class Member {
     return this.#role === 'leader';
   }
 
-  /** The member that leads, as far as this one knows. */
+  /** The leader, as far as this member knows. */
   get leader(): MemberNumber | null {
     return this.#leader;
   }
@@ -215,7 +221,7 @@ export class Member {
     return this.#log.members;
   }
 
-  /** The members before the last change. */
+  /** The membership before the last change. */
   get membersBefore(): Members {
     return this.#log.membersBefore;
   }
@@ -224,51 +230,55 @@ export class Member {
     return this.#log.last;
   }
 
-  /** The index up to which the log is agreed, as far as this member knows. */
   get agreed(): number {
     return this.#agreed;
   }
 
-  /** True once an entry of this leader's own epoch is agreed. Until then it knows not all that is, and may not read. */
+  /**
+   * True once this leader has committed an entry of its own epoch. Until then its commit index may be stale, so it must
+   * not serve reads.
+   */
   get isSettled(): boolean {
     return this.isLeader && this.#log.at(this.#agreed)?.epoch === this.epoch;
   }
 
-  /** For each other member, the index up to which it is known to hold the log; null unless this member leads. */
+  /** The match index of each follower; null unless this member is the leader. */
   get matches(): ReadonlyMap<MemberNumber, number> | null {
     return this.#followers?.matches() ?? null;
   }
 
-  /** For each other member, when it was last heard; null unless this member leads. */
+  /** The time of the last message from each follower; null unless this member is the leader. */
   get heardAt(): ReadonlyMap<MemberNumber, number> | null {
     return this.#followers?.heardAt() ?? null;
   }
 
-  /** All that this member holds, beside the data of its snapshot. */
   get held(): Compacted {
     const { start, last } = this.#log;
     return { state: this.#state, snapshot: start, entries: this.#log.slice(start.index + 1, last.index) };
   }
 
-  /** True while another member is brought the snapshot. With a new one it would begin again. */
+  /** True while a follower is receiving the snapshot. A new snapshot would restart the transfer. */
   get isBringingSnapshot(): boolean {
     return this.#followers?.isBringing(this.#now - this.#limits.electionMs) ?? false;
   }
 
-  /** True if this member leads, and is not about to hand that over. */
+  /** True if this member is the leader, and is not transferring leadership. */
   get takesCommands(): boolean {
     return this.isLeader && this.#handingOver === null;
   }
 
-  /** Adds a command to the log. Returns its position, at which it may yet be lost; null if this member cannot lead it. */
+  /**
+   * Appends a command, and returns its position; it may still fail to commit. Returns null if this member accepts no
+   * proposals.
+   */
   propose(command: Uint8Array): Position | null {
     if (!this.takesCommands) return null;
     return this.#append(command, null);
   }
 
   /**
-   * Changes the members, by one voter or witness at a time, so that every majority of the old ones meets every majority
-   * of the new ones. Returns the position of the change; null while another one is not agreed yet.
+   * Proposes a membership change of at most one voter or witness, so that old and new quorums intersect. Returns its
+   * position; null while an earlier change is uncommitted.
    */
   change(members: Members): Position | null {
     if (!this.isSettled || this.#handingOver !== null || this.#log.changedAt > this.#agreed) return null;
@@ -278,23 +288,26 @@ export class Member {
     return position;
   }
 
-  /** Asks that the read be confirmed: its number is in `reads` or in `lostReads` of a later batch. False if this member does not lead. */
+  /**
+   * Requests a linearizable read, whose number appears in `reads` or `lostReads` of a later batch. Returns false unless
+   * this member is the leader.
+   */
   read(read: number): boolean {
     if (!this.isLeader) return false;
     this.#newReads.push(read);
     return true;
   }
 
-  /** Asks the leader to tell now what is agreed. */
+  /** Asks the leader to send the commit index without delay. */
   wait(): void {
     if (this.isLeader || this.#leader === null) return;
     this.#send.push({ to: this.#leader, message: { kind: 'wait', epoch: this.epoch } });
   }
 
-  /** Hands the leadership over to a voter. No command is taken until that has led to something. */
+  /** Transfers leadership to a voter. Proposals are rejected until the transfer completes or times out. */
   handOver(to: MemberNumber): boolean {
     if (!this.isLeader || to === this.self || partOf(this.members, to) !== 'voter') return false;
-    // Another call must not put off the look whether a majority is in reach.
+    // Repeated calls must not postpone the quorum check.
     if (this.#handingOver === null) this.#deadline = this.#now + this.#limits.electionMs;
     this.#handingOver = to;
     this.#tryHandOver();
@@ -302,8 +315,8 @@ export class Member {
   }
 
   /**
-   * Lets a snapshot that the caller has made of the machine at `index` stand for the entries up to there. Returns all
-   * that is to be stored beside the snapshot, in place of all before it.
+   * Discards the entries up to `index`, which the caller has snapshotted. Returns the records that, with the snapshot,
+   * replace the stored log.
    */
   compact(index: number): Compacted | null {
     if (index > Math.min(this.#applied, this.#durable) || index <= this.#log.start.index) return null;
@@ -311,10 +324,10 @@ export class Member {
     return { state: this.#state, snapshot, entries: this.#log.slice(index + 1, this.last.index) };
   }
 
-  /** Lets time go by. Call it at least every `heartbeatMs`. */
+  /** Advances time. Call it at least every `heartbeatMs`. */
   tick(now: number): void {
     this.#now = now;
-    // A leader whose disk hangs would keep all others waiting.
+    // A leader with a stalled disk would block the whole group.
     if (this.isLeader && this.#isHanging) return this.#follow(this.epoch, null);
     if (this.isLeader) return this.#lead();
     if (now < this.#deadline) return;
@@ -329,7 +342,7 @@ export class Member {
     return oldest !== undefined && this.#now - oldest.since > HANGING_ELECTIONS * this.#limits.electionMs;
   }
 
-  /** The heartbeat, and the look whether a majority is in reach. */
+  /** Checks the quorum, and sends heartbeats. */
   #lead(): void {
     const followers = this.#followers as Followers;
     if (this.#now >= this.#deadline) {
@@ -352,7 +365,7 @@ export class Member {
     if (kind === 'support' && message.isTrial) return this.#supported(from, message);
     if (epoch > this.epoch) this.#follow(epoch, kind === 'append' || kind === 'piece' ? from : null);
     if (epoch < this.epoch) {
-      // The sender hears of the later epoch.
+      // The rejection informs the stale leader of the current epoch.
       if (kind === 'append' || kind === 'piece') this.#answerAppend(from, { before: { index: 0 }, round: 0 }, false, 0);
       return;
     }
@@ -376,7 +389,7 @@ export class Member {
         this.#followers?.hear(from, this.#now);
         return;
       case 'agreed':
-        // The same entry has the same ones before it.
+        // Log Matching: all earlier entries are the leader's too.
         if (this.#log.has(message.position)) this.#agreed = Math.max(this.#agreed, message.position.index);
         return;
       case 'wait':
@@ -387,7 +400,7 @@ export class Member {
     }
   }
 
-  /** The work that the steps since the last batch have left; null if there is none. */
+  /** The work produced since the last batch; null if there is none. */
   take(): Batch | null {
     this.#bringAll();
     this.#confirmReads();
@@ -419,7 +432,7 @@ export class Member {
     return batch;
   }
 
-  /** Notes that a batch, and all before it, are on disk. */
+  /** Reports that a batch and all earlier ones are on disk. */
   persisted(number: number): void {
     for (let next = this.#unflushed[0]; next !== undefined && next.number <= number; next = this.#unflushed[0]) {
       this.#unflushed.shift();
@@ -429,7 +442,7 @@ export class Member {
       this.#agree();
       this.#isBringDue ||= [...this.members.values()].some(({ part }) => part === 'witness');
     }
-    // A member without others has its own support as soon as that is on disk.
+    // A sole voter wins as soon as its own vote is on disk.
     if (this.#standing !== null && this.#unflushed.length === 0) this.#count(this.#standing);
   }
 
@@ -448,7 +461,7 @@ export class Member {
     for (const entry of entries) this.#entries.push(entry);
   }
 
-  /** Takes entries that stand behind a position which is in the log. */
+  /** Appends entries that follow a matching position, and truncates conflicting ones. */
   #takeEntries(entries: readonly Entry[]): void {
     const first = entries.findIndex((entry) => entry.index > this.#log.start.index && !this.#log.has(entry));
     if (first < 0) return;
@@ -458,7 +471,7 @@ export class Member {
   }
 
   #truncate(from: number): void {
-    assert(from > this.#agreed, 'what is agreed is never taken back');
+    assert(from > this.#agreed, 'committed entries are never truncated');
     this.#log.truncate(from);
     this.#durable = Math.min(this.#durable, from - 1);
     for (const batch of this.#unflushed) batch.last = Math.min(batch.last, from - 1);
@@ -476,7 +489,6 @@ export class Member {
 
   // Elections.
 
-  /** Goes on as a follower in an epoch. */
   #follow(epoch: number, leader: MemberNumber | null): void {
     if (epoch > this.epoch) this.#enter({ epoch, supports: null });
     if (this.isLeader) {
@@ -497,15 +509,14 @@ export class Member {
     this.#isStateDue = true;
   }
 
-  /** Gives the leader, or others that may stand, another while. */
   #wait(): void {
     const electionMs = this.#patience * this.#limits.electionMs;
     this.#deadline = this.#now + this.#order.pauseMs(electionMs, this.#silences, this.#random);
   }
 
   /**
-   * The members among whom this one may stand for the leadership; null if it may not. One that was removed may be needed until
-   * the others have agreed: they may lack the last entries.
+   * The membership in which this member may campaign; null if it may not. A removed member may campaign until its
+   * removal commits, because the others may lack the last entries.
    */
   get #voters(): Members | null {
     const { members, membersBefore, changedAt } = this.#log;
@@ -513,7 +524,7 @@ export class Member {
     return partOf(among, this.self) === 'voter' ? among : null;
   }
 
-  /** Stands for the leadership, if the members and the order allow it. */
+  /** Starts an election, if the membership and the election policy allow it. */
   #stand(isTrial: boolean, isHandedOver: boolean): void {
     const voters = this.#voters;
     if (voters === null) return;
@@ -528,18 +539,18 @@ export class Member {
     if (isTrial) this.#count(this.#standing);
   }
 
-  /** Asks the members for support that have not given it. */
+  /** Sends a vote request to each member that has not granted its vote. */
   #ask({ epoch, isTrial, isHandedOver, supporters }: Standing): void {
     for (const [number, { part }] of this.members) {
       if (part === 'learner' || supporters.has(number)) continue;
-      // The candidate's own support must be on disk before others count on it.
+      // The candidate's own vote must be on disk before the requests are sent.
       this.#answers.push({ to: number, message: { kind: 'ask', epoch, isTrial, isHandedOver, last: this.last } });
     }
   }
 
   #asked(from: MemberNumber, { epoch, isTrial, isHandedOver, last }: Ask): void {
     const hasLeader = this.isLeader || (this.#leader !== null && this.#now - this.#heard < this.#limits.electionMs);
-    // A member that was cut off, or removed, does not disturb a leader that works.
+    // A partitioned or removed member must not disrupt a working leader.
     const isHeeded = !hasLeader || isHandedOver;
     if (!isTrial && isHeeded && epoch > this.epoch) this.#follow(epoch, null);
     const { supports } = this.#state;
@@ -563,7 +574,9 @@ export class Member {
     this.#count(standing);
   }
 
-  /** Gives elections longer if an answer came after this member had given up, and less again if it came soon. */
+  /**
+   * Doubles the election timeout if a vote arrives after its campaign has ended, and halves it if one arrives quickly.
+   */
   #learnPatience(standing: Standing | null): void {
     const isLate = standing === null || standing.isTrial;
     const isSoon = !isLate && this.#now - standing.since < (this.#patience * this.#limits.electionMs) / 8;
@@ -582,7 +595,7 @@ export class Member {
     const holder = [...supporters].find(
       ([number, last]) => isSamePosition(last, best) && partOf(this.members, number) === 'voter',
     );
-    // Only a witness knows of the last entries. The member that has them must lead.
+    // Only a witness reports the most recent log. The member that has those entries must lead.
     if (holder === undefined) return this.#follow(this.epoch, null);
     standing.source = holder[0];
     this.#fetch(holder[0], Math.min(this.last.index, best.index));
@@ -599,11 +612,11 @@ export class Member {
     this.#send.push({ to: from, message: { kind: 'tail', epoch: this.epoch, before, entries } });
   }
 
-  /** Takes over the log of a supporter, as a whole: a hole would put changes on a state that they were not made for. */
+  /** Adopts a voter's log in full: a gap would apply later entries to the wrong state. */
   #takeTail(from: MemberNumber, { before, entries }: Tail): void {
     const standing = this.#standing;
     if (standing === null || standing.source !== from) return;
-    // Another member, which is less far behind, must lead.
+    // The entries are compacted, so a more up-to-date member must lead.
     if (before === null) return this.#follow(this.epoch, null);
     if (!this.#log.has(before)) {
       if (before.index <= this.#agreed) return this.#follow(this.epoch, null);
@@ -612,7 +625,7 @@ export class Member {
     this.#takeEntries(entries);
     const best = standing.supporters.get(from) as Position;
     if (!this.#log.has(best)) return this.#fetch(from, entries.at(-1)?.index ?? before.index);
-    // The members may be others in this log, and a majority of these must support the leader.
+    // The adopted log may have changed the membership, and the leader needs a quorum of the new one.
     standing.source = null;
     standing.supporters.set(this.self, this.last);
     if (this.#voters === null) return this.#follow(this.epoch, null);
@@ -620,7 +633,7 @@ export class Member {
     this.#count(standing);
   }
 
-  /** Begins to lead, with an entry of its own epoch: once that is agreed, so is all before it. */
+  /** Takes office with a no-op entry. Committing it commits all earlier entries. */
   #begin(): void {
     this.#role = 'leader';
     this.#leader = this.self;
@@ -645,19 +658,20 @@ export class Member {
 
   // The leader's side.
 
-  /** Brings the followers what was appended since the last batch, in one message each. */
+  /** Sends each follower the entries appended since the last batch, in one message. */
   #bringAll(): void {
     if (!this.#isBringDue) return;
     this.#isBringDue = false;
     for (const number of this.#followers?.numbers() ?? []) this.#bring(number, false);
   }
 
-  /** Brings a follower the next entries. With `isSign`, it is sent at least a sign of life. */
+  /** Sends a follower its next entries. With `isSign`, sends a heartbeat if there are none. */
   #bring(to: MemberNumber, isSign: boolean): void {
     const followers = this.#followers as Followers;
     const { epoch } = this;
     const isWitness = partOf(this.members, to) === 'witness';
-    // A witness must not be the only one that has an entry after a power cut: it supports no member that lacks it.
+    // After a power failure a witness must not be the only member with an entry: it would refuse its vote to all
+    // others.
     const last = isWitness ? Math.min(this.last.index, this.#durable) : this.last.index;
     for (let isFirst = true; ; isFirst = false) {
       const next = followers.nextOf(to);
@@ -675,7 +689,7 @@ export class Member {
     }
   }
 
-  /** Brings the next piece, and the same one again if no answer came for as long as an election waits. */
+  /** Sends the next snapshot chunk. An unacknowledged chunk is sent again after an election timeout. */
   #bringSnapshot(to: MemberNumber, isSign: boolean): void {
     const { epoch } = this;
     const snapshot = this.#log.start;
@@ -704,7 +718,7 @@ export class Member {
     if (this.isLeader) this.#bring(from, false);
   }
 
-  /** Raises the index up to which entries are agreed. Only entries of this leader's own epoch are counted. */
+  /** Advances the commit index. Only entries of the current epoch commit by counting replicas (Raft, section 5.4.2). */
   #agree(): void {
     const followers = this.#followers as Followers;
     const held = [...this.members]
@@ -714,13 +728,12 @@ export class Member {
     const index = held[Math.floor(held.length / 2)] ?? 0;
     if (index <= this.#agreed || this.#log.at(index)?.epoch !== this.epoch) return;
     this.#agreed = index;
-    // A leader that was removed leads until the others know it.
+    // A removed leader steps down once its removal is committed.
     if (!this.members.has(this.self) && this.#log.changedAt <= index) this.#follow(this.epoch, null);
   }
 
   /**
-   * Tells followers up to where entries are agreed: at once where somebody waits for it. The others hear it with the next
-   * entries, or with the next tick.
+   * Sends the commit index immediately to followers that wait for it. The others get it with the next entries or tick.
    */
   #announce(): void {
     const position = this.#log.at(this.#agreed);
@@ -739,7 +752,7 @@ export class Member {
     this.#send.push({ to, message: { kind: 'handOver', epoch: this.epoch } });
   }
 
-  /** Confirms reads for which a majority has said that this member leads, and begins a round for those that came since. */
+  /** Releases the reads whose round a quorum has acknowledged, and starts a round for newer reads. */
   #confirmReads(): void {
     const followers = this.#followers;
     if (followers === null || !this.isSettled) return;
@@ -747,7 +760,7 @@ export class Member {
       this.#round += 1;
       this.#waitingReads.push({ round: this.#round, index: this.#agreed, reads: this.#newReads });
       this.#newReads = [];
-      // The others hear of the round with the next heartbeat.
+      // Slower followers learn of the round from the next heartbeat.
       for (const number of followers.prompt()) {
         if (partOf(this.members, number) !== 'learner') this.#bring(number, true);
       }
@@ -765,11 +778,11 @@ export class Member {
   #appendFrom(from: MemberNumber, message: Append): void {
     this.#heardLeader(from);
     const { before, entries, agreed } = message;
-    // The answer waits for the disk, and the leader must not take that for silence.
+    // The response waits for the disk. Meanwhile the leader must not count this follower as unreachable.
     if (this.#unflushed.length > 0 && !this.#isHanging) {
       this.#send.push({ to: from, message: { kind: 'alive', epoch: this.epoch } });
     }
-    // Agreed entries are the same everywhere.
+    // Committed entries are identical on all members.
     const isBelow = before.index < this.#agreed;
     if (!isBelow && !this.#log.has(before)) {
       return this.#answerAppend(from, message, false, this.#lastBefore(before.index));
@@ -782,13 +795,13 @@ export class Member {
   }
 
   #heardLeader(from: MemberNumber): void {
-    assert(!this.isLeader, 'an epoch has one leader');
+    assert(!this.isLeader, 'an epoch has at most one leader');
     this.#follow(this.epoch, from);
     this.#heard = this.#now;
     this.#silences = 0;
   }
 
-  /** The last index up to which the log may equal the leader's, which has another entry at `index`. */
+  /** The highest index at which this log may match the leader's, given a conflict at `index`. */
   #lastBefore(index: number): number {
     if (index > this.last.index) return this.last.index;
     const wrong = this.#log.at(index)?.epoch;
@@ -846,7 +859,7 @@ function hasVoter(members: Members): boolean {
   return [...members.values()].some(({ part }) => part === 'voter');
 }
 
-/** The number of members that are counted in one of two groups only, or hold data in one of them only. */
+/** The number of members whose role as a voter or witness differs between two memberships. */
 function countDifferences(before: Members, after: Members): number {
   const counted = (members: Members, number: MemberNumber): string => {
     const part = partOf(members, number);

@@ -31,7 +31,6 @@ export interface Header {
 
 const WRITER = new ByteWriter(64 * 1024);
 
-/** Encodes messages of one member to another. */
 export function encodeMessages(messages: readonly Message[], header: Header | null = null): Uint8Array {
   const writer = WRITER;
   if (header !== null) {
@@ -58,18 +57,18 @@ function hasHeader(bytes: Uint8Array): boolean {
 function readHeader(reader: ByteReader): Header {
   for (const _ of HEADER_MARK) reader.number();
   const [version, order] = [reader.number(), ORDER_NAMES[reader.number()]];
-  if (order === undefined) throw new RangeError('an unknown order');
+  if (order === undefined) throw new RangeError('unknown election protocol');
   return { version, order };
 }
 
-/** Decodes messages. Throws a RangeError if these are none. */
+/** Throws a RangeError if the bytes are malformed. */
 export function decodeMessages(bytes: Uint8Array): readonly Message[] {
   const reader = new ByteReader(bytes);
   if (hasHeader(bytes)) readHeader(reader);
   const messages: Message[] = [];
   for (let left = reader.number(); left > 0; left--) {
     const kind = KINDS[reader.number()];
-    if (kind === undefined) throw new RangeError('a message of no known kind');
+    if (kind === undefined) throw new RangeError('unknown message kind');
     messages.push(readRest(reader, kind, reader.number()));
   }
   return messages;

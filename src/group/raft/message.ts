@@ -1,6 +1,6 @@
 import type { Entry, MemberNumber, Position, SnapshotHead } from './entry.js';
 
-/** The messages between members. Each message carries the epoch that its sender is in, or stands for. */
+/** The messages between members. Each carries the sender's epoch, or the epoch that it campaigns for. */
 export type Message =
   | Ask
   | Support
@@ -15,13 +15,13 @@ export type Message =
   | Wait
   | Alive;
 
-/** Asks for support as the leader of an epoch. */
+/** Raft's RequestVote. */
 export interface Ask {
   readonly kind: 'ask';
   readonly epoch: number;
-  /** True to hear who would give support: nobody changes its epoch for that. */
+  /** Pre-vote: no epoch changes. */
   readonly isTrial: boolean;
-  /** True if the leader itself wants to be followed by the sender. */
+  /** True if the leader is transferring leadership to the sender. */
   readonly isHandedOver: boolean;
   readonly last: Position;
 }
@@ -35,16 +35,15 @@ export interface Support {
   readonly last: Position;
 }
 
-/** Brings entries of the leader's log, or none as a sign of life. */
+/** Raft's AppendEntries. Without entries it is a heartbeat. */
 export interface Append {
   readonly kind: 'append';
   readonly epoch: number;
-  /** The position in the leader's log before the first of `entries`. */
+  /** The position that precedes `entries` in the leader's log. */
   readonly before: Position;
   readonly entries: readonly Entry[];
-  /** The index up to which the entries are agreed. */
   readonly agreed: number;
-  /** The leader's last round of confirmation. */
+  /** The leader's latest read round. */
   readonly round: number;
 }
 
@@ -53,45 +52,45 @@ export interface Appended {
   readonly epoch: number;
   /** False if the sender's log has no entry at the position `before`. */
   readonly isTaken: boolean;
-  /** Taken: the index up to which the logs are equal. Otherwise the last index where they may be. */
+  /** If accepted, the index up to which the logs match. Otherwise the highest index at which they may. */
   readonly index: number;
-  /** The index of `before` in the message that is answered. */
+  /** The index of `before` in the request. */
   readonly before: number;
   readonly round: number;
-  /** True if somebody waits here for what is agreed. */
+  /** True if a request at the follower is waiting for the commit index. */
   readonly isWaiting: boolean;
 }
 
-/** Asks the leader to tell at once what is agreed. */
+/** Asks the leader to send the commit index without delay. */
 export interface Wait {
   readonly kind: 'wait';
   readonly epoch: number;
 }
 
-/** Says that the entry at a position is agreed, and so are all before it. It needs no answer. */
+/** Announces that the log is committed up to a position. It has no response. */
 export interface Agreed {
   readonly kind: 'agreed';
   readonly epoch: number;
   readonly position: Position;
 }
 
-/** Asks a supporter for its log, as the sender's may lack agreed entries. */
+/** Requests a voter's log, because the candidate's may lack committed entries. */
 export interface Fetch {
   readonly kind: 'fetch';
   readonly epoch: number;
   readonly after: number;
 }
 
-/** Answers `Fetch` with the entries after a position. */
+/** The response to `Fetch`: the entries after a position. */
 export interface Tail {
   readonly kind: 'tail';
   readonly epoch: number;
-  /** Null if a snapshot stands for the entry at this position. */
+  /** Null if that position has been compacted. */
   readonly before: Position | null;
   readonly entries: readonly Entry[];
 }
 
-/** Brings a piece of a snapshot. Its sender fills in the bytes from `offset` on. */
+/** Raft's InstallSnapshot: one chunk of a snapshot. The host fills in the bytes from `offset` on. */
 export interface Piece {
   readonly kind: 'piece';
   readonly epoch: number;
@@ -105,17 +104,17 @@ export interface PieceTaken {
   readonly kind: 'pieceTaken';
   readonly epoch: number;
   readonly index: number;
-  /** The number of bytes that the sender has; -1 if it has the whole snapshot, or needs none. */
+  /** The number of bytes received; -1 if the follower has the whole snapshot, or needs none. */
   readonly offset: number;
 }
 
-/** Has the receiver stand for the leadership at once. */
+/** Makes the receiver campaign immediately, to transfer leadership. */
 export interface HandOver {
   readonly kind: 'handOver';
   readonly epoch: number;
 }
 
-/** Tells the leader that a follower is there, whose answer waits for its disk. */
+/** Shows the leader that a follower is alive while its response waits for the disk. */
 export interface Alive {
   readonly kind: 'alive';
   readonly epoch: number;

@@ -2,24 +2,24 @@ import type { Random } from '../../base/random.js';
 import { type MemberNumber, type Members, partOf } from './entry.js';
 
 /**
- * A way to change the leader. While a leader lives, all ways are the same: it appends, a majority stores, all apply.
- * They differ in who may stand for an epoch, and in how the log of the new leader comes to hold all agreed entries.
+ * A leader election protocol. Replication under a stable leader is the same for all. They differ in which members may
+ * campaign for an epoch, and in how the new leader obtains all committed entries.
  */
 export interface Order {
-  /** True if a member first hears whether others would support it, before anybody changes its epoch. */
+  /** True if a candidate polls the voters before any member changes its epoch. */
   readonly hasTrial: boolean;
   /**
-   * True if nobody supports a member whose log may lack entries of its own: then the log of the new leader is never cut.
-   * False if the new leader takes over the best log among its supporters.
+   * True if voters reject a candidate whose log is less up-to-date than theirs, so a new leader never truncates its
+   * log. False if the new leader adopts the most recent log among its voters.
    */
   readonly refusesBehind: boolean;
-  /** The epoch for which the member may stand after `silences` time-outs in a row without a leader; null if it may not. */
+  /** The epoch to campaign for after `silences` consecutive election timeouts; null if it is not this member's turn. */
   epochFor(self: MemberNumber, epoch: number, silences: number, members: Members): number | null;
-  /** Milliseconds until the member stands again, of which the last `silences` attempts failed. */
+  /** The randomized election timeout in milliseconds, after `silences` failed attempts. */
   pauseMs(electionMs: number, silences: number, random: Random): number;
 }
 
-/** As in Raft: anyone stands, and the voters refuse whoever is behind them. */
+/** Raft: any voter may campaign, and voters reject candidates with an older log. */
 export const RAFT: Order = {
   hasTrial: true,
   refusesBehind: true,
@@ -27,10 +27,7 @@ export const RAFT: Order = {
   pauseMs: (electionMs, _silences, random) => electionMs + random.below(electionMs),
 };
 
-/**
- * As in Viewstamped Replication: the voters follow each other in a ring, and each epoch belongs to one of them. Two dead
- * neighbours cost two time-outs.
- */
+/** Viewstamped Replication: epochs are assigned to the voters round-robin. Two dead neighbours cost two timeouts. */
 export const VIEWSTAMPED: Order = {
   hasTrial: true,
   refusesBehind: false,
@@ -42,7 +39,7 @@ export const VIEWSTAMPED: Order = {
   pauseMs: (electionMs, _silences, random) => electionMs + random.below(Math.ceil(electionMs / 4)),
 };
 
-/** As in Multi-Paxos: anyone stands with a higher ballot at any time, and longer pauses end their duels. */
+/** Multi-Paxos: any voter may campaign with a higher ballot, and exponential backoff resolves duelling proposers. */
 export const MULTI_PAXOS: Order = {
   hasTrial: false,
   refusesBehind: false,
@@ -50,7 +47,7 @@ export const MULTI_PAXOS: Order = {
   pauseMs: (electionMs, silences, random) => electionMs + random.below(electionMs * 2 ** Math.min(silences, 5)),
 };
 
-/** The values of `--order`. Messages encode an order as its position in this list. */
+/** The values of `--order`. Messages encode one as its index in this list. */
 export const ORDER_NAMES = ['raft', 'vr', 'paxos'] as const;
 
 /** The leader election protocol of a group: Raft, Viewstamped Replication or Multi-Paxos. */

@@ -123,7 +123,10 @@ export class Agent {
     );
   }
 
-  /** Holds all responses until a majority stores what has been written. It is for commits that did not wait for that. */
+  /**
+   * Holds all responses until a quorum stores the WAL written so far. It covers commits that did not wait for the
+   * standbys.
+   */
   hold(): void {
     this.#term?.hold();
   }
@@ -171,7 +174,7 @@ export class Agent {
     this.poll();
   }
 
-  /** Stops the server for good. A primary first sends its WAL to the standbys, and then resigns. */
+  /** Stops the server permanently. A primary first sends its WAL to the standbys, and then resigns. */
   stop(done: Done<void>): void {
     // A copy may take hours.
     if (this.#term === null) this.#standby.fence();
@@ -191,7 +194,7 @@ export class Agent {
     this.#log.warn({}, `PostgreSQL: ${error.message}`);
   }
 
-  /** Reads the record. A new epoch cuts all ties to the former primary before anything else happens. */
+  /** Reads the record. A new epoch fences off the former primary before anything else happens. */
   #observe(): void {
     const { group, clock } = this.#parts;
     const [before, view] = [this.#view, group.view()];
@@ -299,7 +302,7 @@ export class Agent {
       yield* call<void>((done) => server.create({ ...owner, followed: 1 }, done));
       const system = yield* call<string>((done) => server.startPrimary(config, done));
       if (this.#epoch.number === epoch) this.#term = new Term(this.#parts, { epoch, since, history: [], system });
-      return this.#log.info({}, 'this member has created the database, and leads PostgreSQL');
+      return this.#log.info({}, 'this member has created the database, and is the PostgreSQL primary');
     }
     const replayed = yield* this.#standby.locate(record, view);
     const { position, isFailing } = this.#standby;
@@ -322,12 +325,12 @@ export class Agent {
     server.save({ ...owner, followed: epoch, floor: { timeline: epoch, lsn: 0 } });
     if (this.#epoch.number !== epoch) return;
     this.#term = new Term(this.#parts, { epoch, since, history, system: replayed.system ?? undefined });
-    this.#log.info({ ms: Math.round(clock.now() - begun) }, 'this member leads PostgreSQL');
+    this.#log.info({ ms: Math.round(clock.now() - begun) }, 'this member was promoted to PostgreSQL primary');
   }
 
   *#serve(term: Term, record: StoredRecord, view: GroupView): Task<void> {
     if (record.switchTo === undefined || !record.isReady) return yield* term.step(record, view);
-    this.#log.info({ member: record.switchTo }, 'this member hands PostgreSQL over');
+    this.#log.info({ member: record.switchTo }, 'switchover: demoting the PostgreSQL primary at this member');
     yield* this.#demote();
   }
 

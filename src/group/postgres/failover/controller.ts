@@ -23,7 +23,7 @@ const ELECTION_POLL_MS = 40;
 const SILENT_TICKS = 30;
 /** A primary that refuses this many connections in a row is replaced immediately. */
 const REFUSALS_MAX = 2;
-/** The milliseconds that a new group waits for all members, before a majority creates the database. */
+/** The milliseconds that a new group waits for all members, before a quorum creates the database. */
 const BOOTSTRAP_MS = 10_000;
 /** The milliseconds that an election waits for the target of a switchover. */
 const PREFERRED_MS = 5_000;
@@ -175,7 +175,7 @@ export class FailoverController {
     const { epoch, preferred } = record;
     if (this.#election.epoch !== epoch) this.#election = { epoch, since: now };
     if (!record.isFounded) return { ...record, primary: view.self, voters: view.voters };
-    // Only a rescue, which changes the id of the group, gives up the commits that a lost majority may have stored.
+    // Only a rescue, which changes the id of the group, gives up the commits that a lost quorum may have stored.
     const counted = record.group === view.id ? record.voters : survivingVoters(record.voters, view.voters);
     const voters = record.established === 0 ? view.voters : counted;
     // A member reports a position after it has fenced itself, so no commit is acknowledged that all of them lack.

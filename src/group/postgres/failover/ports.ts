@@ -28,7 +28,7 @@ export interface MemberState {
   readonly pendingRestart?: readonly string[];
   /** A condition that needs an operator, and what to do about it. */
   readonly problem?: string;
-  /** At a primary that serves: the members whose majority acknowledges its commits. */
+  /** At a serving primary: the members from which its commit quorum is drawn. */
   readonly voters?: readonly number[];
 }
 
@@ -41,7 +41,7 @@ export interface GroupView {
   readonly voters: readonly number[];
   /** All members that may run PostgreSQL: the voters and the learners, unless their permissions were revoked. */
   readonly members: readonly number[];
-  /** True while the member's disk fails, so that it takes no part in the group. */
+  /** True while a disk failure keeps the member out of the group. */
   readonly hasFault: boolean;
 }
 
@@ -49,7 +49,7 @@ export interface GroupView {
 export type PeerReply = { readonly state: MemberState | null; readonly hasLeader: boolean } | 'refused' | 'silent';
 
 export interface Group {
-  /** Null while this replica is no member. */
+  /** Null while this replica is not a member. */
   view(): GroupView | null;
   /** The record as this member has applied it, which may be stale; null if there is none. */
   read(): StoredRecord | null;
@@ -111,7 +111,7 @@ export interface PrimaryConfig {
 }
 
 export interface PrimaryStatus {
-  /** True if the running server makes each commit wait for a majority of the configured voters. */
+  /** True if the running server makes each commit wait for a quorum of the configured voters. */
   readonly isConfigured: boolean;
   readonly flushed: Lsn;
   /** By member, the position that each streaming standby has flushed. */
@@ -142,7 +142,10 @@ export interface Server {
   create(standing: Standing, done: Done<void>): void;
   /** Recovers a database that Barista did not create, and prepares it to run as a standby. */
   adopt(standing: Standing, done: Done<void>): void;
-  /** Copies the primary's database, then replaces the old data atomically. `keepsOld`: the old data is set aside for good. */
+  /**
+   * Copies the primary's database, then replaces the old data atomically. `keepsOld`: the old data is set aside, not
+   * deleted.
+   */
   copy(upstream: Upstream, standing: Standing, keepsOld: boolean, done: Done<void>): void;
   /** True if a rewind is available, and cheaper than a copy. The server must be running. */
   isWorthRewinding(done: Done<boolean>): void;
@@ -152,22 +155,22 @@ export interface Server {
   trim(timeline: number): void;
   /** Starts a standby, which is fenced. */
   startStandby(done: Done<void>): void;
-  /** Starts a primary, and waits until it accepts connections. Answers with the system identifier. */
+  /** Starts a primary, and waits until it accepts connections. Returns the system identifier. */
   startPrimary(config: PrimaryConfig, done: Done<string>): void;
   /** `fast` sends the remaining WAL to the standbys, within a time limit. */
   stop(how: 'fast' | 'immediate', done: Done<void>): void;
-  /** Stops streaming, and aborts a copy or a rewind. WAL may still arrive until `replayed` has answered. */
+  /** Stops streaming, and aborts a copy or a rewind. WAL may still arrive until `replayed` has completed. */
   fence(): void;
-  /** Answers with null while a fenced standby still has WAL to replay. `isUrgent`: nothing may delay the replay. */
+  /** Returns null while a fenced standby still has WAL to replay. `isUrgent`: nothing may delay the replay. */
   replayed(isUrgent: boolean, done: Done<Replayed | null>): void;
   /** Streams from the primary. `member` is the name under which commits are acknowledged; null: none are. */
   follow(upstream: Upstream, member: number | null): void;
   standbyStatus(done: Done<StandbyStatus>): void;
   /** False if the primary has another database, or no longer has the WAL that follows `replayed`. */
   canCatchUp(upstream: Upstream, replayed: Lsn, done: Done<boolean>): void;
-  /** Promotes a fenced standby to the timeline `config.epoch`. Answers with the history of that timeline. */
+  /** Promotes a fenced standby to the timeline `config.epoch`. Returns the history of that timeline. */
   promote(config: PrimaryConfig, done: Done<History>): void;
-  /** Applies the configuration, and reports. `flushes`: all WAL that has been written is flushed first. */
+  /** Applies the configuration, and returns the status. `flushes`: all WAL that has been written is flushed first. */
   primaryStatus(config: PrimaryConfig, flushes: boolean, done: Done<PrimaryStatus>): void;
   /** Uses up the transaction ids that an earlier primary may have assigned: those near its own and near `xid`. */
   skipXids(xid: number, done: Done<void>): void;

@@ -23,7 +23,7 @@ export interface PrimaryRecord {
   readonly isFounded: boolean;
   /** The ancestors of the primary's timeline. */
   readonly history: History;
-  /** The members of which a majority stores each commit. */
+  /** A quorum of these members stores each commit. */
   readonly voters: readonly number[];
   /** The primary's `postgresql.auto.conf`, which the standbys copy. */
   readonly settings?: string | undefined;
@@ -32,7 +32,7 @@ export interface PrimaryRecord {
   readonly directEpoch?: number | undefined;
   /** The system identifier of the database. */
   readonly system?: string | undefined;
-  /** The last epoch whose timeline a majority stored; 0 if no client has been served from this database yet. */
+  /** The last epoch whose timeline a quorum stored; 0 if no client has been served from this database yet. */
   readonly established?: number | undefined;
   /** The id that the group had then. It differs after a rescue or a move. */
   readonly group?: string | undefined;
@@ -46,7 +46,7 @@ export interface PrimaryRecord {
   readonly secretHolders?: readonly number[] | undefined;
   /** The member that wins the election if no other one has more WAL. */
   readonly preferred?: number | undefined;
-  /** Asks the primary to hand over to this member. */
+  /** Requests a switchover to this member. */
   readonly switchTo?: number | undefined;
   /** True while automatic failover and automatic rebuilds are suspended. */
   readonly isPaused?: boolean | undefined;

@@ -24,12 +24,12 @@ export class Standby {
   /** The position to report in the current epoch; null while it is unknown. */
   position: Position | null = null;
   behind: NonNullable<MemberState['behind']> | null = null;
-  /** True if the data needs a rebuild that a pause holds up. */
+  /** True if the data needs a rebuild, but failover is paused. */
   isRebuildDue = false;
   readonly #parts: StandbyParts;
   /** The primary that the server streams from; null while it is fenced. */
   #upstream: Upstream | null = null;
-  /** Counts the fences. A result from before the last one is void. */
+  /** Counts the calls of `fence`. A result from before the last one is stale. */
   #fences = 0;
   #starts = 0;
   #hasStreamed = false;
@@ -55,7 +55,7 @@ export class Standby {
     return this.#hasStreamed && this.#parts.server.role === 'standby';
   }
 
-  /** True after the server has exited several times without getting to work. */
+  /** True after the server has exited several times during startup. */
   get isFailing(): boolean {
     return this.#starts > 2;
   }
@@ -69,7 +69,7 @@ export class Standby {
     this.#parts.server.fence();
   }
 
-  /** Returns the standing if the data belongs to the group's database; null if it must be replaced. */
+  /** Returns the data's status if it belongs to the group's database; null if it must be replaced. */
   standingIn(record: PrimaryRecord | null, { id, self }: GroupView): Standing | null {
     const { standing } = this.#parts.server;
     if (standing === null || record === null) return standing;
@@ -201,7 +201,7 @@ export class Standby {
     const fences = this.#fences;
     // After a rescue, this member may have commits that the new primary lacks.
     const isOwn = standing !== null && (standing.group ?? view.id) === view.id;
-    // A rewind destroys this copy of the commits, so a majority must have them without this member.
+    // A rewind destroys this copy of the commits, so a quorum must have them without this member.
     const mayRewind = hasDiverged && isOwn && record.established === record.epoch;
     const rewinds = mayRewind && (yield* call<boolean>((done) => server.isWorthRewinding(done)));
     if (server.role !== null) yield* call<void>((done) => server.stop(rewinds ? 'fast' : 'immediate', done));

@@ -35,7 +35,7 @@ export interface Promotion {
   readonly system: string | undefined;
 }
 
-/** The time of this process as the primary of one epoch. It decides when clients may be served. */
+/** This process's tenure as the primary of one epoch. It decides when clients may be served. */
 export class Term {
   /** True once new transactions get ids that no earlier primary has assigned. */
   hasSkippedXids = false;
@@ -44,13 +44,16 @@ export class Term {
   readonly #parts: TermParts;
   readonly #promotion: Promotion;
   #leaseUntil = Number.NEGATIVE_INFINITY;
-  /** True while a majority stores everything that clients can see. */
+  /** True while a quorum stores everything that clients can see. */
   #isReplicated = false;
-  /** The WAL that a majority must store before clients are served; null until it is measured. */
+  /** The WAL that a quorum must store before clients are served; null until it is measured. */
   #barrier: Lsn | null = null;
   #holds = 0;
   #checkedAt = Number.NEGATIVE_INFINITY;
-  /** A check whose WAL a majority does not store yet, and the next transaction id at the last one that it does. */
+  /**
+   * A status sample whose WAL a quorum does not store yet, and the next transaction id of the last sample that it does
+   * store.
+   */
   #sample: PrimaryStatus | null = null;
   #replicatedXid = 0;
   /** The WAL that the current voters must store before the voters change again. */
@@ -85,7 +88,7 @@ export class Term {
     this.#leaseUntil = Math.max(this.#leaseUntil, askedAt + LEASE_MS);
   }
 
-  /** Holds responses until a majority stores all WAL that has been written by now. */
+  /** Holds responses until a quorum stores the WAL written so far. */
   hold(): void {
     this.#isReplicated = false;
     this.#barrier = null;
@@ -115,7 +118,7 @@ export class Term {
       return yield* this.#write(record, { isReady: true, isFounded: true, history, system, settings, ...address });
     }
     const voters = view.voters.includes(view.self) ? survivingVoters(record.voters, view.voters) : record.voters;
-    // No commit would be acknowledged any more. The primary has them all.
+    // Without a quorum of voters no commit would be acknowledged again. The primary has all earlier commits.
     if (voters !== record.voters) return yield* this.#write(record, { voters });
     if (!status.isConfigured) return this.hold();
     if (!this.hasSkippedXids) {
@@ -127,7 +130,7 @@ export class Term {
     if (holds !== this.#holds) return;
     this.#barrier ??= status.flushed;
     if (!isStored(this.#barrier, status, config)) {
-      // A new voter may complete the majority.
+      // A new voter may complete the quorum.
       if (record.established === epoch) yield* this.#changeVoters(record, view, status);
       return;
     }
@@ -153,8 +156,8 @@ export class Term {
   }
 
   /**
-   * Voters change one at a time, so that each majority intersects the previous one. Commits of still earlier voters must be
-   * on a majority of the current or of the next ones. A new voter must be streaming.
+   * Voters change one at a time, so that each quorum intersects the previous one. Commits of still earlier voters must
+   * be on a quorum of the current or of the next ones. A new voter must be streaming.
    */
   *#changeVoters(record: StoredRecord, view: GroupView, status: PrimaryStatus): Task<void> {
     const added = view.voters.find((number) => !record.voters.includes(number) && status.standbys.has(number));
@@ -179,7 +182,7 @@ export function configOf({ epoch, voters, secret }: PrimaryRecord, { self }: Gro
   return { epoch, self, voters, secret };
 }
 
-/** True if a majority of the voters has flushed the WAL up to `lsn`. */
+/** True if a quorum of the voters has flushed the WAL up to `lsn`. */
 function isStored(lsn: Lsn, { standbys }: PrimaryStatus, { self, voters }: PrimaryConfig): boolean {
   return voters.filter((number) => number === self || (standbys.get(number) ?? -1) >= lsn).length >= majorityOf(voters);
 }

@@ -23,7 +23,7 @@ export interface DirectOptions {
   readonly certificate?: HostCertificate | undefined;
 }
 
-/** The TCP port of a member's PostgreSQL, and the way to that of the primary. */
+/** The TCP port of a member's PostgreSQL, and direct connections to that of the primary. */
 export class DirectPort {
   /** The port of the running server; undefined if it has none. */
   port: number | undefined;

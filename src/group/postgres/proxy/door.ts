@@ -20,41 +20,41 @@ import { type First, type MemberRequest, writeError, writeStartup } from './mess
 import { ASYNCHRONOUS_COMMIT, Session } from './session.js';
 import { join, KEEPALIVE_MS, type Primary, reach, reachSocket } from './way-to-primary.js';
 
-/** How long a client waits for a primary. Most changes of it take a second or two. */
+/** How long a client waits for a primary. Most failovers take a second or two. */
 const WAIT_MS_MAX = 15_000;
 const TRY_AGAIN_MS = 30;
 /** The milliseconds between two checks of the permissions behind open connections, and of the members. */
 const CHECK_MS = 500;
-/** The beginning of PostgreSQL's answer to a client that needs no password. */
+/** AuthenticationOk: PostgreSQL's first response to a client that needs no password. */
 const AUTHENTICATED = Buffer.from('R\0\0\0\x08\0\0\0\0', 'latin1');
 /** The most connections of clients and members at a time. PostgreSQL has a limit of its own, max_connections. */
 const CONNECTIONS_MAX = 5_000;
 
-/** An option of a connection for Barista, as in `options=-cbarista.read=here`. */
+/** A connection option for Barista, as in `options=-cbarista.read=here`. */
 const OPTION = /(?:^|\s)-(?:c\s*|-)barista\.(\S*)/;
 
-/** The PostgreSQL of this member, as its door sees it. */
+/** This member's PostgreSQL, as the proxy sees it. */
 export interface Inside {
   /** True once the replica is a member of its group. */
   readonly isMember: boolean;
-  /** True while the member takes no part in its group, since its disk fails. */
+  /** True while a disk failure keeps the member out of its group. */
   readonly hasDiskFault: boolean;
   readonly socket: string;
   readonly epoch: number;
-  /** Whether the primary is here, and may answer clients. */
+  /** Whether the primary is local, and may respond to clients. */
   readonly gate: GateState;
-  /** True if the primary is here, and takes standbys. */
+  /** True if the primary is local, and accepts standbys. */
   readonly isPrimary: boolean;
-  /** True if the member may be read as it is. */
+  /** True if the local server may serve reads. */
   readonly isReadable: boolean;
   /** The primary at another member. */
   readonly primary: Primary | null;
   /** The secret of the members; undefined while the group has none. */
   readonly secret: string | undefined;
   readonly peers: Peers;
-  /** Returns the number of the member that this replica is; undefined if it is none. */
+  /** Returns a replica's member number; undefined if it is not a member. */
   numberOf(replica: string): number | undefined;
-  /** Closes the gate until a majority stores all WAL that has been written by now. */
+  /** Closes the gate until a quorum stores the WAL written so far. */
   hold(): void;
 }
 
@@ -72,8 +72,8 @@ interface Reached {
 }
 
 /**
- * The port that speaks PostgreSQL's protocol. It brings each client to the primary, wherever that is, and takes what other
- * members bring.
+ * The proxy for PostgreSQL's protocol. It routes each client to the current primary, and accepts the connections that
+ * other members relay.
  */
 export class Door {
   readonly #inside: Inside;
@@ -87,7 +87,7 @@ export class Door {
   readonly #sessions = new Set<Socket>();
   readonly #gate: Gate;
   readonly #members: MemberConnections;
-  /** The connections that rest on a certificate, each with a function that tells whether it is still permitted. */
+  /** The connections authenticated by a certificate, each with a check that it is still permitted. */
   readonly #permitted = new Map<Socket, () => boolean>();
   readonly #timer: NodeJS.Timeout;
 
@@ -109,11 +109,11 @@ export class Door {
 
   async listen(at: Address): Promise<Address> {
     const address = await listenAt(this.#server, at);
-    this.#server.on('error', (error) => this.#log.warn({}, `a client was not accepted: ${error.message}`));
+    this.#server.on('error', (error) => this.#log.warn({}, `failed to accept a client: ${error.message}`));
     return address;
   }
 
-  /** Ends the sessions with the primary. One at another member may never end by itself, as when its machine hangs. */
+  /** Closes the sessions with the primary. A remote one may otherwise never close, as when its machine hangs. */
   endSessions(): void {
     for (const socket of this.#sessions) socket.destroy();
     this.#sessions.clear();
@@ -134,7 +134,10 @@ export class Door {
     const isFull = this.#sockets.size >= CONNECTIONS_MAX;
     // A session takes a second descriptor, for its connection to the primary.
     if (isFull || !DESCRIPTORS.grant('session', 2)) {
-      const refusal = writeError('53300', isFull ? `there are ${CONNECTIONS_MAX} connections already` : NO_DESCRIPTORS);
+      const refusal = writeError(
+        '53300',
+        isFull ? `too many connections: the limit is ${CONNECTIONS_MAX}` : NO_DESCRIPTORS,
+      );
       socket.on('error', () => undefined).end(refusal, () => socket.destroy());
       return;
     }
@@ -149,7 +152,7 @@ export class Door {
   async #serve(raw: Socket): Promise<void> {
     const entrance = this.#entrance;
     let socket = raw;
-    /** The other side, once a secure connection has told who it is. */
+    /** The peer, once TLS has identified it. */
     let principal: Principal | null = null;
     for (;;) {
       const opening = await readOpening(socket);
@@ -158,7 +161,7 @@ export class Door {
       if (first.kind === 'encryption' || first.kind === 'handshake') {
         const isWanted = entrance !== null && principal === null && (first.kind === 'handshake' || first.isTls);
         if (first.kind === 'encryption') socket.write(isWanted ? 'S' : 'N');
-        else if (!isWanted) throw new Error('this server speaks no TLS');
+        else if (!isWanted) throw new Error('this server does not support TLS');
         if (!isWanted) continue;
         const secure = await entrance.secure(socket, first.kind === 'encryption' || first.isClient);
         if (secure === null) return;
@@ -166,7 +169,7 @@ export class Door {
         socket.on('error', () => undefined);
         continue;
       }
-      // Clients ask for this in plain text, also if their session is secure. The request holds a secret.
+      // Clients send this in plain text even if their session uses TLS. The request contains a secret key.
       if (first.kind === 'cancel') return this.#cancel(socket, opening.bytes);
       if (first.kind === 'member') return this.#serveMember(socket, first.request, principal);
       const role = first.parameters.get('user') ?? '';
@@ -190,10 +193,10 @@ export class Door {
     const option = OPTION.exec(options)?.[1];
     const isHere = option === 'read=here';
     if (option !== undefined && !isHere) {
-      const text = `connections have no option barista.${option}`;
-      return void socket.end(writeError('22023', text, 'Write barista.read=here to read at this member.'));
+      const text = `unknown connection option barista.${option}`;
+      return void socket.end(writeError('22023', text, 'Use barista.read=here to read at this member.'));
     }
-    // The primary would take changes, and the next one at this member would not.
+    // Otherwise writes would succeed only while this member happens to be the primary.
     const readOnly = new Map(parameters).set('options', `${options} -c default_transaction_read_only=on`);
     const startup = isHere ? writeStartup(version, readOnly) : bytes;
     const until = performance.now() + WAIT_MS_MAX;
@@ -201,7 +204,7 @@ export class Door {
       const there = isHere ? await this.#reachHere() : await this.#reachPrimary();
       if (there !== null) {
         there.socket.write(startup);
-        // PostgreSQL speaks first. If it is lost before, the client can still go to the next primary.
+        // Until PostgreSQL has responded, the client can still be routed to the next primary.
         const first = await readBytes(there.socket, AUTHENTICATED.length, WAIT_MS_MAX);
         if (first !== null && !(needsPassword && first.equals(AUTHENTICATED))) {
           there.socket.unshift(first);
@@ -225,18 +228,18 @@ export class Door {
     }
   }
 
-  /** Tells a client that has waited in vain what to do. */
+  /** The error for a client that has timed out waiting for a server. */
   #noPrimary(isHere: boolean): Buffer {
     if (!this.#inside.isMember) {
-      const hint = 'Found the group first, or have the replica join it: see `barista group status`.';
-      return writeError('57P03', 'this replica is no member of a group yet', hint);
+      const hint = 'Initialize the group first, or add the replica to it: see `barista group status`.';
+      return writeError('57P03', 'this replica is not a member of a group yet', hint);
     }
     if (this.#inside.hasDiskFault) {
       const hint = 'Connect to another member: `barista group status` names them.';
-      return writeError('57P03', 'this member takes no part in its group, since its disk fails', hint);
+      return writeError('57P03', 'this member is out of service, because its disk has failed', hint);
     }
-    const text = isHere ? 'this member does not follow the primary yet' : 'no member leads PostgreSQL';
-    return writeError('57P03', text, 'A majority of the members must run: see `barista group status`.');
+    const text = isHere ? 'this member is not streaming from the primary yet' : 'the group has no PostgreSQL primary';
+    return writeError('57P03', text, 'A majority of the members must be running: see `barista group status`.');
   }
 
   async #reachHere(): Promise<Reached | null> {
@@ -251,7 +254,7 @@ export class Door {
       const socket = await this.#openSession();
       return socket && { socket, gate: this.#gate };
     }
-    // Another member holds back itself what must not be known yet.
+    // The primary's own proxy gates the responses.
     const socket = primary === null ? null : await reach(primary, 'session', this.#secure);
     if (socket === null || primary?.epoch !== this.#inside.epoch) {
       socket?.destroy();
@@ -260,10 +263,10 @@ export class Door {
     return { socket: this.#registered(socket) };
   }
 
-  /** Connects to the primary at this member, for as long as it leads. */
+  /** Connects to the local primary. The session is closed when this member is demoted. */
   async #openSession(): Promise<Socket | null> {
     const there = this.#inside.gate === 'open' ? await reachSocket(this.#inside.socket) : null;
-    // The member may have lost the lead meanwhile.
+    // The gate may have closed meanwhile.
     if (there === null || this.#inside.gate !== 'open') {
       there?.destroy();
       return null;
@@ -294,7 +297,9 @@ export class Door {
     return wal === null ? this.#serveRelayed(socket) : join(socket, wal);
   }
 
-  /** Serves a client that another member has admitted. That member tries again if the connection ends without an answer. */
+  /**
+   * Serves a client that another member has admitted. That member retries if the connection closes without a response.
+   */
   async #serveRelayed(socket: Socket): Promise<void> {
     const opening = await readOpening(socket);
     if (opening?.first.kind === 'cancel') return this.#cancel(socket, opening.bytes);
@@ -305,18 +310,21 @@ export class Door {
     new Session(socket, there, { gate: this.#gate, isRelayed: true, isAsynchronous: isAsynchronous(opening.bytes) });
   }
 
-  /** Brings a cancel request to where its session may be, also while responses are held. PostgreSQL ignores those of others. */
+  /**
+   * Forwards a cancel request to every server that may have its session, even while responses are held. The others
+   * ignore it.
+   */
   async #cancel(socket: Socket, bytes: Buffer): Promise<void> {
     const { primary, socket: own } = this.#inside;
     const places = await Promise.all([reachSocket(own), primary && reach(primary, 'session', this.#secure)]);
-    // A client continues once the connection has ended, and expects the request to have arrived by then.
+    // A client continues once the connection has closed, and expects the request to have arrived by then.
     await Promise.all(places.map((place) => place && readBytes(place.on('error', () => undefined).end(bytes), 1)));
     for (const place of places) place?.destroy();
     socket.end();
   }
 }
 
-const OWN_ROLE_REFUSAL = refuse(`role "${OWN_ROLE}" is for Barista itself`, 'Connect as user=postgres.');
+const OWN_ROLE_REFUSAL = refuse(`role "${OWN_ROLE}" is reserved for Barista`, 'Connect as user=postgres.');
 
 function isAsynchronous(startup: Buffer): boolean {
   return ASYNCHRONOUS_COMMIT.test(startup.toString('latin1').replaceAll('\0', '='));

@@ -15,10 +15,10 @@ export interface Access {
   readonly refusalOf: (principal: Principal) => BaristaError | null;
 }
 
-/** Performs the TLS handshakes of the proxy, and decides who may connect. At least one of its parts is given. */
+/** Performs the TLS handshakes of the proxy, and authorizes clients. It needs `access`, `certificate` or both. */
 export class Entrance {
   readonly #access: Access | undefined;
-  /** Shows the replica's certificate, and the one with host names. */
+  /** The listeners that present the replica's certificate, and the one with host names. */
   readonly #cluster: SecureListener | null;
   readonly #host: SecureListener | null;
   readonly #arrivals = new Map<Arrival, (admitted: Admitted | null) => void>();
@@ -39,12 +39,14 @@ export class Entrance {
     this.#host = certificate === undefined ? null : new SecureListener({ ...parts, identity: certificate });
   }
 
-  /** True if members show certificates. */
+  /** True if members authenticate with certificates. */
   get hasCertificates(): boolean {
     return this.#access !== undefined;
   }
 
-  /** Resolves to the secure connection and its peer; null if it ended before. `isClient`: it speaks PostgreSQL's protocol. */
+  /**
+   * Resolves to the TLS connection and its peer; null if it closed first. `isClient`: the peer is a PostgreSQL client.
+   */
   async secure(
     raw: Socket,
     isClient: boolean,
@@ -68,7 +70,7 @@ export class Entrance {
   refusalOf(principal: Principal | null, role: string): BaristaError | null {
     if (principal === null) {
       return refuse(
-        'this server takes only secure connections',
+        'this server accepts only TLS connections',
         `Add sslmode=${this.#host === null ? 'verify-ca' : 'verify-full'}.`,
       );
     }
@@ -79,7 +81,9 @@ export class Entrance {
     if (name !== role)
       return refuse(`the certificate of ${name} is not for role "${role}"`, `Connect as that user: user=${name}.`);
     const refusal = this.#access.refusalOf(principal);
-    return refusal && refuse(refusal.message, `Any right will do, as that of \`barista user add ${name} --read\`.`);
+    return (
+      refusal && refuse(refusal.message, `Grant any permission, for example: \`barista user add ${name} --read\`.`)
+    );
   }
 }
 
@@ -88,7 +92,6 @@ export const MISSING_CERTIFICATE: BaristaError = refuse(
   'Add sslcert=FILE sslkey=FILE.',
 );
 
-/** The refusal of a client, with what it can do. */
 export function refuse(text: string, advice: string): BaristaError {
   return new BaristaError('ERR_DENIED', text, { advice });
 }

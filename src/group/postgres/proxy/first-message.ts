@@ -1,18 +1,18 @@
 import type { Socket } from 'node:net';
 import { type First, readFirst } from './messages.js';
 
-/** How long a client may take to say what it wants. PostgreSQL gives it as long. */
+/** How long a client may take to send its first message, as in PostgreSQL. */
 const FIRST_MS_MAX = 60_000;
 /** How long another member may take for a step of the handshake. */
 const REPLY_MS_MAX = 5_000;
 
-/** The first message of a connection, as bytes too. */
+/** The first message of a connection, parsed and raw. */
 export interface Opening {
   readonly first: First;
   readonly bytes: Buffer;
 }
 
-/** Reads the first message, and pauses the connection behind it. Resolves to null if it ends before. */
+/** Reads the first message, and pauses the socket after it. Resolves to null if it closes first. */
 export async function readOpening(socket: Socket): Promise<Opening | null> {
   let held: Buffer = Buffer.alloc(0);
   return new Promise((resolve, reject) => {
@@ -42,7 +42,7 @@ export async function readOpening(socket: Socket): Promise<Opening | null> {
   });
 }
 
-/** Reads this many bytes, and pauses the connection behind them. Resolves to null if they do not come in time. */
+/** Reads `count` bytes, and pauses the socket after them. Resolves to null on a timeout. */
 export async function readBytes(socket: Socket, count: number, limitMs = REPLY_MS_MAX): Promise<Buffer | null> {
   if (socket.destroyed) return null;
   let held: Buffer = Buffer.alloc(0);

@@ -1,19 +1,19 @@
 const HEAD_BYTES = 5;
 const NOTHING = Buffer.alloc(0);
 
-/** Finds the messages in a stream of PostgreSQL's protocol, after its first message: a type, a length, and the content. */
+/** Splits a PostgreSQL protocol stream, after its first message, into messages: a type, a length, and the content. */
 export class Frames {
-  /** The bytes of the present message that are yet to come. */
+  /** The remaining bytes of the current message. */
   #left = 0;
-  /** The beginning of a head that came without its end. */
+  /** An incomplete message header. */
   #head: Buffer = NOTHING;
 
-  /** True if the last message was whole. */
+  /** True at a message boundary. */
   get isBetween(): boolean {
     return this.#left === 0 && this.#head.length === 0;
   }
 
-  /** Calls `onMessage` for each message that begins here, with as much of its content as is there. */
+  /** Calls `onMessage` for each message that starts in this chunk, with as much of its content as has arrived. */
   push(chunk: Buffer, onMessage: (type: number, content: Buffer) => void): void {
     let bytes = chunk;
     let at = 0;
@@ -27,7 +27,7 @@ export class Frames {
     while (at < bytes.length) {
       const from = at + HEAD_BYTES;
       const length = from <= bytes.length ? bytes.readUInt32BE(at + 1) - 4 : 0;
-      // The state that PostgreSQL is in is one byte, which is not cut off.
+      // The one-byte content of ReadyForQuery, the transaction status, is never split from its header.
       if (from > bytes.length || (length === 1 && from === bytes.length)) {
         this.#head = Buffer.from(bytes.subarray(at));
         return;

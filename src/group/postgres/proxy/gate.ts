@@ -1,22 +1,22 @@
 import type { GateState } from '../failover/term.js';
 
-/** The pause between two looks at a gate that is closed. */
+/** The polling interval of a closed gate. */
 const LOOK_MS = 1;
 
-/** Lets something pass in order, now or later. `isLost` is true if it must not be known any more. */
+/** Runs callbacks in order, now or later. `isLost` is true if the response must never reach the client. */
 export type Pass = (run: (isLost: boolean) => void) => void;
 
 /**
- * Holds back what PostgreSQL says to clients until it may be known: while the member leads for certain, and a majority
- * has all that clients can see.
+ * Holds PostgreSQL's responses until they are safe to reveal: the primary has its lease, and a quorum stores everything
+ * that clients can see.
  *
- * PostgreSQL shows a commit whose wait for the standbys was cancelled, and reports that in its log just before. So an
- * answer passes only after all that stood in the log when the answer came: one turn of the event loop later.
+ * PostgreSQL makes a commit visible if its wait for the standbys is cancelled, and logs that just before. So a response
+ * passes only after the server log written before it has been read: one event loop turn later.
  */
 export class Gate {
   readonly #state: () => GateState;
   readonly #hold: () => void;
-  /** The answers that came in this turn of the event loop, and those that came before. */
+  /** The responses of this event loop turn, and the earlier ones. */
   #fresh: ((isLost: boolean) => void)[] = [];
   #held: ((isLost: boolean) => void)[] = [];
   #isScheduled = false;
@@ -25,7 +25,7 @@ export class Gate {
   readonly #asynchronous = new Set<object>();
   #hasAsynchronousEnded = false;
 
-  /** `hold` closes the gate until a majority stores all WAL that has been written by then. */
+  /** `hold` closes the gate until a quorum stores the WAL written so far. */
   constructor(state: () => GateState, hold: () => void) {
     this.#state = state;
     this.#hold = hold;

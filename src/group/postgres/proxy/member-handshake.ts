@@ -36,7 +36,7 @@ export async function requestAsMember(
   return (await readBytes(socket, 1))?.equals(ACCEPTED) === true;
 }
 
-/** Performs the primary's side, up to its answer. Resolves to true if the other side is a member. */
+/** Performs the primary's side, except for the final Y or N. Resolves to true if the peer is a member. */
 export async function authenticateMember(
   socket: Socket,
   request: MemberRequest,

@@ -1,15 +1,15 @@
 /*
- * The messages of PostgreSQL's protocol that Barista reads or writes: those that begin a connection, and errors. All
- * others pass as they are. See "Message Formats" in PostgreSQL's documentation.
+ * The messages of PostgreSQL's protocol that Barista reads or writes: startup messages and errors. All others pass
+ * through unchanged. See "Message Formats" in PostgreSQL's documentation.
  */
 
-/** The most bytes of a first message, as PostgreSQL has it. */
+/** The size limit of a first message, as in PostgreSQL. */
 export const FIRST_BYTES_MAX = 10_000;
 
 const SSL_REQUEST = 80_877_103;
 const GSS_REQUEST = 80_877_104;
 const CANCEL_REQUEST = 80_877_102;
-/** Begins a connection of another member. No version of the protocol has this number. */
+/** Starts a connection from another member. No protocol version has this number. */
 const MEMBER_REQUEST = 0x4241_5249;
 
 /** The first byte of a TLS connection. No message of PostgreSQL is that long. */
@@ -17,14 +17,14 @@ const HANDSHAKE = 0x16;
 
 /** The first message of a connection. */
 export type First =
-  /** A TLS handshake begins. PostgreSQL's clients name their protocol in it, and members do not. */
+  /** A TLS handshake. PostgreSQL's clients name their protocol in it (ALPN), and members do not. */
   | { readonly kind: 'handshake'; readonly isClient: boolean }
   | { readonly kind: 'encryption'; readonly isTls: boolean }
   | { readonly kind: 'cancel' }
   | { readonly kind: 'member'; readonly request: MemberRequest }
   | { readonly kind: 'startup'; readonly version: number; readonly parameters: ReadonlyMap<string, string> };
 
-/** The wish of one member at another, which must be the primary: to bring a client, or to follow. */
+/** A member's request to the primary's proxy: to relay a client session, or to stream WAL. */
 export interface MemberRequest {
   readonly wants: 'session' | 'wal';
   readonly epoch: number;
@@ -33,16 +33,16 @@ export interface MemberRequest {
   readonly nonce?: string;
 }
 
-/** Returns null until the whole message is there. Throws if it is none. */
+/** Returns null until the message is complete. Throws if it is malformed. */
 export function readFirst(bytes: Buffer): { readonly first: First; readonly length: number } | null {
   if (bytes.length < 8) return null;
   if (bytes[0] === HANDSHAKE) {
-    // The head of a record has five bytes, the last two of which are its length.
+    // A TLS record header has five bytes, the last two of which are the length.
     if (bytes.length < 5 + bytes.readUInt16BE(3)) return null;
     return { first: { kind: 'handshake', isClient: bytes.includes('\npostgresql') }, length: 0 };
   }
   const length = bytes.readUInt32BE(0);
-  if (length < 8 || length > FIRST_BYTES_MAX) throw new Error('this is not the protocol of PostgreSQL');
+  if (length < 8 || length > FIRST_BYTES_MAX) throw new Error('invalid PostgreSQL startup message');
   if (bytes.length < length) return null;
   return { first: firstOf(bytes.readUInt32BE(4), bytes.subarray(8, length)), length };
 }
@@ -77,7 +77,7 @@ function message(code: number, content: Buffer): Buffer {
   return Buffer.concat([head, content]);
 }
 
-/** An error that ends the connection. `code` is one of PostgreSQL's. */
+/** Encodes a FATAL error. `code` is its SQLSTATE. */
 export function writeError(code: string, text: string, hint?: string): Buffer {
   const fields = ['SFATAL', 'VFATAL', `C${code}`, `M${text}`, ...(hint === undefined ? [] : [`H${hint}`])];
   const content = Buffer.from(`${fields.join('\0')}\0\0`);

@@ -1,21 +1,21 @@
 import type { Socket } from 'node:net';
 import type { Pass } from './gate.js';
 
-/** How long the other side may take to read what is left when a connection ends. */
+/** How long the receiver may take to read the remaining bytes after the sender has closed. */
 const LAST_BYTES_MS_MAX = 30_000;
-/** The most bytes of one connection that wait at a gate before no more are read. */
+/** Reading pauses while this many bytes of a connection are held at the gate. */
 const HELD_BYTES_MAX = 256 * 1024;
 
 const AT_ONCE: Pass = (run) => run(false);
 
-/** Brings all that `from` says to `to`. `onData` hears each chunk before it is sent. When `from` ends, `to` does too. */
+/** Pipes `from` to `to`, including the close. `onData` sees each chunk before it is sent. */
 export function pump(
   from: Socket,
   to: Socket,
   { onData, onEnd, pass = AT_ONCE }: { onData?: (chunk: Buffer) => void; onEnd?: () => void; pass?: Pass } = {},
 ): void {
   let held = 0;
-  /** True once something was lost: then nothing behind it may follow. */
+  /** True once a chunk was dropped. No later chunk may be sent. */
   let isBroken = false;
   const goOn = (): void => {
     if (held < HELD_BYTES_MAX && !to.writableNeedDrain) from.resume();

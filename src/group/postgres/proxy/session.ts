@@ -18,9 +18,8 @@ const code = (letter: string): number => letter.charCodeAt(0);
 const [QUERY, PARSE, BIND, EXECUTE, SYNC, CALL, TERMINATE] = [...'QPBESFX'].map(code);
 const [READY, ERROR, IDLE] = [...'ZEI'].map(code);
 
-const AGAIN = 'Connect again.';
-const ASK =
-  'Connect again, and ask: txid_status(N) tells what became of the transaction in which txid_current() was N.';
+const AGAIN = 'Reconnect.';
+const ASK = 'Reconnect and check: txid_status(N) returns the outcome of the transaction in which txid_current() was N.';
 
 export interface SessionOptions {
   /** Holds the responses of the primary at this member; absent: the server is a standby, or at another member. */
@@ -34,8 +33,8 @@ export interface SessionOptions {
 }
 
 /**
- * The connection of a client with PostgreSQL. It follows both sides so far that it can say, when PostgreSQL is lost, what
- * became of the client's transaction.
+ * A proxied client session. It tracks enough of the protocol to report the outcome of the client's transaction when the
+ * server is lost.
  */
 export class Session {
   readonly #options: SessionOptions;
@@ -43,11 +42,11 @@ export class Session {
   readonly #there: Socket;
   readonly #asked = new Frames();
   readonly #said = new Frames();
-  /** The requests that PostgreSQL has yet to answer in full. */
+  /** The number of requests that PostgreSQL has not finished. */
   #due = 0;
-  /** True while a request of several messages is not whole. */
+  /** True while a request of several messages is incomplete. */
   #isPartial = false;
-  /** True if one of them may have committed a transaction. */
+  /** True if a pending request may have committed a transaction. */
   #mayCommit = false;
   /** Whether the unnamed statement, and the unnamed portal, may commit when they are executed. */
   #statementMayCommit = true;
@@ -55,9 +54,9 @@ export class Session {
   #isInTransaction = false;
   /** For how long the session's commits may skip the wait for the standbys. */
   #asynchronous: 'never' | 'transaction' | 'session';
-  /** True once PostgreSQL has let the client in. */
+  /** True after the first ReadyForQuery. */
   #isBegun = false;
-  /** True once one side has said that it ends the connection. */
+  /** True once either side has announced that it closes the connection. */
   #isOver = false;
 
   constructor(client: Socket, there: Socket, options: SessionOptions) {
@@ -96,7 +95,7 @@ export class Session {
     if (this.#asynchronous !== 'never') this.#options.gate?.beginAsynchronous(this);
   }
 
-  /** Looks at the text of a request, as far as it has arrived. Returns true if it may commit. */
+  /** Inspects the SQL of a request, as far as it has arrived. Returns true if it may commit. */
   #inspect(content: Buffer): boolean {
     const text = content.toString('latin1');
     if (this.#options.gate !== undefined) {
@@ -108,7 +107,7 @@ export class Session {
     return !WITHIN_TRANSACTION.test(text);
   }
 
-  /** A standby refuses this itself. */
+  /** Needed only at the primary: a standby rejects writes itself. */
   #refuseWrites(): void {
     this.#isOver = true;
     this.#there.destroy();
@@ -122,7 +121,7 @@ export class Session {
     this.#said.push(chunk, (type, content) => {
       if (type === ERROR) this.#isOver ||= /\0V(?:FATAL|PANIC)\0/.test(content.toString('latin1'));
       if (type !== READY) return;
-      // The first one answers the startup message, behind which requests may have been sent already.
+      // The first one responds to the startup message, after which requests may already be pipelined.
       if (this.#isBegun) this.#due = Math.max(this.#due - 1, 0);
       this.#isBegun = true;
       this.#isInTransaction = content[0] !== IDLE;
@@ -135,8 +134,9 @@ export class Session {
   }
 
   #lastWords(): Buffer {
-    if (!this.#isBegun) return writeError('57P03', 'PostgreSQL is not there any more', AGAIN);
-    if (this.#options.isReadOnly === true) return writeError('57P01', 'the member that was read has stopped', AGAIN);
+    if (!this.#isBegun) return writeError('57P03', 'the connection to PostgreSQL was lost', AGAIN);
+    if (this.#options.isReadOnly === true)
+      return writeError('57P01', 'the member that served this read-only connection has stopped', AGAIN);
     const isBusy = this.#due > 0 || this.#isPartial;
     if (isBusy && (this.#mayCommit || !this.#isInTransaction)) {
       return writeError('08007', 'the primary was lost, and may have committed the transaction', ASK);

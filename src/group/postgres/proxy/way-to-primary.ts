@@ -8,10 +8,10 @@ import { requestAsMember } from './member-handshake.js';
 import { type MemberRequest, writeStartup } from './messages.js';
 import { pump } from './pump.js';
 
-/** How long another member may take to be reached, and to answer. */
+/** The timeout for connecting to another member. */
 const REACH_MS_MAX = 5_000;
 
-/** The milliseconds of silence after which the system starts to probe a TCP connection. */
+/** The idle time before TCP keepalive probes start, in milliseconds. */
 export const KEEPALIVE_MS = 10_000;
 
 /** The name under which a standby connects to the relay, which replaces it. */
@@ -21,14 +21,14 @@ export const FOLLOWER = 'walreceiver';
 export interface Primary {
   readonly epoch: number;
   readonly replica: string;
-  /** The address that answers PostgreSQL's clients there. */
+  /** The address of its proxy. */
   readonly address: Address;
   /** The number of the member that connects, and the secret with which it proves that. */
   readonly from: number;
   readonly secret: string | undefined;
 }
 
-/** Connects to the primary at another member. Resolves to null if that does not serve. */
+/** Connects to the primary at another member. Resolves to null if it is unreachable or refuses. */
 export async function reach(
   primary: Primary,
   wants: MemberRequest['wants'],
@@ -57,15 +57,15 @@ export async function reach(
   return null;
 }
 
-/** Has two connections go on as one. */
+/** Pipes two sockets to each other. */
 export function join(a: Socket, b: Socket): void {
   pump(a, b);
   pump(b, a);
 }
 
 /**
- * The socket at which the PostgreSQL of this member looks for the primary. It leads there only while the member follows:
- * closed, it is a fence that keeps out all WAL of the old primary.
+ * The Unix socket through which the local standby reaches the primary. Closing it is the fence that keeps out all WAL
+ * of a former primary.
  */
 export class WayToPrimary {
   readonly #server: Server;
@@ -88,7 +88,7 @@ export class WayToPrimary {
     await new Promise<void>((resolve, reject) => {
       this.#server.once('error', reject).listen(path, resolve);
     });
-    // The folder keeps others out.
+    // The directory's permissions restrict access.
     chmodSync(path, 0o777);
   }
 
@@ -97,7 +97,7 @@ export class WayToPrimary {
     return this.#refusals;
   }
 
-  /** Leads to a primary. PostgreSQL follows it under `name`. */
+  /** Starts relaying to a primary. The standby appears there under `name`. */
   open(primary: Primary, name: string): void {
     this.#cut();
     this.#primary = primary;
@@ -145,7 +145,7 @@ export class WayToPrimary {
   }
 }
 
-/** Connects to a socket of this machine. */
+/** Connects to a Unix socket. Resolves to null on failure. */
 export async function reachSocket(path: string): Promise<Socket | null> {
   return new Promise((resolve) => {
     const socket = connect(path);

@@ -1,15 +1,15 @@
 import type { Writable } from 'node:stream';
 import type pg from 'pg';
 
-/** From PostgreSQL 15 on, the first byte of each message tells its kind. This one precedes a part of the archive. */
+/** From PostgreSQL 15 on, the first byte of each message is its type. This one precedes archive data. */
 const PART = 'd'.charCodeAt(0);
 
-/** The database has tablespaces. Each has an archive of its own, whose place another machine may not have. */
+/** The database has tablespaces. Each has its own archive, whose location may not exist on another machine. */
 export class TablespaceError extends Error {}
 
 /**
- * Asks a server for a copy of its database with its WAL, and writes the tar archive of it to `archive`. This is what
- * `pg_basebackup` does. The client must be one for replication, and `version` the major version of the server.
+ * Streams a base backup with its WAL to `archive` as tar, like `pg_basebackup`. `client` must be a replication
+ * connection, and `version` the major version of the server.
  */
 export async function receiveBackup(client: pg.Client, archive: Writable, version: number): Promise<void> {
   const isTyped = version >= 15;
@@ -19,7 +19,7 @@ export async function receiveBackup(client: pg.Client, archive: Writable, versio
     const ignore = (): void => undefined;
     client.query({
       submit: (connection: pg.Connection) => {
-        // The program that reads the archive has ended, and says why.
+        // The program that reads the archive has exited, and reports the cause.
         archive.once('error', () => {
           resolve();
           connection.stream.destroy();
@@ -30,13 +30,13 @@ export async function receiveBackup(client: pg.Client, archive: Writable, versio
       handleDataRow: ({ fields }: { readonly fields: readonly (string | null)[] }) => {
         // The rows with three fields list the archives. Only that of the data directory has no tablespace id.
         if (fields.length !== 3 || fields[0] === null) return;
-        reject(new TablespaceError('a database with tablespaces is copied only by pg_basebackup'));
+        reject(new TablespaceError('copying a database with tablespaces requires pg_basebackup'));
         client.connection.stream.destroy();
       },
       handleCommandComplete: ignore,
       handleCopyData: ({ chunk }: { readonly chunk: Buffer }, { stream }: pg.Connection) => {
         if (stream.destroyed || (isTyped && chunk[0] !== PART)) return;
-        // The client uses the memory of the chunk again.
+        // The client reuses the chunk's memory.
         if (archive.write(Buffer.from(chunk.subarray(Number(isTyped)))) || stream.isPaused()) return;
         stream.pause();
         archive.once('drain', () => stream.resume());

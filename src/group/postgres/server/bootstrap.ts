@@ -54,7 +54,7 @@ export async function adoptDatabase(
   const version = Number.parseInt(readFileSync(join(data, 'PG_VERSION'), 'utf8'), 10);
   if (version !== installation.version) {
     throw refuse(
-      `${data} is of PostgreSQL ${version}, and the programs of ${installation.version}: start the replica with --postgres-bin`,
+      `${data} is from PostgreSQL ${version}, but the binaries are version ${installation.version}: start the replica with --postgres-bin`,
     );
   }
   const pid = await serverOn(data);

@@ -1,10 +1,10 @@
 import pg from 'pg';
 import { BaristaError, messageOf } from '../../../base/errors.js';
 
-/** The role with which Barista works in the database. Clients cannot take it. */
+/** Barista's own database role. Clients cannot log in as it. */
 export const OWN_ROLE = 'barista';
 
-/** The milliseconds within which a server that works answers. */
+/** The time within which a healthy server responds, in milliseconds. */
 export const RESPONSE_MS = 10_000;
 
 /** The SQLSTATE of a server that is starting or shutting down. */

@@ -35,7 +35,7 @@ export class PostgresControl {
   /** Resolves when the record has changed, or when the server has stopped for its restart. */
   async execute(command: PostgresCommand): Promise<void> {
     const view = this.#group.view();
-    if (view === null) throw refusal('this replica is no member that runs PostgreSQL');
+    if (view === null) throw refusal('this replica is not a member that runs PostgreSQL');
     const states = command.action === 'withdraw' ? new Map() : await this.#states(view);
     checkPostgresVersions([...states].map(([number, state]) => [this.#nameOf(number), state]));
     if (command.action === 'restart') return this.#restartHere(command.member, view);
@@ -95,7 +95,7 @@ export class PostgresControl {
     if (!view.voters.includes(member) || role !== 'follows' || epoch !== record.epoch)
       throw refusal(`replica ${this.#nameOf(member)} is not a voter that streams from the primary`);
     if (!record.voters.includes(member))
-      throw refusal(`commits do not count on replica ${this.#nameOf(member)} yet: try again`);
+      throw refusal(`replica ${this.#nameOf(member)} is not part of the commit quorum yet: try again`);
     if (record.switchTo !== undefined && record.switchTo !== member)
       throw refusal(`a switchover to replica ${this.#nameOf(record.switchTo)} is in progress`);
     return { ...record, switchTo: member };

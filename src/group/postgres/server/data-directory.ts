@@ -38,7 +38,10 @@ interface Swap {
   readonly isOldAside: boolean;
 }
 
-/** The data directory of a member's PostgreSQL, and its standing. Data is never deleted before its replacement is in place. */
+/**
+ * The data directory of a member's PostgreSQL, and its status file. Data is never deleted before its replacement is in
+ * place.
+ */
 export class DataDirectory {
   readonly #workspace: Workspace;
   readonly #log: Log;
@@ -53,7 +56,7 @@ export class DataDirectory {
     this.#swapFile = join(workspace.folder, 'swap.json');
   }
 
-  /** Reads the standing, and finishes a swap that was interrupted. */
+  /** Reads the status file, and finishes an interrupted swap. */
   async open(): Promise<void> {
     await this.#finishSwap();
     if (!this.hasData) rmSync(this.#standingFile, { force: true });
@@ -91,7 +94,7 @@ export class DataDirectory {
     await this.#finishSwap();
   }
 
-  /** Each step can be repeated. */
+  /** Each step is idempotent. */
   async #finishSwap(): Promise<void> {
     const swap = readJson<Swap>(this.#swapFile);
     if (swap === null) return;

@@ -94,7 +94,7 @@ export class LocalServer implements Server {
   readonly #rebuild: Rebuild;
   readonly #serverLog: ServerLog;
   #instance: Instance | null = null;
-  /** Why the last server exited by itself; null once another has opened. */
+  /** Why the last server exited unexpectedly; null once another accepts connections. */
   #exit: string | null = null;
   /** The settings by which the next standby exceeds its configuration, and whether they must be determined first. */
   #limits: Limits = {};
@@ -248,7 +248,7 @@ export class LocalServer implements Server {
     return instance;
   }
 
-  /** Copies the certificate of the direct port again, and has a running server read it. */
+  /** Copies the certificate of the direct port again, and makes a running server reload it. */
   reloadCertificate(): void {
     this.#direct.tlsDefaults();
     this.#instance?.postmaster.reload();
@@ -286,7 +286,7 @@ export class LocalServer implements Server {
       await pause(20);
       if (!instance.hasOpened) this.#limits = { ...this.#limits, ...limitsInLog(this.#serverLog.tail) };
       const exit = signal ?? this.#serverLog.lastErrors;
-      if (exit !== this.#exit || instance.hasOpened) this.#log.warn({}, `PostgreSQL has ended by itself: ${exit}`);
+      if (exit !== this.#exit || instance.hasOpened) this.#log.warn({}, `PostgreSQL exited unexpectedly: ${exit}`);
       this.#exit = exit;
     });
     return instance;
@@ -340,7 +340,7 @@ export class LocalServer implements Server {
     });
   }
 
-  /** Ends what holds up the replay: queries of clients, a pause, or `recovery_min_apply_delay`. */
+  /** Removes whatever blocks the replay: client queries, a pause, or `recovery_min_apply_delay`. */
   async #unblockReplay(instance: Instance): Promise<void> {
     this.#replayingSince = performance.now();
     const [type, event] =
@@ -351,7 +351,7 @@ export class LocalServer implements Server {
       [this.#areLimitsDue, this.#ignoresApplyDelay] = [true, true];
       await this.#stop('immediate');
     } else if (type === 'Lock' || type === 'BufferPin' || `${event}`.startsWith('RecoveryConflict')) {
-      this.#log.info({}, 'queries at this standby delay the failover: their sessions are ended');
+      this.#log.info({}, 'queries at this standby delay the failover: terminating their sessions');
       await instance.endSessions('all');
     }
   }
@@ -363,7 +363,7 @@ export class LocalServer implements Server {
     });
   }
 
-  /** Stops a standby that a user has promoted. Its timeline has no epoch, so its data must never stand for election. */
+  /** Stops a standby that a user has promoted. Its timeline has no epoch, so it must never be a failover candidate. */
   async #checkRecovery(instance: Instance): Promise<void> {
     if (instance.isPromoting || existsSync(join(this.#workspace.data, 'standby.signal'))) return;
     const { standing } = this.#directory;
@@ -531,7 +531,7 @@ export class LocalServer implements Server {
   }
 }
 
-/** The value of `synchronous_standby_names` with which a majority of the voters stores each commit. */
+/** The value of `synchronous_standby_names` with which a quorum of the voters stores each commit. */
 function standbyNamesOf({ voters, self }: PrimaryConfig): string {
   const count = majorityOf(voters) - Number(voters.includes(self));
   const names = voters.filter((number) => number !== self).map((number) => `"${STANDBY_PREFIX}${number}"`);

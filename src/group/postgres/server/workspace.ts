@@ -36,10 +36,13 @@ if [ -n "$pid" ] && kill -QUIT "$pid"; then
 fi
 rm -rf "$@"`;
 
-/** Variables that would redirect PostgreSQL's tools, make PostgreSQL speak for the service, or reveal a token to it. */
+/**
+ * Variables that would redirect PostgreSQL's tools, let PostgreSQL notify systemd as the service, or reveal a token to
+ * it.
+ */
 const HIDDEN_VARIABLES = /^(?:PG|LC_|BARISTA_|NOTIFY_SOCKET$|WATCHDOG_|LISTEN_)/;
 
-/** The folders of a member's PostgreSQL, and the way to run its programs there. */
+/** The directories of a member's PostgreSQL. It also runs PostgreSQL's programs in them. */
 export class Workspace {
   readonly installation: Installation;
   /** Holds the data directory and Barista's files about it. */
@@ -53,7 +56,7 @@ export class Workspace {
   readonly #handle: number;
   readonly #watchdog: ChildProcessByStdio<Writable, null, null>;
 
-  /** Without `dataDir` the database ends with this process. */
+  /** Without `dataDir` the database is deleted when this process exits. */
   constructor(installation: Installation, dataDir: string | null, log: Log) {
     this.installation = installation;
     this.#log = log;
@@ -89,7 +92,7 @@ export class Workspace {
     if (runsAs !== null) chownSync(path, runsAs.uid, runsAs.gid);
   }
 
-  /** The same for a folder and all that is in it. */
+  /** The same, recursively. */
   giveAll(path: string): void {
     const { runsAs } = this.installation;
     if (runsAs === null) return;
@@ -150,7 +153,7 @@ export class Workspace {
     const feedError = input === undefined ? null : await feed?.(input).then(() => null, messageOf);
     input?.end();
     const exitError = await ended;
-    this.#log.debug?.({ ms: Math.round(performance.now() - begun) }, `${name} has ended`);
+    this.#log.debug?.({ ms: Math.round(performance.now() - begun) }, `${name} has exited`);
     const [output = '', complaint = ''] = outputs;
     if (exitError === null && !feedError) return output;
     const lines = complaint.trim().split('\n');
@@ -173,7 +176,7 @@ export class Workspace {
   #program(name: string): string {
     const path = this.installation.program(name);
     if (path !== null) return path;
-    const advice = 'Install all of it, as with `apt install postgresql`.';
+    const advice = 'Install the complete distribution, for example with `apt install postgresql`.';
     throw new BaristaError('ERR_START', `this installation of PostgreSQL has no ${name}`, { advice });
   }
 }

@@ -12,7 +12,7 @@ import type { DatabaseSystem } from './system.js';
 /** The readers exit after this time without a query, in milliseconds. */
 const IDLE_MS = 1_000;
 
-/** Answers the queries on all databases that do not exist, from an empty one in memory. A name costs nothing. */
+/** Serves queries on databases that do not exist from one empty in-memory database, so an unused name costs nothing. */
 export class AbsentDatabases {
   readonly #system: DatabaseSystem;
   readonly #readers: DatabaseReaders;
@@ -20,7 +20,7 @@ export class AbsentDatabases {
   readonly #calls: JoinedCalls<SqlReply>;
   #cancelIdle: Cancel = () => undefined;
 
-  /** The files of long answers begin with `prefix`. */
+  /** The files of large results start with `prefix`. */
   constructor(prefix: string, system: DatabaseSystem) {
     this.#system = system;
     this.#readers = new DatabaseReaders(ABSENT_PATH, system, () => false);
@@ -28,7 +28,7 @@ export class AbsentDatabases {
     this.#calls = new JoinedCalls(system.timers);
   }
 
-  /** True if it has a long answer to this request. */
+  /** True if it holds a large result for this request. */
   has(request: SqlRequest): boolean {
     return this.#answers.has(request);
   }

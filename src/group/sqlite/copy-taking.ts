@@ -15,18 +15,21 @@ import { type FileNote, writeNote } from './process/file-note.js';
 import { PAGE_BYTES, PAGES_AT } from './process/page-file.js';
 import type { DatabaseSystem } from './system.js';
 
-/** The pause before another member is asked for a copy again, in milliseconds. */
+/** The delay before a failed copy is retried, in milliseconds. */
 const PAUSE_MS = 1_000;
-/** How often a leader that has no database yet tries to let another member lead, in milliseconds. */
+/** How often a leader that is still copying its database tries to transfer leadership, in milliseconds. */
 const GIVE_WAY_MS = 10_000;
 
-/** The bytes that are kept free beside a copy, so that the member can take part in the group meanwhile. */
+/** The disk space to leave free beside a copy, so that the member can keep writing its log. */
 const ROOM_BYTES = 32 * 1024 * 1024;
 
 type Fetched = SqlCopyPiece & { readonly from: number };
 type AskForPiece = (request: SqlCopyRequest, from: number | null, done: Done<Fetched>) => void;
 
-/** Fetches a copy of a database from another member into a file. Answers with the last piece, which names its index. */
+/**
+ * Downloads a copy of a database from another member into a file. Returns the last chunk, which has the copy's log
+ * index.
+ */
 function fetchCopy(database: string, path: string, ask: AskForPiece, done: Done<SqlCopyPiece>): void {
   let file: number;
   try {
@@ -58,7 +61,7 @@ function fetchCopy(database: string, path: string, ask: AskForPiece, done: Done<
   take(0, 0, null);
 }
 
-/** Says that the disk has no room for a copy of so many bytes. */
+/** The disk has no room for a copy of this size. */
 class NoRoom extends BaristaError {
   readonly bytes: number;
 
@@ -86,8 +89,8 @@ function isComplete(path: string): boolean {
 }
 
 /**
- * Puts a copy into the place of a database that no process has open, after `keepOld` has had the chance to move the old file.
- * Returns the reason if the copy is incomplete or the disk refuses, and otherwise null.
+ * Installs a copy as the file of a closed database. `keepOld` may move the old file first. Returns the reason if the
+ * copy is incomplete or the disk fails, and otherwise null.
  */
 function takeCopy(copy: string, path: string, note: FileNote, keepOld: () => void): string | null {
   try {
@@ -111,13 +114,13 @@ export interface CopyTakingParts {
   readonly setAside: (why: string) => void;
 }
 
-/** Replaces the database of a member by a copy of another member's, which goes on serving. */
+/** Replaces the local database with a copy from another member, which keeps serving meanwhile. */
 export class CopyTaking {
   readonly #parts: CopyTakingParts;
   readonly #writer: DatabaseWriter;
   readonly #readers: DatabaseReaders;
   #isUnderWay = false;
-  /** The length of a copy for which the disk had no room; 0 if it had. */
+  /** The size of the last copy that did not fit on the disk; 0 if it did. */
   #needed = 0;
   #isDamaged = false;
   #isLeader = false;
@@ -134,14 +137,14 @@ export class CopyTaking {
     return this.#isUnderWay;
   }
 
-  /** `isDamaged`: the file has other pages than it should, and does not just lack some. */
+  /** `isDamaged`: the file has wrong pages, and is not merely out of date. */
   begin(why: string, isDamaged = false): void {
     if (this.#isUnderWay) return;
     this.#isUnderWay = true;
     this.#isDamaged = isDamaged;
     const { name, log } = this.#parts;
     const fields = isDamaged ? { database: name, code: 'ERR_CORRUPT' } : { database: name };
-    log.warn(fields, `this member takes a copy of database ${name} from another one: ${why}`);
+    log.warn(fields, `copying database ${name} from another member: ${why}`);
     this.#readers.restart();
     this.#giveWay();
     this.#writer.pause(() => this.#tryOnce());
@@ -173,22 +176,25 @@ export class CopyTaking {
         if (this.#isDamaged) setAside('it differs from the database of the group');
         else if (this.#writer.reached > index) setAside('it is newer than the copy that replaces it');
       };
-      // Another member may lack as much.
+      // The other member may be just as far behind.
       const isRecent = outcome.ok && index >= this.#writer.expected;
       const refusal = isRecent ? takeCopy(`${path}-new`, path, note, keepOld) : null;
       if (refusal !== null) log.warn({ database: name }, `a copy of database ${name} cannot be used: ${refusal}`);
       if (!outcome.ok && outcome.error instanceof NoRoom) {
         this.#needed = outcome.error.bytes;
-        log.warn({ database: name, code: outcome.error.code }, `database ${name} waits: ${outcome.error.message}`);
+        log.warn(
+          { database: name, code: outcome.error.code },
+          `database ${name} cannot be copied yet: ${outcome.error.message}`,
+        );
       }
       if (!isRecent || refusal !== null) return tryAgain();
-      log.info({ database: name, index }, `this member has a copy of database ${name}`);
+      log.info({ database: name, index }, `finished copying database ${name}`);
       this.#isUnderWay = false;
       this.#writer.goOn();
     });
   }
 
-  /** Lets another member lead meanwhile, since the copy of a large database takes minutes. */
+  /** Transfers leadership, because copying a large database takes minutes. */
   #giveWay(): void {
     this.#cancelGivingWay();
     if (!this.#isLeader || !this.#isUnderWay) return;

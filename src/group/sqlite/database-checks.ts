@@ -5,13 +5,13 @@ import type { DatabaseHost } from '../host/ports.js';
 import { decodeAnswer, encodeAnswer, encodeParameters, NO_COUNTS } from '../machine/sql-values.js';
 import { begunAnew } from './proposals.js';
 
-/** The checks whose results are kept for the other members. */
+/** The number of recent digests that are kept for the other members. */
 const KEPT = 8;
-/** The time in which the other members must tell theirs, in milliseconds. */
+/** The timeout for the other members' digests, in milliseconds. */
 const OTHERS_MS = 60_000;
 const ANSWER_BYTES_MAX = 8 * 1024 * 1024;
 
-/** By table, a checksum of its pages, as the process of a database answers it; null if it could not tell. */
+/** The encoded checksum of each table's pages; null if the database process could not compute them. */
 type Digest = Uint8Array | null;
 
 interface Check {
@@ -22,32 +22,35 @@ interface Check {
 export interface CheckParts {
   readonly database: string;
   readonly host: DatabaseHost;
-  /** Has the process compute a digest of the database, as it is at the entry `index`, which was applied last. */
+  /** Computes the digest of the database at `index`, the last applied entry. */
   readonly order: (index: number, done: (digest: Digest) => void) => void;
-  /** Called when this member differs from a majority, with the first table that does. */
+  /** Called with the first differing table when this member disagrees with a majority. */
   readonly onWrong: (table: string) => void;
 }
 
 /**
- * Compares a database with those of the other members, at one place of the log. Each member computes a digest there, asks
- * the others for theirs, and holds with the majority.
+ * Compares the members' copies of a database at one log index. Each member computes its digest and requests the
+ * others'; the majority is taken to be correct.
  */
 export class DatabaseChecks {
   readonly #parts: CheckParts;
   readonly #checks = new Map<number, Check>();
-  /** Checks that this leader has begun, in the order of the log, with the callers that wait for them. */
+  /** The checks that this leader has started, in log order, with their callers. */
   #begun: { readonly check: Check; readonly done: Done<SqlReply> }[] = [];
 
   constructor(parts: CheckParts) {
     this.#parts = parts;
   }
 
-  /** Begins a check as the leader, whose database is as agreed. An entry of the log is to follow at once. */
+  /**
+   * Starts a check at the leader, whose database must have no uncommitted changes. The caller must propose its entry
+   * immediately.
+   */
   begin(done: Done<SqlReply>): void {
     this.#begun.push({ check: this.#start(this.#parts.host.applied), done });
   }
 
-  /** Notes the entry of a check. `isOwn`: this leader has begun it. */
+  /** Handles the log entry of a check. `isOwn`: this leader has started it. */
   applied(index: number, isOwn: boolean): void {
     const begun = isOwn ? this.#begun.shift() : undefined;
     const check = begun?.check ?? this.#start(index);
@@ -56,12 +59,12 @@ export class DatabaseChecks {
     whenKnown(check, (own) => this.#compare(index, own, begun?.done ?? (() => undefined)));
   }
 
-  /** Drops what this member has begun as the leader, since it leads no more or its process has ended. */
+  /** Fails the started checks, after leadership is lost or the database process has exited. */
   end(): void {
     for (const { done } of this.#begun.splice(0)) done(fail(begunAnew()));
   }
 
-  /** Tells another member the digest at an index. */
+  /** Serves another member's request for the digest at an index. */
   answer({ after }: SqlRequest, done: Done<SqlReply>): void {
     const check = this.#checks.get(after);
     const unknown = new BaristaError('ERR_SNAPSHOT', `there is no digest at ${after}`, { advice: 'Check again.' });
@@ -103,7 +106,7 @@ export class DatabaseChecks {
   }
 }
 
-/** The parts of a request for a digest that say nothing. */
+/** The unused fields of a digest request. */
 const ASKED = {
   kind: 'digest',
   text: '',
@@ -123,7 +126,7 @@ function whenKnown({ digest, waiting }: Check, done: (digest: Digest) => void): 
   else done(digest);
 }
 
-/** The first table with another checksum; null if there is none. */
+/** The first table whose checksum differs; null if there is none. */
 function firstDifference(digest: Uint8Array, right: Uint8Array): string | null {
   const sumsOf = (bytes: Uint8Array): ReadonlyMap<string, unknown> =>
     new Map(decodeAnswer(bytes, Number).rows.map(([name, sum]) => [name as string, sum]));

@@ -9,19 +9,20 @@ import { PAGE_BYTES } from './process/page-file.js';
 
 const FILE = 'data.db';
 
-/** The name of a folder: that of the database and, behind a `~`, the entry of the log that ended the one before it. */
+/** A folder name: the database name and, after a `~`, the index of the entry that dropped its predecessor. */
 const FOLDER = /^([^~]+)(?:~(\d+))?$/;
 
 /**
- * The folders of a member's databases. After a database was dropped, the next one of the same name has another folder, so
- * that a process that is about to end does no harm, and entries of the log that come again do not reach the wrong one.
+ * The folders of a member's databases. A database that is created after a drop gets a new folder, so that neither an
+ * exiting process nor replayed log entries can affect it.
  *
- * Only a drop that this member has applied deletes data. Other data that is in the way moves to the folder `sql-before`.
+ * Only a drop that this member has applied deletes data. Other data that is in the way moves to the folder
+ * `sql-before`.
  */
 export class DatabaseFolders {
   readonly #folder: string;
   readonly #log: Log;
-  /** By name of a database, the index of the entry that ended the one before it; 0 if none did. */
+  /** By database name, the index of the entry that dropped its predecessor; 0 if there was none. */
   readonly #after = new Map<string, number>();
 
   constructor(folder: string, log: Log) {
@@ -35,7 +36,7 @@ export class DatabaseFolders {
       // An operator's own file or folder is not a database.
       if (databaseNameError(database) !== null || !statSync(join(folder, name)).isDirectory()) continue;
       const known = this.#after.get(database);
-      // A member that ended while it removed a folder has two.
+      // A crash while removing a folder leaves two.
       if (known !== undefined)
         this.#retire(database, this.#pathOf(database, Math.min(known, Number(after))), 'a later database has its name');
       this.#after.set(database, Math.max(known ?? 0, Number(after)));
@@ -46,12 +47,12 @@ export class DatabaseFolders {
     return [...this.#after.keys()];
   }
 
-  /** The index of the last entry that does not concern the database. */
+  /** Log entries up to this index belong to earlier databases of this name. */
   after(name: string): number {
     return this.#after.get(name) ?? 0;
   }
 
-  /** Returns the file of a database, whose folder is there then. */
+  /** Returns the path of a database file, and creates its folder. */
   fileOf(name: string): string {
     const after = this.after(name);
     this.#after.set(name, after);
@@ -82,13 +83,13 @@ export class DatabaseFolders {
   /** Removes the files of a database that was opened and never changed. */
   discardBlank(name: string): void {
     removeLeftovers(this.#filePath(name));
-    // After a drop the empty folder records the entry that ended the earlier database.
+    // After a drop the empty folder records the index of that entry.
     if (this.after(name) === 0) this.forget(name);
   }
 
   /**
-   * Has the next database of a name begin behind an entry. Returns a function that removes the one before if that entry
-   * drops it, and otherwise sets it aside.
+   * Starts a name's next database after the entry `index`. Returns a function that deletes the previous one if that
+   * entry is a drop, and otherwise sets it aside.
    */
   endAt(name: string, index: number, isDrop: boolean): () => void {
     const before = this.#pathOf(name, this.after(name));
@@ -98,7 +99,7 @@ export class DatabaseFolders {
       isDrop ? removeLeftover(before) : this.#retire(name, before, 'the group does not have this database');
   }
 
-  /** Forgets where a database ended that has not begun anew, once the log does not tell of it any more. */
+  /** Removes the empty folder that records a drop, once that entry has been compacted. */
   forget(name: string): void {
     try {
       rmdirSync(this.#pathOf(name, this.after(name)));
@@ -131,7 +132,7 @@ export class DatabaseFolders {
   }
 
   #pathOf(name: string, after: number): string {
-    // Some file systems take capital letters for small ones.
+    // Some file systems are case-insensitive.
     const encoded = name.replaceAll(/[A-Z]/g, (letter) => `=${letter.toLowerCase()}`);
     return join(this.#folder, after === 0 ? encoded : `${encoded}~${after}`);
   }

@@ -2,14 +2,14 @@ import type { Statement } from './process/messages.js';
 import type { RunningDatabase } from './process/process-handle.js';
 import type { DatabaseSystem } from './system.js';
 
-/** The most statements that read a database at once. Others wait. */
+/** The most concurrent queries on a database. Further ones wait. */
 const READERS_MAX = 4;
-/** A reader that had nothing to do for this long is ended, in milliseconds. */
+/** A reader is stopped after this idle time, in milliseconds. */
 const IDLE_MS = 60_000;
 
 /**
- * The answer to a statement, and the number of commits that it may have seen; null if its process has ended. `isPart`: it
- * is called again, for the next piece of the answer.
+ * Receives the result of a query (null if its process has exited), and the number of commits that it may have seen.
+ * `isPart`: another chunk follows.
  */
 export type ReadDone = (answer: Uint8Array | null, commits: number, isPart: boolean) => void;
 
@@ -24,11 +24,11 @@ interface Reader {
   idleSince: number;
 }
 
-/** Processes that read a database, so that a long query keeps nobody waiting. */
+/** A pool of reader processes, so that a long query blocks no other request. */
 export class DatabaseReaders {
   readonly #path: string;
   readonly #system: DatabaseSystem;
-  /** Returns true while no statement may begin. */
+  /** Returns true while no query may start. */
   readonly #mustWait: () => boolean;
   readonly #readers = new Set<Reader>();
   #waiting: Read[] = [];
@@ -44,7 +44,7 @@ export class DatabaseReaders {
     return this.#waiting.length === 0 && [...this.#readers].every(({ read }) => read === null);
   }
 
-  /** Carries out a statement that changes nothing. Returns a function that ends it, whatever it does. */
+  /** Executes a read-only statement. Returns a function that cancels it, by killing its process if necessary. */
   read(statement: Statement, done: ReadDone): () => void {
     const read = { statement, done };
     this.#waiting.push(read);
@@ -55,19 +55,19 @@ export class DatabaseReaders {
     };
   }
 
-  /** Ends all, since the database is about to be another one. */
+  /** Kills all readers, because the database is about to be replaced or rolled back. */
   restart(): void {
     for (const reader of [...this.#readers]) {
       this.#readers.delete(reader);
       const { read } = reader;
-      // What it is about to tell may be of changes that are taken back.
+      // Its result may include rolled-back changes.
       reader.read = null;
       reader.process.kill();
       read?.done(null, 0, false);
     }
   }
 
-  /** Begins what had to wait. */
+  /** Starts the waiting queries. */
   goOn(): void {
     if (this.#waiting.length > 0) this.#next();
   }

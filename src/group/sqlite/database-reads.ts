@@ -8,7 +8,7 @@ import { isDiskCode } from './process/disk-fault.js';
 import type { Statement } from './process/messages.js';
 import { begunAnew } from './proposals.js';
 
-/** Executes a query, whose result holds up to the log entry `index`. Returns a function that cancels it. */
+/** Executes a query whose result reflects the log up to `index`. Returns a function that cancels it. */
 export function startRead(
   request: SqlRequest,
   index: number,
@@ -22,10 +22,10 @@ export function startRead(
       answers.release(request);
       return done(fail(begunAnew()), 0);
     }
-    // A client may have left before the process hears of it.
+    // The client may have released the result while the process was still producing it.
     if (isLong) return answers.grow(request, !isPart);
     // Another member may have room.
-    if (!isPart && isDiskCode(errcodeOf(answer))) return done(fail(diskFails('this member is full or broken')), 0);
+    if (!isPart && isDiskCode(errcodeOf(answer))) return done(fail(diskFails('this member is full or has failed')), 0);
     isLong = isPart;
     done(
       pieces !== undefined && isPart ? answers.begin(request, pieces, index, end) : succeed({ index, answer }),
@@ -35,7 +35,7 @@ export function startRead(
   return end;
 }
 
-/** Answers with a piece of a long answer, or releases one. Returns false for another request. */
+/** Serves a chunk of a large result, or releases the result. Returns false for any other request. */
 export function answerPiece(answers: LongAnswers, request: SqlRequest, done: Done<SqlReply>): boolean {
   if (request.kind === 'release') {
     answers.release(request);

@@ -6,31 +6,31 @@ import type { Order, Report } from './process/messages.js';
 import type { RunningDatabase } from './process/process-handle.js';
 import type { DatabaseSystem } from './system.js';
 
-/** The bytes of changes behind the last checkpoint at which the next one is due. */
+/** A checkpoint is due after this many bytes of changes. */
 const CHECKPOINT_BYTES = 64 * 1024 * 1024;
 /**
- * The milliseconds, and the bytes, of changes made elsewhere that wait for others. The process then takes all at once, which
- * costs it little more than one. Whoever needs them gets them sooner.
+ * A follower batches changes for up to this many milliseconds or bytes, because a batch costs little more than one
+ * change. A waiting request flushes the batch early.
  */
 const GATHERED_MS = 500;
 const GATHERED_BYTES = 4 * 1024 * 1024;
-/** The pause before a process that ended is replaced, in milliseconds: in general, and if the disk was to blame. */
+/** The delay before restarting the process, in milliseconds: normally, and after a disk failure. */
 const PAUSE_MS = 100;
 const DISK_PAUSE_MS = 2_000;
-/** The pause before a checkpoint that found readers in its way is tried again, in milliseconds. */
+/** The delay before retrying a checkpoint that readers have blocked, in milliseconds. */
 const CHECKPOINT_PAUSE_MS = 1_000;
 
-/** The time after which a checkpoint that finds readers in its way is let past them, in milliseconds. */
+/** After readers have blocked a checkpoint for this many milliseconds, new queries wait for it. */
 const CHECKPOINT_PATIENCE_MS = 60_000;
 
-/** An entry of the log that the group has agreed on. */
+/** A committed log entry. */
 interface Agreed {
   readonly index: number;
   readonly epoch: number;
   readonly commit: SqlCommit;
 }
 
-/** The answer to an order; null if the process has ended before it gave one. `isPart`: another piece of it follows. */
+/** Receives the result of a command; null if the process exited first. `isPart`: another chunk follows. */
 type Answered = (answer: Uint8Array | null, report: Report, isPart: boolean) => void;
 
 const NO_REPORT: Report = { done: [], changes: [], commits: 0, isTransaction: false };
@@ -38,19 +38,19 @@ const NO_REPORT: Report = { done: [], changes: [], commits: 0, isTransaction: fa
 export type NewOrder = Order extends infer O ? (O extends Order ? Omit<O, 'id'> : never) : never;
 
 export interface WriterEvents {
-  /** Called with the changes that orders have made, before their answers are. */
+  /** Called with the changes of a report, before its results are delivered. */
   readonly onReport: (report: Report) => void;
-  /** Called after the answers of a report. */
+  /** Called after the results of a report are delivered. */
   readonly onAnswered: () => void;
-  /** Called when the process has ended: all that it had not told is undone. */
+  /** Called when the process has exited. Its unreported changes are rolled back. */
   readonly onEnd: (why: string) => void;
-  /** Called when the file is not what the log says, or lacks entries that the log does not have any more. */
+  /** Called when the file contradicts the log, or lacks entries that have been compacted. */
   readonly onLacking: (why: string, isDamaged?: boolean) => void;
 }
 
 /**
- * The process that writes a member's database, and the entries of the log that its file lacks. Each new process begins
- * with the file, drops all else, and gets these entries again.
+ * Manages the writer process of a database, and the log entries since its last checkpoint. A new process starts from
+ * the file alone, and replays those entries.
  */
 export class DatabaseWriter {
   readonly #path: string;
@@ -58,42 +58,44 @@ export class DatabaseWriter {
   readonly #events: WriterEvents;
   #process: RunningDatabase | null = null;
   #isOpen = false;
-  /** True once the process is to end. */
+  /** True once the process has been killed. */
   #isVoid = false;
-  /** Ends the pause without a process, in which the file may be replaced; null unless there is one. */
+  /** Set while the writer is paused so that its file can be replaced. It is called once the process has exited. */
   #paused: (() => void) | null = null;
   #isStopped = false;
-  /** What the file holds. */
+  /** The `flushed` and `reached` indexes of the file's note. */
   #flushed = 0;
   #reached = 0;
-  /** The entries behind that. */
+  /** The entries after `#flushed`. */
   #entries: Agreed[] = [];
   #bytes = 0;
-  /** Entries that the process is about to get. */
+  /** The batch of entries that has not been sent to the process yet. */
   #gathered: Agreed[] = [];
   #gatheredBytes = 0;
   #isPutDue = false;
-  /** The index of the last entry that the database has. */
+  /** The last entry applied to the database. */
   #index = 0;
-  /** The last entry that the database must have at least: the log has none up to it. */
+  /** The log is compacted up to this entry, so the database must contain it. */
   #expected = 0;
-  /** True if neither the file nor the entries have that one. */
+  /** True if neither the file nor `#entries` contains that entry. */
   #isLacking = false;
-  /** True until a commit begins behind the last snapshot, which may stand between two parts of one. */
+  /**
+   * True until the first commit that starts after the last snapshot. A snapshot may fall between two parts of a commit.
+   */
   #lacksBeginning = true;
   #orders = 0;
   readonly #pending = new RingMap<Answered>();
-  /** Orders that came before the process had opened the database. */
+  /** Commands that arrived before the process had opened the database. */
   #held: Order[] = [];
-  /** The same for digests, each with its place in the log. */
+  /** The same for digest requests, each with its log index. */
   #digests: { readonly index: number; readonly done: (digest: Uint8Array | null) => void }[] = [];
   #waiting: { readonly index: number; readonly done: () => void }[] = [];
   #flushes: { readonly index: number; readonly done: () => void }[] = [];
   #isCheckpointing = false;
-  /** True if the process has told that SQLite's own log is long. */
+  /** True if the process has reported a long WAL. */
   #isLogLong = false;
   #mayNotCheckpointUntil = 0;
-  /** When the first checkpoint since the last one found readers in its way; null if none did. */
+  /** Since when readers have been blocking a checkpoint; null if they are not. */
   #refusedAt: number | null = null;
 
   constructor(path: string, expected: number, system: DatabaseSystem, events: WriterEvents) {
@@ -104,12 +106,12 @@ export class DatabaseWriter {
     this.#start();
   }
 
-  /** The index of the last entry of the log that the database has, or will have with the orders that were given. */
+  /** The last log index that the database contains, once the queued commands have executed. */
   get last(): number {
     return this.#entries.findLast(({ commit }) => commit.isLast)?.index ?? this.#flushed;
   }
 
-  /** True if the database has no entry, not even a part of a commit, and the process has no order. */
+  /** True if the database has no entry, not even a partial commit, and no command is pending. */
   get isBlank(): boolean {
     return this.#entries.length === 0 && this.#flushed === 0 && this.#expected === 0 && this.#pending.size === 0;
   }
@@ -119,60 +121,62 @@ export class DatabaseWriter {
     return Math.max(this.#flushed, this.#reached);
   }
 
-  /** The last entry that the database must have at least. */
+  /** The lowest log index that the database must contain. */
   get expected(): number {
     return this.#expected;
   }
 
-  /** True if the database is as the log says up to the last entry, or soon will be. */
+  /** True if the database matches the log up to the last entry, or soon will. */
   get isWhole(): boolean {
     return this.#isOpen && this.#paused === null && !this.#isLacking;
   }
 
-  /** True while the file may have pages of entries that have not come again since a crash in a checkpoint. */
+  /** True after a crash during a checkpoint, until the entries whose pages may be in the file have been replayed. */
   get isTorn(): boolean {
     return this.last < this.#reached;
   }
 
-  /** True if a checkpoint is due. The leader makes way for it: pages that are not agreed must not reach the file. */
+  /**
+   * True if a checkpoint is due. The leader pauses writes for it, because uncommitted pages must not reach the file.
+   */
   get isCheckpointDue(): boolean {
     return this.#isLogLong || this.#isCheckpointUrgent;
   }
 
-  /** True if memory, or the log of the group, waits for a checkpoint. Only then may readers have to wait for it. */
+  /** True if memory use or log compaction needs a checkpoint. Only then may it delay readers. */
   get #isCheckpointUrgent(): boolean {
     return this.#flushes.length > 0 || this.#bytes >= CHECKPOINT_BYTES;
   }
 
-  /** True if a checkpoint could be made if all was agreed. */
+  /** True if a checkpoint can run as soon as all changes are committed. */
   mayCheckpoint(now: number): boolean {
     const isIdle = this.#isOpen && !this.#isCheckpointing && now >= this.#mayNotCheckpointUntil;
-    // A checkpoint within a commit in parts would take away the log under the pages that are written already.
+    // A checkpoint in the middle of a multi-part commit would reset the WAL under the pages already written.
     const isWithin = this.#entries.at(-1)?.commit.isLast === false;
     return isIdle && !isWithin && this.isCheckpointDue && this.last > this.#flushed;
   }
 
-  /** True if readers have kept a checkpoint waiting for too long: no other may begin before it. */
+  /** True if readers have blocked a checkpoint for too long. No new query may start until it has run. */
   isStarved(now: number): boolean {
     return this.#refusedAt !== null && now - this.#refusedAt > CHECKPOINT_PATIENCE_MS;
   }
 
-  /** Says that the log has no entries up to `index` any more, where the database was changed last. */
+  /** Reports that the log is compacted up to `index`, the database's last change. */
   expect(index: number): void {
     this.#expected = Math.max(this.#expected, index);
     this.#lookWhole();
     if (this.#isOpen && !this.isWhole) this.#events.onLacking(`it lacks entries up to ${index}`);
   }
 
-  /** Says that the next entries come behind a snapshot, and not behind those before. */
+  /** Reports that the next entries follow a snapshot, not the previous entries. */
   skip(): void {
     this.#lacksBeginning = true;
   }
 
-  /** Takes an entry that the group has agreed on. `isOwn`: the database has it already, since it was made here. */
+  /** Applies a committed entry. `isOwn`: it was executed here, so the database already has it. */
   apply(entry: Agreed, isOwn: boolean): void {
     this.#lacksBeginning &&= !entry.commit.isFirst;
-    // The rest of a commit is of no use: the file has all of it, or a copy must bring it.
+    // The tail of a commit is useless: either the file has the whole commit, or a copy is needed.
     if (this.#lacksBeginning) return entry.commit.isLast ? this.expect(entry.index) : undefined;
     if (this.#isOpen && entry.index <= this.#flushed) return;
     this.#entries.push(entry);
@@ -201,7 +205,7 @@ export class DatabaseWriter {
     for (const entry of gathered) this.#put(entry);
   }
 
-  /** Gives an order to the process. Returns its number. */
+  /** Sends a command to the process. Returns its id. */
   order(order: NewOrder, answered: Answered): number {
     this.#putGathered();
     return this.#send(order, answered);
@@ -216,8 +220,8 @@ export class DatabaseWriter {
   }
 
   /**
-   * Answers with the checksums of the tables at the entry `index`, the last one that was applied. Null if the database
-   * cannot tell: a member that reads its log again finds a file that has later entries.
+   * Computes the table checksums at `index`, the last applied entry. Yields null if that is impossible, as during log
+   * replay when the file has later entries.
    */
   digest(index: number, done: (digest: Uint8Array | null) => void): void {
     if (!this.#isOpen && this.#paused === null) this.#digests.push({ index, done });
@@ -231,7 +235,7 @@ export class DatabaseWriter {
     for (const { index, done } of due) this.digest(index, done);
   }
 
-  /** Calls `done` once the database has all entries up to `index` that concern it. */
+  /** Calls `done` once the database has applied all its entries up to `index`. */
   whenAt(index: number, done: () => void): void {
     const needed = this.#entries.findLast((entry) => entry.index <= index)?.index ?? 0;
     this.#waiting.push({ index: needed, done });
@@ -239,9 +243,9 @@ export class DatabaseWriter {
     this.#reach(this.#index);
   }
 
-  /** Calls `done` once the file has all up to `index`. Until then `isCheckpointDue`. */
+  /** Calls `done` once the file contains everything up to `index`. Until then a checkpoint is due. */
   flush(index: number, epoch: number, done: () => void): void {
-    // The parts of a commit whose leader ended before the last one are void.
+    // Discard the parts of a commit that its leader never finished.
     while (this.#entries.at(-1)?.commit.isLast === false && (this.#entries.at(-1)?.epoch ?? 0) < epoch) {
       this.#entries.pop();
     }
@@ -249,14 +253,14 @@ export class DatabaseWriter {
     if (this.#isOpen) this.#endFlushes();
   }
 
-  /** Brings the database into its file, if that is due. The caller knows that all of it is agreed. */
+  /** Runs a checkpoint if one is due. The caller guarantees that all changes are committed. */
   checkpoint(now: number): void {
     if (!this.mayCheckpoint(now)) return;
     const index = this.last;
     this.#isCheckpointing = true;
     this.order({ kind: 'checkpoint', index }, (answer) => {
       this.#isCheckpointing = false;
-      // The process has ended, and no reader was in the way.
+      // The process has exited; readers were not the cause.
       if (answer === null) return;
       if (answer[0] === 1) {
         this.#refusedAt = null;
@@ -267,15 +271,15 @@ export class DatabaseWriter {
     });
   }
 
-  /** Ends the process. The next one has only what was agreed. */
+  /** Kills the process. Its successor has only the committed changes. */
   restart(): void {
     if (this.#process === null) return this.#drop('SIGKILL');
-    // It may have told things that are still on their way.
+    // Ignore the reports that are still in flight.
     this.#isVoid = true;
     this.#process.kill();
   }
 
-  /** Ends the process, and calls `paused` once the file may be replaced. The next one begins with `goOn`. */
+  /** Kills the process, and calls `paused` once the file may be replaced. `goOn` starts the next process. */
   pause(paused: () => void): void {
     this.#paused = paused;
     if (this.#process === null) paused();
@@ -289,7 +293,7 @@ export class DatabaseWriter {
 
   close(done: () => void): void {
     this.#isStopped = true;
-    // Nobody waits for a file that nobody opens again.
+    // No checkpoint will follow, so release its waiters.
     for (const flush of this.#flushes.splice(0)) flush.done();
     this.pause(done);
   }
@@ -341,7 +345,7 @@ export class DatabaseWriter {
     this.#system.timers.after(why === 'SIGKILL' ? 0 : pauseMs, () => this.#start());
   }
 
-  /** Ends all orders, of a process that has ended or of one that has yet to begin. */
+  /** Fails all pending commands, whether the process has exited or has not started yet. */
   #drop(why: string): void {
     this.#isCheckpointing = false;
     this.#refusedAt = null;
@@ -360,21 +364,21 @@ export class DatabaseWriter {
     this.#send({ kind: 'put', isFirst, isLast, changes }, (answer) => {
       if (answer === null) return;
       if (answer[0] !== 1 && index > this.#reached)
-        return this.#events.onLacking(`entry ${index} does not fit it`, true);
+        return this.#events.onLacking(`entry ${index} does not match its pages`, true);
       this.#reach(index);
     });
   }
 
   #reach(index: number): void {
     this.#index = Math.max(this.#index, index);
-    // After a crash the file may have pages of later entries, and is whole only with all of these.
+    // After a crash the file may have pages of later entries, and is consistent only once all of those are replayed.
     if (this.#waiting.length === 0 || !this.isWhole || this.#index < this.#reached) return;
     const due = this.#waiting.filter((waiting) => waiting.index <= this.#index);
     this.#waiting = this.#waiting.filter((waiting) => waiting.index > this.#index);
     for (const { done } of due) done();
   }
 
-  /** Notes that the file holds all up to `index`. */
+  /** Records that the file contains everything up to `index`. */
   #hold(index: number): void {
     this.#flushed = index;
     this.#entries = this.#entries.filter((entry) => entry.index > index);

@@ -26,7 +26,7 @@ const DATABASES_MAX = 64;
 /** A database that was opened and never changed is closed after this time without a request, in milliseconds. */
 const UNUSED_MS = 1_000;
 
-/** Returns the databases in a data directory. Without one they are in a folder that goes with them. */
+/** Opens the databases in a data directory. Without one they use a temporary folder that is removed at exit. */
 export function openMemberDatabases(dataDir: string | null, log: Log): MemberDatabases {
   if (dataDir !== null) return new MemberDatabases(join(dataDir, 'group', 'sql'), false, log, REAL_SYSTEM);
   const folder = mkdtempSync(join(tmpdir(), 'barista-sql-'));
@@ -46,12 +46,12 @@ export class MemberDatabases implements GroupDatabases {
   #isClosed = false;
   #host: DatabaseHost | null = null;
   #epoch: number | null = null;
-  /** By name, the last entry that changed a database before the log of this member begins. */
+  /** By name, the index of each database's last change in the snapshot. */
   #expected: ReadonlyMap<string, number> = new Map();
-  /** Entries that came before the member serves its databases. */
+  /** Entries that were applied before `serve`. */
   #early: { readonly index: number; readonly epoch: number; readonly commit: SqlCommit }[] = [];
 
-  /** `isTemporary`: the log of the member is kept in memory, so a member that begins finds no database. */
+  /** `isTemporary`: the member's log is in memory, so each new member starts without databases. */
   constructor(folder: string, isTemporary: boolean, log: Log, system: DatabaseSystem) {
     this.#folder = folder;
     this.#folders = new DatabaseFolders(folder, log);
@@ -66,7 +66,7 @@ export class MemberDatabases implements GroupDatabases {
     const host = this.#host;
     if (host === null) return;
     for (const database of this.#databases.values()) database.skip();
-    // The others were dropped by entries that this member does not get, or come back with the log.
+    // Databases missing from the snapshot were dropped by compacted entries, or are recreated by later ones.
     for (const name of this.#folders.names) {
       if (!databases.has(name) && index > this.#folders.after(name)) this.#end(name, index, false);
     }
@@ -74,7 +74,7 @@ export class MemberDatabases implements GroupDatabases {
   }
 
   serve(host: DatabaseHost): void {
-    // A member that begins anew has read its log anew too.
+    // A restarted member replays its log.
     for (const database of this.#databases.values()) database.close(() => undefined);
     this.#databases.clear();
     if (this.#isTemporary) rmSync(this.#folder, { recursive: true, force: true });
@@ -98,7 +98,7 @@ export class MemberDatabases implements GroupDatabases {
       this.#log.info({ database: name, index }, `database ${name} was dropped`);
       this.#end(name, index, true);
     } else if (commit.changes.length > 0 || commit.outcomes.length === 0 || this.#databases.has(name)) {
-      // An entry that has only answers to remember opens no database.
+      // An entry that only caches results opens no database.
       this.#open(name, this.#host).apply(index, epoch, commit);
     }
   }
@@ -126,7 +126,7 @@ export class MemberDatabases implements GroupDatabases {
     const name = request.database;
     const wrong = databaseNameError(name);
     if (wrong !== null) return done(fail(wrong));
-    // A drop may come while the request waits, so that it concerns another database then.
+    // Resolved late, because the database may be dropped and recreated while the request waits.
     const database = (): MemberDatabase => this.#open(name, host);
     if (request.kind === 'digest') {
       const digest: Done<void> = (reached) => (reached.ok ? database().digest(request, done) : done(reached));
@@ -167,7 +167,7 @@ export class MemberDatabases implements GroupDatabases {
         );
       }
       if (isNew && !this.#makeRoom(host)) {
-        const message = `the group has ${DATABASES_MAX} databases, the most that it may have`;
+        const message = `the group has reached its limit of ${DATABASES_MAX} databases`;
         return done(fail(new BaristaError('ERR_OVERLOADED', message)));
       }
     }
@@ -197,7 +197,7 @@ export class MemberDatabases implements GroupDatabases {
     this.#each((database, closed) => database.close(closed), done);
   }
 
-  /** Has all databases do something. Calls `done` after the last one. */
+  /** Runs `work` on every database, and calls `done` after the last has finished. */
   #each(work: (database: MemberDatabase, done: () => void) => void, done: () => void): void {
     let left = this.#databases.size;
     if (left === 0) return done();
@@ -239,12 +239,12 @@ export class MemberDatabases implements GroupDatabases {
     });
   }
 
-  /** Notes that a database was changed last by an entry that the log does not have any more. */
+  /** Records that a database's last change has been compacted out of the log. */
   #expect(name: string, index: number, host: DatabaseHost): void {
     if (index > this.#folders.after(name)) this.#open(name, host).expect(index);
   }
 
-  /** Ends a database by the entry `index`, which drops it or is the last one of a snapshot without it. */
+  /** Retires a database at `index`: the entry that drops it, or the end of a snapshot without it. */
   #end(name: string, index: number, isDrop: boolean): void {
     const database = this.#databases.get(name);
     this.#databases.delete(name);
@@ -261,7 +261,7 @@ export class MemberDatabases implements GroupDatabases {
     const path = folders.fileOf(name);
     folders.setAsideUnknown(name);
     const setAside = (why: string): void => folders.setAsideFile(name, why);
-    // An earlier database of the name was meant if that one was dropped later.
+    // An index before the last drop refers to an earlier database of this name.
     const last = this.#expected.get(name) ?? 0;
     const expected = last <= this.#folders.after(name) ? 0 : last;
     const database = new MemberDatabase({ name, path, host, log: this.#log, system: this.#system, expected, setAside });
@@ -273,5 +273,5 @@ export class MemberDatabases implements GroupDatabases {
 }
 
 function notBegun(): BaristaError {
-  return new BaristaError('ERR_NO_MAJORITY', 'the member is about to begin');
+  return new BaristaError('ERR_NO_MAJORITY', 'the member is still starting');
 }

@@ -3,22 +3,22 @@ import { type Done, fail, type Outcome } from '../../base/outcome.js';
 import { RingMap } from '../../base/ring-map.js';
 import type { Cancel, Timers } from '../../base/time.js';
 
-/** A call that nobody has waited for in this time is ended, in milliseconds. Its client is gone. */
+/** A call is cancelled after this many milliseconds without a waiting client. */
 const ABANDONED_MS = 15_000;
-/** An answer that came while nobody waited is kept for this long, in milliseconds. */
+/** A result that no client was waiting for is kept for this many milliseconds. */
 const KEPT_MS = 10_000;
 
-/** Work that has begun. */
+/** The work behind a call. */
 export interface Begun {
-  /** Ends it, whatever it does. Its outcome is an error then. */
+  /** Cancels the work, which then fails. */
   readonly end: () => void;
-  /** False while it waits for others. Then it ends with the last one who waits for it. */
+  /** False while the work is queued. Queued work is cancelled when its last waiter times out. */
   readonly isUnderWay: () => boolean;
-  /** The error for those who wait for it in vain. */
+  /** The error for a waiter that times out. */
   readonly why: () => BaristaError;
-  /** True if its outcome is kept for a client that did not get it: it must not be done again. */
+  /** True if the work must not be repeated, so its outcome is kept for retries. */
   readonly isKept: boolean;
-  /** Returns true while the client may still ask for the outcome, however late; absent: it soon has it, or is gone. */
+  /** Returns true while the client may still retry, however late; absent: the outcome expires after `KEPT_MS`. */
   readonly isWanted?: () => boolean;
 }
 
@@ -30,25 +30,25 @@ interface Call<T> {
 }
 
 const NOTHING: Cancel = () => undefined;
-const NOT_BEGUN = new BaristaError('ERR_SQL_BUSY', 'the statement has not begun');
+const NOT_BEGUN = new BaristaError('ERR_SQL_BUSY', 'the statement has not started');
 
-/** The calls under way of most clients. */
+/** The typical number of calls in flight per client. */
 const FEW = 4;
-/** The clients that are kept at least, also without a call. */
+/** Idle clients are not evicted below this count. */
 const CLIENTS_KEPT = 1_000;
 
-/** Names a call, also when it is sent again. */
+/** Identifies a call across retries. */
 export interface CallName {
   readonly client: string;
   readonly clientTime: number;
 }
 
-/** Calls that clients send again while they are under way: these join the first one. */
+/** Deduplicates retries: a call that arrives again while in flight joins the first attempt. */
 export class JoinedCalls<T> {
   readonly #timers: Pick<Timers, 'after'>;
   /** By client, its calls by client time. */
   readonly #clients = new Map<string, RingMap<Call<T>>>();
-  /** The number of clients at which those without a call are forgotten. */
+  /** The number of clients at which the idle ones are evicted. */
   #clientsMax = CLIENTS_KEPT;
 
   constructor(timers: Pick<Timers, 'after'>) {
@@ -71,7 +71,7 @@ export class JoinedCalls<T> {
     return calls;
   }
 
-  /** Answers with the outcome of the work that `begin` began for this call, or with an error after `budgetMs`. */
+  /** Waits for the call's work, which `begin` starts on the first attempt. Fails after `budgetMs`. */
   join({ client, clientTime }: CallName, budgetMs: number, done: Done<T>, begin: (done: Done<T>) => Begun): void {
     const calls = this.#callsOf(client);
     const known = calls.get(clientTime);

@@ -5,13 +5,13 @@ import type { Cancel, Timers } from '../../base/time.js';
 import { removeLeftover, removeLeftovers } from '../../disk/node/remove-leftover.js';
 import type { SqlReply, SqlRequest } from '../host/calls.js';
 
-/** The most long answers that a database keeps. The one that was asked for longest ago makes room. */
+/** The most large results per database. The least recently used one is evicted. */
 const KEPT_MAX = 64;
-/** An answer that nobody asks for is removed after this time, in milliseconds. */
+/** A result is removed after this many milliseconds without a request. */
 const KEPT_MS = 60_000;
 const LENGTH_BYTES = 4;
 
-/** The parts of a request that name it. */
+/** The fields that identify a request. */
 type Named = Pick<SqlRequest, 'client' | 'clientTime'>;
 
 interface Waiting {
@@ -20,24 +20,24 @@ interface Waiting {
   readonly cancel: Cancel;
 }
 
-/** An answer that a database process writes to a file, in pieces. */
+/** A result that a database process writes to a file, in chunks. */
 interface LongAnswer {
-  /** The index up to which it holds. */
+  /** The log index that it reflects. */
   readonly index: number;
   readonly path: string;
   readonly file: number;
-  /** Ends the statement, if it is still carried out. */
+  /** Cancels the statement if it is still executing. */
   readonly end: () => void;
-  /** The places in the file at which the pieces begin that were asked for, and that of the next one. */
+  /** The file offsets of the chunks requested so far, and of the next one. */
   readonly places: number[];
-  /** The number of pieces in the file. */
+  /** The number of chunks in the file. */
   written: number;
   isWhole: boolean;
   waiting: Waiting[];
   cancel: Cancel;
 }
 
-/** The long answers of a database, by the request that each belongs to. */
+/** The large results of a database, by request. */
 export class LongAnswers {
   readonly #path: string;
   readonly #timers: Pick<Timers, 'after'>;
@@ -47,7 +47,7 @@ export class LongAnswers {
   constructor(path: string, timers: Pick<Timers, 'after'>) {
     this.#path = path;
     this.#timers = timers;
-    // A member that was killed has left its files.
+    // A killed member leaves its files behind.
     removeLeftovers(`${path}-answer-`);
   }
 
@@ -59,13 +59,13 @@ export class LongAnswers {
     return this.#answers.size > 0 && this.#answers.has(keyOf(request));
   }
 
-  /** Returns a file for the pieces of an answer, if it has more than one. */
+  /** Returns a path for a result that turns out to need several chunks. */
   newFile(): string {
     this.#files += 1;
     return `${this.#path}-answer-${this.#files}`;
   }
 
-  /** Takes an answer whose first piece is in the file, and returns that piece. `end` ends the statement. */
+  /** Registers a result whose first chunk is in the file, and returns that chunk. `end` cancels the statement. */
   begin(request: Named, path: string, index: number, end: () => void): Outcome<SqlReply> {
     const key = keyOf(request);
     const [oldest] = this.#answers.keys();
@@ -76,7 +76,7 @@ export class LongAnswers {
     return this.#pieceOf(answer, 0);
   }
 
-  /** Notes that the file has another piece. */
+  /** Records that another chunk has been written. */
   grow(request: Named, isWhole: boolean): void {
     const answer = this.#answers.get(keyOf(request));
     if (answer === undefined) return;
@@ -90,14 +90,14 @@ export class LongAnswers {
     }
   }
 
-  /** Answers with a piece, once it is there. */
+  /** Replies with a chunk once it has been written. */
   answer(request: Named, piece: number, budgetMs: number, done: Done<SqlReply>): void {
     const key = keyOf(request);
     const answer = this.#answers.get(key);
     if (answer === undefined) return done(fail(gone()));
     answer.cancel();
     answer.cancel = this.#releaser(key);
-    // The one that is asked for stands behind the others.
+    // Mark as most recently used.
     this.#answers.delete(key);
     this.#answers.set(key, answer);
     if (piece < answer.written || answer.isWhole) return done(this.#pieceOf(answer, piece));
@@ -106,13 +106,12 @@ export class LongAnswers {
       done,
       cancel: this.#timers.after(budgetMs, () => {
         answer.waiting = answer.waiting.filter((other) => other !== waiting);
-        done(fail(new BaristaError('ERR_OUTCOME', 'the statement is still being carried out')));
+        done(fail(new BaristaError('ERR_OUTCOME', 'the statement is still executing')));
       }),
     };
     answer.waiting.push(waiting);
   }
 
-  /** Removes an answer. */
   release(request: Named): void {
     if (this.#answers.size > 0) this.#remove(keyOf(request));
   }
@@ -152,7 +151,9 @@ export class LongAnswers {
 }
 
 function gone(): BaristaError {
-  return new BaristaError('ERR_SNAPSHOT', 'the rest of the rows is gone', { advice: 'Read them again.' });
+  return new BaristaError('ERR_SNAPSHOT', 'the remaining rows are no longer available', {
+    advice: 'Run the query again.',
+  });
 }
 
 function keyOf({ client, clientTime }: Named): string {

@@ -29,25 +29,25 @@ import { begunAnew, Proposals } from './proposals.js';
 import { ServedCopies } from './served-copies.js';
 import type { DatabaseSystem } from './system.js';
 
-/** A transaction whose client says nothing for this long is rolled back, in milliseconds. */
+/** A transaction is rolled back after this many milliseconds without a request from its client. */
 const TRANSACTION_SILENCE_MS = 10_000;
 /** A database that has nothing but the state of a session is closed after this time without a request, in milliseconds. */
 const SESSION_IDLE_MS = 3_600_000;
 /** The time that a session's query may continue after its client has stopped reading, in milliseconds. */
 const ABANDONED_QUERY_MS = 2_000;
-const NO_OTHER = 'the member that leads is full or broken, and no other one leads yet';
-/** How often a checkpoint is tried for which reads wait, in milliseconds. */
+const NO_OTHER = 'the leader is full or has failed, and there is no new leader yet';
+/** How often a checkpoint that blocks new queries is retried, in milliseconds. */
 const LOOK_MS = 1_000;
-/** How often the members compare a database that was changed, in milliseconds, and up to which size they do it by themselves. */
+/** The interval of automatic consistency checks of a changed database, in milliseconds, and the size limit for them. */
 const CHECK_MS = 3_600_000;
 const CHECKED_BYTES_MAX = 256 * 1024 * 1024;
-/** The most bytes of an answer that is remembered for a request that is sent again. */
+/** The size limit of a result that is cached for retries. */
 const REMEMBERED_BYTES_MAX = 16 * 1024;
 
-/** The answer to a request that has ended a database. Without one there is nothing to change. */
+/** The result of a drop that deleted a database. Dropping an absent one reports no change. */
 const DROPPED = encodeAnswer([], [], () => ({ changes: 1, lastInsertRowid: 0 }), 1024) as Uint8Array;
 
-/** The answer that stands for a commit without effect. */
+/** The cached result of a commit whose transaction no longer existed. */
 const OVER = encodeFailure(logicError(noTransaction().message));
 
 interface Transaction {
@@ -55,7 +55,7 @@ interface Transaction {
   readonly clientTime: number;
   readonly since: number;
   heard: number;
-  /** Its client has the answers to all requests below this client time. */
+  /** Its client has received the results of all requests below this client time. */
   answered: number;
 }
 
@@ -65,42 +65,42 @@ export interface MemberDatabaseParts {
   readonly host: DatabaseHost;
   readonly log: Log;
   readonly system: DatabaseSystem;
-  /** The last entry that changed the database before the log of this member begins; 0 if there is none. */
+  /** The index of the database's last change in the snapshot; 0 if there is none. */
   readonly expected: number;
   /** Moves the database file out of its folder, and logs the reason and the new path. */
   readonly setAside: (why: string) => void;
 }
 
 /**
- * A database of a member. The leader carries out what changes it, at once and in turn, and answers when the group has
- * agreed on the pages. All others take over the pages. Each answers reads.
+ * One database at one member. The leader executes writes serially before they are replicated, and acknowledges them
+ * once their pages are committed. Followers apply the pages. Every member serves reads.
  */
 export class MemberDatabase {
   readonly #parts: MemberDatabaseParts;
   readonly #writer: DatabaseWriter;
   readonly #readers: DatabaseReaders;
   readonly #calls: JoinedCalls<SqlReply>;
-  /** The epoch in which this member leads; null if it does not. */
+  /** The epoch in which this member is the leader; null if it is not. */
   #epoch: number | null = null;
-  /** The requests that the process carries out. */
+  /** The requests that the writer process is executing. */
   readonly #running = new RingMap<SqlRequest>();
   readonly #proposals: Proposals;
-  /** The number of commits that the process has told of. */
+  /** The number of SQLite commits that the process has reported. */
   #told = 0;
-  /** The reason for which the last process ended; empty once another has worked. */
+  /** Why the last process exited; empty once its successor has reported. */
   #endedWith = '';
-  /** Reads that saw more than that. */
+  /** Reads that saw commits which have not been reported yet. */
   #ahead: { readonly commits: number; readonly done: Done<number> }[] = [];
   #transaction: Transaction | null = null;
   /** Requests that wait for a transaction to end, or for a checkpoint. */
   #queue: (() => void)[] = [];
   readonly #copies: ServedCopies;
   readonly #answers: LongAnswers;
-  /** Copies and checks that are to be made once all that the database has is agreed. */
+  /** Copies, checks and drops that wait until the database has no uncommitted changes. */
   #restDue: (() => void)[] = [];
-  /** True while the group has yet to agree that the database ends. */
+  /** True while a drop is proposed and not yet committed. */
   #isEnding = false;
-  /** True while it is about to look whether a checkpoint can be made, for which reads wait. */
+  /** True while the retry of a checkpoint that blocks new queries is scheduled. */
   #isLookDue = false;
   readonly #copying: CopyTaking;
   readonly #checks: DatabaseChecks;
@@ -138,13 +138,13 @@ export class MemberDatabase {
     this.#copying = new CopyTaking(parts, this.#writer, this.#readers);
   }
 
-  /** The bytes that its files take. */
+  /** The size of its files. */
   get bytes(): number {
     const sizeOf = (path: string): number => statSync(path, { throwIfNoEntry: false })?.size ?? 0;
     return sizeOf(this.#parts.path) + sizeOf(`${this.#parts.path}-wal`);
   }
 
-  /** False while it takes a copy from another member, or its process is about to begin. */
+  /** False while the database is being copied from another member, or its process is starting. */
   get isWhole(): boolean {
     return this.#writer.isWhole;
   }
@@ -161,12 +161,12 @@ export class MemberDatabase {
     return this.#copying.isUnderWay;
   }
 
-  /** Says that the log has no entries up to `index` any more, which changed the database. */
+  /** Reports that the log is compacted up to `index`, the database's last change. */
   expect(index: number): void {
     this.#writer.expect(index);
   }
 
-  /** Says that the log goes on behind a snapshot. */
+  /** Reports that the next entries follow a snapshot. */
   skip(): void {
     this.#writer.skip();
   }
@@ -174,7 +174,7 @@ export class MemberDatabase {
   lead(epoch: number | null): void {
     const isAhead = !this.#proposals.isEmpty || this.#running.size > 0 || this.#transaction !== null;
     this.#epoch = epoch;
-    // Whatever the group has agreed on comes back with the log.
+    // Roll back local changes. The committed ones are replayed from the log.
     if (epoch === null && isAhead) {
       this.#writer.restart();
       this.#readers.restart();
@@ -185,7 +185,7 @@ export class MemberDatabase {
     this.#copying.lead(epoch !== null);
   }
 
-  /** Tells another member the checksums of the tables. */
+  /** Serves another member's request for the table checksums. */
   digest(request: SqlRequest, done: Done<SqlReply>): void {
     this.#checks.answer(request, done);
   }
@@ -209,7 +209,7 @@ export class MemberDatabase {
     this.#check(() => undefined);
   }
 
-  /** Has the members compare the database as it is once all of it is agreed. */
+  /** Starts a consistency check across the members, once all changes are committed. */
   #check(done: Done<SqlReply>): void {
     this.#restDue.push(() => {
       this.#checks.begin(done);
@@ -220,7 +220,7 @@ export class MemberDatabase {
 
   apply(index: number, epoch: number, commit: SqlCommit): void {
     const isOwn = epoch === this.#epoch && this.#proposals.applied();
-    // Without changes the entry has answers to remember, or begins a check.
+    // An entry without changes caches results, or starts a check.
     if (commit.changes.length === 0 && commit.outcomes.length > 0) return;
     if (commit.changes.length === 0) return this.#checks.applied(index, isOwn);
     this.#writer.apply({ index, epoch, commit }, isOwn);
@@ -256,12 +256,12 @@ export class MemberDatabase {
     this.#writer.close(done);
   }
 
-  /** Answers with a piece of a long answer that is here. Returns false for another request. */
+  /** Serves a chunk of a large result that this member holds. Returns false for any other request. */
   answerPiece(request: SqlRequest, done: Done<SqlReply>): boolean {
     return answerPiece(this.#answers, request, done);
   }
 
-  /** Carries out a statement that changes nothing, on what this member has. */
+  /** Executes a read-only statement on the local copy. */
   read(request: SqlRequest, done: Done<SqlReply>): void {
     if (this.answerPiece(request, done)) return;
     this.#calls.join(request, request.budgetMs, done, (answered) => {
@@ -270,7 +270,7 @@ export class MemberDatabase {
       this.#writer.whenAt(index, () => {
         end = startRead(request, index, { readers: this.#readers, answers: this.#answers }, (reply, commits) => {
           if (!reply.ok) return answered(reply);
-          // At the leader it may have seen changes that the group has not agreed on.
+          // At the leader the query may have seen uncommitted changes.
           this.#whenAgreed(commits, (agreed) => answered(agreed.ok ? reply : agreed));
         });
       });
@@ -284,14 +284,14 @@ export class MemberDatabase {
     return new BaristaError('ERR_SQL_BUSY', message, { advice: 'Ask another member.' });
   }
 
-  /** Carries out a request as the leader. */
+  /** Executes a request as the leader. */
   write(request: SqlRequest, done: Done<SqlReply>): void {
     const { transaction } = request;
     this.#usedAt = this.#now;
     const remembered = this.#remembered(request);
     if (remembered !== null) return done(remembered);
     if (this.answerPiece(request, done)) return;
-    // A commit is under way for some time after the transaction has ended here.
+    // A commit stays in flight for a while after its transaction has ended locally.
     const isKnown = transaction === 0 || this.#isOpen(request) || this.#calls.has(request) || isCommitAgain(request);
     if (!isKnown) return done(fail(noTransaction()));
     if (this.#transaction !== null && this.#isOpen(request)) {
@@ -305,7 +305,7 @@ export class MemberDatabase {
     this.#calls.join(request, request.budgetMs, done, (answered) => this.#begin(request, answered));
   }
 
-  /** The outcome of a request that was carried out; null if it was not, as far as this member knows. */
+  /** The cached outcome of a request; null if this member does not know of its execution. */
   #remembered({ client, clientTime }: SqlRequest): Outcome<SqlReply> | null {
     const remembered = this.#parts.host.sql.answerTo(client, clientTime);
     if (remembered === undefined) return null;
@@ -313,7 +313,7 @@ export class MemberDatabase {
       const { index, answer } = remembered;
       return Buffer.compare(answer, OVER) === 0 ? fail(noTransaction()) : succeed({ index, answer });
     }
-    return fail(new BaristaError('ERR_OUTCOME', 'the request was carried out, but its answer is not remembered'));
+    return fail(new BaristaError('ERR_OUTCOME', 'the request was executed, but its result is no longer available'));
   }
 
   #isOpen({ client, transaction }: SqlRequest): boolean {
@@ -328,7 +328,7 @@ export class MemberDatabase {
       if (this.#epoch === null) return done(fail(begunAnew()));
       if (request.transaction === 0 && this.#mustWait()) this.#queue.push(start);
       else {
-        // From here on it may take effect, also while the group has yet to agree.
+        // From here on the request may take effect, even if its client times out.
         hasBegun = true;
         this.#carryOut(request, done);
       }
@@ -336,7 +336,7 @@ export class MemberDatabase {
     start();
     const end = (): void => {
       isEnded = true;
-      // A statement cannot be stopped, but its process can.
+      // Only killing its process interrupts a statement.
       if (this.#running.entries().some(([, running]) => running === request)) this.#writer.restart();
     };
     const why = (): BaristaError => (hasBegun ? notDone() : this.#whyNot(request));
@@ -351,7 +351,7 @@ export class MemberDatabase {
 
   #whyNot({ client }: SqlRequest): BaristaError {
     const transaction = this.#transaction;
-    if (transaction === null) return new BaristaError('ERR_SQL_BUSY', `database ${this.#parts.name} is about to begin`);
+    if (transaction === null) return new BaristaError('ERR_SQL_BUSY', `database ${this.#parts.name} is not ready yet`);
     const seconds = ((this.#now - transaction.since) / 1000).toFixed(1);
     const message = `database ${this.#parts.name} is locked: ${programOf(transaction.client)} has had a transaction open for ${seconds} s`;
     const reason = programOf(transaction.client) === programOf(client) ? 'locked-by-caller' : 'locked';
@@ -384,7 +384,7 @@ export class MemberDatabase {
       }
       // The session of the transaction is gone.
       if (kind === 'begin' && !report.isTransaction) this.#close();
-      // The others may have room. The request has had no effect here.
+      // Another member may have disk space. The request has had no effect here.
       if (request.transaction === 0 && isDiskCode(errcodeOf(answer)) && host.handOver())
         return done(fail(diskFails(NO_OTHER)));
       const reply: Done<number> = (agreed) => done(agreed.ok ? succeed({ index: agreed.value, answer }) : agreed);
@@ -393,7 +393,7 @@ export class MemberDatabase {
         if (kind !== 'commit' && kind !== 'rollback') this.#writer.order({ kind: 'rollback' }, () => undefined);
         this.#close();
       }
-      // All that a transaction sees was agreed when it began, and its commit tells whether it counts.
+      // Everything that a transaction sees was committed when it began, and its own commit validates it.
       if (request.transaction !== 0 && report.changes.length === 0) reply(succeed(0));
       else if (report.changes.length > 0) this.#whenAgreed(report.commits, reply);
       else if (request.isAgain) this.#remember(request, answer, reply);
@@ -402,7 +402,9 @@ export class MemberDatabase {
     this.#running.add(id, request);
   }
 
-  /** Stops a session's query whose rows nobody wants. In a transaction it continues, since the transaction would end too. */
+  /**
+   * Stops a session's abandoned query. One in a transaction continues, because stopping it would abort the transaction.
+   */
   #cancelQuery(id: number, { transaction }: SqlRequest): void {
     if (transaction !== 0) return;
     this.#parts.system.timers.after(ABANDONED_QUERY_MS, () => {
@@ -411,16 +413,16 @@ export class MemberDatabase {
   }
 
   /**
-   * Has the group remember that a request changed nothing, before its client hears of it. The same request may be on its
-   * way still, and would now take effect.
+   * Logs that a request changed nothing before replying. Otherwise a duplicate that is still in flight could take
+   * effect later.
    */
   #remember(request: SqlRequest, answer: Uint8Array, done: Done<number>): void {
     this.#proposals.add([new Uint8Array()], this.#told, [outcomeOf(request, answer)], done);
   }
 
   /**
-   * Has the group say what became of a commit whose transaction is not here. Another member may lead by now, or have led, and
-   * carry it out: the first outcome in the log counts.
+   * Decides through the log the outcome of a commit whose transaction is unknown here. A former or newer leader may
+   * execute it; the first outcome in the log wins.
    */
   #settle(request: SqlRequest, done: Done<SqlReply>): void {
     this.#remember(request, OVER, (agreed) =>
@@ -428,7 +430,7 @@ export class MemberDatabase {
     );
   }
 
-  /** Has the group end the database, once all that it has is agreed. */
+  /** Proposes dropping the database, once all its changes are committed. */
   #drop({ client, clientTime, answered, budgetMs }: SqlRequest, done: Done<SqlReply>): void {
     const { name, host } = this.#parts;
     this.#restDue.push(() => {
@@ -449,7 +451,7 @@ export class MemberDatabase {
     this.#goOn();
   }
 
-  /** Answers once all that a request may have seen is agreed, and this member is known to lead still. */
+  /** Completes once everything that a request may have seen is committed, and a quorum has confirmed this leader. */
   #whenCurrent(commits: number, timeoutMs: number, done: Done<number>): void {
     this.#whenAgreed(commits, (agreed) => {
       if (agreed.ok) this.#parts.host.confirm(timeoutMs, done);
@@ -457,7 +459,7 @@ export class MemberDatabase {
     });
   }
 
-  /** Answers once the group has agreed on the first `commits` commits of the database. */
+  /** Completes once the database's first `commits` SQLite commits are committed in the log. */
   #whenAgreed(commits: number, done: Done<number>): void {
     if (commits > this.#told) {
       this.#ahead.push({ commits, done });
@@ -483,7 +485,7 @@ export class MemberDatabase {
 
   #outcomeOf(id: number, answer: Uint8Array): SqlOutcome | null {
     const request = this.#running.get(id);
-    // The statements of a transaction count with its commit.
+    // The statements of a transaction take effect with its commit.
     if (request === undefined || (request.transaction !== 0 && request.kind !== 'commit')) return null;
     return outcomeOf(request, answer);
   }
@@ -500,7 +502,7 @@ export class MemberDatabase {
     look();
   }
 
-  /** Rolls back the transaction of a client that is gone. */
+  /** Rolls back the transaction of a client that has timed out. */
   #giveUp(): void {
     this.#writer.order({ kind: 'rollback' }, () => undefined);
     this.#close();
@@ -511,7 +513,7 @@ export class MemberDatabase {
     this.#goOn();
   }
 
-  /** True if no statement may read until a checkpoint is made. Then it is tried again soon. */
+  /** True if new queries must wait for a checkpoint. It then schedules another attempt. */
   #isStarved(): boolean {
     const isStarved = this.#writer.isStarved(this.#now);
     if (!isStarved || this.#isLookDue) return isStarved;
@@ -523,7 +525,7 @@ export class MemberDatabase {
     return true;
   }
 
-  /** Begins what had to wait. */
+  /** Starts the work that was waiting. */
   #goOn(): void {
     this.#readers.goOn();
     const isAgreed = this.#proposals.isEmpty && this.#running.size === 0 && this.#transaction === null;
@@ -540,7 +542,7 @@ export class MemberDatabase {
   #ended(why: string): void {
     const { host, log, name } = this.#parts;
     if (why !== 'SIGKILL' && why !== this.#endedWith) {
-      log.warn({ database: name }, `the process of database ${name} ended with ${why}`);
+      log.warn({ database: name }, `the process of database ${name} exited with ${why}`);
     }
     this.#endedWith = why;
     this.#hasSessionState = false;
@@ -556,7 +558,7 @@ export class MemberDatabase {
   }
 }
 
-/** True for a commit that was sent before, and may be under way elsewhere. */
+/** True for a retried commit, whose earlier attempt may be in flight at another member. */
 function isCommitAgain({ kind, isAgain }: SqlRequest): boolean {
   return kind === 'commit' && isAgain;
 }
@@ -578,5 +580,5 @@ function notDone(): BaristaError {
 }
 
 function noTransaction(): BaristaError {
-  return new BaristaError('ERR_TRANSACTION', 'the transaction is not open any more');
+  return new BaristaError('ERR_TRANSACTION', 'the transaction is no longer open');
 }

@@ -3,10 +3,10 @@ import { type Done, fail } from '../../base/outcome.js';
 import type { DatabaseHost } from '../host/ports.js';
 import type { SqlCommit, SqlOutcome } from '../machine/sql-commit.js';
 
-/** The bytes of changes that are on their way to the group at once. More would keep its heartbeats waiting. */
+/** The most bytes of changes in flight. More would delay the heartbeats. */
 const UNDER_WAY_BYTES_MAX = 1024 * 1024;
 
-/** Changes that this leader has carried out, and that the group has not agreed on yet. */
+/** Changes that this leader has executed, and that are not committed yet. */
 interface Made {
   /** The number of commits in the database before them. */
   readonly before: number;
@@ -18,19 +18,19 @@ interface Part {
   readonly commit: SqlCommit;
 }
 
-/** An entry of the log. `isHere`: the process that made its changes still runs, so the database has them. */
+/** A proposed entry. `isHere`: the process that executed its changes is still running, so the database has them. */
 interface Entry {
   isHere: boolean;
 }
 
 export interface ProposalEvents {
-  /** Called when all is agreed, or another part of it. */
+  /** Called after each proposed part has committed or failed. */
   readonly onAgreed: () => void;
-  /** Called when changes that were carried out are not in the log: the database must go back to what is. */
+  /** Called when executed changes did not enter the log. The database must roll back. */
   readonly onLost: () => void;
 }
 
-/** The way of a leader's changes into the log, in the order in which the database has them. */
+/** Proposes a leader's changes to the log, in execution order. */
 export class Proposals {
   readonly #database: string;
   readonly #host: DatabaseHost;
@@ -39,9 +39,12 @@ export class Proposals {
   /** Parts that are not in the log yet. */
   #parts: Part[] = [];
   #bytesUnderWay = 0;
-  /** The number of commits before those that the log did not take; null if it took all. The process is to end. */
+  /**
+   * The commit count before the first failed proposal; null if none has failed. While it is set, the process must be
+   * restarted.
+   */
   #lostFrom: number | null = null;
-  /** Entries of the log that are not applied yet. */
+  /** Proposed entries that are not applied yet. */
   #entries: Entry[] = [];
 
   constructor(database: string, host: DatabaseHost, events: ProposalEvents) {
@@ -50,19 +53,19 @@ export class Proposals {
     this.#events = events;
   }
 
-  /** True if the group has agreed on all. */
+  /** True if all changes are committed. */
   get isEmpty(): boolean {
     return this.#made.length === 0;
   }
 
-  /** True if the log has changes of a process that has ended. They are to come back before others are made. */
+  /** True if the log has changes of a process that has exited. They must be replayed before new ones execute. */
   get isBehind(): boolean {
     return this.#entries.some(({ isHere }) => !isHere);
   }
 
   /**
-   * Takes the changes of one or more commits, of which there were `before` others, and the requests that they answer.
-   * Calls `done` once the group has agreed.
+   * Proposes the changes of the SQLite commits after the first `before`, with the results of their requests. Calls
+   * `done` once they are committed in the log.
    */
   add(changes: readonly Uint8Array[], before: number, outcomes: readonly SqlOutcome[], done?: Done<number>): void {
     const made: Made = { before, waiting: done === undefined ? [] : [done] };
@@ -75,7 +78,7 @@ export class Proposals {
     this.#send();
   }
 
-  /** Answers once the group has agreed on the first `commits` commits of the database. */
+  /** Completes once the database's first `commits` SQLite commits are committed in the log. */
   whenAgreed(commits: number, done: Done<number>): void {
     if (this.#lostFrom !== null && commits > this.#lostFrom) return done(fail(begunAnew()));
     const made = this.#made.findLast(({ before }) => before < commits);
@@ -83,19 +86,19 @@ export class Proposals {
     else made.waiting.push(done);
   }
 
-  /** Notes that the next entry was applied. Returns true if the database has it already. */
+  /** Records that the next entry was applied. Returns true if the database already has it. */
   applied(): boolean {
     return this.#entries.shift()?.isHere === true;
   }
 
-  /** Notes that the process has ended, with all changes that are not in the log. */
+  /** Records that the process has exited, which discards all changes that are not in the log. */
   undo(): void {
     for (const entry of this.#entries) entry.isHere = false;
     this.#lostFrom = null;
     this.#drop();
   }
 
-  /** Notes that this member does not lead any more. */
+  /** Records that this member has lost leadership. */
   end(): void {
     this.#entries = [];
     this.#drop();
@@ -124,7 +127,7 @@ export class Proposals {
     this.#host.commit(commit, (agreed) => {
       this.#bytesUnderWay -= bytes;
       if (!agreed.ok) {
-        // The log may refuse a change at once, before anybody waits for it.
+        // A proposal may fail synchronously, before it has a waiter.
         this.#lostFrom ??= made.before;
         this.#entries = this.#entries.filter((other) => other !== entry);
         this.#drop();
@@ -140,7 +143,7 @@ export class Proposals {
   }
 }
 
-/** Says that a request is to be sent again: a new leader, or a new process, takes it. */
+/** The error that makes a client retry, at a new leader or a new process. */
 export function begunAnew(): BaristaError {
-  return new BaristaError('ERR_NO_MAJORITY', 'the database begins anew from what the group has agreed on');
+  return new BaristaError('ERR_NO_MAJORITY', 'the database is restarting from its last committed state');
 }

@@ -6,7 +6,7 @@ import { removeLeftover, removeLeftovers } from '../../disk/node/remove-leftover
 import type { SqlCopyPiece, SqlCopyRequest } from '../host/calls.js';
 
 const PIECE_BYTES = 4 * 1024 * 1024;
-/** A copy that nobody asks for ends after this time, in milliseconds. */
+/** A copy is discarded after this many milliseconds without a request. */
 const KEPT_MS = 60_000;
 /** The most copies of a database at a time. Each takes as much room as the database. */
 export const COPIES_MAX = 3;
@@ -17,10 +17,10 @@ interface Copy {
   cancel: Cancel;
 }
 
-/** Makes a copy of the database in a file. Answers with the index of the last entry that it has. */
+/** Copies the database to a file. Returns the index of the last entry that the copy contains. */
 export type MakeCopy = (path: string, done: Done<number>) => void;
 
-/** Copies of a database that others fetch piece by piece, while the database goes on. */
+/** Copies of a database that peers and backups download in chunks, while the database stays in use. */
 export class ServedCopies {
   readonly #path: string;
   readonly #timers: Pick<Timers, 'after'>;
@@ -40,7 +40,7 @@ export class ServedCopies {
   answer({ copy, offset }: SqlCopyRequest, done: Done<SqlCopyPiece>): void {
     if (copy !== 0) return done(this.#pieceOf(copy, offset));
     if (this.#copies.size + this.#underWay >= COPIES_MAX) {
-      const message = `${COPIES_MAX} copies of the database are being taken from this member`;
+      const message = `${COPIES_MAX} copies of the database are already in progress at this member`;
       return done(fail(new BaristaError('ERR_OVERLOADED', message, { advice: 'Try again in a minute.' })));
     }
     const number = ++this.#numbers;
@@ -54,7 +54,7 @@ export class ServedCopies {
       } catch (thrown) {
         return done(fail(toBaristaError(thrown, 'ERR_STORAGE')));
       } finally {
-        // The open file keeps its content without a name, and no longer than this process runs.
+        // The unlinked file stays readable while it is open, and cannot outlive this process.
         removeLeftover(path);
       }
       done(this.#pieceOf(number, 0));
@@ -72,7 +72,7 @@ export class ServedCopies {
   #pieceOf(number: number, offset: number): ReturnType<typeof succeed<SqlCopyPiece>> {
     const copy = this.#copies.get(number);
     if (copy === undefined) {
-      return fail(new BaristaError('ERR_SNAPSHOT', 'that copy is gone', { advice: 'Begin another one.' }));
+      return fail(new BaristaError('ERR_SNAPSHOT', 'that copy has expired', { advice: 'Start a new copy.' }));
     }
     copy.cancel();
     const { size: length } = fstatSync(copy.file);

@@ -2,7 +2,7 @@ import type { Clock, Timers } from '../../base/time.js';
 import { steadyMs } from '../../net/system.js';
 import { SqlProcess, type StartDatabase } from './process/process-handle.js';
 
-/** The machine under the databases of a member. */
+/** The clock, timers and processes that a member's databases use. */
 export interface DatabaseSystem {
   /** A monotonic clock. */
   readonly clock: Clock;
@@ -14,7 +14,7 @@ export const REAL_SYSTEM: DatabaseSystem = {
   clock: { now: steadyMs },
   timers: {
     after: (delayMs, run) => {
-      // A program that has nothing else to do may end.
+      // The timer must not keep the program alive.
       const timer = setTimeout(run, delayMs).unref();
       return () => clearTimeout(timer);
     },

@@ -20,24 +20,24 @@ import { failureOf } from './sqlite-failure.js';
 import { type Prepared, StatementCache } from './statement-cache.js';
 import { type Scope, StatementGuard } from './statement-guard.js';
 
-/** The most bytes of an answer. It must fit into a message, with room for what goes around it. */
+/** The size limit of a result. It must fit into one message, with room for the envelope. */
 const ANSWER_BYTES_MAX = 15 * 1024 * 1024;
-/** The bytes at which a piece of a long answer ends. With one more row it fits into a message too. */
+/** The size at which a chunk of a large result ends. With one more row it still fits into a message. */
 const PIECE_BYTES = 512 * 1024;
 /** The pages that a writer keeps in memory: 16 MiB. A transaction that changes more writes some of them several times. */
 const CACHED_PAGES = 4096;
 /** The number of closed connections after which garbage is collected. Their statements hold files open until then. */
 const COLLECT_AFTER = 32;
 
-const TOO_LONG = `the rows, or one of them, take more than ${ANSWER_BYTES_MAX} bytes: ask for fewer columns or rows at a time`;
+const TOO_LONG = `the result, or one of its rows, exceeds ${ANSWER_BYTES_MAX} bytes: select fewer columns or rows at a time`;
 const CHANGES = /changes/i;
 
-/** The character at which SQLite's interface ends a text. It would drop the rest of a value, or of a statement. */
+/** Terminates a string in SQLite's C interface, which would drop the rest of a value or statement. */
 const NUL = '\0';
 
 let closedCount = 0;
 
-/** Takes a piece of an answer that is not the last one. */
+/** Receives each chunk of a result except the last. */
 export type TakePiece = (piece: Uint8Array) => void;
 
 type Row = readonly SqlValue[];
@@ -163,7 +163,7 @@ export class Connection {
     this.#inScope('own', () => this.#db.exec(sql));
   }
 
-  /** The same, for one that may fail. Returns null if it did not. */
+  /** The same, for a statement that may fail. Returns null on success. */
   tryOwn(sql: string): SqlFailure | null {
     try {
       this.own(sql);
@@ -174,19 +174,19 @@ export class Connection {
   }
 
   /**
-   * Executes a client's statements, and returns their answer. With `take` it passes on a long one in pieces, and returns the
-   * last. Outside the scope `transaction`, no transaction is open afterwards.
+   * Executes a client's statements, and returns their result. With `take` it emits a large result in chunks, and
+   * returns the last. Outside the scope `transaction`, no transaction is open afterwards.
    */
   run(statement: Statement, scope: Exclude<Scope, 'own'>, take?: TakePiece): Uint8Array {
     const { text, isScript } = statement;
-    if (text.includes(NUL)) return encodeFailure(failureOf('the text of SQL has the character U+0000'));
+    if (text.includes(NUL)) return encodeFailure(failureOf('the SQL contains the character U+0000'));
     const result = this.#inScope(scope, () => (isScript ? this.#runScript(text) : this.#runOne(statement, take)));
     const isUnended = scope !== 'transaction' && this.isTransaction;
     if (isUnended) this.own('rollback');
     if (!(result instanceof Uint8Array)) return encodeFailure(result);
     if (!isUnended) return result;
     if (isScript) return encodeFailure(UNENDED);
-    return encodeFailure(failureOf('a transaction is begun with begin() or transaction(), or by a text of exec'));
+    return encodeFailure(failureOf('start a transaction with begin() or transaction(), or inside a script of exec()'));
   }
 
   #inScope<T>(scope: Scope, work: () => T): T {
@@ -254,7 +254,7 @@ export class Connection {
     this.own('savepoint answer');
     let answer: Uint8Array;
     try {
-      // Outside a transaction the answer is replicated with the commit, so it must be one piece.
+      // Outside a transaction the result is replicated with the commit, so it must be one chunk.
       answer = this.#rowsOf(prepared, values, isWithin ? take : undefined);
     } catch (thrown) {
       if (isWithin && !this.isTransaction) throw thrown;
@@ -283,7 +283,7 @@ export class Connection {
   }
 
   /**
-   * Has SQLite execute a whole script, which is several times as fast as one statement after the other. Returns false, with
+   * Executes a whole script in one call, which is several times as fast as one statement at a time. Returns false, with
    * nothing changed, if the statements must execute one at a time, also to find the one that fails.
    */
   #runAtOnce(text: string): boolean | SqlFailure {
@@ -339,7 +339,7 @@ export class Connection {
   }
 }
 
-/** Passes on all pieces of an answer but the last, which it returns; null if a row is too long. */
+/** Emits all chunks of a result but the last, which it returns; null if a row is too large. */
 function inPieces(
   columns: readonly SqlColumn[],
   rows: Iterator<Row>,
@@ -367,10 +367,10 @@ function errorOf(work: () => unknown): unknown {
 
 function refuseNul(value: SqlValue | undefined): void {
   if (typeof value !== 'string' || !value.includes(NUL)) return;
-  throw new Error('a parameter has the character U+0000, at which SQLite would cut it: store it as a BLOB');
+  throw new Error('a parameter contains the character U+0000, at which SQLite would truncate it: store it as a BLOB');
 }
 
-/** Returns the same rows, of which the first has been found already. */
+/** Fetches the first row eagerly, and returns an iterator over all rows. */
 function begun<T>(rows: IterableIterator<T>): IterableIterator<T> {
   const first = rows.next();
   return (function* () {

@@ -11,7 +11,7 @@ export const READER_OPENED: Report = {
   isTransaction: false,
 };
 
-/** A database that is open for statements that change nothing. */
+/** A database that is open read-only. */
 export class DatabaseReader {
   /** Null for an absent database. */
   readonly #log: { readonly shm: number; readonly index: WalIndex } | null;
@@ -27,7 +27,7 @@ export class DatabaseReader {
     return this.#reportOf({ id: order.id, answer: this.#connections.run(order) });
   }
 
-  /** Carries out a statement, and reports the pieces of its answer as they come. */
+  /** Executes a statement, and reports each chunk of its result as it is produced. */
   carryOutInPieces(order: Statement & { readonly id: number }, report: (report: Report) => void): void {
     if (order.pieces === undefined) return report(this.carryOut(order));
     const file = new PieceFile(order.pieces, order.id, (done) => report(this.#reportOf(done)));
@@ -38,7 +38,7 @@ export class DatabaseReader {
     return { done: [done], changes: [], commits: this.#log?.index.read().commits ?? 0, isTransaction: false };
   }
 
-  /** Closes the files, for a program that goes on. */
+  /** Closes the files. Needed only if the process keeps running. */
   close(): void {
     this.#connections.close();
     if (this.#log !== null) closeSync(this.#log.shm);

@@ -13,14 +13,17 @@ import { LOST, type Session, SessionConnections } from './session-connections.js
 import { SharedConnections } from './shared-connections.js';
 import { digestTables } from './table-digests.js';
 
-/** The answer to an order that was carried out, and to one that was not. */
+/** The results of a command that succeeded, and of one that failed. */
 const DONE = Uint8Array.of(1);
 const NOT_DONE = Uint8Array.of(0);
 
-/** The frames in SQLite's log at which a checkpoint is due: 64 MiB. Each commit adds whole pages, however little it changes. */
+/**
+ * The number of WAL frames at which a checkpoint is due: 64 MiB. Each commit adds whole pages, however little it
+ * changes.
+ */
 const LOG_FRAMES = 16 * 1024;
 
-/** Statements that may share a transaction with those of others. */
+/** Statements that may share a transaction with those of other clients. */
 const SHARING = /^\s*(?:insert|update|delete|replace)\b/i;
 
 type Run = Extract<Order, { readonly text: string }>;
@@ -28,47 +31,47 @@ type Put = Extract<Order, { readonly kind: 'put' }>;
 
 export interface DatabaseOptions {
   readonly flush: FlushFile;
-  /** The bytes at which a part of a commit ends. */
+  /** The size at which a commit is split into parts. */
   readonly partBytes: number;
-  /** The frames in SQLite's log at which a checkpoint is due. */
+  /** The number of WAL frames at which a checkpoint is due. */
   readonly logFrames: number;
 }
 
 /**
- * The database of a member, open for writing. Commits are not flushed: the log of the group has them on disk. So only
- * pages that the group has agreed on may reach the database file, by a checkpoint that the member orders. All else is
- * in SQLite's own log, which is dropped at each start.
+ * A member's database, open for writing. Commits are not flushed, because the Raft log makes them durable. Only pages
+ * that are committed in that log may reach the database file, through a checkpoint that the member requests. Everything
+ * else is in SQLite's WAL, which is discarded at each start.
  */
 export class Database {
   readonly #path: string;
   readonly #lock: FileLock | 'unknown';
   readonly #options: DatabaseOptions;
-  /** Holds the lock of a writer while commits of others are put, and keeps SQLite's log from being closed. */
+  /** Holds the write lock while replicated commits are applied, and keeps the WAL open. */
   readonly #keeper: DatabaseSyncInstance;
   readonly #file: PageFile;
   readonly #shared: SharedConnections;
   readonly #sessions: SessionConnections;
   #note: FileNote;
-  /** True if the file may have pages of entries that are yet to be put. */
+  /** True if the file may have pages of entries that have not been replayed yet. */
   readonly #isTorn: boolean;
-  /** True until a commit brings back the first page, which may be torn in the file. */
+  /** True until a commit restores the first page, which may be torn in the file. */
   #isFirstHidden: boolean;
   #checksum = 0;
   /** The most pages that the database had since the last checkpoint. */
   #pagesPeak = 0;
-  /** True once a change did not fit. Its pages must not reach the file, which would then count as whole. */
+  /** True after a checksum mismatch. Those pages must not reach the file, which would then pass as consistent. */
   #isWrong = false;
-  /** True if the last commit was made elsewhere. */
+  /** True if the last commit was replicated from another member. */
   #follows = false;
   #transaction: Connection | null = null;
   /** The session that has the open transaction; null if a shared connection has it. */
   #session: Session | null = null;
   /** The length of the file that is to replace the database with the next commit; 0 if there is none. */
   #replacement = 0;
-  /** The changes with which it did. */
+  /** The page changes of that replacement, until they are reported. */
   #replaced: readonly Uint8Array[] = [];
 
-  /** Opens the database in a folder; null while another process has it open. */
+  /** Returns null while another process has the database open. */
   static open(path: string, options: Partial<DatabaseOptions> = {}): Database | null {
     const { flush = fsync, partBytes = PART_BYTES, logFrames = LOG_FRAMES } = options;
     const lock = lockFile(`${path}-lock`);
@@ -84,7 +87,7 @@ export class Database {
     this.#note = readNote(path);
     this.#isTorn = this.#note.reached > this.#note.flushed;
     for (const name of ['wal', 'shm']) rmSync(`${path}-${name}`, { force: true });
-    // The log has everything. A power cut may have left a file that SQLite takes for none of its own.
+    // The Raft log has everything, and a power failure may have left a file that SQLite rejects.
     if (this.#note.flushed === 0) rmSync(path, { force: true });
     lengthenFile(path);
     const first = this.#isTorn && this.#note.flushed > 0 ? hideFirstPage(path, this.#note.pages) : null;
@@ -92,7 +95,7 @@ export class Database {
     // A client can commit a malformed schema. Checkpoints must still work.
     this.#keeper.exec('pragma writable_schema = on');
     this.#keeper.exec('pragma journal_mode = wal; pragma wal_autocheckpoint = 0; pragma synchronous = off');
-    // SQLite makes its files with the first transaction.
+    // SQLite creates its files with the first transaction.
     this.#keeper.exec('begin immediate; commit');
     this.#file = new PageFile(path, this.#note.pages);
     this.#isFirstHidden = first !== null;
@@ -120,7 +123,7 @@ export class Database {
     return this.#pagesPeak - count >= Math.max(count / 2, this.#options.logFrames / 8);
   }
 
-  /** Carries out orders, in turn. All that they have committed goes into one report. */
+  /** Executes commands in order. All their commits go into one report. */
   carryOut(orders: readonly Order[]): Report {
     const done: { readonly id: number; readonly answer: Uint8Array }[] = [];
     for (let at = 0; at < orders.length; ) {
@@ -137,7 +140,7 @@ export class Database {
     return { done, changes, ...this.state };
   }
 
-  /** Carries out a statement, and reports the pieces of its answer as they come. */
+  /** Executes a statement, and reports each chunk of its result as it is produced. */
   carryOutInPieces(order: Run, path: string, report: (report: Report) => void): void {
     const file = new PieceFile(path, order.id, (done) => {
       const changes = done.isPart === true ? [] : takeChanges(this.#file, this.#options.partBytes);
@@ -146,11 +149,14 @@ export class Database {
     file.end(this.#run(order, file.add));
   }
 
-  /** Brings all up to the entry `index` into the database file. Calls `done` with false if that cannot be done now. */
+  /**
+   * Checkpoints everything up to the entry `index` into the database file. Calls `done` with false if that is not
+   * possible now.
+   */
   checkpoint(index: number, done: (isDone: boolean) => void): void {
     if (this.#isWrong) return done(false);
     if (index > this.#note.reached) this.#noteDown({ ...this.#note, reached: index });
-    // SQLite begins the log anew with its next commit, and to overwrite a file costs far less than to lengthen one.
+    // SQLite restarts the WAL with its next commit, and overwriting a file is much cheaper than extending one.
     const isReused = !this.#follows && !this.#hasShrunk && this.#file.capacity <= 2 * this.#options.logFrames;
     const [result] = this.#keeper.prepare(`pragma wal_checkpoint(${isReused ? 'passive' : 'truncate'})`).all() as {
       readonly log: number;
@@ -167,7 +173,10 @@ export class Database {
     });
   }
 
-  /** Closes the files, for a program that goes on. SQLite then brings all into the database file, agreed or not. */
+  /**
+   * Closes the files, if the process keeps running. SQLite then checkpoints everything, including uncommitted log
+   * entries.
+   */
   close(): void {
     this.#shared.close();
     this.#sessions.close();
@@ -181,7 +190,7 @@ export class Database {
     this.#note = note;
   }
 
-  /** The orders from `at` on that are carried out as one. */
+  /** The commands from `at` on that execute as one batch. */
   #together(orders: readonly Order[], at: number): readonly Order[] {
     const first = orders[at] as Order;
     let end = at + 1;
@@ -231,12 +240,12 @@ export class Database {
     const { session } = statement;
     const transaction = this.#transaction;
     if (transaction === null) {
-      // A leader that ended in the middle of a commit has left a part of it.
+      // A leader that failed in the middle of a commit may have left a part of it.
       this.#file.abandon();
       return session === undefined ? this.#shared.run(statement, take) : this.#sessions.run(statement, session, take);
     }
     if (session?.needsState === true && session.id !== this.#session?.id) return LOST;
-    // A conflict with `or rollback` ends the transaction, and what comes next must not take effect alone.
+    // A conflict with `or rollback` aborts the transaction, and later statements must not autocommit.
     if (!transaction.isTransaction) return encodeFailure(OVER);
     return transaction.run(statement, 'transaction', take);
   }
@@ -247,13 +256,13 @@ export class Database {
     if (this.#replacement > 0) return this.#replace(transaction, how);
     const isOver = !transaction.isTransaction;
     const failure = isOver ? null : transaction.tryOwn(how);
-    // SQLite leaves the transaction open, so that its client can mend what is wrong.
+    // SQLite leaves the transaction open, so that the client can fix the cause.
     if (failure !== null) return encodeFailure(failure);
     transaction.publishSchemaEdit(how === 'commit' && !isOver);
     return this.#release(transaction, isOver && how === 'commit' ? encodeFailure(OVER) : NO_ANSWER);
   }
 
-  /** Frees the connection of a transaction that has ended. Returns the answer, with the state of its session. */
+  /** Frees the connection of a finished transaction. Returns the result, with the state of its session. */
   #release(transaction: Connection, answer: Uint8Array): Uint8Array {
     const session = this.#session;
     this.#transaction = null;
@@ -286,7 +295,7 @@ export class Database {
     return `${this.#path}-replacement`;
   }
 
-  /** Ends a transaction that has brought another database. */
+  /** Finishes a transaction that has uploaded a replacement database. */
   #replace(transaction: Connection, how: 'commit' | 'rollback'): Uint8Array {
     if (transaction.isTransaction) transaction.own('rollback');
     this.#release(transaction, NO_ANSWER);
@@ -300,7 +309,7 @@ export class Database {
     return NO_ANSWER;
   }
 
-  /** Makes the pages that were put visible to all connections. */
+  /** Makes the staged pages visible to all connections. */
   #publish(pages: number): void {
     this.#follows = true;
     if (this.#isTorn) this.#correctHeader(pages);
@@ -310,8 +319,8 @@ export class Database {
   }
 
   /**
-   * Gives the first page the number of pages that the database has. A crash in a checkpoint may have left the first page of a
-   * later entry, which had more of them, and SQLite would refuse the database.
+   * Writes the actual page count into the first page. A crash during a checkpoint may have left the first page of a
+   * later entry with a higher count, and SQLite would reject the database.
    */
   #correctHeader(pages: number): void {
     const first = Buffer.alloc(PAGE_BYTES);
@@ -322,7 +331,7 @@ export class Database {
     this.#file.put(1, first);
   }
 
-  /** Carries out statements of several clients in one transaction, which costs much less. */
+  /** Executes the statements of several clients in one transaction, which is much cheaper. */
   #runTogether(runs: readonly Run[], done: { readonly id: number; readonly answer: Uint8Array }[]): void {
     this.#file.abandon();
     const connection = this.#shared.acquire(runs[0] as Run, runs[0] as Run);
@@ -333,7 +342,7 @@ export class Database {
       if (answers.length > 0) connection.resetCounters(run);
       answers.push(connection.run(run, 'transaction'));
     }
-    // A conflict may have ended the transaction of all.
+    // A conflict may have aborted the shared transaction.
     const isWhole = answers.length === runs.length && connection.isTransaction && connection.tryOwn('commit') === null;
     if (!isWhole && connection.isTransaction) connection.own('rollback');
     for (const [i, run] of runs.entries()) {
@@ -342,7 +351,7 @@ export class Database {
   }
 
   #put(orders: readonly Put[], done: { readonly id: number; readonly answer: Uint8Array }[]): void {
-    // Another member has led meanwhile, and the clients of these sessions may have continued there.
+    // Another member has been the leader meanwhile, and the clients of these sessions may have continued there.
     if (this.#transaction === null) this.#sessions.close();
     let count: number | null = null;
     const publish = (): void => {
@@ -351,7 +360,7 @@ export class Database {
       count = null;
     };
     for (const { id, isFirst, isLast, changes } of orders) {
-      // A commit in parts is seen as a whole, or not at all if its leader ended before the last part.
+      // A multi-part commit becomes visible atomically, or never if its leader failed before the last part.
       if (isFirst && !isLast) publish();
       if (isFirst && count === null) this.#file.abandon();
       const put = putChanges(this.#file, changes, isFirst ? 0 : this.#checksum);
@@ -361,7 +370,7 @@ export class Database {
       if (put.pages === null) continue;
       const before: number = count ?? this.#file.count;
       count = put.pages;
-      // Pages that the database loses here are empty when it gets them back.
+      // Publish a truncation now, so that these pages are empty when the database grows again.
       if (count < before) publish();
     }
     publish();

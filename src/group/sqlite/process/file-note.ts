@@ -2,13 +2,13 @@ import { closeSync, existsSync, ftruncateSync, openSync, readFileSync, readSync,
 import { replaceFile } from '../../../disk/node/replace-file.js';
 import { PAGE_BYTES, PAGES_AT } from './page-file.js';
 
-/** Says what the file of a database holds. It stands beside it, in a file that ends with `-note`. */
+/** The log position of a database file. It is stored beside it, in a file that ends with `-note`. */
 export interface FileNote {
-  /** The file holds all up to this entry of the log, flushed. */
+  /** The file durably contains everything up to this log index. */
   readonly flushed: number;
   /** The number of pages that the database had then. */
   readonly pages: number;
-  /** Pages of entries up to this one may have reached the file. It is whole again once these are written. */
+  /** Pages of entries up to this index may have reached the file. It is consistent again once those are replayed. */
   readonly reached: number;
 }
 
@@ -25,7 +25,7 @@ export function hasNote(path: string): boolean {
     const note = readNote(path);
     return note !== NEW && [note.flushed, note.pages, note.reached].every(Number.isSafeInteger);
   } catch (thrown) {
-    // An error of the disk says nothing about the note, and the database process reports it.
+    // A disk error says nothing about the note, and the database process reports it.
     return !(thrown instanceof SyntaxError || thrown instanceof TypeError);
   }
 }
@@ -35,8 +35,8 @@ export function writeNote(path: string, note: FileNote): void {
 }
 
 /**
- * Gives a file the length that its first page names. After a crash in the middle of a checkpoint it may be shorter, and
- * SQLite would refuse it.
+ * Extends a file to the length in its header. A crash during a checkpoint may have left it shorter, and SQLite would
+ * reject it.
  */
 export function lengthenFile(path: string): void {
   if (!existsSync(path)) return;

@@ -3,9 +3,9 @@ import { PrefixSplitter } from '../../../net/prefix-splitter.js';
 import { readList } from '../../machine/group-codec.js';
 import type { SqlSessionCall } from '../../machine/sql-values.js';
 
-/* The messages between a member and the process that has a database open. Each is a frame: 4 bytes of length, and its data. */
+/* The messages between a member and its database processes. Each frame is a 4-byte length followed by the data. */
 
-/** The path that stands for a database which does not exist. It reads as an empty one. */
+/** The path of a database that does not exist. It reads as an empty one. */
 export const ABSENT_PATH = ':memory:';
 
 /** How a connection treats the statements of a request. */
@@ -14,31 +14,31 @@ export interface ConnectionOptions {
   readonly looseQuotes: boolean;
 }
 
-/** A text to carry out: one statement with its parameters, or a script of several. */
+/** The SQL to execute: one statement with its parameters, or a script. */
 export interface Statement extends ConnectionOptions {
   readonly isScript: boolean;
   readonly text: string;
-  /** As `encodeParameters` writes them. */
+  /** Encoded by `encodeParameters`. */
   readonly parameters: Uint8Array;
-  /** The file that takes the pieces of a long answer; absent: a long answer is refused. */
+  /** The file for the chunks of a large result; absent: a large result is an error. */
   readonly pieces?: string | undefined;
   /** Absent: the statement executes on a shared connection. */
   readonly session?: SqlSessionCall | undefined;
 }
 
 export type Order =
-  /** Carries out statements. `begin` opens a transaction for the next ones, which `commit` and `rollback` end. */
+  /** `run` executes statements. `begin` opens a transaction for the following ones, until `commit` or `rollback`. */
   | ({ readonly kind: 'run' | 'begin'; readonly id: number } & Statement)
   | { readonly kind: 'commit' | 'rollback'; readonly id: number }
-  /** Takes the next piece of a file that is to replace the database when the open transaction commits. */
+  /** The next chunk of a file that replaces the database when the open transaction commits. */
   | { readonly kind: 'replace'; readonly id: number; readonly bytes: Uint8Array }
-  /** Puts the changes of a commit into the database, or a part of them. */
+  /** Applies the page changes of a replicated commit, or of a part of one. */
   | ({ readonly kind: 'put'; readonly id: number; readonly changes: Uint8Array } & PartOfCommit)
-  /** Brings all up to the entry `index`, which was the last, into the database file, and flushes it. */
+  /** Checkpoints everything up to `index`, the last entry, into the database file, and flushes it. */
   | { readonly kind: 'checkpoint'; readonly id: number; readonly index: number }
-  /** Answers with a checksum for each table. */
+  /** Returns a checksum for each table. */
   | { readonly kind: 'digest'; readonly id: number }
-  /** Writes the database, as it is, to a file. */
+  /** Copies the current database to a file. */
   | { readonly kind: 'copy'; readonly id: number; readonly path: string };
 
 export interface PartOfCommit {
@@ -48,22 +48,22 @@ export interface PartOfCommit {
 
 export interface Done {
   readonly id: number;
-  /** Empty for a piece, which is in the file of the order. */
+  /** Empty for a chunk, which is in the command's file. */
   readonly answer: Uint8Array;
-  /** True if another piece of the answer follows. */
+  /** True if another chunk of the result follows. */
   readonly isPart?: boolean;
 }
 
 export interface Report {
-  /** The orders that are done, each with its answer. */
+  /** The finished commands, with their results. */
   readonly done: readonly Done[];
-  /** The changes that they have committed, in parts. */
+  /** The page changes that they have committed, in parts. */
   readonly changes: readonly Uint8Array[];
-  /** The number of commits that the database had behind it by then, so that reads can be told from what they saw. */
+  /** The database's commit count at that point. It shows which commits a read may have seen. */
   readonly commits: number;
-  /** True if a transaction that a client has begun is open. */
+  /** True if a client's transaction is open. */
   readonly isTransaction: boolean;
-  /** True if SQLite's own log has grown so long, or the database has shrunk so much, that a checkpoint is due. */
+  /** True if the WAL has grown so long, or the database has shrunk so much, that a checkpoint is due. */
   readonly isLogLong?: boolean;
   /** True if a session has state that would be lost with the process. */
   readonly hasSessionState?: boolean;
@@ -81,13 +81,13 @@ const KINDS: readonly Order['kind'][] = [
   'digest',
 ];
 
-/** Messages are written here, one after the other, since many small buffers take longer to make than to fill. */
+/** Shared by all messages, because allocating a small buffer takes longer than filling it. */
 const WRITER = new ByteWriter(64 * 1024);
 
-/** The bytes at which a frame of orders ends. */
+/** The size at which a frame of commands ends. */
 const ORDERS_BYTES = 8 * 1024 * 1024;
 
-/** Encodes orders in frames. The process carries out each frame as a whole, however many reads bring it. */
+/** Encodes commands into frames. The process executes each frame as one batch, however many reads deliver it. */
 export function encodeOrders(orders: readonly Order[]): readonly Uint8Array[] {
   const frames: Uint8Array[] = [];
   for (let at = 0; at < orders.length; ) {
@@ -136,7 +136,7 @@ function readSession(reader: ByteReader): SqlSessionCall | undefined {
   };
 }
 
-/** Decodes the orders of a frame, which share its memory. */
+/** Decodes the commands of a frame. They share its memory. */
 export function decodeOrders(bytes: Uint8Array): readonly Order[] {
   const reader = new ByteReader(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length));
   const orders: Order[] = [];
@@ -178,7 +178,9 @@ function readOrder(reader: ByteReader): Order {
   }
 }
 
-/** Encodes a report. Each part of the changes but the last goes before it in a frame of its own, so that none takes long. */
+/**
+ * Encodes a report. Each part of the changes but the last precedes it in a separate frame, which keeps frames small.
+ */
 export function encodeReport(report: Report): readonly Uint8Array[] {
   const { changes, commits } = report;
   const before = changes.slice(0, -1).map((part) => ({ done: [], changes: [part], commits, isTransaction: false }));
@@ -222,7 +224,7 @@ export function decodeReport(bytes: Uint8Array): ReportPart {
   };
 }
 
-/** Writes a message after 4 bytes with its length. */
+/** Prefixes a message with its 4-byte length. */
 function framed(write: (writer: ByteWriter) => void): Uint8Array {
   WRITER.word(0);
   write(WRITER);

@@ -14,20 +14,20 @@ import { PAGE_BYTES, type PageFile } from './page-file.js';
  */
 
 const WORDS = PAGE_BYTES / 4;
-/** Equal words between two ranges that cost less than a new range. */
+/** Ranges that are at most this many equal words apart are merged, which is cheaper than a new range. */
 const GAP_WORDS = 3;
-/** The bytes at which a part of a commit ends. */
+/** The size at which a commit is split into parts. */
 export const PART_BYTES = 256 * 1024;
 
 const NOTHING = Buffer.alloc(PAGE_BYTES);
-/** How the header of a database says that it has a write-ahead log. */
+/** The file format version that marks WAL mode in a database header. */
 const WAL_MODE = 2;
 
-/** Changes are written one after the other, into memory that is allocated for many. */
+/** Shared by all commits, to amortize allocation. */
 const WRITER = new ByteWriter(PART_BYTES);
 
 function begunWriter(): ByteWriter {
-  // A commit that could not be read to its end may have left a part of it.
+  // Discard what a failed read of a commit may have left.
   WRITER.take();
   return WRITER;
 }
@@ -50,8 +50,8 @@ export function takeChanges(file: PageFile, partBytes = PART_BYTES): readonly Ui
 }
 
 /**
- * Replaces all pages by those of another database. Returns the changes in parts. The caller commits them with the number
- * of pages.
+ * Replaces all pages with those of another database. Returns the changes in parts, and the page count that the caller
+ * must commit.
  */
 export function replaceAll(
   file: PageFile,
@@ -85,7 +85,7 @@ export function replaceAll(
   }
 }
 
-/** Gives the first page of another database the mode of this one, and a schema that connections notice to be new. */
+/** Sets WAL mode in the replacement's header, and a new schema cookie so that connections reload the schema. */
 function takeOverHeader(header: Buffer, before: Buffer): void {
   header.fill(WAL_MODE, 18, 20);
   header.writeUInt32BE((before.readUInt32BE(40) + 1) >>> 0, 40);
@@ -97,7 +97,7 @@ function endCommit(writer: ByteWriter, pages: number, checksum: number): void {
   writer.word(checksum);
 }
 
-/** Puts the changes of a commit, or of a part of one, into the file. `checksum` is that of the parts before. */
+/** Stages the changes of a commit, or of a part of one. `checksum` covers the earlier parts. */
 export function putChanges(file: PageFile, changes: Uint8Array, checksum: number): ChangesPut {
   const reader = new ByteReader(changes);
   let sum = checksum;
@@ -115,9 +115,9 @@ export function putChanges(file: PageFile, changes: Uint8Array, checksum: number
 }
 
 interface ChangesPut {
-  /** The pages that the database has after the commit; null if another part follows. */
+  /** The page count after the commit; null if another part follows. */
   readonly pages: number | null;
-  /** False if the database was another one than that which the changes were made in. */
+  /** False on a checksum mismatch: the changes were made in a database with different content. */
   readonly isRight: boolean;
   readonly checksum: number;
 }
@@ -148,7 +148,7 @@ function readRanges(reader: ByteReader, content: Buffer): void {
     if (equal > WORDS) return;
     const words = reader.number();
     at += equal;
-    if (at + words > WORDS) throw new RangeError('a change beyond the end of its page');
+    if (at + words > WORDS) throw new RangeError('a change extends past the end of its page');
     reader.into(content, 4 * at, 4 * words);
     at += words;
   }

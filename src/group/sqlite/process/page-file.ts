@@ -11,34 +11,34 @@ import {
 import { writeWhole } from '../../../disk/node/write-whole.js';
 import { addToChecksum, WalIndex, type WalState } from './wal-index.js';
 
-/** The size of a page. All databases of groups have it. */
+/** The page size of every database in a group. */
 export const PAGE_BYTES = 4096;
-/** The place in the first page at which a database has the number of its pages. */
+/** The offset of the page count in the database header. */
 export const PAGES_AT = 28;
 
 const WAL_HEADER_BYTES = 32;
 const FRAME_HEADER_BYTES = 24;
 const FRAME_BYTES = FRAME_HEADER_BYTES + PAGE_BYTES;
-/** The checksums of the log are in the byte order of this machine, as the last bit says. */
+/** The last bit declares that the WAL checksums use this machine's byte order. */
 const MAGIC = 0x377f0682 + (new Uint8Array(Uint32Array.of(1).buffer)[0] === 0 ? 1 : 0);
 const VERSION = 3_007_000;
-/** Where the tree of the schema begins in the first page, and how an empty one does. */
+/** The offset of the schema's b-tree in the first page, and the type byte of an empty leaf. */
 const TREE_AT = 100;
 const EMPTY_LEAF = 13;
-/** The most pages of a commit that are gathered in memory. */
+/** The most pages of a commit that are staged in memory. */
 const GATHERED_MAX = 4096;
-/** The frames that are read or written at once. */
+/** The number of frames per read or write. */
 const FRAMES_AT_ONCE = 64;
-/** The pages of which the last content is kept in memory, since the next commit mostly changes the same ones. */
+/** The size of the page cache. Consecutive commits mostly change the same pages. */
 const KEPT_PAGES = 4096;
 
 /** Flushes an open file, as `fsync` does. */
 export type FlushFile = (file: number, done: (error: Error | null) => void) => void;
 
 /**
- * The pages of an SQLite database in WAL mode, beside SQLite itself. It reads the pages that a commit has changed, and
- * adds commits that were made elsewhere, so that readers see them as those of any other connection. Its files are never
- * closed while SQLite has them open: that would release SQLite's locks.
+ * Direct access to the pages of an SQLite database in WAL mode. It reads the pages that a commit has changed, and
+ * appends replicated commits so that readers see them like those of any other connection. Its files are never closed
+ * while SQLite has them open: that would release SQLite's locks.
  */
 export class PageFile {
   readonly #path: string;
@@ -46,26 +46,29 @@ export class PageFile {
   readonly #wal: number;
   readonly #shm: number;
   readonly #index: WalIndex;
-  /** By page, the frame of the log that has its last content. */
+  /** The latest WAL frame of each page. */
   readonly #frames = new Map<number, number>();
-  /** The number of frames at the start of the log that the database file has. */
+  /** The number of WAL frames that are checkpointed. */
   #checkpointed = 0;
   readonly #before = Buffer.alloc(PAGE_BYTES);
-  /** Frames that were read together, or are to be written together. */
+  /** The buffer for batched frame reads and writes. */
   readonly #together = Buffer.alloc(FRAMES_AT_ONCE * FRAME_BYTES);
-  /** The last content of some pages, each at the place that its number gives, and the numbers of these pages. */
+  /** A direct-mapped cache of page contents, and the page number in each slot. */
   readonly #kept = Buffer.alloc(KEPT_PAGES * PAGE_BYTES);
   readonly #keptPages = new Uint32Array(KEPT_PAGES);
   #seen: WalState;
-  /** The pages of a commit that is being added; then those that are written already, and the frames of these. */
+  /**
+   * The staged pages of the commit being appended. `#written` and `#writtenAt` have those already in the WAL, and their
+   * frames.
+   */
   readonly #gathered = new Map<number, Buffer>();
-  /** The memory of pages that are gathered no more, for the next ones. */
+  /** Page buffers for reuse. */
   readonly #spare: Buffer[] = [];
   #written: number[] = [];
   readonly #writtenAt = new Map<number, number>();
   #checksum: readonly [number, number] = [0, 0];
 
-  /** Takes the files of a database that SQLite has open in WAL mode, and that has `count` pages if its log is empty. */
+  /** SQLite must have the database open in WAL mode. `count` is its page count if the WAL is empty. */
   constructor(path: string, count: number) {
     this.#path = path;
     this.#data = openSync(path, 'r');
@@ -77,30 +80,28 @@ export class PageFile {
     this.#note(this.#index.pagesOf(1, this.#seen.frames), 1);
   }
 
-  /** The number of commits that were taken or added, and of those that SQLite has made. */
+  /** The commit counter of the WAL index, as of the last commit that was read or appended. */
   get commits(): number {
     return this.#seen.commits;
   }
 
-  /** The number of pages that the database has. */
   get count(): number {
     return this.#seen.pages;
   }
 
-  /** The number of frames in the log that the database file lacks. */
+  /** The number of WAL frames that are not checkpointed. */
   get backlog(): number {
     return this.#seen.frames - this.#checkpointed;
   }
 
-  /** The number of frames for which the file of the log has room. */
+  /** The number of frames that fit into the WAL file at its current size. */
   get capacity(): number {
     return Math.floor(fstatSync(this.#wal).size / FRAME_BYTES);
   }
 
   /**
-   * Calls `each` for every page that SQLite has changed since the last call, with its old content and its new one, which
-   * are valid until `each` returns. The old content is null for a page that the database did not have. Returns false if
-   * there is none.
+   * Calls `each` for every page that SQLite has changed since the last call, with its old and new content. Both are
+   * valid until `each` returns; the old one is null for a new page. Returns false if nothing has changed.
    */
   take(each: (page: number, before: Buffer | null, after: Buffer) => void): boolean {
     const state = this.#index.read();
@@ -127,25 +128,25 @@ export class PageFile {
     readSync(this.#wal, this.#together, 0, count * FRAME_BYTES, placeOf(first));
   }
 
-  /** The page in one of the frames that were read together. */
+  /** The page in a slot of the frame buffer. */
   #contentAt(place: number): Buffer {
     const begin = place * FRAME_BYTES + FRAME_HEADER_BYTES;
     return this.#together.subarray(begin, begin + PAGE_BYTES);
   }
 
-  /** Forgets what is in memory, so that the next pages come from the files, which may be damaged. */
+  /** Clears the cache, so that the next reads come from the files and reveal any damage. */
   forgetKept(): void {
     this.#keptPages.fill(0);
   }
 
-  /** Has the next changes of a page rest on this content, whatever the files have. */
+  /** Caches this content as the base for the page's next changes, whatever the files contain. */
   keep(page: number, content: Buffer): void {
     const place = page % KEPT_PAGES;
     this.#keptPages[place] = page;
     content.copy(this.#kept, place * PAGE_BYTES);
   }
 
-  /** Reads a page into `content` as the commit that is being added has it. Null if there is no such page. */
+  /** Reads a page into `content`, including staged changes. Returns null if there is no such page. */
   read(page: number, content: Buffer): Buffer | null {
     const gathered = this.#gathered.get(page);
     const written = this.#writtenAt.get(page);
@@ -155,7 +156,7 @@ export class PageFile {
     return content;
   }
 
-  /** Reads a page into `content` as the last commit left it. Null if the database does not have the page. */
+  /** Reads a page into `content` as of the last commit. Returns null if there is no such page. */
   readCommitted(page: number, content: Buffer): Buffer | null {
     const frame = this.#frames.get(page);
     if (page > this.#seen.pages) return null;
@@ -166,22 +167,22 @@ export class PageFile {
     return content;
   }
 
-  /** A page as the last commit left it, where it is in memory; null if it is not. */
+  /** A page as of the last commit, from the cache; null on a miss. */
   #keptContent(page: number): Buffer | null {
     const place = page % KEPT_PAGES;
     if (this.#keptPages[place] !== page || page > this.#seen.pages) return null;
     return this.#kept.subarray(place * PAGE_BYTES, (place + 1) * PAGE_BYTES);
   }
 
-  /** Adds a page to the next commit. The content is kept. */
+  /** Stages a page for the next commit, and takes ownership of `content`. */
   put(page: number, content: Buffer): void {
     if (this.#gathered.size >= GATHERED_MAX && !this.#gathered.has(page)) this.#write(0);
     this.#gathered.set(page, content);
   }
 
   /**
-   * Adds a page to the next commit, and returns its content for the caller to change in place, until it calls another
-   * method. A page that the database does not have is empty.
+   * Stages a page, and returns its content for the caller to change in place until it calls another method. A new page
+   * is zeroed.
    */
   edit(page: number): Buffer {
     const gathered = this.#gathered.get(page);
@@ -192,11 +193,11 @@ export class PageFile {
     return content;
   }
 
-  /** Makes the pages that were put visible to readers. The caller holds the lock of a writer. */
+  /** Makes the staged pages visible to readers. The caller holds the write lock. */
   commit(count: number): void {
     if (this.#gathered.size === 0) return;
     if (count < this.#seen.pages) this.forgetKept();
-    // A large commit has written pages before, which are kept no longer.
+    // The cache is stale for the pages that a large commit has already written.
     for (const page of this.#written) this.#keptPages[page % KEPT_PAGES] = 0;
     for (const [page, content] of this.#gathered) if (page <= count) this.keep(page, content);
     this.#write(count);
@@ -208,7 +209,7 @@ export class PageFile {
     this.#seen = this.#index.read();
   }
 
-  /** Drops the pages that were put since the last commit. */
+  /** Discards the pages staged since the last commit. */
   abandon(): void {
     if (this.#gathered.size === 0 && this.#written.length === 0) return;
     this.#ungather();
@@ -234,7 +235,7 @@ export class PageFile {
     for (const file of [this.#data, this.#wal, this.#shm]) closeSync(file);
   }
 
-  /** Writes the database as it is to another file. */
+  /** Copies the current database to another file. */
   copyTo(path: string): void {
     copyFileSync(this.#path, path, constants.COPYFILE_FICLONE);
     const copy = openSync(path, 'r+');
@@ -249,14 +250,14 @@ export class PageFile {
     }
   }
 
-  /** Notes that the database file has all of the log. SQLite may overwrite the log from here on. */
+  /** Records that the whole WAL is checkpointed. SQLite may overwrite it from now on. */
   checkpointed(): void {
     this.#follow(this.#index.read());
     this.#frames.clear();
     this.#checkpointed = this.#seen.frames;
   }
 
-  /** Returns the first frame that is not known. */
+  /** Detects a WAL restart, and returns the first unread frame. */
   #follow(state: WalState): number {
     if (!state.salt.equals(this.#seen.salt) || state.frames < this.#seen.frames) {
       this.#frames.clear();
@@ -274,7 +275,10 @@ export class PageFile {
     readSync(this.#wal, content, 0, PAGE_BYTES, placeOf(frame) + FRAME_HEADER_BYTES);
   }
 
-  /** Writes the gathered pages behind the frames that count. `count` is 0 if the commit goes on. */
+  /**
+   * Writes the staged pages after the valid frames. `count` is the page count after the commit, or 0 if more pages
+   * follow.
+   */
   #write(count: number): void {
     if (this.#written.length === 0) this.#begin();
     let left = this.#gathered.size;
@@ -318,8 +322,8 @@ export class PageFile {
 }
 
 /**
- * Begins the log of a database whose file a crash has torn with a first page that has no tables, so that SQLite opens it.
- * Returns the page as the file has it, on which later changes rest; null if there is none.
+ * Starts the WAL of a torn database with a first page that has no tables, so that SQLite opens it. Returns the file's
+ * own first page, which later changes are based on; null if there is none.
  */
 export function hideFirstPage(path: string, pages: number): Buffer | null {
   const torn = Buffer.alloc(PAGE_BYTES);
@@ -343,7 +347,7 @@ export function hideFirstPage(path: string, pages: number): Buffer | null {
   return torn;
 }
 
-/** Returns the header of a log, and the checksum from which that of its frames goes on. */
+/** Returns a WAL header, and the checksum that seeds those of its frames. */
 function logHeader(salt: Buffer): { readonly header: Buffer; readonly checksum: readonly [number, number] } {
   const header = Buffer.alloc(WAL_HEADER_BYTES);
   for (const [i, word] of [MAGIC, VERSION, PAGE_BYTES, 0].entries()) header.writeUInt32BE(word, 4 * i);

@@ -3,18 +3,18 @@ import { dirname } from 'node:path';
 import { freeBytes } from '../../../disk/node/free-bytes.js';
 import type { Done } from './messages.js';
 
-/** The bytes that pieces leave free on the disk, which the group needs for its log. */
+/** The disk space that results must leave free for the Raft log. */
 const FREE_BYTES_MIN = 1024 * 1024 * 1024;
-/** How many pieces are written before the disk is asked again for its room. */
+/** The number of chunks between two checks of the free space. */
 const LOOK_AFTER = 64;
 
-/** Tells of an answer, or of a piece of it. */
+/** Reports a result, or a chunk of one. */
 type Tell = (done: Done) => void;
 
 /**
- * Hands on an answer that may be long. One that is not goes to the member at once. The pieces of others go to a file, each
- * behind 4 bytes with its length, and the member is told of each. So a client that reads slowly keeps neither the database
- * nor the memory of the member, and a statement that goes on keeps no piece back.
+ * Delivers a result that may be large. A small one goes directly to the member. The chunks of a large one go to a file,
+ * each after a 4-byte length, and the member is notified of each. So a slow client ties up neither the database nor the
+ * member's memory, and chunks are available while the statement still runs.
  */
 export class PieceFile {
   readonly #path: string;
@@ -29,20 +29,20 @@ export class PieceFile {
     this.#tell = tell;
   }
 
-  /** Takes a piece that is not the last one. */
+  /** Writes a chunk other than the last. */
   readonly add = (piece: Uint8Array): void => {
     if (this.#count % LOOK_AFTER === 0 && freeBytes(dirname(this.#path)) < FREE_BYTES_MIN) {
-      throw new Error('the disk of the member has no room for so many rows');
+      throw new Error('the member has too little disk space for this result');
     }
     if (this.#file === null) {
-      // A member that was killed has left its files.
+      // A killed member leaves its files behind.
       rmSync(this.#path, { force: true });
       this.#file = openSync(this.#path, 'wx', 0o600);
     }
     this.#write(this.#file, piece, true);
   };
 
-  /** Takes the last piece. */
+  /** Writes the last chunk. */
   end(piece: Uint8Array): void {
     if (this.#file === null) return this.#tell({ id: this.#id, answer: piece });
     this.#write(this.#file, piece, false);

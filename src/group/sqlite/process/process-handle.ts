@@ -3,23 +3,23 @@ import { fileURLToPath } from 'node:url';
 import { DISK_FAILS, DISK_STATUS } from './disk-fault.js';
 import { decodeReport, encodeOrders, frameSplitter, type Order, type Report } from './messages.js';
 
-/** The program of the process. It stands beside the built form of this file. */
+/** The entry point of the process, next to this file in the build. */
 const PROGRAM = new URL('./sql-process.js', import.meta.url);
 /** The same program, for tests that run the source. */
 const BUILT_PROGRAM = new URL('../../../../dist/src/group/sqlite/process/sql-process.js', import.meta.url);
 
 export interface ProcessEvents {
-  /** Called with each report. The first one says that the database is open: it has the answer to order 0. */
+  /** Called with each report. The first one, the result of command 0, means that the database is open. */
   readonly onReport: (report: Report) => void;
-  /** Called once when the process has ended, for whatever reason. */
+  /** Called once when the process has exited, for any reason. */
   readonly onEnd: (why: string) => void;
 }
 
 /** A process that has a database open. */
 export interface RunningDatabase {
-  /** Sends an order, together with all others of this turn. */
+  /** Sends a command, batched with the others of this event loop turn. */
   send(order: Order): void;
-  /** Ends the process at once, whatever it does. */
+  /** Kills the process immediately. */
   kill(): void;
 }
 
@@ -27,7 +27,7 @@ export type StartDatabase = (path: string, part: 'writer' | 'reader', events: Pr
 
 export class SqlProcess implements RunningDatabase {
   readonly #child: ChildProcess;
-  /** The orders of this turn. */
+  /** The commands of this event loop turn. */
   #orders: Order[] = [];
 
   constructor(path: string, part: 'writer' | 'reader', { onReport, onEnd }: ProcessEvents) {
@@ -39,7 +39,7 @@ export class SqlProcess implements RunningDatabase {
       stdio: ['pipe', 'pipe', 'inherit'],
     });
     this.#child.stdout?.on('data', reportsTo(onReport));
-    // An order to a process that has ended is lost, and `onEnd` tells.
+    // A command to an exited process is lost; `onEnd` reports the exit.
     this.#child.stdin?.on('error', () => undefined);
     this.#child.once('error', ({ message }) => onEnd(message));
     this.#child.once('close', (status, signal) =>
@@ -62,7 +62,7 @@ export class SqlProcess implements RunningDatabase {
   }
 }
 
-/** Returns a function that takes the output of a process, and hands on the reports in it. */
+/** Returns a function that parses the output of a process into reports. */
 export function reportsTo(onReport: ProcessEvents['onReport']): (data: Buffer) => void {
   const frames = frameSplitter();
   const changes: Uint8Array[] = [];

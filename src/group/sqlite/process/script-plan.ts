@@ -18,7 +18,7 @@ const TAIL_LENGTH = 1024;
 const AUTHORIZED = /\b(?:temp|pragma_|fts3_tokenizer|load_extension)/i;
 const CONTROL = /\b(?:begin|commit|end)\b/i;
 
-/** Says how SQLite can execute a whole script in one step. */
+/** How to execute a whole script in one call. */
 export interface ScriptPlan {
   /** True if the script begins and commits a transaction. Otherwise it needs a savepoint. */
   readonly hasTransaction: boolean;

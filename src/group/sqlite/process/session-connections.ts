@@ -4,7 +4,7 @@ import type { ConnectionOptions, Statement } from './messages.js';
 
 /** The most sessions of a database. Beyond it the least recently used one is closed, preferably one without state. */
 export const SESSIONS_MAX = 64;
-/** The most bytes of an answer that is kept for a request that is sent again. */
+/** The size limit of a result that is cached for retries. */
 const KEPT_BYTES_MAX = 64 * 1024;
 
 export interface Session {
@@ -62,7 +62,7 @@ export class SessionConnections {
     return session;
   }
 
-  /** Ends a call or transaction. Returns its answer with the state of the session. */
+  /** Finishes a call or transaction. Returns its result with the state of the session. */
   release(session: Session, answer: Uint8Array): Uint8Array {
     const { connection } = session;
     session.hasState = connection.hasState;
@@ -71,7 +71,6 @@ export class SessionConnections {
     return withSessionState(answer, { hasState: session.hasState, lastInsertRowid: connection.lastInsertRowid });
   }
 
-  /** Closes all sessions. */
   close(): void {
     for (const session of this.#sessions.values()) this.#close(session);
   }
@@ -93,5 +92,5 @@ export class SessionConnections {
   }
 }
 
-/** The answer to a call whose session is gone. */
+/** The result of a call whose session is gone. */
 export const LOST = withSessionState(encodeFailure(SESSION_LOST), null);

@@ -8,8 +8,8 @@ import { decodeOrders, encodeReport, frameSplitter, type Order, type Report } fr
 import { carryOut, openedReport } from './orders.js';
 
 /*
- * A process of its own for a database, so that a long statement stops nobody else. Takes orders on its standard input,
- * and reports on its standard output. Arguments: the path of the database, and `writer` or `reader`.
+ * The entry point of a database process, which keeps long statements from blocking the member. It reads commands from
+ * standard input, and writes reports to standard output. Arguments: the path of the database, and `writer` or `reader`.
  */
 
 const LOCKED_PAUSE_MS = 20;
@@ -19,16 +19,13 @@ const [, , path = '', part = ''] = process.argv;
 // SQLite creates a database with mode 0644.
 process.umask(0o077);
 
-/**
- * Ends this process when its member is gone. A long statement keeps the event loop from noticing that, so another thread
- * looks.
- */
+/** Kills this process when its parent is gone. It runs in a thread, because a long statement blocks the event loop. */
 const WATCH = `const { workerData } = require('node:worker_threads');
 setInterval(() => process.ppid === workerData || process.kill(process.pid, 'SIGKILL'), 1000);`;
 new Worker(WATCH, { eval: true, workerData: process.ppid }).unref();
 
 process.on('uncaughtException', (thrown) => {
-  // The member tells its operator of the disk.
+  // The member logs the disk failure.
   if (isOfDisk(thrown) || !existsSync(dirname(path))) process.exit(DISK_STATUS);
   process.stderr.write(`${thrown.stack}\n`);
   process.exit(1);
@@ -38,7 +35,7 @@ function report(done: Report): void {
   for (const frame of encodeReport(done)) process.stdout.write(frame);
 }
 
-/** Carries out together what has arrived while the orders before it were carried out. */
+/** Executes as one batch the commands that arrived during the previous batch. */
 function takeOrders(work: (orders: readonly Order[]) => void): void {
   const frames = frameSplitter();
   let waiting: Order[] = [];
@@ -53,7 +50,7 @@ function takeOrders(work: (orders: readonly Order[]) => void): void {
       waiting = waiting.concat(decodeOrders(frame));
     }
   });
-  // The database is not closed: SQLite would then bring pages into its file that the group has not agreed on.
+  // Closing the database would checkpoint pages that the group has not committed.
   process.stdin.on('end', () => process.kill(process.pid, 'SIGKILL'));
   // A closed terminal signals the whole process group, and the server keeps running.
   process.on('SIGHUP', () => undefined);
@@ -62,7 +59,7 @@ function takeOrders(work: (orders: readonly Order[]) => void): void {
 function write(): void {
   const database = Database.open(path);
   if (database === null) {
-    // The process before this one is about to end.
+    // The previous process has not exited yet.
     setTimeout(write, LOCKED_PAUSE_MS);
     return;
   }

@@ -36,8 +36,8 @@ export class StatementCache {
     const known = this.#statements.get(key);
     if (known !== undefined) return known;
     const [first, second] = statementsOf(text);
-    if (first === undefined) throw new Error('the text has no statement');
-    if (second !== undefined) throw new Error('the text has several statements, which exec takes');
+    if (first === undefined) throw new Error('the SQL contains no statement');
+    if (second !== undefined) throw new Error('the SQL contains several statements: use exec()');
     const statement = this.#db.prepare(text);
     statement.setReadBigInts(true);
     statement.setReturnArrays(true);

@@ -3,7 +3,7 @@ import type { DatabaseSyncInstance } from '@photostructure/sqlite';
 import { messageOf } from '../../../base/errors.js';
 import { PAGE_BYTES, type PageFile } from './page-file.js';
 
-/** The bytes of the first page that say who wrote the file, and may differ. */
+/** The database header, which may differ between members. */
 const HEADER_BYTES = 100;
 
 /** Returns a checksum of the pages of each table and index, by name. */

@@ -23,19 +23,19 @@ const VERSION = 3_007_000;
 
 /** The state of the write-ahead log that the next reader sees. */
 export interface WalState {
-  /** The number of frames that count. */
+  /** The number of valid frames. */
   readonly frames: number;
-  /** The number of commits so far, also over the end of a log. */
+  /** The commit counter, which continues across WAL restarts. */
   readonly commits: number;
-  /** The pages of the database. */
+  /** The page count of the database. */
   readonly pages: number;
-  /** The salt of the log, as its header and its frames have it. It changes when the log begins anew. */
+  /** The salt in the WAL's header and frames. It changes when the WAL restarts. */
   readonly salt: Buffer;
-  /** The checksum of the last frame, with which that of the next one begins. */
+  /** The checksum of the last frame, which seeds that of the next. */
   readonly checksum: readonly [number, number];
 }
 
-/** Adds words of this machine's byte order to a checksum, as the write-ahead log has it. */
+/** Extends a WAL checksum with words in this machine's byte order. */
 export function addToChecksum([first, second]: readonly [number, number], bytes: Buffer): readonly [number, number] {
   assert(bytes.length % 8 === 0 && bytes.byteOffset % 4 === 0, 'a checksum takes pairs of whole words');
   const words = new Int32Array(bytes.buffer, bytes.byteOffset, bytes.length / 4);
@@ -72,14 +72,14 @@ export class WalIndex {
     };
   }
 
-  /** Adds frames for pages behind those that count, which readers see at once. The caller holds the lock of a writer. */
+  /** Indexes frames after the valid ones, which makes them visible to readers. The caller holds the write lock. */
   append(
     before: WalState,
     numbers: readonly number[],
     after: Pick<WalState, 'pages' | 'checksum'>,
     pageBytes: number,
   ): void {
-    // SQLite has added others meanwhile, or begun the log anew.
+    // SQLite has appended frames or restarted the WAL meanwhile.
     if (this.#hashedUpTo !== before.frames || !this.#salt.equals(before.salt)) this.#hashOf = -1;
     for (let at = 0; at < numbers.length; ) at += this.#add(before.frames + 1 + at, numbers.slice(at));
     this.#hashedUpTo = before.frames + numbers.length;
@@ -96,7 +96,7 @@ export class WalIndex {
     words[5] = after.pages;
     [words[6], words[7]] = after.checksum;
     [words[10], words[11]] = addToChecksum([0, 0], header.subarray(0, 40));
-    // Readers take the header once both copies are the same.
+    // Readers accept the header once both copies match.
     writeWhole(this.#file, header, 0, HEADER_BYTES, HEADER_BYTES);
     writeWhole(this.#file, header, 0, HEADER_BYTES, 0);
   }
@@ -132,7 +132,7 @@ export class WalIndex {
       lowest = Math.min(lowest, slot);
       highest = Math.max(highest, slot);
     }
-    // Slots between them are written as they are.
+    // Unchanged slots in this range are rewritten too.
     const changed = this.#hash.subarray(lowest, highest + 1);
     writeWhole(this.#file, changed, 0, changed.byteLength, begin + HASH_AT + 2 * lowest);
     return added.length;
@@ -144,7 +144,7 @@ export class WalIndex {
   }
 }
 
-/** The block that has a frame: where it begins, where its page numbers do, and the place of the frame among them. */
+/** Locates a frame: the offsets of its block and of the block's page numbers, and its 1-based position among them. */
 function blockOf(frame: number) {
   if (frame <= FIRST_FRAMES) return { begin: 0, numbersAt: HEADERS_BYTES, place: frame, frames: FIRST_FRAMES };
   const block = 1 + Math.floor((frame - FIRST_FRAMES - 1) / FRAMES);

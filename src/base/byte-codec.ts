@@ -1,4 +1,4 @@
-/** The parts that are used of what Node and browsers have in common. This module compiles without the types of either. */
+/** The APIs used here that Node and browsers share. This module compiles without the types of either. */
 declare class TextEncoder {
   encode(text: string): Uint8Array;
   encodeInto(text: string, to: Uint8Array): { readonly read: number; readonly written: number };
@@ -12,12 +12,12 @@ const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder('utf-8', { fatal: false, ignoreBOM: true });
 const STRICT_DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** Encodes a text in UTF-8. The text must not hold a lone surrogate. */
+/** Encodes a string as UTF-8. It must not contain a lone surrogate. */
 export function bytesOf(text: string): Uint8Array {
   return ENCODER.encode(text);
 }
 
-/** Writes a text of ASCII to a place of its length. Returns false if it is none: then the place holds anything. */
+/** Writes an ASCII string to a buffer of the same length. If it is not ASCII, returns false and leaves garbage. */
 function writeAscii(text: string, to: Uint8Array): boolean {
   const { read, written } = ENCODER.encodeInto(text, to);
   return read === text.length && written === text.length;
@@ -32,12 +32,12 @@ export function textOf(bytes: Uint8Array): string | null {
   }
 }
 
-/** Decodes UTF-8. Whatever is none becomes U+FFFD. */
+/** Decodes UTF-8, replacing invalid sequences with U+FFFD. */
 export function anyTextOf(bytes: Uint8Array): string {
   return DECODER.decode(bytes);
 }
 
-/** True if a text holds no lone surrogate, and so has a form in UTF-8. The types of ES2023 lack this method. */
+/** True if the string has no lone surrogate, and so can be encoded as UTF-8. The ES2023 types lack this method. */
 export function isWellFormed(text: string): boolean {
   return (text as string & { isWellFormed(): boolean }).isWellFormed();
 }
@@ -75,7 +75,7 @@ export class Slab {
   #buffer = new ArrayBuffer(0);
   #used = 0;
 
-  /** `prepare` receives each shared buffer when it is made. */
+  /** `prepare` is called with each newly allocated shared buffer. */
   constructor(prepare: (buffer: ArrayBuffer) => void = () => undefined) {
     this.#make = () => {
       const buffer = new ArrayBuffer(SLAB_BYTES);
@@ -104,11 +104,11 @@ export class Slab {
 }
 
 const INITIAL_BYTES = 64;
-/** The number of short texts that a reader caches, one for each hash. */
+/** The number of slots in a reader's cache of short strings, which is indexed by hash. */
 const TEXTS_KEPT = 256;
 const TEXT_KEPT_BYTES_MAX = 64;
 
-/** The length from which a text is written in place. */
+/** The length above which a string is encoded directly into the buffer. */
 const LONG_TEXT = 16 * 1024;
 
 const TIME_BYTES = 7;
@@ -121,7 +121,7 @@ export interface BytesPart {
   readonly end: number;
 }
 
-/** Appends numbers, texts and bytes to a growing buffer, in the form that tokens and files on disk have. */
+/** Appends numbers, strings and bytes to a growing buffer, in the encoding used by tokens and files on disk. */
 export class ByteWriter {
   readonly #bytesMin: number;
   #buffer: Uint8Array;
@@ -129,7 +129,7 @@ export class ByteWriter {
   #start = 0;
   #end = 0;
 
-  /** `bytesMin` is the least number of bytes that it allocates at a time. */
+  /** `bytesMin` is the minimum size of an allocation. */
   constructor(bytesMin = INITIAL_BYTES) {
     this.#bytesMin = bytesMin;
     this.#buffer = new Uint8Array(bytesMin);
@@ -139,7 +139,6 @@ export class ByteWriter {
     return this.#end - this.#start;
   }
 
-  /** The buffer that it currently writes to. */
   get buffer(): Uint8Array {
     return this.#buffer;
   }
@@ -150,10 +149,7 @@ export class ByteWriter {
     for (let i = 0, rest = value; i < 4; i++, rest >>>= 8) this.#buffer[this.#end++] = rest & 0xff;
   }
 
-  /**
-   * Writes a whole number from 0 to 2^53 - 1 with 7 bits in each byte, the lowest first. For numbers that are mostly
-   * small.
-   */
+  /** Writes an integer from 0 to 2^53 - 1 as a varint: 7 bits per byte, lowest first. For mostly small numbers. */
   number(value: number): void {
     this.#room(8);
     let rest = value;
@@ -164,7 +160,7 @@ export class ByteWriter {
     this.#buffer[this.#end++] = rest;
   }
 
-  /** Writes a whole number from 0 to 2^53 - 1 in 7 bytes. For numbers that are mostly large. */
+  /** Writes an integer from 0 to 2^53 - 1 in 7 bytes. For mostly large numbers. */
   time(value: number): void {
     this.#room(TIME_BYTES);
     const buffer = this.#buffer;
@@ -175,7 +171,7 @@ export class ByteWriter {
   }
 
   text(text: string): void {
-    // Most texts are ASCII, for which a loop is faster than a call.
+    // Most strings are ASCII, for which a loop is faster than a native call.
     const { length } = text;
     if (length < 0x80) {
       this.#room(1 + length);
@@ -193,7 +189,7 @@ export class ByteWriter {
         return;
       }
     } else if (length > LONG_TEXT) {
-      // A copy would take memory that is new, which costs more than all else here.
+      // Avoids a temporary copy, whose allocation would dominate the cost.
       this.#room(8 + length);
       const before = this.#end;
       this.number(length);
@@ -232,7 +228,7 @@ export class ByteWriter {
     return cut;
   }
 
-  /** Does the same without making a view. Returns where the data begins in `buffer`. */
+  /** Like `cut`, but allocates no view. Returns the offset of the data in `buffer`. */
   pass(): number {
     const start = this.#start;
     this.#start = this.#end;
@@ -242,9 +238,9 @@ export class ByteWriter {
   #room(bytes: number): void {
     if (this.#end + bytes <= this.#buffer.length) return;
     const { length } = this;
-    // Data that was cut stays in the old buffer.
+    // Data returned by `cut` stays in the old buffer.
     const wanted = this.#start === 0 ? 2 * this.#buffer.length : this.#bytesMin;
-    // There is room for what follows large data, which would else be copied once more.
+    // Leaves headroom after large data, which the next write would otherwise copy again.
     const grown = new Uint8Array(Math.max(wanted, length + bytes + this.#bytesMin));
     grown.set(this.#buffer.subarray(this.#start, this.#end));
     this.#buffer = grown;
@@ -255,7 +251,7 @@ export class ByteWriter {
 
 const newTexts = (): string[] => new Array<string>(TEXTS_KEPT).fill('');
 
-/** The cache and the buffers of all readers that are made for one piece of data: to make them takes longer than to read. */
+/** The cache and slab shared by single-use readers, for which allocating their own would cost more than the read. */
 const SHARED = { texts: newTexts(), slab: new Slab() };
 
 /** Reads data that a ByteWriter wrote. Throws a RangeError beyond the end. */
@@ -266,7 +262,7 @@ export class ByteReader {
   #end = 0;
   readonly #slab: Slab;
 
-  /** Reads `bytes`. Without any it is made to be opened many times, and keeps a cache and buffers of its own. */
+  /** Without `bytes`, creates a reusable reader (see `open`) with its own cache and slab. */
   constructor(bytes?: Uint8Array) {
     const { texts, slab } = bytes === undefined ? { texts: newTexts(), slab: new Slab() } : SHARED;
     this.#texts = texts;
@@ -274,7 +270,7 @@ export class ByteReader {
     if (bytes !== undefined) this.open(bytes);
   }
 
-  /** Continues at `start` of other bytes, which end at `end`. */
+  /** Points the reader at a new range of bytes. */
   open(bytes: Uint8Array, start = 0, end = bytes.length): void {
     this.#bytes = bytes;
     this.#at = start;
@@ -289,9 +285,9 @@ export class ByteReader {
     const bytes = this.#bytes;
     let value = 0;
     for (let factor = 1; ; factor *= 0x80) {
-      if (this.#at >= this.#end || factor > 2 ** 49) throw new RangeError('a number that does not end');
+      if (this.#at >= this.#end || factor > 2 ** 49) throw new RangeError('unterminated varint');
       const byte = bytes[this.#at++] as number;
-      if (factor === 2 ** 49 && byte > 0x0f) throw new RangeError('a number beyond 2^53 - 1');
+      if (factor === 2 ** 49 && byte > 0x0f) throw new RangeError('number exceeds 2^53 - 1');
       if (byte < 0x80) return value + byte * factor;
       value += (byte - 0x80) * factor;
     }
@@ -305,7 +301,7 @@ export class ByteReader {
     return (low | ((bytes[at + 3] as number) << 24)) >>> 0;
   }
 
-  /** Reads `length` bytes into others, from `start` on. */
+  /** Copies the next `length` bytes into `bytes` at offset `start`. */
   into(bytes: Uint8Array, start: number, length: number): void {
     const from = this.#take(length);
     bytes.set(this.#bytes.subarray(from, from + length), start);
@@ -321,7 +317,7 @@ export class ByteReader {
         ((bytes[at + 3] as number) << 24)) >>>
       0;
     const high = (bytes[at + 4] as number) | ((bytes[at + 5] as number) << 8) | ((bytes[at + 6] as number) << 16);
-    if (high >= 2 ** 21) throw new RangeError('a time beyond 2^53');
+    if (high >= 2 ** 21) throw new RangeError('timestamp exceeds 2^53');
     return high * LOW_BITS + low;
   }
 
@@ -340,18 +336,18 @@ export class ByteReader {
       if (at === length) return kept;
     }
     const text = this.#textAt(start);
-    // A text with as many characters as bytes is ASCII, so its characters can be compared with the bytes.
+    // A string with as many characters as bytes is ASCII, so it can be compared directly with the bytes.
     if (text.length === length && !text.includes('\ufffd')) this.#texts[slot] = text;
     return text;
   }
 
-  /** Reads a text that is unlikely to be cached. */
+  /** Reads a string, bypassing the cache. */
   newText(): string {
     const start = this.#take(this.number());
     return this.#textAt(start);
   }
 
-  /** Skips a text. Returns the place after it. */
+  /** Skips a string. Returns the offset after it. */
   skipText(): number {
     this.#take(this.number());
     return this.#at;
@@ -379,7 +375,7 @@ export class ByteReader {
   /** Skips `length` bytes, and returns where they begin. */
   #take(length: number): number {
     const start = this.#at;
-    if (length > this.#end - start) throw new RangeError('a length beyond the end');
+    if (length > this.#end - start) throw new RangeError('length exceeds the remaining data');
     this.#at += length;
     return start;
   }
@@ -393,7 +389,7 @@ export function sameBytes(a: Uint8Array | undefined, b: Uint8Array | undefined):
   return true;
 }
 
-/** Returns the bytes of all parts, one after the other. A single part is returned as it is. */
+/** Concatenates the parts. A single part is returned without copying. */
 export function joined(parts: readonly Uint8Array[]): Uint8Array {
   const [only] = parts;
   if (only !== undefined && parts.length === 1) return only;

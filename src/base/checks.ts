@@ -2,16 +2,13 @@ import { utf8Length } from './byte-codec.js';
 import { BaristaError } from './errors.js';
 import { ARCHIVE_KEYS, DEFAULT_LIMITS, READS_MAX } from './limits.js';
 
-/*
- * Checks of ids, keys and values. Each returns the error to report, or null. The same checks run where a program passes
- * something in and where bytes arrive from the network.
- */
+/* Validates ids, keys and values, both from API callers and from the network. Each check returns an error or null. */
 
 export function checkId(id: string): BaristaError | null {
   // A JavaScript program can pass in anything.
   if (typeof id !== 'string') return new BaristaError('ERR_INVALID_ID', 'the id is not a string');
   const wrong =
-    wrongText(id, DEFAULT_LIMITS.idBytesMax) ?? (hasControlCharacter(id) ? 'holds a control character' : null);
+    wrongText(id, DEFAULT_LIMITS.idBytesMax) ?? (hasControlCharacter(id) ? 'contains a control character' : null);
   return wrong === null ? null : new BaristaError('ERR_INVALID_ID', `the id ${wrong}`);
 }
 
@@ -26,20 +23,20 @@ export function checkReads(keys: readonly string[]): BaristaError | null {
     return keys.map(checkKey).find((wrong) => wrong !== null) ?? null;
   }
   const message = `the operation reads ${keys.length} other keys`;
-  return new BaristaError('ERR_INVALID_VALUE', message, { advice: `Name 1 to ${READS_MAX} keys, each once.` });
+  return new BaristaError('ERR_INVALID_VALUE', message, { advice: `Specify 1 to ${READS_MAX} distinct keys.` });
 }
 
 /** Advice for a value that is too long. */
-export const TOO_LONG = 'Divide it over several keys, or keep it in a file and write where that is.';
+export const TOO_LONG = 'Split the value across several keys, or store it in a file and write its path instead.';
 
 export function checkValue(value: Uint8Array): BaristaError | null {
   const { valueBytesMax } = DEFAULT_LIMITS;
   if (value.length <= valueBytesMax) return null;
-  const message = `the value takes ${grouped(value.length)} bytes, and a value has at most ${grouped(valueBytesMax)}`;
+  const message = `the value is ${grouped(value.length)} bytes, and the limit is ${grouped(valueBytesMax)}`;
   return new BaristaError('ERR_INVALID_VALUE', message, { advice: TOO_LONG });
 }
 
-/** Writes a whole number with separators: `1,048,576`. */
+/** Formats an integer with thousands separators: `1,048,576`. */
 export function grouped(count: number): string {
   return String(count).replace(/\B(?=(?:\d{3})+$)/g, ',');
 }
@@ -47,11 +44,11 @@ export function grouped(count: number): string {
 function wrongText(text: string, bytesMax: number): string | null {
   if (text.length === 0) return 'is empty';
   const bytes = utf8Length(text);
-  if (bytes < 0) return 'holds half of a surrogate pair, which has no UTF-8 form';
-  return bytes > bytesMax ? `takes ${grouped(bytes)} bytes, and the limit is ${grouped(bytesMax)}` : null;
+  if (bytes < 0) return 'contains a lone surrogate, which cannot be encoded as UTF-8';
+  return bytes > bytesMax ? `is ${grouped(bytes)} bytes, and the limit is ${grouped(bytesMax)}` : null;
 }
 
-/** True if the text holds a character of C0, DEL or C1. */
+/** True if the string contains a C0, DEL or C1 character. */
 export function hasControlCharacter(text: string): boolean {
   for (let i = 0; i < text.length; i++) {
     const unit = text.charCodeAt(i);

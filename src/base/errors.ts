@@ -6,21 +6,22 @@ export type ErrorReason = keyof typeof REASONS;
 
 export const ERROR_CODES = Object.keys(CATALOGUE) as readonly ErrorCode[];
 
-/** The codes that say little about the remedy. */
+/** The codes whose remedy depends on the cause. */
 type SeveralCauses = {
   [C in ErrorCode]: (typeof CATALOGUE)[C] extends { readonly several: true } ? C : never;
 }[ErrorCode];
 
 interface Particulars {
   readonly cause?: unknown;
-  /** Advice for this place alone. */
+  /** Overrides the default advice for the code. */
   readonly advice?: string;
   readonly reason?: ErrorReason | undefined;
 }
 
 /**
- * A failure with its code, what happened, and what to do about it. The place that knows the cause gives the advice; the compiler asks for it
- * where the code has several causes. Else the catalogue has what holds for all.
+ * An error with a stable `code`, a message that says what happened, and `advice` on what to do.
+ *
+ * The advice defaults to that of the error catalogue. Codes with several causes require explicit advice.
  */
 export class BaristaError extends Error {
   /** The name in stack traces, also where a bundler renames the class. */
@@ -29,7 +30,7 @@ export class BaristaError extends Error {
   readonly code: ErrorCode;
   /** The specific cause, where the code has several that programs distinguish. */
   declare readonly reason?: ErrorReason;
-  /** Advice for the caller. A program that ends with the error prints it too. */
+  /** What the caller can do about the error. It is also printed if the error terminates the program. */
   readonly advice: string;
   readonly #advice: string | undefined;
 
@@ -43,25 +44,25 @@ export class BaristaError extends Error {
     this.advice = advice ?? adviceOf(code);
   }
 
-  /** A failure whose code was found elsewhere: by another replica, say. */
+  /** Creates an error whose code is only known at run time, for example from another replica's reply. */
   static of(code: ErrorCode, message: string, particulars: Particulars = {}): BaristaError {
     return new BaristaError(code as 'ERR_INTERNAL', message, particulars);
   }
 
-  /** The same, with what to do about it just here; unless it has that already. */
+  /** Returns a copy with the given advice, or this error if it already has specific advice. */
   advised(advice: string): BaristaError {
     if (this.#advice !== undefined) return this;
     return BaristaError.of(this.code, this.message, { cause: this, advice, reason: this.reason });
   }
 
-  /** The same advice and reason, at another place or with more to say. */
+  /** Returns a copy with a new message that keeps the advice and reason, and has this error as its cause. */
   told(message: string, code: ErrorCode = this.code, reason = this.reason): BaristaError {
     const advice = this.#advice === undefined ? {} : { advice: this.#advice };
     return BaristaError.of(code, message, { cause: this, reason, ...advice });
   }
 }
 
-/** Returns the advice that holds for every failure with this code. */
+/** Returns the default advice for a code. */
 export function adviceOf(code: ErrorCode): string {
   return CATALOGUE[code].advice;
 }
@@ -80,10 +81,10 @@ export function toBaristaError(thrown: unknown, code: ErrorCode = 'ERR_INTERNAL'
   return BaristaError.of(code, messageOf(thrown), { cause: thrown });
 }
 
-/** System errors after which nothing was sent, since there was no connection. */
+/** System errors that mean no connection was established, so nothing was sent. */
 const UNSENT = ['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'EHOSTUNREACH', 'ENETUNREACH', 'EADDRNOTAVAIL'];
 
-/** True if a request was not sent at all. */
+/** True if the request was certainly never sent. */
 export function isUnsent(error: BaristaError): boolean {
   for (let cause: unknown = error; cause instanceof Error; cause = cause.cause) {
     // An established connection can fail with the same codes, after the request was sent.
@@ -93,7 +94,6 @@ export function isUnsent(error: BaristaError): boolean {
   return false;
 }
 
-/** What whatever was thrown says. */
 export function messageOf(thrown: unknown): string {
   return thrown instanceof Error ? thrown.message : String(thrown);
 }

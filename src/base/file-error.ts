@@ -3,45 +3,42 @@ import { BaristaError, type ErrorCode, messageOf } from './errors.js';
 interface Refusal {
   readonly why: string;
   readonly advice: string;
-  /** True if the name is wrong and not the system: then the message leaves out the system's code. */
+  /** True if the path is at fault, not the system. The message then omits the system error code. */
   readonly isName?: true;
 }
 
-const NO_ROOM = 'Make room on the disk.';
-const NO_RIGHT = 'Give the user that runs this the right to it, or name another place.';
-const TOO_MANY = 'Raise the limit, as with ulimit -n, or close what is not needed.';
-const NO_SUPPORT = 'Name a place on a local disk.';
-const NO_FOLDER = 'Name another path: what stands before a slash must be a folder.';
+const NO_ROOM = 'Free some disk space.';
+const NO_RIGHT = 'Grant this user access, or choose another path.';
+const TOO_MANY = 'Raise the limit (ulimit -n), or close unused files.';
+const NO_SUPPORT = 'Choose a path on a local disk.';
+const NO_FOLDER = 'Choose another path: every component before a slash must be a directory.';
 
-/** The codes with which operating systems refuse, each with its meaning and advice. */
+/** The explanation and advice for each system error code. */
 const REFUSALS: Readonly<Record<string, Refusal>> = {
   ENOSPC: { why: 'the disk is full', advice: NO_ROOM },
-  EDQUOT: { why: 'the disk quota is used up', advice: NO_ROOM },
-  EFBIG: { why: 'the file would be too large for the file system', advice: 'Name a place on another disk.' },
-  EROFS: { why: 'the file system is read-only', advice: 'Mount it for writing, or name a place on another disk.' },
-  EIO: { why: 'the disk reports an I/O error', advice: 'Check the disk, or name a place on another one.' },
+  EDQUOT: { why: 'the disk quota is exceeded', advice: NO_ROOM },
+  EFBIG: { why: 'the file would be too large for the file system', advice: 'Choose a path on another disk.' },
+  EROFS: { why: 'the file system is read-only', advice: 'Remount it read-write, or choose a path on another disk.' },
+  EIO: { why: 'the disk reports an I/O error', advice: 'Check the disk, or choose a path on another disk.' },
   EACCES: { why: 'permission denied', advice: NO_RIGHT },
   EPERM: { why: 'permission denied', advice: NO_RIGHT },
-  ENOENT: { why: 'it is not there', advice: 'Check the name.', isName: true },
-  ENOTDIR: { why: 'a part of the path is a file, not a folder', advice: NO_FOLDER, isName: true },
-  EEXIST: { why: 'it is a file, not a folder', advice: 'Name a folder.', isName: true },
-  EISDIR: { why: 'it is a folder', advice: 'Name a file.', isName: true },
+  ENOENT: { why: 'no such file or directory', advice: 'Check the path.', isName: true },
+  ENOTDIR: { why: 'a component of the path is not a directory', advice: NO_FOLDER, isName: true },
+  EEXIST: { why: 'it is a file, not a directory', advice: 'Specify a directory.', isName: true },
+  EISDIR: { why: 'it is a directory', advice: 'Specify a file.', isName: true },
   EMFILE: { why: 'the process has too many files open', advice: TOO_MANY },
   ENFILE: { why: 'the system has too many files open', advice: TOO_MANY },
-  ENOLCK: { why: 'the file system has no file locks', advice: NO_SUPPORT },
-  ENOTSUP: { why: 'the file system does not support that', advice: NO_SUPPORT },
-  EOPNOTSUPP: { why: 'the file system does not support that', advice: NO_SUPPORT },
+  ENOLCK: { why: 'the file system does not support file locks', advice: NO_SUPPORT },
+  ENOTSUP: { why: 'the file system does not support this operation', advice: NO_SUPPORT },
+  EOPNOTSUPP: { why: 'the file system does not support this operation', advice: NO_SUPPORT },
 };
 
-/** The code of the error that the system gave, as ENOENT; empty if it gave none. */
+/** The system error code, such as ENOENT; empty if there is none. */
 export function systemCodeOf(thrown: unknown): string {
   return thrown instanceof Error && 'code' in thrown ? String(thrown.code) : '';
 }
 
-/**
- * Says what the system refused to do with a file, why, and what to do about it: `cannot write notes/all: there is no
- * folder notes`.
- */
+/** Describes a failed file operation with its cause and advice: `cannot write notes/all: the disk is full (ENOSPC)`. */
 export function fileError(
   code: ErrorCode,
   thrown: unknown,
@@ -52,14 +49,14 @@ export function fileError(
   if (thrown instanceof BaristaError) return thrown;
   const refusal = REFUSALS[system];
   const why = refusal === undefined ? messageOf(thrown) : `${refusal.why}${refusal.isName ? '' : ` (${system})`}`;
-  const advice = refusal?.advice ?? 'Name another place.';
+  const advice = refusal?.advice ?? 'Choose another path.';
   return BaristaError.of(code, `cannot ${doing} ${path}: ${why}`, { cause: thrown, advice });
 }
 
-/** Does the same for a file that is to be written. If the folder of the file is missing, the message names it. */
+/** Like `fileError`, for creating a file. If the parent directory is missing, the message names it. */
 export function newFileError(code: ErrorCode, thrown: unknown, path: string): BaristaError {
   const folder = /^(.+)[/\\][^/\\]*$/.exec(path)?.[1];
   if (systemCodeOf(thrown) !== 'ENOENT' || folder === undefined) return fileError(code, thrown, 'write', path);
-  const advice = `Make it first, as with mkdir -p, or name another place.`;
-  return BaristaError.of(code, `cannot write ${path}: there is no folder ${folder}`, { cause: thrown, advice });
+  const advice = 'Create it first (mkdir -p), or choose another path.';
+  return BaristaError.of(code, `cannot write ${path}: directory ${folder} does not exist`, { cause: thrown, advice });
 }

@@ -1,4 +1,4 @@
-/** Hashes a text to a number from 0 to 2^53 - 1, the same on every machine (cyrb53, by bryc). Not for secrets. */
+/** Hashes a string to an integer from 0 to 2^53 - 1, the same on every machine (cyrb53, by bryc). Not cryptographic. */
 export function hashText(text: string): number {
   let high = 0xdeadbeef;
   let low = 0x41c6ce57;
@@ -12,10 +12,7 @@ export function hashText(text: string): number {
   return 4_294_967_296 * (2_097_151 & low) + (high >>> 0);
 }
 
-/**
- * Computes a number from 0 to 2^53 - 1 that depends on every byte and character it is given, and on their order. It
- * finds differences that happen, not ones that somebody makes on purpose.
- */
+/** An incremental, order-sensitive hash from 0 to 2^53 - 1. It detects accidental differences, not deliberate ones. */
 export class Digest {
   #high = 0xdeadbeef;
   #low = 0x41c6ce57;
@@ -30,7 +27,7 @@ export class Digest {
     this.#take(bytes.length);
   }
 
-  /** Takes a whole number from 0 to 2^53 - 1. */
+  /** Adds an integer from 0 to 2^53 - 1. */
   number(number: number): void {
     this.#take(number % 0x1_0000_0000);
     this.#take(Math.floor(number / 0x1_0000_0000));
@@ -45,7 +42,7 @@ export class Digest {
   #take(unit: number): void {
     const high = Math.imul(this.#high ^ unit, 2_654_435_761);
     const low = Math.imul(this.#low ^ unit, 1_597_334_677);
-    // A product passes differences on to higher digits alone.
+    // Multiplication only propagates differences to higher bits.
     this.#high = high ^ (high >>> 15);
     this.#low = low ^ (low >>> 13);
   }

@@ -5,8 +5,8 @@ export type ReplicaId = string & { readonly __brand: 'ReplicaId' };
 export type ClientId = string & { readonly __brand: 'ClientId' };
 
 /**
- * A replica during one life of its storage, written `id#incarnation`. Vectors, stamps and runs are keyed by origin, so
- * a replica that lost its disk and came back under its old name can never reuse a stamp.
+ * One incarnation of a replica's storage, written `id#incarnation`. Vectors, stamps and runs are keyed by origin, so a
+ * replica that lost its disk and rejoined under its old id never reuses a stamp.
  */
 export type Origin = string & { readonly __brand: 'Origin' };
 
@@ -14,7 +14,7 @@ export function originOf(id: ReplicaId, incarnation: number): Origin {
   return `${id}#${incarnation}` as Origin;
 }
 
-/** Caches the replica ids of origins, which every message asks for. */
+/** Caches the replica id of each origin, which is needed for every message. */
 const REPLICA_IDS = new Map<Origin, ReplicaId>();
 const REPLICA_IDS_MAX = 4_096;
 
@@ -32,18 +32,18 @@ export function incarnationOf(origin: Origin): number {
   return Number(origin.slice(origin.lastIndexOf('#') + 1));
 }
 
-/** Separates the id that a replica was started under from the number that tells apart machines with the same id. */
+/** Separates a replica's configured id from the suffix that distinguishes machines with the same id. */
 const NAMESAKE = '~';
 const NAMESAKE_PATTERN = /~(\d{1,9})$/u;
-/** The length of an id without its number, in code points. It leaves room for the number. */
+/** The maximum length of an id before its suffix, in code points. It leaves room for the suffix. */
 const GIVEN_NAME_MAX = 60;
 
-/** The id that a replica takes when another machine uses its own: `till~2` after `till`, then `till~3`. */
+/** The id that a replica switches to when another machine uses the same one: `till`, then `till~2`, then `till~3`. */
 export function namesakeOf(id: ReplicaId): ReplicaId {
   return numbered(id, Number(NAMESAKE_PATTERN.exec(id)?.[1] ?? 1) + 1);
 }
 
-/** The id of the origins that a replica moves writes to if their stamps are wrong. No replica runs under it. */
+/** The id under which a replica quarantines writes with invalid stamps. No replica runs under it. */
 export function setApartFrom(id: ReplicaId): ReplicaId {
   return numbered(id, 0);
 }
@@ -53,14 +53,14 @@ export function isSetApart(id: ReplicaId): boolean {
 }
 
 function numbered(id: ReplicaId, number: number): ReplicaId {
-  // Cuts between code points, which take at most four bytes each.
+  // Truncates between code points, which take at most four bytes each.
   const name = [...givenNameOf(id)].slice(0, GIVEN_NAME_MAX).join('');
   return `${name}${NAMESAKE}${number}` as ReplicaId;
 }
 
-/** The id that a replica was started under. */
+/** The id that a replica was configured with, without any suffix. */
 export function givenNameOf(id: ReplicaId): string {
-  // Each call over TLS comes through here, and hardly an id has such a name.
+  // Fast path: this runs for every call over TLS, and few ids have a suffix.
   return id.includes(NAMESAKE) ? id.replace(NAMESAKE_PATTERN, '') : id;
 }
 
@@ -87,12 +87,12 @@ export function compareKeys(a: string, b: string): number {
   return a.length - b.length;
 }
 
-/** Orders keys the other way round. */
+/** Orders keys in descending order. */
 export function compareKeysDown(a: string, b: string): number {
   return compareKeys(b, a);
 }
 
-/** Ranks surrogates above every other code unit, since they stand for higher code points. */
+/** Ranks surrogates above every other code unit, since they encode higher code points. */
 function rankCodeUnit(unit: number): number {
   return unit >= 0xd800 && unit <= 0xdfff ? unit + 0x10000 : unit;
 }

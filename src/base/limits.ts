@@ -1,4 +1,4 @@
-/** Sizes that every replica of a cluster must agree on. A replica refuses anything larger where it enters. */
+/** Size limits that must be the same on every replica of a cluster. Larger input is rejected on arrival. */
 export interface Limits {
   readonly idBytesMax: number;
   readonly keyBytesMax: number;
@@ -21,18 +21,18 @@ export const TIME_MAX = Number.MAX_SAFE_INTEGER;
 export const TTL_MS_MAX = 10 * 365 * 24 * 60 * 60 * 1_000;
 
 /**
- * The number of origins that a replica knows of. A version vector never loses an entry, and a pull request carries
- * three vectors, which must fit into a frame even with the longest ids.
+ * The maximum number of origins that a replica tracks. A version vector never loses an entry, and a pull request
+ * carries three vectors, which must fit into a frame even with the longest ids.
  */
 export const ORIGINS_MAX = 16_384;
 
-/** The number of keys that one batch writes. */
+/** The maximum number of keys in a batch. */
 export const BATCH_PARTS_MAX = 128;
 
-/** The number of other keys that one operation reads. */
+/** The maximum number of other keys that one operation reads. */
 export const READS_MAX = 16;
 
-/** The size of a batch: its keys in UTF-8 and the data of its operations. Batches are never split on the wire. */
+/** The maximum size of a batch: its keys in UTF-8 plus its operation data. Batches are never split on the wire. */
 export const BATCH_BYTES_MAX = 1024 * 1024;
 
 /** The default time within which a client may retry an operation. */
@@ -50,5 +50,5 @@ export const HEARTBEAT_MS = 180_000;
 /** How long a write of a new cluster waits for absent members before it is compacted, in milliseconds. */
 export const DEFAULT_HORIZON_MS = 30 * 86_400_000;
 
-/** The beginning of the keys under which a replica stores tombstones and conflicts. No request may name one. */
+/** The key prefix under which a replica stores tombstones and conflicts. Requests may not use it. */
 export const ARCHIVE_KEYS = '\u0000barista-archive/';

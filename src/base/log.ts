@@ -1,6 +1,6 @@
 /** Receives the log messages of a replica. It is a port, so that the simulator can read them too. */
 export interface Log {
-  /** Receives what only helps to find a fault. Absent if nobody wants it. */
+  /** Absent if debug logging is disabled. */
   debug?(fields: LogFields, message: string): void;
   info(fields: LogFields, message: string): void;
   warn(fields: LogFields, message: string): void;

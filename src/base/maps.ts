@@ -1,12 +1,12 @@
 /*
- * Collections of many entries, for places where a `Map` is slow: it is copied as it grows, scattered over memory, and in
- * no order.
+ * Collections for large numbers of entries, where a `Map` is slow: it is copied as it grows, has poor locality, and is
+ * unsorted.
  */
 
-/** The length beyond which a chunk of a sorted map is divided, unless its owner says otherwise. */
+/** The default length above which a chunk of a sorted map is split. */
 export const CHUNK_LENGTH_MAX = 512;
 
-/** The number of slots of an empty table of keys, unless its owner says otherwise: a power of two. */
+/** The default initial number of slots of a `KeyTable`; a power of two. */
 export const SLOTS_MIN = 2 ** 10;
 
 /** Counts the leading items for which `isBefore` holds, by binary search. They must come before all others. */
@@ -27,16 +27,16 @@ interface Chunk<K, V> {
 }
 
 /**
- * Maps keys to values in ascending order. The entries are in chunks, so a change in the middle moves only a part of one
- * chunk, however many entries there are. Most entries are added in order, at the end, where nothing moves.
+ * A map sorted by key. Entries are stored in chunks, so an insertion or removal shifts only part of one chunk. Most
+ * entries are appended in order, which shifts nothing.
  */
 export class SortedMap<K, V> {
   readonly #compare: (a: K, b: K) => number;
   readonly #chunkLengthMax: number;
-  /** The chunks, none of which is empty. */
+  /** No chunk is empty. */
   readonly #chunks: Chunk<K, V>[] = [];
   #size = 0;
-  /** The number of changes that moved entries to other positions. */
+  /** Counts the changes that shifted entries, so that cursors know when to seek again. */
   #moves = 0;
 
   constructor(compare: (a: K, b: K) => number, chunkLengthMax = CHUNK_LENGTH_MAX) {
@@ -50,7 +50,7 @@ export class SortedMap<K, V> {
 
   get(key: K): V | undefined {
     const last = this.#chunks.at(-1);
-    // Most lookups come before a key is added at the end.
+    // Most lookups precede an append.
     if (last === undefined || this.#compare(key, last.keys.at(-1) as K) > 0) return undefined;
     const chunk = this.#chunks[this.#chunkOf(key)] as Chunk<K, V>;
     const at = this.#firstFrom(chunk, key);
@@ -93,7 +93,7 @@ export class SortedMap<K, V> {
     this.#moves += 1;
   }
 
-  /** Removes a key. False if it was not there. */
+  /** Returns false if the key was absent. */
   delete(key: K): boolean {
     const place = this.#chunkOf(key);
     const chunk = this.#chunks[place];
@@ -101,7 +101,7 @@ export class SortedMap<K, V> {
     const at = this.#firstFrom(chunk, key);
     if (!this.#isAt(chunk, at, key)) return false;
     if (at === 0) {
-      // Old entries go first, and `shift` moves none of the others.
+      // Old entries are removed first, and `shift` does not move the rest.
       chunk.keys.shift();
       chunk.values.shift();
     } else {
@@ -120,15 +120,15 @@ export class SortedMap<K, V> {
   }
 
   /**
-   * Goes up from the first key above `after`, or from the first of all. Stays valid while entries are added and
-   * removed.
+   * Iterates in ascending order from the first key above `after`, or from the start. Stays valid while entries are
+   * added and removed.
    */
   cursor(after?: K): SortedCursor<K, V> {
     let passed = after;
     let moves = -1;
     let place = 0;
     let at = 0;
-    /** Goes to the first entry that was not passed; undefined if there is none. */
+    /** Seeks to the first unconsumed entry; undefined if there is none. */
     const find = (): Chunk<K, V> | undefined => {
       if (moves !== this.#moves) {
         moves = this.#moves;
@@ -158,7 +158,7 @@ export class SortedMap<K, V> {
     };
   }
 
-  /** Goes down from the last key below `before`, or from the last of all. It must be used up before the next change. */
+  /** Iterates in descending order from the last key below `before`, or from the end. Any change invalidates it. */
   *keysDown(before?: K): Generator<K, undefined> {
     let place = before === undefined ? this.#chunks.length - 1 : this.#chunkOf(before);
     let chunk = this.#chunks[place];
@@ -178,7 +178,7 @@ export class SortedMap<K, V> {
     return undefined;
   }
 
-  /** The position of the chunk that has `key`, or would have it; 0 if there is no chunk. */
+  /** The index of the chunk that contains `key`, or would contain it; 0 if there are no chunks. */
   #chunkOf(key: K): number {
     const chunks = this.#chunks;
     if (chunks.length < 2) return 0;
@@ -213,7 +213,7 @@ export class SortedMap<K, V> {
 export interface SortedCursor<K, V> {
   /** The key of the next entry; undefined if there is none. */
   key(): K | undefined;
-  /** Returns the value of the next entry and passes it; undefined if there is none. */
+  /** Returns the value of the next entry and advances; undefined at the end. */
   take(): V | undefined;
 }
 
@@ -221,31 +221,24 @@ export function byNumber(a: number, b: number): number {
   return a - b;
 }
 
-/**
- * The longest search for a free slot. Half of the slots are free, so a search takes one or two looks, and many only if
- * the keys were chosen to collide.
- */
+/** The maximum probe length. Half of the slots are free, so it is reached only if the keys were chosen to collide. */
 const LOOKS_MAX = 512;
 
 /**
- * Maps keys to values, for tens of thousands of keys that are added once and never removed. It needs a few numbers for
- * each key in one piece of memory, while a Map is copied as it grows and scattered over memory when it is read. If keys
- * collide, which users can bring about, a Map takes over.
+ * An insert-only, open-addressing hash table for tens of thousands of keys. Its index is one typed array, whereas a Map
+ * is copied as it grows and has poor locality. Falls back to a Map on excessive collisions, which users can provoke.
  */
 export class KeyTable<V> {
-  /** The keys, with room for more after them. */
+  /** Preallocated: may be longer than `#size`. */
   readonly #keys: string[];
   readonly #values: V[];
   #size = 0;
-  /**
-   * Each slot holds the position of its key in `#keys`, counted from 1, and the hash of that key. The position is 0 if
-   * the slot is free.
-   */
+  /** Each slot holds the 1-based index of its key in `#keys` (0 if free), followed by the key's hash. */
   #slots: Int32Array;
-  /** The positions of the keys, after a Map has taken over; else null. */
+  /** The fallback index after excessive collisions; otherwise null. */
   #places: Map<string, number> | null = null;
 
-  /** `expected` is the approximate number of keys, so that room for them is made once. */
+  /** `expected` is the approximate number of keys, for preallocation. */
   constructor(expected = 0, slotsMin = SLOTS_MIN) {
     this.#keys = new Array<string>(expected);
     this.#values = new Array<V>(expected);
@@ -258,13 +251,13 @@ export class KeyTable<V> {
     return this.#size;
   }
 
-  /** The keys, in the order in which they were added. */
+  /** The keys in insertion order. */
   keys(): readonly string[] {
     if (this.#keys.length > this.#size) this.#keys.length = this.#size;
     return this.#keys;
   }
 
-  /** The value of the key that was added at this position, counted from 0. */
+  /** The value at this 0-based position in insertion order. */
   valueAt(place: number): V | undefined {
     return this.#values[place];
   }
@@ -284,7 +277,7 @@ export class KeyTable<V> {
     else this.#values[place] = value;
   }
 
-  /** Adds a key that is not there yet. */
+  /** The key must be absent. */
   add(key: string, value: V): void {
     const place = this.#size++;
     this.#keys[place] = key;
@@ -334,23 +327,17 @@ export class KeyTable<V> {
 
 const HASHED_CHARACTERS = 32;
 
-/**
- * The last key and its hash. One key is hashed several times in a row, for lookups in several places and for its
- * insertion.
- */
+/** Caches the last hash: one key is hashed several times in a row, for several lookups and its insertion. */
 let lastKey = '';
 let lastHash = 0;
 
-/**
- * Hashes up to 32 characters of the key, at equal distances. A small difference between keys changes bits everywhere in
- * the hash.
- */
+/** Hashes up to 32 evenly spaced characters of the key, and mixes the bits. */
 export function hashOf(key: string): number {
   if (key === lastKey) return lastHash;
   const { length } = key;
   const step = Math.ceil(length / HASHED_CHARACTERS);
   let hash = length;
-  // The end comes first, since keys differ there more than at the beginning.
+  // Starts at the end, where keys differ most.
   for (let at = length - 1; at >= 0; at -= step) hash = (Math.imul(hash, 31) + key.charCodeAt(at)) | 0;
   hash = Math.imul(hash ^ (hash >>> 16), 0x45d9f3b);
   lastKey = key;
@@ -358,22 +345,19 @@ export function hashOf(key: string): number {
   return lastHash;
 }
 
-/**
- * The number of bits for each key of the first layer, and the number of such layers for which the filter has room. A
- * key sets two bits.
- */
+/** The filter's bits per key of the first layer, and its capacity in such layers. A key sets two bits. */
 const BITS_A_KEY = 16;
 const LAYERS = 16;
 const BITS_MIN = 2 ** 16;
 const BITS_MAX = 2 ** 24;
 
 /**
- * Answers for most new keys, without a lookup, that there is no data for them. It is a Bloom filter (Bloom 1970) of all
- * keys that were added since the first checkpoint began, and works only if the table was empty when the storage was
- * opened. With many more keys than it was made for, it recognises fewer and fewer new keys, and finally none.
+ * A Bloom filter (Bloom 1970) of all keys added since the first checkpoint began, which saves the lookup for most new
+ * keys. It works only if the table was empty when the storage was opened. Far beyond its capacity it degrades until it
+ * recognizes no key as new.
  */
 export class BloomFilter {
-  /** The bits of the filter; null before the first checkpoint, and when nearly all of them would be set. */
+  /** Null before the first checkpoint, and once the filter is saturated. */
   #bits: Int32Array | null = null;
   #count = 0;
   #isTableEmpty: boolean;
@@ -405,7 +389,7 @@ export class BloomFilter {
     if (this.#count > bits.length * 32) this.#bits = null;
   }
 
-  /** Begins the filter when the first layer is frozen, with the keys of that layer. */
+  /** Initializes the filter with the keys of the first frozen layer. */
   setAside(keys: readonly string[]): void {
     if (!this.#isTableEmpty || keys.length === 0) return;
     this.#isTableEmpty = false;

@@ -1,6 +1,6 @@
 import { distance } from 'fastest-levenshtein';
 
-// Longer words are cut, since the cost of the distance is the product of the lengths.
+// Longer words are truncated, since edit distance costs the product of the lengths.
 const WORD_LENGTH_MAX = 40;
 
 /** Returns `; did you mean "x"?` with the choice nearest to `word`, ignoring case; an empty string if none is near. */
@@ -16,7 +16,7 @@ export function nearestOf(word: string, choices: readonly string[]): string | nu
   let bestDistance = Number.POSITIVE_INFINITY;
   for (const choice of choices) {
     const other = choice.toLowerCase();
-    // The beginning of a choice counts as nearer than a mistyped word.
+    // A prefix of a choice counts as nearer than a misspelling.
     const isNear = (lower !== '' && other.startsWith(lower)) || sorted(lower) === sorted(other);
     const far = isNear ? 1 : distance(lower, other);
     if (far >= bestDistance) continue;

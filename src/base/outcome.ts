@@ -32,7 +32,7 @@ export function promised<T>(start: (done: Done<T>) => void): Promise<T> {
   });
 }
 
-/** Stops on our own mistakes, and is always on. It is never for bad input, which gets a coded error. */
+/** Checks an internal invariant; always enabled. Never use it for bad input, which gets a coded error. */
 export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new AssertionError(message);
 }
@@ -41,7 +41,7 @@ class AssertionError extends Error {
   override readonly name = 'AssertionError';
 }
 
-/** The core's answer to a request that it cannot serve. The driver turns it into the coded error of the same name. */
+/** The core's reply to a request that it cannot serve. The driver turns it into an error with the same code. */
 export interface Refused {
   readonly kind: 'refused';
   readonly code: ErrorCode;

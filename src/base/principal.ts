@@ -1,19 +1,19 @@
 import { BaristaError } from './errors.js';
 
-/** The party that makes a call, as its connection proved it. */
+/** The authenticated caller of a connection. */
 export type Principal =
-  /** A caller of a server without certificates, which serves everybody, or a program in the replica's own process. */
+  /** Any caller of a server without TLS, or a program in the replica's own process. Unrestricted. */
   | { readonly kind: 'anybody' }
   /** The replica with this id. */
   | { readonly kind: 'replica'; readonly id: string }
-  /** A user, by a certificate; or by a token, of which `token` is the hash. */
+  /** A user authenticated by a certificate, or by a token whose hash is `token`. */
   | { readonly kind: 'user'; readonly name: string; readonly token?: string }
-  /** A caller over TLS that has shown neither a certificate nor a token. */
+  /** An anonymous TLS caller: it presented neither a certificate nor a token. */
   | { readonly kind: 'nobody' };
 
 export const ANYBODY: Principal = { kind: 'anybody' };
 
-/** The beginning of the keys of the store that hold permissions: `KIND/NAME/VERSION` follows. */
+/** The prefix of the keys that store permissions, followed by `KIND/NAME/VERSION`. */
 export const PERMISSION_KEYS = '\u0000access/';
 
 /** The name in the short-lived certificate with which the holder of the CA key manages permissions. */
@@ -23,7 +23,7 @@ export function isAuthority(principal: Principal): boolean {
   return principal.kind === 'user' && principal.name === AUTHORITY_NAME && principal.token === undefined;
 }
 
-/** Throws ERR_OPTION if a new user must not have this name. */
+/** Throws ERR_OPTION if the user name is reserved. */
 export function refuseReservedName(name: string): void {
   if (name !== AUTHORITY_NAME) return;
   throw new BaristaError('ERR_OPTION', `the user name ${name} is reserved`, { advice: 'Choose another name.' });

@@ -1,6 +1,6 @@
 import { grouped } from './checks.js';
 
-// C0, DEL, C1, and the two separators that some readers take for a line's end.
+// C0, DEL, C1, and the two Unicode separators that some programs treat as line breaks.
 // biome-ignore lint/suspicious/noControlCharactersInRegex: these are what is escaped
 const CONTROLS = /[\u0000-\u001f\u007f-\u009f\u2028\u2029]/;
 const ALL_CONTROLS = new RegExp(CONTROLS.source, 'g');
@@ -14,8 +14,8 @@ const SHORT_ESCAPES: ReadonlyMap<string, string> = new Map([
 ]);
 
 /**
- * Escapes control characters as JSON does, so that an item stays on one line and cannot steer a terminal. Backslashes
- * stay, because paths and patterns read better so. The result is for reading: it does not give back every byte.
+ * Escapes control characters as JSON does, so that the string stays on one line and cannot inject terminal escapes.
+ * Backslashes are kept, so paths and patterns stay readable. The result is for display and is not reversible.
  */
 export function printable(text: string): string {
   if (!CONTROLS.test(text)) return text;
@@ -27,7 +27,7 @@ export function printable(text: string): string {
 
 const QUOTED_MAX = 60;
 
-/** Quotes a word of the user, and cuts it to a length that suits a message. */
+/** Quotes and truncates user input for a message. */
 export function quoted(word: string): string {
   return printable(JSON.stringify(word.length > QUOTED_MAX ? `${word.slice(0, QUOTED_MAX)}…` : word));
 }

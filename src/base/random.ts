@@ -1,6 +1,6 @@
 /** A source of seeded random numbers: the same seed gives the same sequence on every machine. */
 export interface Random {
-  /** Returns a whole number in [0, limit). */
+  /** Returns an integer in [0, limit). */
   below(limit: number): number;
 }
 
@@ -9,7 +9,7 @@ export function pickOf<T>(from: readonly T[], random: Random): T {
   return from[random.below(from.length)] as T;
 }
 
-/** Makes splitmix32: small, fast, and good enough to draw schedules from. Not for secrets. */
+/** splitmix32: small, fast, and good enough for random schedules. Not cryptographic. */
 export function seededRandom(seed: number): Random {
   let state = seed >>> 0;
   const next = (): number => {

@@ -1,18 +1,18 @@
 const SLOTS_MIN = 64;
 
 /**
- * A map for what is added under ascending numbers and soon removed, such as calls in flight. It makes no garbage. A
- * `Map` used so replaces its table again and again; each old table keeps its entries alive until a full collection, so
- * that everything that they refer to is copied as if it lived long.
+ * An allocation-free map for short-lived entries with ascending keys, such as calls in flight. Under this pattern a
+ * `Map` keeps replacing its table, and each old table keeps its entries alive until a full collection, so everything
+ * they refer to is promoted to the old generation.
  */
 export class RingMap<V> {
   #keys: number[];
   #values: (V | undefined)[];
-  /** Entries that have outlived many others, whose slots are taken by younger ones. */
+  /** Long-lived entries whose slots were taken by newer ones. */
   readonly #old = new Map<number, V>();
   #count = 0;
 
-  /** `slotsMin` is the number of entries for which there is room at first. */
+  /** `slotsMin` is the initial capacity. */
   constructor(slotsMin = SLOTS_MIN) {
     this.#keys = new Array(slotsMin).fill(0);
     this.#values = new Array(slotsMin).fill(undefined);
@@ -22,7 +22,7 @@ export class RingMap<V> {
     return this.#count + this.#old.size;
   }
 
-  /** Adds a value under a whole number that it does not have yet. */
+  /** The key must be an integer that is not in the map. */
   add(key: number, value: V): void {
     const slots = this.#values.length;
     const slot = key % slots;

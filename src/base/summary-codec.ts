@@ -9,18 +9,18 @@ interface Stamp {
   readonly acceptTime: number;
 }
 
-/** Says which writes a base includes: all up to its anchor, and since then those of its shares. */
+/** Describes the writes that a base includes: all up to its anchor, and after that those in its shares. */
 export interface Summary {
   /** The last put or delete; null if none is known. */
   readonly anchor: Stamp | null;
   readonly shares: readonly Share[];
-  /** Later writes that are retries of included ones, and so take no effect. */
+  /** Later writes that are retries of included ones, and so have no effect. */
   readonly repeats: readonly Stamp[];
   /** The operations since the anchor: increments, additions to a set, or any that depend on their order. */
   readonly kind: 'none' | 'sum' | 'union' | 'other';
-  /** True if a put-if-absent set the value that they began with. */
+  /** True if a put-if-absent set the initial value. */
   readonly isSeeded: boolean;
-  /** True if a write came too late to be applied at its place. */
+  /** True if a write arrived too late to be applied at its position in the order. */
   readonly isInexact: boolean;
   /** The accept time of the total of an earlier edition that the value began with; 0 if there is none. */
   readonly legacy: number;
@@ -56,11 +56,11 @@ export function writeSummary(writer: ByteWriter, summary: Summary, writeOrigin: 
   for (const repeat of repeats) stamp(repeat);
 }
 
-/** Throws a RangeError if the bytes are no summary. */
+/** Throws a RangeError if the bytes are not a valid summary. */
 export function readSummary(reader: ByteReader, readOrigin: () => Origin): Summary {
   const below = (end: number): number => {
     const number = reader.number();
-    if (number >= end) throw new RangeError(`${number} in a summary, where less than ${end} is allowed`);
+    if (number >= end) throw new RangeError(`invalid summary: expected a number below ${end}, got ${number}`);
     return number;
   };
   const list = <T>(read: () => T): T[] => Array.from({ length: below(ORIGINS_MAX + 1) }, read);

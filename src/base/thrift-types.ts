@@ -18,10 +18,7 @@ export const WireType = {
   uuid: 16,
 } as const;
 
-/**
- * The least size of a value of this wire type; 0 if there is no such type. It serves to check the length of a list
- * before it is read.
- */
+/** The minimum encoded size of this wire type; 0 if unknown. Used to validate a list's length before reading it. */
 export function bytesMinOf(type: number): number {
   return BYTES_MIN[type] ?? 0;
 }

@@ -1,42 +1,39 @@
 import { CHUNK_LENGTH_MAX, SLOTS_MIN } from '../base/maps.js';
 
 /**
- * Sizes and counts at which storage does something else, or does it in parts. None of them changes what it returns, so
- * a simulation reaches all of that code with small ones.
+ * Thresholds at which storage switches strategy or splits its work. None affects results, so the simulator lowers them
+ * to reach all of that code.
  */
 export interface StorageLimits {
-  /**
-   * The size of the log since the last checkpoint at which the next one begins. It limits the time that opening takes
-   * and the memory of the layers.
-   */
+  /** The log growth that triggers a checkpoint. It bounds the startup time and the memory of the layers. */
   readonly checkpointLogBytes: number;
   /**
-   * The number of changed keys at which a checkpoint begins, too. Their entries that were copied from the table count
-   * towards the size of the log.
+   * The number of changed keys that also triggers a checkpoint. Entries copied from the table count towards the log
+   * size.
    */
   readonly layerKeysMax: number;
-  /** The numbers of writes and of keys that one commit of a checkpoint takes. It blocks the thread meanwhile. */
+  /** The maximum numbers of writes and of keys per checkpoint commit, which blocks the thread. */
   readonly commitWrites: number;
   readonly commitKeys: number;
-  /** The size of the pieces of memory that hold encoded entries. */
+  /** The size of the chunks of memory that hold encoded entries. */
   readonly arenaBytes: number;
-  /** The most entries of the table in each half of the cache. */
+  /** The maximum number of table entries in each half of the cache. */
   readonly cachedKeysMax: number;
   /** The number of keys whose first lookup the cache remembers, a power of two. */
   readonly askedKeys: number;
-  /** An entry with this many writes is long: to decode it again for each of them would take too much time. */
+  /** An entry with this many writes is long: decoding it again for each write would be too slow. */
   readonly longWritesMin: number;
-  /** The most long entries that are cached. */
+  /** The maximum number of cached long entries. */
   readonly longKeysMax: number;
-  /** The number of slots of an empty table of keys, a power of two. */
+  /** The initial number of slots of a `KeyTable`; a power of two. */
   readonly slotsMin: number;
-  /** The number of removed keys that sorted keys may hold, beside two for each that is there. */
+  /** The number of removed keys that `SortedKeys` may retain, in addition to two per live key. */
   readonly removedKeysMax: number;
-  /** The length beyond which a chunk of a sorted map is divided. */
+  /** The length above which a chunk of a sorted map is split. */
   readonly chunkLengthMax: number;
 }
 
-/** The limits of a storage that is given no others. */
+/** The default limits. */
 export const STORAGE_LIMITS: StorageLimits = {
   checkpointLogBytes: 16 * 1024 * 1024,
   layerKeysMax: 65_536,

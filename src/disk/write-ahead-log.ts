@@ -43,7 +43,7 @@ import type { LogDirectory, LogFile } from './log-directory.js';
  * power loss.
  */
 
-/** A function such as CRC-32, which returns a whole number in [0, 2^32). */
+/** A function such as CRC-32 that returns an integer in [0, 2^32). */
 export type Checksum = (bytes: Uint8Array) => number;
 
 export const RECORD_BYTES_MAX = 64 * 1024 * 1024;
@@ -77,7 +77,7 @@ export const FIRST_SEGMENT = 1;
 
 const SEGMENT_BYTES_MAX = 16 * 1024 * 1024;
 
-/** The size in bytes up to which a buffer is kept for the next flush. */
+/** The maximum size of a buffer that is reused for the next flush. */
 const BUFFER_KEPT_BYTES_MAX = 4 * 1024 * 1024;
 const BUFFER_BYTES_MIN = 16 * 1024;
 
@@ -88,23 +88,23 @@ const BUFFER_BYTES_MAX = SEGMENT_HEADER_BYTES + GROUP_HEADER_BYTES + GROUP_BYTES
 const PAYLOAD = SEGMENT_HEADER_BYTES + GROUP_HEADER_BYTES;
 
 export interface WriteAheadLogOptions {
-  /** The length in bytes from which on a flush begins a new segment. The last group of a segment may exceed it. */
+  /** The segment length at which the next flush starts a new segment. The last group of a segment may exceed it. */
   readonly segmentBytesMax?: number;
-  /** The number of bytes that the disk writes whole or not at all, or a divisor of it. */
+  /** The disk's atomic write size, or a divisor of it. */
   readonly sectorBytes?: number;
 }
 
 /**
- * An append-only log of records in segments. Records that are appended between two flushes become durable as one group:
- * after a crash either all of them are there or none. At most one flush is under way, so at most the last group is ever
- * in doubt. Opening the log keeps that group if it is whole (see above how that is known).
+ * An append-only log of records in segments. Records appended between two flushes become durable atomically, as one
+ * group. At most one flush is in flight, so only the last group can be in doubt. Opening the log keeps that group if it
+ * is complete (see above).
  *
  * The owner must
- * - use the result of `replay` only after `open` has returned, because `open` may throw after it has replayed a part;
+ * - use the result of `replay` only after `open` has returned, because `open` may throw after a partial replay;
  * - acknowledge a record only when a flush that was requested after its append has succeeded;
- * - close the log after a failed flush, and open it again to learn what is stored, before it goes on;
- * - make a checkpoint in this order: take its state and call `flushAndRotate` in one step; when that has answered, save
- *   the state and the number of the segment durably; then call `dropBefore`.
+ * - after a failed flush, close and reopen the log to learn what is stored before continuing;
+ * - checkpoint in this order: capture its state and call `flushAndRotate` in one step; when that completes, durably
+ *   save the state and the segment number; then call `dropBefore`.
  */
 export class WriteAheadLog {
   readonly #directory: LogDirectory;
@@ -122,7 +122,7 @@ export class WriteAheadLog {
 
   /** The batch to which records are added. */
   #batch = newBatch(newBuffer(BUFFER_BYTES_MIN));
-  /** Records that follow those of the batch, and were not copied yet. */
+  /** Records that follow those of the batch, and have not been copied into it yet. */
   #lying: { readonly bytes: Uint8Array; readonly start: number; end: number } | null = null;
   /** Earlier batches that wait to be written. Each ends its segment. */
   readonly #sealed: Batch[] = [];
@@ -133,7 +133,7 @@ export class WriteAheadLog {
 
   #broken: BaristaError | null = null;
   #isClosed = false;
-  /** Callers that wait for the flush under way to end, since the log was closed. */
+  /** Callers of `close` that wait for the flush in flight. */
   #closing: Done<void>[] | null = null;
 
   private constructor(
@@ -159,13 +159,11 @@ export class WriteAheadLog {
   }
 
   /**
-   * Reads the log from `firstSegment` on, and calls `replay` in order for each record with its segment. A record is a
-   * view of the segment's bytes, so the owner must copy what it keeps. Everything that was replayed is durable when
-   * this returns. If `firstSegment` is FIRST_SEGMENT and there is no segment, a new log begins. Segments before
-   * `firstSegment` are removed.
+   * Reads the log from `firstSegment` on, and calls `replay` for each record in order. A record is a view of the
+   * segment's bytes, so the owner must copy what it keeps. Everything replayed is durable when this returns. If
+   * `firstSegment` is FIRST_SEGMENT and there is no segment, creates a new log. Removes segments before `firstSegment`.
    *
-   * Throws ERR_CORRUPT, naming file and offset, and then has changed nothing. Throws ERR_STORAGE if the directory
-   * refuses a call.
+   * Throws ERR_CORRUPT with the file and offset, without changing anything. Throws ERR_STORAGE on I/O errors.
    */
   static open(
     directory: LogDirectory,
@@ -175,10 +173,13 @@ export class WriteAheadLog {
     options: WriteAheadLogOptions = {},
   ): WriteAheadLog {
     const { segmentBytesMax = SEGMENT_BYTES_MAX, sectorBytes = 512 } = options;
-    assert(firstSegment >= FIRST_SEGMENT && firstSegment <= SEGMENT_NUMBER_MAX, `no segment ${firstSegment}`);
+    assert(
+      firstSegment >= FIRST_SEGMENT && firstSegment <= SEGMENT_NUMBER_MAX,
+      `invalid segment number ${firstSegment}`,
+    );
     assert(
       segmentBytesMax > 0 && segmentBytesMax <= GROUP_BYTES_MAX,
-      'a segment holds at most a group and as much more',
+      'segmentBytesMax must be between 1 and GROUP_BYTES_MAX',
     );
     const numbers = stored('read the log', () => directory.list())
       .map(segmentOfName)
@@ -195,7 +196,7 @@ export class WriteAheadLog {
     const last = segments.at(-1) ?? firstSegment;
     for (let segment = firstSegment; segment <= last; segment++) {
       const name = segmentName(segment);
-      if (segments[segment - firstSegment] !== segment) throw corruptLog(name, 0, 'this segment of the log is missing');
+      if (segments[segment - firstSegment] !== segment) throw corruptLog(name, 0, 'this log segment is missing');
       if (isNew) break;
       const bytes = stored(`read ${name}`, () => directory.read(name));
       previous = end;
@@ -206,8 +207,8 @@ export class WriteAheadLog {
 
     const name = segmentName(last);
     const whole = end ?? NO_SEGMENT;
-    // This drops a torn group. It also makes data durable that is whole but may never have been synced, because the
-    // owner continues from it and tells others of it.
+    // Drops a torn group. Also syncs complete but possibly unsynced data, because the owner builds on it and replicates
+    // it.
     if (length > 0) stored(`cut ${name}`, () => directory.truncate(name, whole.length));
     for (const segment of older) stored(`remove ${segmentName(segment)}`, () => directory.remove(segmentName(segment)));
     const file = stored(`open ${name}`, () => directory.open(name));
@@ -216,7 +217,7 @@ export class WriteAheadLog {
     return new WriteAheadLog(directory, checksum, segmentBytesMax, found, firstSegment);
   }
 
-  /** The segment to which the next group goes, unless that group begins another. */
+  /** The segment of the next group, unless that group starts a new one. */
   get segment(): number {
     return this.#segment;
   }
@@ -227,12 +228,11 @@ export class WriteAheadLog {
     return this.#batch.filled - PAYLOAD + end - start;
   }
 
-  /** True if a flush is under way. */
   get isFlushing(): boolean {
     return this.#inFlight !== null;
   }
 
-  /** The error because of which every flush fails until the log is opened again; null if there is none. */
+  /** The error that fails every flush until the log is reopened; null if the log is healthy. */
   get broken(): BaristaError | null {
     return this.#broken;
   }
@@ -241,7 +241,7 @@ export class WriteAheadLog {
   append(record: Uint8Array): void {
     assert(!this.#isClosed, 'append to a closed log');
     const { length } = record;
-    if (length > RECORD_BYTES_MAX) assert(false, `a record of ${length} bytes`);
+    if (length > RECORD_BYTES_MAX) assert(false, `record too large: ${length} bytes`);
     if (this.#broken !== null) return;
     this.#takeLying();
     const at = this.#reserve(RECORD_HEADER_BYTES + length);
@@ -251,8 +251,8 @@ export class WriteAheadLog {
   }
 
   /**
-   * Adds a record without copying it at once. It must stand in memory after its length, in `RECORD_HEADER_BYTES`, and
-   * must not change before the next flush. Records that follow each other in memory are copied together.
+   * Appends a record, deferring the copy. In memory it must be preceded by its length, in `RECORD_HEADER_BYTES`, and it
+   * must not change before the next flush. Adjacent records are copied together.
    */
   appendLying({ bytes, start, end }: BytesPart): void {
     assert(!this.#isClosed, 'append to a closed log');
@@ -275,22 +275,22 @@ export class WriteAheadLog {
     this.#batch.buffer.bytes.set(lying.bytes.subarray(lying.start, lying.end), at);
   }
 
-  /** Makes room for so many bytes of records, and returns their offset. */
+  /** Reserves `length` bytes in the batch, and returns their offset. */
   #reserve(length: number): number {
     const batch = this.#batch;
     const from = batch.filled;
     const to = from + length;
-    if (to - PAYLOAD > GROUP_BYTES_MAX) assert(false, `${to - PAYLOAD} bytes wait for a flush`);
+    if (to - PAYLOAD > GROUP_BYTES_MAX) assert(false, `group too large: ${to - PAYLOAD} bytes`);
     if (to + GROUP_END_BYTES > batch.buffer.bytes.length) grow(batch, to + GROUP_END_BYTES);
     batch.filled = to;
     return from;
   }
 
   /**
-   * Makes everything appended so far durable, with one write and one sync. Calls that wait while an earlier flush is
-   * under way share them. May answer before it returns. After a failure, this and every later flush fails with
-   * ERR_STORAGE, and unacknowledged records may be stored or not. If `isAwaited` is true, the flush is done soon, even
-   * if it blocks this thread. Otherwise it may take longer, unless another caller waits for it.
+   * Makes all appended records durable with one write and one sync. Calls made during an earlier flush share the next
+   * one (group commit). May complete synchronously. After a failure, this and every later flush fails with ERR_STORAGE,
+   * and unacknowledged records may or may not be stored. If `isAwaited` is true, it minimizes latency, even by blocking
+   * this thread. Otherwise it may take longer, unless another caller awaits it.
    */
   flush(done: Done<void>, isAwaited = true): void {
     const refusal = this.#refusal();
@@ -301,16 +301,16 @@ export class WriteAheadLog {
       this.#startIfIdle();
       return;
     }
-    // Everything is in a batch that waits or is under way, or is durable.
+    // Every record is durable, or in a batch that is queued or in flight.
     const last = this.#sealed.at(-1) ?? this.#inFlight;
     if (last === null) done(succeed(undefined));
     else last.flushes.push(done);
   }
 
   /**
-   * Flushes and ends the segment. Answers with the number of the next segment, which then durably exists. Everything
-   * appended before the call is durable in lower segments, and everything appended after it goes to that segment or
-   * later ones. A segment without groups stays the current one. Answers after the flushes that were requested before.
+   * Flushes and ends the segment. Completes with the number of the next segment, which then durably exists. Records
+   * appended before the call are durable in lower segments; later ones go to that segment or above. An empty segment
+   * stays current. Completes after all earlier flushes.
    */
   flushAndRotate(done: Done<number>): void {
     const refusal = this.#refusal();
@@ -328,13 +328,13 @@ export class WriteAheadLog {
   }
 
   /**
-   * Removes the segments below `segment`. The owner must have saved `segment` durably before, because the log can only
-   * be opened with a `firstSegment` of at least that from then on. If the removal fails, the log stays usable, and the
-   * next call, or the next opening, tries again.
+   * Removes the segments below `segment`. The owner must first save `segment` durably, because afterwards the log
+   * cannot be opened with a lower `firstSegment`. If the removal fails, the log stays usable, and the next call or
+   * `open` retries it.
    */
   dropBefore(segment: number): Outcome<void> {
     if (this.#isClosed) return fail(closedError());
-    assert(segment <= this.#segment, `drop segments before ${segment}`);
+    assert(segment <= this.#segment, `cannot drop segments before ${segment}: it does not exist yet`);
     try {
       for (; this.#oldest < segment; this.#oldest++) {
         const name = segmentName(this.#oldest);
@@ -347,8 +347,8 @@ export class WriteAheadLog {
   }
 
   /**
-   * Answers when nothing is under way any more. Only then may the log be opened again. A flush under way is answered
-   * when it ends, waiting flushes fail with ERR_CLOSED, and records that no flush has written are dropped.
+   * Completes when no I/O is in flight; only then may the log be reopened. A flush in flight completes normally, queued
+   * flushes fail with ERR_CLOSED, and unflushed records are dropped.
    */
   close(done: Done<void> = () => undefined): void {
     if (this.#isClosed && this.#closing === null) return done(succeed(undefined));
@@ -370,7 +370,7 @@ export class WriteAheadLog {
     for (const done of closing) done(succeed(undefined));
   }
 
-  /** The error because of which nothing can be flushed; null if flushes are possible. */
+  /** The error that prevents flushing, or null. */
   #refusal(): BaristaError | null {
     if (this.#isClosed) return closedError();
     return this.#broken === null ? null : brokenError(this.#broken);
@@ -411,7 +411,7 @@ export class WriteAheadLog {
   #settle(batch: Batch): void {
     this.#inFlight = null;
     if (batch.buffer.bytes.length <= BUFFER_KEPT_BYTES_MAX) this.#spare = batch.buffer;
-    // The segment ends before any answer is given, so that records appended by the callers go to the next one.
+    // Rotate before running the callbacks, so that records they append go to the next segment.
     if (batch.rotations.length > 0) this.#beginSegment();
     const segment = this.#segment;
     const refusal = this.#broken === null ? null : brokenError(this.#broken);
@@ -423,13 +423,13 @@ export class WriteAheadLog {
   }
 
   /**
-   * Begins the next segment. All of the current one must be synced, because the existence of the next one says that it
-   * is. False if this fails, and then the log is broken.
+   * Starts the next segment. The current one must be fully synced, because the existence of the next one implies that.
+   * On failure, marks the log as broken and returns false.
    */
   #beginSegment(): boolean {
     if (this.#end.length === 0) return true;
     const name = segmentName(this.#segment + 1);
-    assert(this.#segment < SEGMENT_NUMBER_MAX, `there is no segment ${name}`);
+    assert(this.#segment < SEGMENT_NUMBER_MAX, `segment numbers are exhausted at ${name}`);
     try {
       const file = stored(`begin ${name}`, () => this.#directory.open(name));
       this.#file.close();
@@ -454,7 +454,7 @@ export class WriteAheadLog {
     this.#finishClose();
   }
 
-  /** Drops the records that no write has taken, and answers the callers that wait for them with the error. */
+  /** Drops the unwritten records, and fails the callers that wait for them. */
   #refuseWaiting(error: BaristaError): void {
     const waiting = [...this.#sealed.splice(0), this.#batch];
     this.#batch = newBatch(newBuffer(0));
@@ -511,7 +511,7 @@ function newBuffer(length: number): RecordBuffer {
   return { bytes, view: new DataView(bytes.buffer) };
 }
 
-/** Makes a call to the directory, and turns errors of the system into ERR_STORAGE. */
+/** Runs a directory operation, wrapping system errors as ERR_STORAGE. */
 function stored<T>(what: string, call: () => T): T {
   try {
     return call();
@@ -523,7 +523,9 @@ function stored<T>(what: string, call: () => T): T {
 }
 
 function brokenError(cause: BaristaError): BaristaError {
-  return new BaristaError('ERR_STORAGE', `the log takes no more since a write failed: ${cause.message}`, { cause });
+  return new BaristaError('ERR_STORAGE', `the log rejects appends because an earlier write failed: ${cause.message}`, {
+    cause,
+  });
 }
 
 function closedError(): BaristaError {
@@ -572,7 +574,7 @@ function sealGroup(target: Uint8Array, segment: number, offset: number, checksum
 }
 
 /**
- * The fields that the header checksum covers. The buffer is reused, because making one takes longer than the checksum.
+ * The fields that the header checksum covers. The buffer is reused, because allocation costs more than the checksum.
  */
 const CHECKED = new Uint8Array(16);
 const CHECKED_FIELDS = new DataView(CHECKED.buffer);
@@ -636,7 +638,7 @@ export class SegmentReader {
       const group = this.#groupHeader(offset);
       if (group === undefined) {
         if (isLast && this.#isTornHeader(written, offset + GROUP_HEADER_BYTES, offset)) return end;
-        throw corruptLog(this.#name, offset, 'no group of records begins here, or its header is damaged');
+        throw corruptLog(this.#name, offset, 'the group header is missing or corrupt');
       }
       const next = offset + GROUP_HEADER_BYTES + group.length + GROUP_END_BYTES;
       const payload = this.#bytes.subarray(offset + GROUP_HEADER_BYTES, next - GROUP_END_BYTES);
@@ -645,7 +647,7 @@ export class SegmentReader {
         const endsFile = next >= this.#bytes.length;
         if (isLast && endsFile && (next > this.#bytes.length || this.#hasZeroSector(written, written, next)))
           return end;
-        throw corruptLog(this.#name, offset, `the group of ${group.length} bytes here does not match its checksum`);
+        throw corruptLog(this.#name, offset, `checksum mismatch in a group of ${group.length} bytes`);
       }
       this.#replayGroup(payload, offset + GROUP_HEADER_BYTES, replay);
       end = { length: next, check: group.check };
@@ -660,13 +662,13 @@ export class SegmentReader {
     const bytes = this.#bytes;
     const view = this.#view;
     if (bytes.length < SEGMENT_HEADER_BYTES) {
-      return { offset: bytes.length, what: 'the file ends within the header of the segment', mayBeTorn: true };
+      return { offset: bytes.length, what: 'the segment header is truncated', mayBeTorn: true };
     }
     if (MAGIC.some((byte, i) => bytes[i] !== byte)) {
-      return { offset: 0, what: 'this is no segment of a Barista log', mayBeTorn: true };
+      return { offset: 0, what: 'not a Barista log segment', mayBeTorn: true };
     }
     if (this.#checksum(bytes.subarray(0, 24)) !== view.getUint32(24, true)) {
-      return { offset: 0, what: 'the header of the segment does not match its checksum', mayBeTorn: true };
+      return { offset: 0, what: 'checksum mismatch in the segment header', mayBeTorn: true };
     }
     const version = view.getUint32(8, true);
     if (version !== FORMAT_VERSION) {
@@ -675,15 +677,23 @@ export class SegmentReader {
     }
     const segment = view.getUint32(12, true);
     if (segment !== this.#segment) {
-      return { offset: 12, what: `this is segment ${segment} under the name of another`, mayBeTorn: false };
+      return {
+        offset: 12,
+        what: `the header says segment ${segment}, which does not match the file name`,
+        mayBeTorn: false,
+      };
     }
     const length = view.getUint32(16, true);
     if (previous !== null && length !== previous.length) {
-      const what = `the segment before this was ${length} bytes long when this began, and is now ${previous.length}`;
+      const what = `the previous segment should be ${length} bytes long, but is ${previous.length}`;
       return { offset: 16, what, mayBeTorn: false };
     }
     if (previous !== null && view.getUint32(20, true) !== previous.check) {
-      return { offset: 20, what: 'this segment follows another than the one before it', mayBeTorn: false };
+      return {
+        offset: 20,
+        what: 'the previous segment does not match the checksum recorded in this one',
+        mayBeTorn: false,
+      };
     }
     return undefined;
   }
@@ -736,7 +746,7 @@ export class SegmentReader {
     while (at < payload.length) {
       const from = at + RECORD_HEADER_BYTES;
       const to = from <= payload.length ? from + view.getUint32(at, true) : Number.POSITIVE_INFINITY;
-      if (to > payload.length) throw corruptLog(this.#name, place + at, 'a record here goes beyond its group');
+      if (to > payload.length) throw corruptLog(this.#name, place + at, 'a record extends beyond its group');
       replay(payload.subarray(from, to));
       at = to;
     }

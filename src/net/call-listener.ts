@@ -7,23 +7,23 @@ import { HELD_BYTES_MAX, IDLE_MS_MIN, LINGER_MS_MAX, STALL_MS_MAX } from './limi
 import { listenAt } from './listen.js';
 import { seldom } from './throttled-log.js';
 
-/** The connections at a time. Beyond it, the one that was idle longest makes room. */
+/** Beyond this number, the connection that has been idle longest is evicted. */
 const CONNECTIONS_MAX = 1_000;
 
-/** Cuts the data of a connection into calls. */
+/** Splits the data of a connection into calls. */
 export interface CallSplitter<Call> {
-  /** The bytes of a call that has not come whole. */
+  /** The buffered bytes of an incomplete call. */
   readonly heldBytes: number;
-  /** Yields the calls that `chunk` completes. Throws if the connection cannot go on. */
+  /** Yields the calls that `chunk` completes. Throws if the connection must be closed. */
   split(chunk: Buffer): Iterable<Call>;
 }
 
-/** One connection of a client that sends a call and waits for its reply. */
+/** The request-response protocol of one connection. */
 export interface Dialogue<Call> {
   readonly splitter: CallSplitter<Call>;
-  /** Resolves to the reply. Rejects if the connection cannot go on. */
+  /** Resolves to the reply. Rejects if the connection must be closed. */
   answer(call: Call): Promise<Buffer>;
-  /** Resolves to the last reply for a client whose connection cannot go on; absent, or null: it gets none. */
+  /** Resolves to a final reply to send before closing the connection after an error; absent or null: none. */
   lastWords?(thrown: unknown): Promise<Buffer | null>;
 }
 
@@ -33,8 +33,8 @@ export interface CallListener {
 }
 
 /**
- * Answers the clients of an older system, one call of a connection after the other. `clients` names them in the log, as in
- * "a metaDR client".
+ * Serves clients of a legacy protocol, one call at a time per connection. `clients` names them in the log, as in "a
+ * metaDR client".
  */
 export async function listenToCalls<Call>(
   at: Address,
@@ -48,11 +48,11 @@ export async function listenToCalls<Call>(
     idleMsMin: IDLE_MS_MIN,
   });
   const refusals = seldom(log);
-  // A client that has sent its last call and ended its side still waits for the reply.
+  // A client that has half-closed the connection after its last call still expects the reply.
   const server = createServer({ noDelay: true, allowHalfOpen: true }, (socket) => {
     const refusal = table.makeRoom();
     if (refusal !== null) {
-      refusals.warn({ connectionsMax: CONNECTIONS_MAX }, `closed a connection of ${clients}: ${refusal}`);
+      refusals.warn({ connectionsMax: CONNECTIONS_MAX }, `closed a connection from ${clients}: ${refusal}`);
       socket.on('error', () => undefined).destroy();
       return;
     }
@@ -60,11 +60,11 @@ export async function listenToCalls<Call>(
     table.add(connection);
     void connection.serve().then((why) => {
       table.remove(connection);
-      log.debug?.({ peer: socket.remoteAddress ?? null }, `${clients} has gone: ${why}`);
+      log.debug?.({ peer: socket.remoteAddress ?? null }, `${clients} disconnected: ${why}`);
     });
   });
   const address = await listenAt(server, at);
-  server.on('error', (error) => log.warn({}, `${clients} could not be accepted: ${error.message}`));
+  server.on('error', (error) => log.warn({}, `cannot accept ${clients}: ${error.message}`));
   return {
     address,
     close: () => {
@@ -90,11 +90,11 @@ class Connection<Call> implements TableEntry {
     this.#socket.destroy();
   }
 
-  /** Answers one call after the other, and reads no further meanwhile. Resolves with the reason when the connection has ended. */
+  /** Serves calls one at a time, pausing reads meanwhile. Resolves with the reason when the connection has closed. */
   async serve(): Promise<string> {
     const socket = this.#socket;
     const { splitter } = this.#dialogue;
-    // An error also ends the loop below, unless it comes while a call is answered.
+    // An error also ends the loop below, unless it occurs while a call is being served.
     socket.on('error', () => undefined);
     socket.on('timeout', () => socket.destroy());
     try {
@@ -116,7 +116,7 @@ class Connection<Call> implements TableEntry {
     }
   }
 
-  /** Resolves when the client has taken the reply. It must take some of it now and then. */
+  /** Resolves when the reply is written. Times out if the client stops reading. */
   async #send(reply: Buffer): Promise<void> {
     this.#table.holds(this, reply.length);
     this.#socket.setTimeout(STALL_MS_MAX);
@@ -126,7 +126,10 @@ class Connection<Call> implements TableEntry {
     this.#socket.setTimeout(0);
   }
 
-  /** Ends the connection with a reply. Data that nobody reads would have the system take the reply back. */
+  /**
+   * Sends a reply and closes the connection. Drains the input, because unread data would cause a reset that discards
+   * the reply.
+   */
   async #sendLast(reply: Buffer | null): Promise<void> {
     const socket = this.#socket;
     if (reply === null || socket.destroyed) return;

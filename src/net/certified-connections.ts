@@ -18,8 +18,8 @@ interface Peer {
 }
 
 /**
- * Closes a connection when the certificate of its peer expires, or its authority is no longer trusted. TLS checks that
- * only in the handshake. The peer reconnects, and then gets the reason or presents its new certificate.
+ * Closes a connection when its peer's certificate expires, or its CA is no longer trusted. TLS checks that only in the
+ * handshake. The peer reconnects, and then learns the reason or presents its new certificate.
  */
 export class CertifiedConnections {
   readonly #files: CredentialFiles;
@@ -59,11 +59,11 @@ export class CertifiedConnections {
 function faultOf(peer: Peer, credentials: Credentials, now: number): string | null {
   const isChanged = peer.credentials !== credentials;
   if (isChanged || peer.expires === undefined) {
-    // A resumed session lacks the peer's intermediate authorities. They are usually those of this side.
+    // A resumed session lacks the peer's intermediate CAs. They are usually the same as ours.
     const issuers = issuersOf([...chainOfPeer(peer.shown), ...credentials.signers], credentials.authorities, now);
-    if (issuers === null && isChanged) return 'is from an authority that is no longer trusted';
+    if (issuers === null && isChanged) return 'was issued by a CA that is no longer trusted';
     peer.credentials = credentials;
     peer.expires = firstExpiry([peer.shown, ...(issuers ?? [])]);
   }
-  return now > peer.expires ? 'or of its authority has expired' : null;
+  return now > peer.expires ? 'or of its CA has expired' : null;
 }

@@ -2,10 +2,7 @@ import { deflateRawSync, type InflateRaw, inflateRawSync } from 'node:zlib';
 import { malformed } from './field-error.js';
 import { DEFLATED_BYTES_MIN, FRAME_BYTES_MAX } from './limits.js';
 
-/**
- * Says whether replies are compressed for peers that can inflate them. Over the loopback interface this costs more than
- * it saves.
- */
+/** When to compress replies for peers that support it. Over loopback, compression costs more than it saves. */
 export type CompressReplies = 'always' | 'never' | 'unless-loopback';
 
 export function isLoopback(address: string | undefined): boolean {
@@ -15,15 +12,15 @@ export function isLoopback(address: string | undefined): boolean {
 /** The compression level. Higher levels take several times as long and save only a few percent more. */
 const LEVEL = 1;
 
-/** The number of bytes that are compressed first, to see whether it pays. */
+/** The size of the sample that is compressed first, to see whether compression is worthwhile. */
 const SAMPLE_BYTES = 16 * 1024;
 
-/** The largest compressed size, as a share of the original one, that pays. */
+/** The largest compression ratio that is worthwhile. */
 const WORTH_PART = 0.8;
 
 const CHUNK_BYTES = 64 * 1024;
 
-/** Compresses bytes; null if that does not pay. */
+/** Compresses bytes; null if that is not worthwhile. */
 export function deflated(bytes: Uint8Array): Buffer | null {
   if (bytes.length < DEFLATED_BYTES_MIN) return null;
   const sample = deflatedIfWorth(bytes.subarray(0, SAMPLE_BYTES));
@@ -35,7 +32,7 @@ function deflatedIfWorth(bytes: Uint8Array): Buffer | null {
   return deflated.length <= bytes.length * WORTH_PART ? deflated : null;
 }
 
-/** Inflates bytes, which may take no more memory than a frame. */
+/** Inflates bytes, up to the maximum frame size. */
 export function inflated(bytes: Uint8Array): Buffer {
   let result: { readonly buffer: Buffer; readonly engine: InflateRaw };
   try {
@@ -48,10 +45,10 @@ export function inflated(bytes: Uint8Array): Buffer {
   } catch (thrown) {
     if (!(thrown instanceof Error && 'code' in thrown)) throw thrown;
     if (thrown.code === 'ERR_BUFFER_TOO_LARGE') {
-      throw malformed(`what is deflated takes more than ${FRAME_BYTES_MAX} bytes`);
+      throw malformed(`the compressed data inflates to more than ${FRAME_BYTES_MAX} bytes`);
     }
-    throw malformed(`what is deflated cannot be inflated: ${thrown.message}`);
+    throw malformed(`cannot inflate the compressed data: ${thrown.message}`);
   }
-  if (result.engine.bytesWritten !== bytes.length) throw malformed('bytes after the end of what is deflated');
+  if (result.engine.bytesWritten !== bytes.length) throw malformed('trailing bytes after the compressed data');
   return result.buffer;
 }

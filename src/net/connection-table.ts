@@ -1,26 +1,26 @@
 import { DESCRIPTORS, type Evictable, NO_DESCRIPTORS } from './descriptors.js';
 
-/** The view that a listener has of one of its connections. */
+/** A connection, as seen by its listener. */
 export interface TableEntry {
-  /** True if no call waits for its answer. */
+  /** True if no call is in flight. */
   readonly isIdle: boolean;
-  /** Ends the connection. `why` is for the log. */
+  /** Closes the connection. `why` is logged. */
   evict(why: string): void;
 }
 
 interface Row {
   /** When the connection was last used, on the clock of `performance.now()`. */
   usedAt: number;
-  /** The order of use: higher than that of all connections that were last used before. */
+  /** A counter that orders connections by their last use. */
   turn: number;
   heldBytes: number;
 }
 
 interface TableLimits {
   readonly connectionsMax: number;
-  /** The limit for parts of frames and unsent replies of all connections together. */
+  /** The limit on partial frames and unsent replies, summed over all connections. */
   readonly heldBytesMax: number;
-  /** How long a connection must have been idle before it can make room for another. */
+  /** How long a connection must be idle before it can be evicted. */
   readonly idleMsMin: number;
 }
 
@@ -31,16 +31,12 @@ export interface Load {
 }
 
 /**
- * Limits the connections of a listener and the memory that they take together. If there are too many connections, the
- * one that has been idle longest makes room for a new one, so that abandoned connections cannot shut others out. If
- * they hold too much memory, the one that holds most is ended.
+ * Limits the number and total memory of a listener's connections. At the connection limit, the longest idle one is
+ * evicted, so that abandoned connections cannot lock out new ones. At the memory limit, the largest one is closed.
  */
 export class ConnectionTable<Connection extends TableEntry> implements Evictable {
   readonly #limits: TableLimits;
-  /**
-   * The connections in no particular order. Keeping them in order would cost each call more than its decoding, and the
-   * order matters only when there is no room.
-   */
+  /** Unordered: maintaining the order would cost each call more than its decoding, and it matters only for eviction. */
   readonly #rows = new Map<Connection, Row>();
   #turns = 0;
   #heldBytes = 0;
@@ -53,12 +49,12 @@ export class ConnectionTable<Connection extends TableEntry> implements Evictable
     return { connections: this.#rows.size, heldBytes: this.#heldBytes };
   }
 
-  /** True if the connections hold more than half of the memory that they may. */
+  /** True if the connections use more than half of the memory limit. */
   get isHalfFull(): boolean {
     return this.#heldBytes > this.#limits.heldBytesMax / 2;
   }
 
-  /** The connections, those unused longest first. */
+  /** The connections, least recently used first. */
   connections(): readonly Connection[] {
     return [...this.#rows].sort(([, a], [, b]) => a.turn - b.turn).map(([connection]) => connection);
   }
@@ -67,7 +63,7 @@ export class ConnectionTable<Connection extends TableEntry> implements Evictable
   makeRoom(): string | null {
     const { connectionsMax } = this.#limits;
     if (this.#rows.size >= connectionsMax) this.evictIdle();
-    if (this.#rows.size >= connectionsMax) return `${connectionsMax} are open already`;
+    if (this.#rows.size >= connectionsMax) return `the limit of ${connectionsMax} connections is reached`;
     return DESCRIPTORS.grant('client') ? null : NO_DESCRIPTORS;
   }
 
@@ -79,7 +75,7 @@ export class ConnectionTable<Connection extends TableEntry> implements Evictable
     const [connection] = this.#longestIdle() ?? [];
     if (connection === undefined) return;
     this.remove(connection);
-    connection.evict('the connection that was idle longest made room for another');
+    connection.evict('evicted the longest idle connection to make room for a new one');
   }
 
   #longestIdle(): readonly [Connection, Row] | null {
@@ -101,7 +97,7 @@ export class ConnectionTable<Connection extends TableEntry> implements Evictable
     if (this.#rows.size === 0) DESCRIPTORS.listeners.delete(this);
   }
 
-  /** Records that the connection brought a whole frame. */
+  /** Records that the connection delivered a complete frame. */
   used(connection: Connection): void {
     const row = this.#rows.get(connection);
     if (row === undefined) return;
@@ -109,7 +105,7 @@ export class ConnectionTable<Connection extends TableEntry> implements Evictable
     row.turn = ++this.#turns;
   }
 
-  /** Records the number of bytes that the connection holds. */
+  /** Records the number of bytes that the connection buffers. */
   holds(connection: Connection, bytes: number): void {
     const row = this.#rows.get(connection);
     if (row === undefined) return;
@@ -128,6 +124,6 @@ export class ConnectionTable<Connection extends TableEntry> implements Evictable
     }
     if (largest === null) return;
     this.remove(largest);
-    largest.evict(`of all connections it held most, ${most} bytes, and all together too much`);
+    largest.evict(`connection buffers exceeded the memory limit, and this one was the largest (${most} bytes)`);
   }
 }

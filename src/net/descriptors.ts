@@ -1,10 +1,10 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { systemCodeOf } from '../base/file-error.js';
 
-/** The descriptors that connections leave to files: a quarter of the limit, within these bounds. */
+/** The descriptors reserved for files: a quarter of the limit, within these bounds. */
 const RESERVE_MIN = 32;
 const RESERVE_MAX = 512;
-/** How long a count is trusted, in milliseconds: while it shows room, and while it shows none. */
+/** How long a count is cached: while descriptors are available, and while they are not. */
 const COUNT_MS = 1_000;
 const RECOUNT_MS = 100;
 

@@ -11,11 +11,11 @@ import { NEXT_ADDRESS_MS } from './limits.js';
 import type { SecureDialer } from './secure-dialer.js';
 
 export interface DialOptions {
-  /** Makes the buffer that a socket reads into. */
+  /** Creates the buffer that a socket reads into. */
   readonly onread?: () => OnReadOpts;
   /** Secures the connection; absent: plain TCP. */
   readonly secure?: SecureDialer | undefined;
-  /** The id that the certificate of the replica there must name; absent: any. */
+  /** The replica id that the server's certificate must name; absent: any. */
   readonly expects?: string | undefined;
   /** True to fail instead of taking a descriptor that the disk needs. A replica may have thousands of links. */
   readonly isBudgeted?: boolean | undefined;
@@ -24,10 +24,10 @@ export interface DialOptions {
 }
 
 /**
- * Connects to a host at whichever of its addresses answers first. Each address is tried a moment after the one before,
- * or as soon as that one is refused, and all attempts continue. So neither a slow link nor an address that leads
- * nowhere keeps the host from being reached. Answers once, after this returns, with a socket without listeners, or with
- * the reasons of all addresses. The returned function ends the attempt, which is then not answered.
+ * Connects to whichever address of a host responds first (Happy Eyeballs). Each address is tried shortly after the
+ * previous one, or as soon as that is refused, and all attempts continue. So neither a slow link nor a dead address
+ * makes the host unreachable. Completes once, asynchronously, with a socket without listeners, or with the errors of
+ * all addresses. The returned function cancels the attempt without calling `done`.
  */
 export function dial(address: Address, done: Done<Socket>, options: DialOptions = {}): () => void {
   const { onread, secure, expects = null, onReached } = options;
@@ -50,7 +50,7 @@ export function dial(address: Address, done: Done<Socket>, options: DialOptions 
     if (next < addresses.length) return tryNext();
     if (attempts.size > 0) return;
     end();
-    const message = `no connection to ${nameAddress(address)}: ${[...reasons].join('; ')}`;
+    const message = `cannot connect to ${nameAddress(address)}: ${[...reasons].join('; ')}`;
     done(fail(new DialError(address, message, cause)));
   };
   const tryNext = (): void => {
@@ -104,22 +104,22 @@ export function dial(address: Address, done: Done<Socket>, options: DialOptions 
     attempts.clear();
   };
 }
-/** Says why an address was not reached. `names` is true if the text must name the address. */
+/** Describes a connection failure. If `names` is true, the text includes the address. */
 function reasonOf(cause: unknown, names: boolean): string {
   const address = cause instanceof Error && 'address' in cause ? String(cause.address) : '';
   const where = names ? `at ${address}` : 'there';
   switch (systemCodeOf(cause)) {
     case 'ECONNREFUSED':
-      return `nobody listens ${where}`;
+      return `connection refused${where}`;
     case 'ENOTFOUND':
-      return 'there is no host of that name';
+      return 'unknown host';
     case 'EAI_AGAIN':
-      return 'the name of the host cannot be looked up now';
+      return 'temporary DNS failure';
     case 'EHOSTUNREACH':
     case 'ENETUNREACH':
-      return `no way leads ${where}`;
+      return `no route to host${where}`;
     case 'ETIMEDOUT':
-      return `nobody answers ${where}`;
+      return `connection timed out${where}`;
     default:
       return messageOf(cause);
   }

@@ -1,8 +1,8 @@
 import { BaristaError, type ErrorCode } from '../base/errors.js';
 
 /**
- * Says that a value does not match barista.thrift. Codecs throw it in both directions, and the structs and lists around
- * the value add its path. It never leaves this module.
+ * A value that does not match barista.thrift. Codecs throw it in both directions, and the enclosing structs and lists
+ * add its path. It never leaves this module.
  */
 export class FieldError extends Error {
   override readonly name = 'FieldError';

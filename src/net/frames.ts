@@ -16,26 +16,26 @@ import {
 import type { BinaryReader, BinaryWriter } from './thrift.js';
 
 /*
- * Frames on their way over a connection: `FrameSplitter` finds them in what comes, `Outbound` sends them, and `Patience`
- * and `StallTimer` tell a slow link from a dead one, for a client and a server.
+ * Framing for clients and servers: `FrameSplitter` extracts incoming frames, `Outbound` sends frames, and `Patience`
+ * (client) and `StallTimer` (server) distinguish a slow link from a dead one.
  */
 
 const EMPTY: Buffer = Buffer.alloc(0);
 const PREFIX_BYTES = 4;
-/** The number of bytes at the beginning of a frame that are enough to tell its method. */
+/** The number of leading bytes of a frame that suffice to identify its method. */
 const HEAD_BYTES = 512;
-/** The first two bytes of a TLS handshake and of a TLS alert, which would begin a frame of some 350 MB. */
+/** The first two bytes of a TLS handshake and of a TLS alert, which look like a frame of about 350 MB. */
 const TLS_RECORDS: readonly number[] = [0x1603, 0x1503];
 const CAPACITY_MIN = 4 * 1024;
 const CAPACITY_KEPT_MAX = 64 * 1024;
 
 /**
- * Divides a byte stream into frames. A frame that arrived in one piece is read in place. The pieces of any other frame
- * are gathered in memory that grows with the data received, and never with the length that the prefix claims.
+ * Splits a byte stream into frames. A frame that arrived in one chunk is read in place. Any other is reassembled in a
+ * buffer that grows with the data received, never with the length that the prefix claims.
  */
 export class FrameSplitter {
   readonly #frameBytesMax: number;
-  /** The last data received, as far as it is unused. */
+  /** The unconsumed part of the last chunk. */
   #chunk = EMPTY;
   #at = 0;
   #end = 0;
@@ -49,13 +49,12 @@ export class FrameSplitter {
 
   /** Takes received data. The chunk may be overwritten once `next` has returned false. */
   push(chunk: Buffer, length = chunk.length): void {
-    assert(this.#at === this.#end, 'the last chunk must be used up first');
+    assert(this.#at === this.#end, 'the previous chunk was not consumed');
     this.#chunk = chunk;
     this.#at = 0;
     this.#end = length;
   }
 
-  /** True while a frame has arrived only in part. */
   get hasPartialFrame(): boolean {
     return this.#partialBytes > 0;
   }
@@ -118,7 +117,7 @@ export class FrameSplitter {
     return true;
   }
 
-  /** Moves up to `wanted` bytes of the chunk to the incomplete frame, and releases a chunk that is used up. */
+  /** Moves up to `wanted` bytes from the chunk to the incomplete frame, and releases the chunk once it is consumed. */
   #gather(wanted: number): void {
     const bytes = Math.min(wanted, this.#end - this.#at);
     if (bytes > 0) {
@@ -137,17 +136,18 @@ export class FrameSplitter {
 
   #lengthAt(bytes: Buffer, at: number): number {
     const length = bytes.readInt32BE(at);
-    if (length < 0) throw new BaristaError('ERR_PROTOCOL', `a frame of ${length} bytes`);
+    if (length < 0) throw new BaristaError('ERR_PROTOCOL', `invalid frame length ${length}`);
     return length;
   }
 
   #tooLarge(bytes: number): BaristaError {
     if (TLS_RECORDS.includes(bytes >>> 16)) {
-      const advice = 'Give both sides certificates, or neither: --tls-cert and --tls-ca (the option tls).';
-      return new BaristaError('ERR_TLS', 'the other side speaks TLS, and this one does not', { advice });
+      const advice = 'Enable TLS on both sides or on neither: --tls-cert and --tls-ca (library: tls).';
+      return new BaristaError('ERR_TLS', 'the peer uses TLS, but this side does not', { advice });
     }
-    const message = `a frame of ${bytes} bytes, where ${this.#frameBytesMax} are allowed: this is probably not a message of Barista`;
-    const advice = 'Check the address: another program may listen there. If it is a replica, ask for less at a time.';
+    const message = `a frame of ${bytes} bytes exceeds the limit of ${this.#frameBytesMax}: this is probably not a Barista message`;
+    const advice =
+      'Check the address: another program may be listening there. If it is a replica, request less data at a time.';
     return new BaristaError('ERR_FRAME_TOO_LARGE', message, { advice });
   }
 }
@@ -155,7 +155,7 @@ export class FrameSplitter {
 /** The size up to which frames for a secure socket are copied, which costs less than a new buffer for the next ones. */
 const COPIED_BYTES_MAX = 64 * 1024;
 
-/** The sending half of a connection. Frames gather in the writer and are sent in one system call. */
+/** The sending half of a connection. Frames accumulate in the writer and are sent in one system call. */
 export class Outbound {
   readonly writer: BinaryWriter;
   #socket: Socket | null = null;
@@ -183,7 +183,7 @@ export class Outbound {
     return this.#isSecure && this.#isQuick;
   }
 
-  /** Notes that the link is quick, though the handshake took long. */
+  /** Marks the link as fast, despite a slow handshake. */
   speedUp(): void {
     this.#isQuick = true;
   }
@@ -194,7 +194,7 @@ export class Outbound {
 
   /** Sends the frames, at the latest at the end of this turn of the event loop. */
   flush(): void {
-    // Data that arrives together over TLS comes in several records, and would else be answered record by record.
+    // Data sent together over TLS arrives in several records, and would otherwise get one write per record.
     if (!this.#isSecure || !this.#isWriting()) return this.finish();
     if (this.#isScheduled) return;
     this.#isScheduled = true;
@@ -204,12 +204,12 @@ export class Outbound {
     });
   }
 
-  /** Sends the frames at once. */
+  /** Sends the frames immediately. */
   finish(): void {
     const socket = this.#socket;
     if (socket === null || this.writer.length === 0) return;
     const frames = this.writer.frames();
-    // A secure socket holds what it is given until the turn is over.
+    // A TLS socket retains its input until the end of the turn.
     const isCopied = this.#isSecure && frames.length <= COPIED_BYTES_MAX;
     const sent = isCopied ? Buffer.from(frames) : frames;
     if (socket.writable) {
@@ -220,21 +220,21 @@ export class Outbound {
     this.writer.release(!isCopied && socket.writableLength > 0);
   }
 
-  /** True if the socket still writes, and there is little to add. */
+  /** True if a write is still in progress, and there is little to add. */
   #isWriting(): boolean {
     return (this.#socket?.writableLength ?? 0) > 0 && this.writer.length <= COPIED_BYTES_MAX;
   }
 }
 
 /*
- * Data that comes over TLS is known to have arrived only when its whole record is there. On a slow link a large record
- * would look like silence, so records are small until the link is known to be quick. OpenSSL can make the records of a
- * connection smaller, and not larger again, so each is written by itself.
+ * TLS delivers data only in complete records. On a slow link a large record would look like a stall, so records stay
+ * small until the link is known to be fast. OpenSSL can lower a connection's record size but not raise it again, so
+ * each record is written separately.
  */
 
 const SLOW = new WeakSet<Socket>();
 
-/** Notes how long the handshake of a secure socket took: some 2 KB and a round trip. */
+/** Records the duration of a TLS handshake: about 2 KB and a round trip. */
 export function noteHandshake(socket: Socket, tookMs: number): void {
   if (tookMs > QUICK_HANDSHAKE_MS_MAX) SLOW.add(socket);
 }
@@ -246,16 +246,16 @@ function mayBeSlow(socket: Socket): boolean {
 
 /** Writes to a secure socket in records that fit a slow link. */
 function writeSmallRecords(socket: Socket, bytes: Uint8Array): void {
-  // Otherwise the stream writes all that waits at once, as one record.
+  // Otherwise the stream would coalesce all queued chunks into one record.
   Object.assign(socket, { _writev: null });
   for (let at = 0; at < bytes.length; at += SLOW_RECORD_BYTES_MAX) {
     socket.write(bytes.subarray(at, at + SLOW_RECORD_BYTES_MAX));
   }
 }
 
-/** The factor by which the next silence may exceed the earlier ones. */
+/** The factor by which the next pause may exceed earlier ones. */
 const MARGIN = 3;
-/** The share of the longest pause that is kept with each further piece. */
+/** The decay factor of the longest pause, applied with each chunk. */
 const KEPT = 0.9;
 
 /** The properties of a call that decide how long it may wait. */
@@ -265,28 +265,27 @@ export interface Waiting {
 }
 
 /**
- * Decides how long the calls of one connection may wait. The `timeoutMs` of a call limits the silence, not the whole
- * time. While bytes of a large message move in either direction, every call of the connection continues to wait,
- * because its answer may be queued behind them. Small answers to other calls do not count, because a replica may serve
- * them and still be stuck with this call. A few bytes now and then do not count either: less than STALL_BYTES_MIN in
- * `stallMsMax` is silence. Times are on the caller's clock.
+ * The adaptive timeout for the calls of one connection. A call's `timeoutMs` limits inactivity, not total time. While a
+ * large message makes progress in either direction, every call keeps waiting, because its reply may be queued behind
+ * it. Small replies to other calls do not count, because a replica may serve them and still be stuck on this call. Nor
+ * does a trickle of less than STALL_BYTES_MIN in `stallMsMax`. Times are on the caller's clock.
  */
 export class Patience {
-  /** When anything was last received; at first, when the connection was begun. */
+  /** When data was last received; initially, when connecting started. */
   #heardAt: number;
-  /** When bytes of a large message were last known to move. */
+  /** When a large message last made progress. */
   #movedAt = Number.NEGATIVE_INFINITY;
   /** True while a reply has arrived in part. */
   #isReceiving = false;
-  /** True while the server has reported that a request arrived in part, and large requests are not answered yet. */
+  /** True from the server's report of a partially received request until all large requests have their replies. */
   #isSending = false;
   #movedBytes = 0;
   /** The bytes received since `#enoughAt`, the last time at which there were enough for a working link. */
   #newBytes = 0;
   #enoughAt = 0;
-  /** The longest recent pause between two pieces of a large message. */
+  /** The longest recent pause between two chunks of a large message. */
   #pauseMs = 0;
-  /** The round trip of a small call; null while none was answered. */
+  /** The round-trip time of a small call; null before the first reply. */
   #distanceMs: number | null = null;
   readonly #stallMsMax: number;
 
@@ -295,16 +294,12 @@ export class Patience {
     this.#stallMsMax = stallMsMax;
   }
 
-  /** Records that the connection was made. */
   connected(now: number): void {
     this.#heardAt = now;
     this.#movedAt = now;
   }
 
-  /**
-   * How long the call has heard nothing that could be a sign of life; 0 if something came, even if the call is not
-   * answered.
-   */
+  /** How long the connection has been inactive for this call; 0 if anything was received, even if not its reply. */
   silentMs(now: number, { sentAt }: Waiting): number {
     const from = this.#silentFrom(sentAt);
     return this.#heardAt > from ? 0 : now - from;
@@ -317,30 +312,27 @@ export class Patience {
     if (hasMoved || !isPartial) this.#heardAt = now;
   }
 
-  /** Records that the server reports `bytes` more of a request as arrived. */
+  /** Records the server's report that `bytes` more of a request have arrived. */
   sending(now: number, bytes = BURST_BYTES_MAX): void {
     this.#moved(now, bytes, BURST_BYTES_MAX);
     this.#isSending = true;
   }
 
-  /** Records that no large request waits for its answer any more. */
+  /** Records that no large request is in flight any more. */
   sent(): void {
     this.#isSending = false;
   }
 
   /**
-   * Records an answer that the server did not hold back. `wasAlone` is true if nothing else was under way, so
-   * that the time is that of the round trip.
+   * Records a reply that the server did not delay. If `wasAlone`, nothing else was in flight, so it measures the round
+   * trip.
    */
   answered(now: number, sentAt: number, wasAlone: boolean): void {
     const tookMs = Math.min(now - sentAt, DISTANCE_MS_MAX);
     if (wasAlone || this.#distanceMs === null || tookMs < this.#distanceMs) this.#distanceMs = tookMs;
   }
 
-  /**
-   * The time until which a call may wait, as far as is known now. `large` is the size of the large requests that are
-   * not answered.
-   */
+  /** The current deadline of a call. `large` is the total size of the large requests in flight. */
   waitsUntil({ sentAt, timeoutMs }: Waiting, large: number, isTold: boolean): number {
     const from = this.#silentFrom(sentAt);
     const silenceMs = this.#silenceMs(timeoutMs);
@@ -349,10 +341,7 @@ export class Patience {
     return from + silenceMs + Math.min(large / SLOWEST_BYTES_PER_MS, UPLOAD_MS_MAX);
   }
 
-  /**
-   * The beginning of the silence for a call that hears nothing more. After a large message the link may pause once
-   * more.
-   */
+  /** The time from which inactivity counts. After a large message the link may pause once more. */
   #silentFrom(sentAt: number): number {
     const isMoving = this.#isReceiving || this.#isSending;
     return Math.max(sentAt, this.#movedAt + (isMoving ? 0 : this.#pauseMs));
@@ -360,7 +349,7 @@ export class Patience {
 
   #silenceMs(timeoutMs: number): number {
     if (this.#isReceiving || this.#isSending) return MARGIN * timeoutMs + this.#nextPauseMs();
-    // Before the first answer the distance is not known.
+    // The round-trip time is unknown before the first reply.
     if (this.#distanceMs === null) return Math.min(MARGIN * timeoutMs, timeoutMs + DISTANCE_MS_MAX);
     return Math.max(timeoutMs, MARGIN * this.#distanceMs);
   }
@@ -372,8 +361,8 @@ export class Patience {
   }
 
   /**
-   * Records moving bytes. False if there are too few to count. `burst` is the amount that may be on its way with
-   * them.
+   * Records progress. Returns false if there are too few bytes to count. `burst` is the amount that may be in transit
+   * with them.
    */
   #moved(now: number, bytes: number, burst = bytes): boolean {
     const isGoingOn = this.#isReceiving || this.#isSending;
@@ -391,20 +380,18 @@ export class Patience {
 }
 
 /**
- * The factor by which a client that wants to be told of arrivals gets more time to read its replies. Nothing shows when
- * replies leave the kernel's buffers, and such a client can give up a connection by itself.
+ * Extends the time to read replies for a client that asked for progress reports. The server cannot see replies leave
+ * the kernel's buffers, and such a client closes a dead connection itself.
  */
 const HIDDEN_FACTOR = 20;
 
 interface StallEvents {
-  /** Reports that more of a frame has arrived. `bytes` is the number of all its bytes so far. */
+  /** Reports progress on an incoming frame. `bytes` is the total received so far. */
   isArriving(bytes: number): void;
   isStalled(): void;
 }
 
-/**
- * Detects that a client has stalled, in the middle of a frame or in reading its replies. While bytes move it has not.
- */
+/** Detects a client that makes no progress in sending a frame or reading its replies. */
 export class StallTimer {
   readonly #stallMsMax: number;
   readonly #events: StallEvents;
@@ -416,7 +403,7 @@ export class StallTimer {
     this.#events = events;
   }
 
-  /** Expects more of the incomplete frame to arrive from now on. Does nothing if it expects that already. */
+  /** Starts monitoring the incomplete frame, unless it is monitored already. */
   watchFrame(splitter: FrameSplitter): void {
     if (this.#timer !== null) return;
     this.clear();
@@ -440,8 +427,8 @@ export class StallTimer {
   }
 
   /**
-   * Expects replies to be read from now on. `isPatient` is true if the client gives up by itself. Does nothing if it
-   * expects that already.
+   * Starts monitoring that replies are read, unless it does already. `isPatient` is true if the client has its own
+   * timeout.
    */
   watchReplies(socket: Socket, isPatient: boolean): void {
     if (this.#socket !== null) return;

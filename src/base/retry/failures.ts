@@ -3,12 +3,12 @@ import type { BaristaError, ErrorCode } from '../errors.js';
 /* The classification of error codes that every retry decision uses. */
 
 /**
- * Says what a client does after a replica failed to serve a request:
+ * What a client does after a replica failed to serve a request:
  *
- * - `unreached`: the request may have arrived or not. Ask another replica, or the same one a little later. A write
- *   keeps its client time.
- * - `refused`: the replica cannot serve the request at the moment. Do the same.
- * - `unable`: the replica cannot serve the request, now or a little later. Ask another.
+ * - `unreached`: the request may or may not have arrived. Try another replica, or the same one later. A write keeps its
+ *   client time.
+ * - `refused`: the replica temporarily cannot serve the request. Retry in the same way.
+ * - `unable`: the replica cannot serve the request, even later. Try another.
  */
 type Course = 'unreached' | 'refused' | 'unable';
 
@@ -28,11 +28,11 @@ const COURSES: Partial<Record<ErrorCode, Course>> = {
   ERR_BEHIND: 'refused',
   ERR_PROCEDURE: 'unable',
   ERR_CORRUPT: 'unable',
-  // The replica is of an earlier version.
+  // The replica runs an older version.
   ERR_UNKNOWN_METHOD: 'unable',
 };
 
-/** Returns null if asking another replica is of no use. */
+/** Returns null if no other replica would serve the request either. */
 export function courseAfter(code: ErrorCode): Course | null {
   return COURSES[code] ?? null;
 }

@@ -19,35 +19,31 @@ import { codeOf, fileFailure, isFull } from './file-failure.js';
 import { type FileLock, lockFile } from './file-lock.js';
 
 /*
- * Lets one user at a time have a directory. The operating system holds the lock, on the file `lock`. So the lock is
- * free as soon as the thread, process or container that took it is gone, in whatever way, and not before
- * (file-lock.ts).
+ * An exclusive lock on a directory, held as an OS lock on the file `lock`. It is released exactly when the thread,
+ * process or container that took it exits, for whatever reason (file-lock.ts).
  *
- * The file `lock.<generation>` with the highest generation names the process that holds the lock. It serves error
- * messages, and earlier versions of Barista, which know no other lock. They take a directory if that file says that it
- * was released, or if its process is gone. Then they create the next generation as a link to a finished file, which
- * only one process can do. If such a version holds the directory, its process shows that, or, in another container with
- * pids of its own, its lock on the table. Where Node cannot ask for locks of the system, the generations are the only
- * lock.
+ * The file `lock.<generation>` with the highest generation identifies the holder. It is used for error messages, and by
+ * earlier versions of Barista, for which it is the only lock. They acquire a directory if that file is marked as
+ * released or its process is gone, by hard-linking a complete file as the next generation, which only one process can
+ * do. Such a holder is detected by its process or, across pid namespaces, by its lock on the table. Where OS locks are
+ * unavailable, the generations are the only lock.
  *
- * A pid alone does not identify a process, because pids are reused. On Linux the start time of the process and the id
- * of the boot are compared too. The file also records its own inode. If that is another, the file was copied with its
- * directory, and nobody holds the lock.
+ * Pids are reused, so on Linux the process start time and the boot id are compared too. The file also records its own
+ * inode. A mismatch means that the directory was copied, and the lock is free.
  */
 
 export interface DirectoryLock {
-  /** Lets another user take the lock. */
   release(): void;
 }
 
 interface Holder {
   readonly pid: number;
-  /** The start time in clock ticks since boot; null where the system does not tell it. */
+  /** The start time in clock ticks since boot; null if unavailable. */
   readonly startTime: string | null;
   readonly bootId: string | null;
-  /** The inode of the lock's file; null where the file does not say it. */
+  /** The inode of the lock file; null if not recorded. */
   readonly inode: string | null;
-  /** True if the system holds the lock, so that this file only names the holder. */
+  /** True if the holder has the OS lock, so this file is only informational. */
   readonly isGuarded: boolean;
 }
 
@@ -59,7 +55,7 @@ const GUARD = 'lock';
 /** The file that LMDB keeps locked while a table is open. */
 const TABLE_LOCK = join('table', 'lock.mdb');
 
-/** Makes the names of temporary files differ between the locks that this process takes. */
+/** Makes temporary file names unique within this process. */
 let taken = 0;
 
 /** Throws ERR_LOCKED, naming the process that holds the lock, or ERR_STORAGE. */
@@ -82,11 +78,11 @@ export function lockDirectory(path: string): DirectoryLock {
 function lockedBy(path: string, holder: Holder | null): BaristaError {
   const isKnown = holder !== null && isAlive(holder);
   if (isKnown && holder.pid === process.pid) {
-    const advice = 'Go on with the replica that is open, or close it first.';
-    return new BaristaError('ERR_LOCKED', `${path} is locked: this process already uses it`, { advice });
+    const advice = 'Use the replica that is already open, or close it first.';
+    return new BaristaError('ERR_LOCKED', `${path} is locked by this process`, { advice });
   }
-  const who = isKnown ? `process ${holder.pid} uses it` : 'another container or thread uses it';
-  return new BaristaError('ERR_LOCKED', `${path} is locked: ${who}`);
+  const who = isKnown ? `process ${holder.pid}` : 'another container or thread';
+  return new BaristaError('ERR_LOCKED', `${path} is locked by ${who}`);
 }
 
 /** Creates the file that names this process as the holder, and returns its path. */
@@ -106,13 +102,13 @@ function takeGeneration(path: string, isGuarded: boolean): string {
         linkSync(temporary, own);
       } catch (thrown) {
         if (codeOf(thrown) === 'EEXIST') continue;
-        // No other process of this version can be here, and the existing file has room for the text.
+        // The disk is full. The OS lock excludes other processes of this version, so overwrite the existing file.
         if (!isGuarded || !isFull(thrown) || highest === 0) throw thrown;
         writeHolder(openSync(last, 'r+'), isGuarded);
         return last;
       }
       const found = generations(path);
-      // Others took and released the lock meanwhile, so this generation was outdated when it was created.
+      // Other processes acquired and released the lock meanwhile, so this generation is already stale.
       if (found.at(-1) !== highest + 1) {
         removeIfThere(own);
         continue;
@@ -121,13 +117,13 @@ function takeGeneration(path: string, isGuarded: boolean): string {
       removeLeftovers(path);
       return own;
     }
-    throw new BaristaError('ERR_LOCKED', `${path} is locked: others keep taking it`);
+    throw new BaristaError('ERR_LOCKED', `${path} is locked: other processes keep acquiring the lock`);
   } finally {
     removeIfThere(temporary);
   }
 }
 
-/** True if a process has the table open. It runs an earlier version, and its pid may mean nothing here. */
+/** True if a process has the table open. It runs an earlier version, possibly in another pid namespace. */
 function isTableOpen(path: string, isGuarded: boolean): boolean {
   const file = join(path, TABLE_LOCK);
   if (!isGuarded || !existsSync(file)) return false;
@@ -136,17 +132,14 @@ function isTableOpen(path: string, isGuarded: boolean): boolean {
   return lock === 'held';
 }
 
-/**
- * Marks the file as released instead of removing it. The highest generation stays, so that the numbers never begin
- * again.
- */
+/** Marks the file as released instead of removing it, so that generation numbers never restart. */
 function release(own: string, guard: FileLock | 'unknown'): void {
   try {
     writeFileSync(`${own}.new`, RELEASED);
     renameSync(`${own}.new`, own);
   } catch (thrown) {
     if (guard === 'unknown') throw fileFailure(thrown, 'release', own);
-    // An earlier version takes the lock for held until this process ends.
+    // An earlier version considers the lock held until this process exits.
   }
   if (guard !== 'unknown') guard.release();
 }
@@ -176,10 +169,7 @@ function generations(path: string): number[] {
     .sort((a, b) => a - b);
 }
 
-/**
- * The process that the file names. Null if the lock was released, if the file is a copy, or if it cannot be read
- * because power was lost before it was stored.
- */
+/** Null if the lock was released, the file is a copy, or a power loss left it unreadable. */
 function readHolder(file: string): Holder | null {
   let text: string;
   let own: string;
@@ -231,12 +221,11 @@ function isSignalled(pid: number): boolean {
   }
 }
 
-/** The state of a process; null if there is no such process, or the system does not tell it. */
+/** Null if there is no such process, or /proc is unavailable. */
 function processState(pid: number): { readonly state: string; readonly startTime: string } | null {
   const text = readIfThere(`/proc/${pid}/stat`);
   if (text === null) return null;
-  // The second field is the program's name in parentheses, which may hold anything. The third and the 22nd field follow
-  // it.
+  // The second field is the program name in parentheses, which may contain anything. Fields 3 and 22 come after it.
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
   const [state, startTime] = [fields[0], fields[19]];
   return state === undefined || startTime === undefined ? null : { state, startTime };
@@ -262,7 +251,7 @@ function removeIfThere(file: string): void {
   }
 }
 
-/** Removes the temporary files of processes that are gone. */
+/** Removes the temporary files of dead processes. */
 function removeLeftovers(path: string): void {
   for (const name of readdirSync(path)) {
     const pid = /^lock-(\d+)-\d+\.new$/.exec(name)?.[1];

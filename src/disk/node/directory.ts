@@ -3,9 +3,9 @@ import { dirname, join, resolve } from 'node:path';
 import { systemCodeOf } from '../../base/file-error.js';
 
 /**
- * Makes a directory and its missing parents, by default for their owner only. They are durable when this returns.
+ * Durably creates a directory and its missing parents, by default accessible only to the owner.
  *
- * `mkdirSync` with `recursive` would loop for ever where a file system has no directories but its own, such as in /proc.
+ * `mkdirSync` with `recursive` loops forever on file systems that do not allow new directories, such as /proc.
  */
 export function makeDirectory(path: string, mode = 0o700): void {
   const whole = resolve(path);
@@ -14,7 +14,7 @@ export function makeDirectory(path: string, mode = 0o700): void {
     mkdirSync(whole, { mode });
   } catch (thrown) {
     if (statSync(whole, { throwIfNoEntry: false })?.isDirectory() === true) return;
-    // A link to something that is not there exists, and this says what is wrong with it.
+    // A dangling symbolic link causes EEXIST; `statSync` throws the more useful error.
     if (systemCodeOf(thrown) === 'EEXIST') statSync(whole);
     if (systemCodeOf(thrown) !== 'ENOENT' || existsSync(parent)) throw thrown;
     makeDirectory(parent, mode);
@@ -23,7 +23,7 @@ export function makeDirectory(path: string, mode = 0o700): void {
   syncDirectory(parent);
 }
 
-/** Makes the creation and removal of files in a directory durable. Windows has no such call, and does it by itself. */
+/** Makes the creation and removal of files in a directory durable. Windows has no such call, and needs none. */
 export function syncDirectory(path: string): void {
   if (process.platform === 'win32') return;
   const descriptor = openSync(path, 'r');

@@ -1,7 +1,7 @@
 import { closeSync, constants, openSync } from 'node:fs';
 import { createRequire } from 'node:module';
 
-/** The functions of `fs-native-extensions` that are used. They call those of the system. */
+/** The part of `fs-native-extensions` that is used: thin wrappers of system calls. */
 interface NativeLocks {
   tryLock(descriptor: number): boolean;
   unlock(descriptor: number): void;
@@ -22,15 +22,15 @@ function nativeLocks(): NativeLocks | null {
   return native;
 }
 
-/** A lock that the system releases when its holder ends, in whatever way. */
+/** A lock that the OS releases when its holder exits, for whatever reason. */
 export interface FileLock {
   release(): void;
 }
 
 /**
- * Locks a file against every other thread, process and container, and creates the file if it does not exist. Returns
- * `held` if another holds the lock, and `unknown` if this platform has no such locks. Throws the errors of the system,
- * also if the file system has no locks.
+ * Locks a file against every other thread, process and container, creating it if necessary. Returns `held` if it is
+ * already locked, and `unknown` if this platform has no such locks. Throws system errors, including when the file
+ * system does not support locks.
  */
 export function lockFile(path: string): FileLock | 'held' | 'unknown' {
   const locks = nativeLocks();

@@ -25,31 +25,30 @@ import { writeWhole } from './write-whole.js';
 const REWRITE_CHUNK_BYTES = 1024 * 1024;
 
 /**
- * The largest amount of data, in bytes, that the caller writes and syncs itself on a fast disk. Handing it to another
- * thread would take longer.
+ * The maximum number of bytes written and synced on the calling thread on a fast disk, where a handoff to the thread
+ * pool would take longer.
  */
 const BLOCKING_BYTES_MAX = 64 * 1024;
 /**
- * The limits of the zeros that follow the data in a file. They keep the file longer than its data: a sync that finds
- * the length of the file unchanged need not store it, which takes about as long as storing the data. Within these
- * limits there are as many zeros as data.
+ * Bounds on the zeros preallocated after a file's data; within them, there are as many zeros as data. A sync that
+ * leaves the file length unchanged skips the metadata write, which takes about as long as the data write.
  */
 const ROOM_BYTES_MIN = 64 * 1024;
 const ROOM_BYTES_MAX = 1024 * 1024;
 const ZEROS = new Uint8Array(ROOM_BYTES_MAX);
 
 /**
- * Keeps a log in a directory of the file system. Every failure is ERR_STORAGE, and names the file and the reason that
- * the system gave. A file that is being appended to has zeros after its data, which are never returned.
+ * A log directory on the file system. Every failure is ERR_STORAGE, and names the file and the system error. A file
+ * that is open for appending has preallocated zeros after its data, which are never returned.
  */
 export class FileLogDirectory implements LogDirectory {
   readonly #path: string;
   readonly #pace = new DiskPace();
 
-  /** Makes the directory, durably, if it does not exist. */
+  /** Durably creates the directory if it does not exist. */
   constructor(path: string) {
     this.#path = resolve(path);
-    attempt('make the directory', this.#path, () => makeDirectory(this.#path));
+    attempt('create directory', this.#path, () => makeDirectory(this.#path));
   }
 
   list(): readonly string[] {
@@ -74,7 +73,7 @@ export class FileLogDirectory implements LogDirectory {
       const descriptor = openSync(path, constants.O_RDWR | constants.O_CREAT, 0o600);
       try {
         const length = lengthOf(descriptor);
-        // An existing file needs this too: the process that created it may have ended before it synced the directory.
+        // An existing file needs this too: its creator may have crashed before syncing the directory.
         syncDirectory(this.#path);
         return new AppendedFile(path, descriptor, length, this.#pace);
       } catch (thrown) {
@@ -85,8 +84,8 @@ export class FileLogDirectory implements LogDirectory {
   }
 
   /**
-   * Cuts a file and writes the remaining data once more, in place. A sync alone is not enough: after a failed
-   * write-back, the system may regard data as written that never reached the disk, and return it to readers.
+   * Truncates a file and rewrites the remaining data in place. A sync alone is not enough: after a failed write-back,
+   * the kernel may mark pages as clean that never reached the disk, and return them to readers.
    */
   truncate(name: string, length: number): void {
     const path = join(this.#path, name);
@@ -97,7 +96,7 @@ export class FileLogDirectory implements LogDirectory {
         const chunk = new Uint8Array(Math.min(length, REWRITE_CHUNK_BYTES));
         for (let at = 0; at < length; ) {
           const read = readSync(descriptor, chunk, 0, Math.min(chunk.length, length - at), at);
-          assert(read > 0, `${path} is shorter than the ${length} bytes it was cut to`);
+          assert(read > 0, `${path} is shorter than the ${length} bytes it was truncated to`);
           writeWhole(descriptor, chunk, 0, read, at);
           at += read;
         }
@@ -112,8 +111,7 @@ export class FileLogDirectory implements LogDirectory {
     const path = join(this.#path, name);
     attempt('remove', path, () => {
       try {
-        // The space of a file is freed when nobody has it open any more, which takes milliseconds. Closing it last, on
-        // another thread, keeps this one free.
+        // The last close frees the file's space, which takes milliseconds. Doing it in the thread pool avoids blocking.
         const descriptor = openSync(path, 'r');
         try {
           unlinkSync(path);
@@ -135,13 +133,11 @@ class AppendedFile implements LogFile {
   readonly #pace: DiskPace;
   /** The length of the appended data. */
   #length: number;
-  /** The length of the file, with the zeros after the data. */
+  /** The length of the file, including preallocated zeros. */
   #room: number;
   /** The number of bytes, including zeros, that were written since the last sync began. */
   #unsynced = 0;
-  /**
-   * True while the system works on the file. Closing it then could affect another file that got the same descriptor.
-   */
+  /** True while I/O is in flight. Closing then could redirect the I/O to another file that reuses the descriptor. */
   #isBusy = false;
   #isClosed = false;
 
@@ -176,7 +172,7 @@ class AppendedFile implements LogFile {
   #makeRoom(): void {
     const bytes = Math.min(Math.max(this.#length, ROOM_BYTES_MIN), ROOM_BYTES_MAX);
     this.#room = this.#length;
-    // If this fails, a later append shows whether there is room.
+    // If preallocation fails, a later append reports the full disk.
     ignoreFailure(() => {
       this.#room += writeSync(this.#descriptor, ZEROS, 0, bytes, this.#length);
       this.#unsynced += bytes;
@@ -188,7 +184,7 @@ class AppendedFile implements LogFile {
     this.#unsynced += bytes;
   }
 
-  /** Writes the rest of the bytes, because the system may take fewer than it was given. */
+  /** Writes the remaining bytes, continuing after short writes. */
   #write(bytes: Uint8Array, from: number, done: Done<void>): void {
     if (from === bytes.length) return this.#end(null, 'append to', done);
     write(this.#descriptor, bytes, from, bytes.length - from, this.#length, (error, taken) => {
@@ -215,15 +211,15 @@ class AppendedFile implements LogFile {
   }
 
   close(): void {
-    assert(!this.#isClosed && !this.#isBusy, `close ${this.#path} once, and when nothing is under way`);
+    assert(!this.#isClosed && !this.#isBusy, `${this.#path} closed twice, or with I/O in flight`);
     this.#isClosed = true;
-    // All acknowledged data is synced, so a failure to close the file or to cut the zeros off loses nothing.
+    // All acknowledged data is synced, so a failure to truncate the zeros or close the file loses nothing.
     if (this.#room > this.#length) ignoreFailure(() => ftruncateSync(this.#descriptor, this.#length));
     ignoreFailure(() => closeSync(this.#descriptor));
   }
 
   #begin(): void {
-    assert(!this.#isClosed && !this.#isBusy, `one call at a time on ${this.#path}`);
+    assert(!this.#isClosed && !this.#isBusy, `concurrent call on ${this.#path}, or call after close`);
     this.#isBusy = true;
   }
 
@@ -233,14 +229,14 @@ class AppendedFile implements LogFile {
   }
 }
 
-/** The length of the bytes without the zeros at their end. */
+/** The length without trailing zeros. */
 function endOf(bytes: Uint8Array): number {
   let end = bytes.length;
   while (end > 0 && bytes[end - 1] === 0) end -= 1;
   return end;
 }
 
-/** The length of a file without the zeros at its end. */
+/** The length of a file without trailing zeros. */
 function lengthOf(descriptor: number): number {
   const chunk = new Uint8Array(ROOM_BYTES_MIN);
   let length = fstatSync(descriptor).size;
@@ -257,7 +253,7 @@ function ignoreFailure(call: () => void): void {
   try {
     call();
   } catch {
-    // Nothing depends on the success of the call.
+    // Best effort.
   }
 }
 
@@ -271,23 +267,22 @@ function attempt<T>(doing: string, path: string, call: () => T): T {
 
 /** The longest sync of a fast disk, in milliseconds. */
 export const QUICK_SYNC_MS = 1;
-/** The number of syncs that are handed to another thread after a sync that took longer. */
+/** The number of syncs offloaded to the thread pool after a slow one. */
 const HANDED_OVER_MIN = 4;
-/** The largest such number. It doubles each time that the next blocking sync is slow too. */
+/** That number doubles up to this limit while blocking syncs stay slow. */
 const HANDED_OVER_MAX = 256;
 
 /**
- * Decides whether the caller waits for a sync itself or hands it to another thread. On a fast disk, a sync takes less
- * time than switching to another thread and back. On a slow disk it must not block everything else. Any disk is slow
- * now and then, which costs a few syncs that are handed over. A slow disk blocks the caller once in a few hundred
- * syncs, to show whether it still is slow.
+ * Decides whether a sync blocks the caller or is offloaded to the thread pool. On a fast disk, a sync is quicker than
+ * two thread switches; on a slow disk it must not block the event loop. An occasional slow sync offloads only the next
+ * few. A consistently slow disk is probed with one blocking sync in a few hundred.
  */
 export class DiskPace {
-  /** The number of syncs that are still to be handed over. */
+  /** The remaining number of syncs to offload. */
   #left = 0;
   #handedOver = 0;
 
-  /** True if the next sync should block the caller, who then reports its duration to `took`. */
+  /** True if the next sync should block. The caller then reports its duration to `took`. */
   blocks(): boolean {
     if (this.#left === 0) return true;
     this.#left -= 1;

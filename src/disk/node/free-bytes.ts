@@ -1,6 +1,6 @@
 import { statfsSync } from 'node:fs';
 
-/** The bytes that are free on the disk of a file or folder, for this user. */
+/** The disk space available to this user on the file system of `path`. */
 export function freeBytes(path: string): number {
   const { bavail, bsize } = statfsSync(path);
   return bavail * bsize;

@@ -2,18 +2,18 @@ import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 
 /**
- * Removes a file or folder that is no longer needed, if it is there and can be removed. For where a failure to do so
- * would hide a more important one, or end a process that does well without.
+ * Removes a file or directory, ignoring errors. For cleanup whose failure would mask a more important error, or
+ * needlessly terminate the process.
  */
 export function removeLeftover(path: string): void {
   try {
     rmSync(path, { recursive: true, force: true });
   } catch {
-    // It takes room, nothing else.
+    // The leftover only wastes space.
   }
 }
 
-/** Removes all files and folders whose paths begin so. */
+/** Removes all files and directories with this path prefix. */
 export function removeLeftovers(beginning: string): void {
   const [folder, prefix] = [dirname(beginning), basename(beginning)];
   const names = existsSync(folder) ? readdirSync(folder) : [];

@@ -4,7 +4,7 @@ import { syncDirectory } from './directory.js';
 import { fileFailure } from './file-failure.js';
 import { removeLeftover } from './remove-leftover.js';
 
-/** Writes a file for its owner alone, in place of the one that is there. After a crash one of the two is there, whole. */
+/** Atomically and durably replaces a file, with owner-only permissions. */
 export function replaceFile(file: string, text: string): void {
   try {
     writeFileSync(`${file}.new`, text, { mode: 0o600, flush: true });

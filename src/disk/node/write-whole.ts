@@ -1,6 +1,6 @@
 import { writeSync } from 'node:fs';
 
-/** Writes all of the bytes, or throws. The system writes a part of them where the disk has no room for the rest. */
+/** Writes all of the bytes, or throws. A nearly full disk causes short writes. */
 export function writeWhole(
   file: number,
   bytes: NodeJS.ArrayBufferView,

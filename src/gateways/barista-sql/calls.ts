@@ -14,7 +14,7 @@ import type { DatabaseError } from './database-error.js';
 
 const VERSION = 0.1;
 
-/** The methods whose calls name a session. */
+/** The methods that require a session. */
 const METHODS = [
   'execute_sql',
   'execute_sql_txn',
@@ -25,10 +25,10 @@ const METHODS = [
 ] as const;
 export type MethodName = (typeof METHODS)[number];
 
-/** The fields of a struct, all of them text. A field that was not sent is absent. */
+/** A struct of string fields. A field that was not sent is absent. */
 type Texts<Name extends string> = { readonly [N in Name]?: string };
 
-/** Names the fields in the order of their numbers, from 1. */
+/** Field names in the order of their ids, from 1. */
 const CONNECTION = ['client_id', 'seq_id', 'user', 'database'] as const;
 const OPEN = ['client_id', 'seq_id', 'user', 'password', 'database'] as const;
 const CONNECT = ['user', 'password', 'database'] as const;
@@ -47,11 +47,11 @@ export interface SessionCall {
 
 export type Call =
   | { readonly name: 'get_version' }
-  /** `connect` is the name that the draft of the service gives to `open_connection`. */
+  /** `connect` is the name of `open_connection` in the draft version of the service. */
   | { readonly name: 'open_connection' | 'connect'; readonly params: ConnectionParams }
   | SessionCall;
 
-/** The parts of a call that its reply repeats. */
+/** The parts of a call that its reply echoes. */
 export interface Head {
   readonly method: Uint8Array;
   readonly sequenceId: number;
@@ -72,7 +72,7 @@ export function readCall(bytes: Buffer): ReceivedCall {
   return { method, sequenceId: header.sequenceId, call: readArguments(Buffer.from(method).toString(), reader) };
 }
 
-/** Reads the head of a message that may be cut off, or no call at all: then it is empty. */
+/** Reads the header of a possibly truncated or invalid message. Returns an empty header on failure. */
 export function headOf(bytes: Buffer): Head {
   const reader = new BinaryReader();
   reader.reset(bytes, 0, bytes.length);
@@ -139,7 +139,7 @@ function readText(reader: BinaryReader): string {
   return text;
 }
 
-/** Writes a call, for another member to answer. */
+/** Encodes a call for forwarding to another member. */
 export function writeCall({ name, connection, query, parameters }: SessionCall): Buffer {
   const writer = new BinaryWriter(Number.MAX_SAFE_INTEGER);
   writer.raw(messageHead(MessageType.call, Buffer.from(name)));
@@ -187,7 +187,7 @@ export function connectionContent(connection: Connection): Content {
 /** A cell is a struct for clients of the draft, and binary data for all others. */
 export type CellForm = 'binary' | 'struct';
 
-/** Writes one row of a result. Throws if the result gets too long for `writer`. */
+/** Writes one result row. Throws if the result exceeds the limit of `writer`. */
 export function writeTuple(writer: BinaryWriter, cells: readonly (string | Uint8Array)[], form: CellForm): void {
   writer.field(WireType.list, 1);
   writer.list(form === 'struct' ? WireType.struct : WireType.string, cells.length);
@@ -200,7 +200,7 @@ export function writeTuple(writer: BinaryWriter, cells: readonly (string | Uint8
   writer.stop();
 }
 
-/** A ResultSet with tuples from `writeTuple`. C programs take `row_count` for their number. */
+/** A ResultSet with tuples from `writeTuple`. C clients use `row_count` as the number of tuples. */
 export function resultContent(tuples: Uint8Array, count: number, names: readonly string[]): Content {
   return contentOf(0, (writer) => {
     writer.field(WireType.bool, 1);
@@ -243,7 +243,7 @@ export function writeReply(method: Uint8Array, sequenceId: number, content: Cont
   return writeMessage(MessageType.reply, method, sequenceId, content);
 }
 
-/** The reply to a call that never reached its method, which every client of Thrift understands. */
+/** Encodes a standard Thrift exception, for a call that could not be dispatched. */
 export function writeException(
   method: Uint8Array,
   sequenceId: number,
@@ -265,7 +265,7 @@ function writeMessage(type: number, method: Uint8Array, sequenceId: number, cont
   return Buffer.concat([messageHead(type, method), number, content]);
 }
 
-/** Returns the content of a reply that `writeCall` had. Throws if the other side could not answer. */
+/** Returns the content of the reply to a forwarded call. Throws if the reply is an exception. */
 export function readReply(bytes: Buffer): Content {
   const reader = new BinaryReader();
   reader.reset(bytes, 0, bytes.length);

@@ -1,9 +1,9 @@
 /*
- * Turns PostgreSQL's text of a value into the bytes of a cell. Clients read numbers, times and binary data as Go prints
- * them, since the first servers were written in Go.
+ * Converts PostgreSQL's text format to cell bytes. Clients expect numbers, times and binary data as Go prints them,
+ * since the original servers were written in Go.
  */
 
-/** The numbers of types in PostgreSQL's catalogue, pg_type. */
+/** Type OIDs from pg_type. */
 const Type = {
   bool: 16,
   bytea: 17,
@@ -18,14 +18,14 @@ const Type = {
 
 export const BYTEA = Type.bytea;
 
-/** From this exponent on, and below the other one, a number is written with an exponent. */
+/** Numbers use exponent notation from EXPONENT_MAX up, and below EXPONENT_MIN. */
 const EXPONENT_MAX = 6;
 const EXPONENT_MIN = -4;
 
-/** A time as PostgreSQL writes it in its ISO style: the year, the day, the time of day, the zone, and the era. */
+/** PostgreSQL's ISO style: year, month and day, time of day, zone, era. */
 const TIME = /^(\d{4,})(-\d\d-\d\d)(?: (\d\d:\d\d:\d\d(?:\.\d+)?)(?:([+-]\d\d)(:\d\d)?(?::\d\d)?)?)?( BC)?$/;
 
-/** Returns text, or the bytes of binary data. `type` is the number of the column's type, and null is SQL's NULL. */
+/** Returns a string, or bytes for binary data. `type` is the column's type OID; null is SQL NULL. */
 export function cellOf(type: number, text: string | null): string | Buffer {
   if (text === null) return '';
   switch (type) {
@@ -49,7 +49,7 @@ export function cellOf(type: number, text: string | null): string | Buffer {
   }
 }
 
-/** The shortest text that reads as the same number. */
+/** The shortest representation that round-trips. */
 function floatText(number: number): string {
   if (Number.isNaN(number)) return 'NaN';
   if (!Number.isFinite(number)) return number > 0 ? '+Inf' : '-Inf';
@@ -60,7 +60,7 @@ function floatText(number: number): string {
   return `${digits}e${power < 0 ? '-' : '+'}${`${Math.abs(power)}`.padStart(2, '0')}`;
 }
 
-/** Turns a time into the form of RFC 3339, with years before 0 and after 9999. Infinity stays as it is. */
+/** Converts a time to RFC 3339, allowing years before 0 and after 9999. Infinity is unchanged. */
 function timeText(text: string): string {
   const parts = TIME.exec(text);
   if (parts === null) return text;
@@ -70,7 +70,7 @@ function timeText(text: string): string {
   return `${date}${day}T${time}${zone === '+00:00' ? 'Z' : zone}`;
 }
 
-/** Reads the older form of binary data, which a database may be set to (`bytea_output`). */
+/** Decodes the legacy escape format of bytea (`bytea_output`). */
 function unescaped(text: string): Buffer {
   const parts = text.match(/\\\\|\\[0-7]{3}|[^\\]+/g) ?? [];
   return Buffer.concat(

@@ -2,13 +2,12 @@ import pg from 'pg';
 import type { Address } from '../../base/address.js';
 import { DatabaseError } from './database-error.js';
 
-/** How long PostgreSQL may take to accept a connection. */
 const CONNECT_MS_MAX = 20_000;
-/** A transaction whose client is silent for this long is rolled back. */
+/** A transaction that is idle for this long is rolled back. */
 const TRANSACTION_IDLE_MS_MAX = 30_000;
-/** How long a statement waits for rows that another transaction has changed: longer than for a client that is gone. */
+/** The lock timeout. It exceeds the idle timeout, so that a statement outwaits the locks of a dead client. */
 const LOCK_MS_MAX = 45_000;
-/** How PostgreSQL writes values, whatever a role or a database is set to. */
+/** Fixes the output format, regardless of role and database settings. */
 const STYLE = '-c datestyle=ISO -c bytea_output=hex -c extra_float_digits=1';
 
 const NO_PASSWORD = new DatabaseError(
@@ -17,22 +16,22 @@ const NO_PASSWORD = new DatabaseError(
   'Call open_connection with it at this member. No member tells it to the others.',
 );
 
-/** How a client is known to PostgreSQL. */
+/** A client's PostgreSQL credentials. */
 export interface Login {
   readonly user: string;
   readonly database: string;
-  /** Null if the client has not told it to this member. */
+  /** Null if the client has not sent it to this member. */
   readonly password: string | null;
 }
 
-/** Leads to the PostgreSQL that takes changes. */
+/** How to reach the PostgreSQL primary. */
 export interface Way {
   readonly postgres: Address;
-  /** Replaces the time after which a transaction of a silent client is rolled back, in milliseconds. */
+  /** Overrides the idle transaction timeout. */
   readonly transactionIdleMs?: number | undefined;
 }
 
-/** Connects to PostgreSQL as a client of the service. Calls `onLost` when the connection is lost later. */
+/** Connects to PostgreSQL on behalf of a client. Calls `onLost` if the connection is lost later. */
 export async function connect(
   { user, database, password }: Login,
   { postgres, transactionIdleMs = TRANSACTION_IDLE_MS_MAX }: Way,

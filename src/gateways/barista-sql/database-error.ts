@@ -8,7 +8,7 @@ export class DatabaseError extends Error {
   override readonly name = 'DatabaseError';
   /** One of PostgreSQL's codes, such as 42P01. */
   readonly state: string;
-  /** The code, and all that PostgreSQL says besides the message. */
+  /** The SQLSTATE, followed by PostgreSQL's detail, hint and position. */
   readonly details: string;
 
   constructor(state: string, message: string, details = '', cause?: unknown) {
@@ -17,7 +17,7 @@ export class DatabaseError extends Error {
     this.details = `SQLSTATE ${state}${details === '' ? '' : `. ${details}`}`;
   }
 
-  /** The code as the number that PostgreSQL's own C code has for it: six bits for each character, the first one lowest. */
+  /** The SQLSTATE packed as in PostgreSQL's C code: six bits per character, the first one lowest. */
   get number(): number {
     let number = 0;
     for (let at = STATE_LENGTH - 1; at >= 0; at--) number = number * 64 + ((this.state.charCodeAt(at) - 48) & 0x3f);
@@ -27,25 +27,25 @@ export class DatabaseError extends Error {
 
 /** The codes of errors that come from the server or its connections, not from a statement. */
 const PASSING_STATE = /^(?:08(?!P01)|57P0[1-3]|53300)/;
-/** How `pg` words the loss of a connection, which has no code. */
+/** The messages of `pg` for a lost connection, which has no error code. */
 const LOST = /^(?:Connection terminated|timeout expired|Client has encountered a connection error)/;
 
-/** True if the same may succeed on another connection, in a moment. */
+/** True if a retry on another connection may succeed. */
 export function isPassing(thrown: unknown): boolean {
   if (thrown instanceof DatabaseError) return false;
   const state = stateOf(thrown);
   if (state !== null) return PASSING_STATE.test(state);
-  // The errors of sockets have a code.
+  // Socket errors have a code.
   return (thrown as { readonly code?: string }).code !== undefined || LOST.test(messageOf(thrown));
 }
 
-/** The code that PostgreSQL gave; null if the error is not from there. */
+/** The SQLSTATE; null if the error is not from PostgreSQL. */
 function stateOf(thrown: unknown): string | null {
   const { code, severity } = thrown as { readonly code?: string; readonly severity?: string };
   return severity === undefined ? null : (code ?? null);
 }
 
-/** Turns whatever `pg` rejects with into an error for clients. */
+/** Converts any error from `pg` into an error for clients. */
 export function toDatabaseError(thrown: unknown): DatabaseError {
   if (thrown instanceof DatabaseError) return thrown;
   const { message, detail, hint, position } = thrown as {

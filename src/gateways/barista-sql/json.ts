@@ -5,19 +5,19 @@ import { BinaryReader, BinaryWriter, VERSION_1 } from '../../net/thrift.js';
 import type { Head } from './calls.js';
 
 /*
- * Translates between the JSON of Thrift and its binary protocol, which the rest of the service speaks. JSON writes binary
- * data in base64, as text that looks like any other, so the places of binary data have to be known.
+ * Translates between Thrift's JSON protocol and the binary protocol that the rest of the service uses. JSON encodes
+ * binary data as base64, indistinguishable from other strings, so the binary fields must be known.
  */
 
 const VERSION = 1;
-/** The version, the method, the type and the number of a message, which stand at its beginning. */
+/** Matches the start of a message: version, method, type and sequence id. */
 const HEAD = /^\[\s*\d+\s*,\s*"(\w+)"\s*,\s*\d+\s*,\s*(-?\d+)/;
 const HEAD_LENGTH_MAX = 200;
-/** The number of the argument query_params, the only binary data in a call. */
+/** The field id of query_params, the only binary data in a call. */
 const PARAMETERS = 3;
-/** The number of the field `tuples` of a ResultSet, the only binary data in a reply. */
+/** The field id of `tuples` in a ResultSet, the only binary data in a reply. */
 const TUPLES = 4;
-/** The characters of a long result that are translated at a time. */
+/** The number of characters translated before yielding to the event loop. */
 const PART_LENGTH = 256 * 1024;
 
 const NAMES: readonly (readonly [string, number])[] = [
@@ -51,14 +51,14 @@ export function callFromJson(bytes: Buffer, bytesMax: number): Buffer {
   writer.text(textOf(name));
   writer.i32(numberOf(sequenceId));
   for (const [id, field] of fieldsOf(content)) {
-    // All arguments but these are text, also the fields of a connection.
+    // All other arguments are text, including the fields of a connection.
     writeField(writer, id, field, Number(id) === PARAMETERS);
   }
   writer.stop();
   return writer.frames();
 }
 
-/** Reads the head of a message that may be cut off, or no call at all: then it is empty. */
+/** Reads the header of a possibly truncated or invalid message. Returns an empty header on failure. */
 export function headOfJson(bytes: Buffer): Head {
   const [, name = '', number = '0'] = HEAD.exec(bytes.toString('latin1', 0, HEAD_LENGTH_MAX)) ?? [];
   return { method: Buffer.from(name), sequenceId: Number(number) | 0 };
@@ -114,7 +114,7 @@ function textOf(value: unknown): string {
   return value;
 }
 
-/** Translates a reply to JSON. A long result is translated in parts, so that others are served meanwhile. */
+/** Translates a reply to JSON. A long result is translated in chunks, so that it does not block other clients. */
 export async function replyToJson(message: Buffer): Promise<Buffer> {
   const reader = new BinaryReader();
   reader.reset(message, 0, message.length);

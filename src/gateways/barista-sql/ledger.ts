@@ -1,8 +1,8 @@
 import type pg from 'pg';
 
 /*
- * The table of sessions, in the database of its clients. A row holds the last numbered call of a session and its reply, and
- * is changed in the transaction of that call. So every member knows which calls took effect, also after a failure.
+ * The session table, stored in the clients' database. A row holds the last sequenced call of a session and its reply,
+ * and is updated in that call's transaction. So every member knows which calls took effect, even after a failover.
  */
 
 /** A session that was not used for this long is removed. */
@@ -10,7 +10,7 @@ const KEPT = '7 days';
 
 const NO_SUCH_TABLE = '42P01';
 
-/** Every role sees its own sessions alone, since they hold what it has read. */
+/** Each role sees only its own sessions, since they contain query results. */
 const TABLE = `
 create schema if not exists barista_sql;
 create table if not exists barista_sql.sessions (
@@ -33,31 +33,31 @@ create policy own on barista_sql.sessions using (role = session_user);
 grant usage on schema barista_sql to public;
 grant select, insert, update, delete on barista_sql.sessions to public;`;
 
-/** A session as the database has it. */
+/** A row of the session table. */
 export interface Entry {
-  /** The number of the last call that took effect, its method, and its reply. Null for calls without a number. */
+  /** The sequence number, method and reply of the last call that took effect. Null for unsequenced calls. */
   readonly seq: bigint | null;
   readonly method: string | null;
-  /** Null also if the call only read, so that a retry may read again. */
+  /** May also be null if the call was read-only; a retry then reads again. */
   readonly reply: Buffer | null;
-  /** Names the last call without a number that changed something, or the last transaction that was committed. */
+  /** Identifies the last unsequenced write, or the last committed transaction. */
   readonly token: string | null;
-  /** The open transaction: the address of the member that has it, and a name. */
+  /** The open transaction: the address of the member that owns it, and a unique name. */
   readonly transaction: string | null;
-  /** True if the session was opened, or used, after the present call came. */
+  /** True if the session was opened, or used, after the current call arrived. */
   readonly wasOpenedSince: boolean;
   readonly wasUsedSince: boolean;
-  /** True if the client may not change anything here, and so the session cannot be changed either. */
+  /** True if the connection is read-only, so the session row cannot be updated either. */
   readonly isReadOnly: boolean;
 }
 
-/** The changes that a call makes to its session. An absent field stays as it is. */
+/** An update of a session row. Absent fields are unchanged. */
 export type Change = Partial<Pick<Entry, 'seq' | 'method' | 'reply' | 'token' | 'transaction'>>;
 
-/** The session of one client, over a connection with its role. */
+/** Accesses one client's session row, over a connection with that client's role. */
 export class Ledger {
   readonly #client: pg.Client;
-  /** The client's id and role, as SQL. */
+  /** The client's id and role, escaped for SQL. */
   readonly #id: string;
   readonly #where: string;
 
@@ -68,13 +68,13 @@ export class Ledger {
   }
 
   /**
-   * Begins a transaction that no other call of the session is in, and reads the session. Returns null if it is not open. The
-   * lock ends with the transaction. `receivedAt` is when the call came, on the clock of `performance.now()`.
+   * Begins a transaction, locks the session until it ends, and reads the row. Returns null if the session is not open.
+   * `receivedAt` is the arrival time of the call, from `performance.now()`.
    */
   async begin(receivedAt: number, mode = ''): Promise<Entry | null> {
-    // PostgreSQL has one time for all of this text: when it came.
+    // PostgreSQL uses one timestamp for the whole query string: its arrival.
     const received = `statement_timestamp() - ${Math.round(performance.now() - receivedAt)} * interval '1 ms'`;
-    // Each statement sees what was committed before it began, so the last one sees all that the lock waited for.
+    // Each statement sees the commits before its start, so the last one sees those that the lock waited for.
     const text = `begin isolation level read committed ${mode};
       select pg_advisory_xact_lock(hashtextextended(${this.#id}, 0));
       select seq, method, reply, token, transaction, current_setting('transaction_read_only') = 'on' as read_only,
@@ -100,8 +100,8 @@ export class Ledger {
   }
 
   /**
-   * Returns what begins the transaction of a select. The last text returns true if the session is open, and the call is new: then
-   * the session remembers it, without a reply, and the transaction can change nothing more.
+   * Returns the statements that precede a select. The last one returns true if the session is open and the call is new.
+   * It records the call without a reply, and makes the transaction read-only.
    */
   readingTexts(seq: bigint | null, receivedAt: number): readonly string[] {
     const received = `now() - ${Math.round(performance.now() - receivedAt)} * interval '1 ms'`;
@@ -118,7 +118,7 @@ export class Ledger {
     ];
   }
 
-  /** Begins the session anew with a call of this number, and commits. */
+  /** Resets the session to this sequence number, and commits. */
   async open(seq: bigint | null, method: string): Promise<void> {
     const values = `${this.#id}, ${seq}, ${this.#client.escapeLiteral(method)}, clock_timestamp(), clock_timestamp()`;
     await this.#client.query(`insert into barista_sql.sessions (client, seq, method, opened, used) values (${values})
@@ -139,8 +139,8 @@ export class Ledger {
   }
 
   /**
-   * Commits the current transaction, which has carried out a statement. If that only read, nobody waits until other servers
-   * have the change of the session, and without a number there is no such change.
+   * Commits the current transaction after a statement. If that was read-only, the commit does not wait for replication,
+   * and an unsequenced call does not update the session at all.
    */
   async commitStatement(change: Change): Promise<void> {
     const hasOnlyRead = 'pg_current_xact_id_if_assigned() is null';
@@ -150,9 +150,9 @@ export class Ledger {
       commit`);
   }
 
-  /** Changes the session in its open transaction, unless another member has taken that for lost. False then. */
+  /** Updates the session within its open transaction. Returns false if another member has declared that lost. */
   async endTransaction(name: string, change: Change): Promise<boolean> {
-    // A repeated call waits until it is known how this one ended.
+    // The lock makes a retry wait for the outcome of this call.
     const results = await this.#client.query(`select pg_advisory_xact_lock(hashtextextended(${this.#id}, 0));
       update barista_sql.sessions set ${this.#assignments({ ...change, token: name, transaction: null })}
       ${this.#where} and transaction = ${this.#client.escapeLiteral(name)}`);
@@ -176,10 +176,10 @@ export class Ledger {
   }
 }
 
-/** Makes the table if the database has none. */
+/** Creates the session table if it does not exist. */
 export async function prepare(client: pg.Client): Promise<void> {
   const { rows } = await client.query("select to_regclass('barista_sql.sessions') is null as missing");
   if (rows[0]?.missing !== true) return;
-  // Two that make it at once would fail.
+  // Concurrent creation would fail.
   await client.query(`begin; select pg_advisory_xact_lock(hashtextextended('barista_sql', 0)); ${TABLE}; commit`);
 }

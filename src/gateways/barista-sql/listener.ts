@@ -7,7 +7,7 @@ import { callFromJson, headOfJson, replyToJson } from './json.js';
 import { MESSAGE_BYTES_MAX, type Message, MessageSplitter, type Way } from './message-splitter.js';
 import type { BaristaSql } from './service.js';
 
-/** Answers Barista SQL's clients at a port, whether they speak binary or JSON, with frames or without. */
+/** Serves Barista SQL clients on a port: binary or JSON protocol, framed or unframed. */
 export function listenToBaristaSql(address: Address, service: BaristaSql, log: Log): Promise<CallListener> {
   return listenToCalls(address, 'a client of Barista SQL', () => dialogueWith(service), log);
 }
@@ -33,7 +33,7 @@ function dialogueWith(service: BaristaSql): Dialogue<Message> {
   };
 }
 
-/** The reply to a message that cannot be read, or not to its end. Some clients wait for ever unless it names their call. */
+/** The reply to a malformed or truncated message. Some clients hang unless it echoes their call's header. */
 function refusal({ message }: FieldError, { way, bytes }: Message): Promise<Buffer> {
   const { method, sequenceId } = way.isJson ? headOfJson(bytes) : headOf(bytes);
   return packed(way, writeException(method, sequenceId, 'protocolError', message));
@@ -45,7 +45,7 @@ async function answer(service: BaristaSql, bytes: Buffer): Promise<Buffer> {
   return writeException(method, sequenceId, 'unknownMethod', `Unknown function ${Buffer.from(method)}`);
 }
 
-/** Gives a reply the form that the call had. */
+/** Encodes a reply with the protocol and framing of its call. */
 async function packed({ isFramed, isJson }: Way, reply: Buffer): Promise<Buffer> {
   const message = isJson ? await replyToJson(reply) : reply;
   if (!isFramed) return message;

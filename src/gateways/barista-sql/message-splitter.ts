@@ -3,7 +3,7 @@ import type { CallSplitter } from '../../net/call-listener.js';
 import { malformed } from '../../net/field-error.js';
 import { SKIP_DEPTH_MAX } from '../../net/limits.js';
 
-/** The longest message to this service, in bytes. In a frame, the first byte of a longer one would not be 0. */
+/** The maximum message size. With a larger one, the first byte of a frame would not be 0. */
 export const MESSAGE_BYTES_MAX = 16 * 1024 * 1024 - 1;
 
 const BINARY = 0x80;
@@ -16,10 +16,10 @@ const SPACES = [...Buffer.from(' \r\n\t')];
 /** A frame begins with its length. If that is within the limit, the first byte is 0. */
 const FRAMED_MAX = 0x1f;
 const LENGTH_BYTES = 4;
-/** A struct in a struct is an object in a list or object of its type. */
+/** JSON wraps each nested struct in a list or object that names its type. */
 const JSON_DEPTH_MAX = 3 * SKIP_DEPTH_MAX;
 
-/** How a message came, and how its reply has to go. */
+/** The protocol and framing of a message, which its reply must match. */
 export interface Way {
   readonly isFramed: boolean;
   readonly isJson: boolean;
@@ -27,22 +27,22 @@ export interface Way {
 
 export interface Message {
   readonly way: Way;
-  /** The message without its frame. It holds until the splitter goes on. */
+  /** The message without its frame. Valid until the splitter advances. */
   readonly bytes: Buffer;
 }
 
 /**
- * Cuts a stream into messages of Thrift. Its binary protocol and JSON come with and without frames, and the first byte
- * tells them apart. Without a frame, only the content of a message says where it ends.
+ * Splits a stream into Thrift messages. The first byte distinguishes binary from JSON, and framed from unframed. The
+ * end of an unframed message is found by parsing it.
  */
 export class MessageSplitter implements CallSplitter<Message> {
   readonly #bytesMax: number;
   #held: Buffer = Buffer.alloc(0);
   #filled = 0;
-  /** The place in the message up to which it was looked at. */
+  /** The offset up to which the message has been scanned. */
   #at = 0;
   #scan: Generator<void, Message> | null = null;
-  /** Where the present message begins, behind the length of its frame. */
+  /** The start of the current message, after its length prefix. */
   #start = 0;
   #way: Way | null = null;
 
@@ -54,7 +54,7 @@ export class MessageSplitter implements CallSplitter<Message> {
     return this.#filled;
   }
 
-  /** The present message, as far as it has come; null as long as its form is not known. */
+  /** The received part of the current message; null until its encoding is known. */
   get begun(): Message | null {
     return this.#way === null ? null : { way: this.#way, bytes: this.#held.subarray(this.#start, this.#filled) };
   }
@@ -78,7 +78,7 @@ export class MessageSplitter implements CallSplitter<Message> {
     if (this.#filled === 0) this.#held = chunk;
     else if (end <= this.#held.length) chunk.copy(this.#held, this.#filled);
     else {
-      // Doubling keeps a message that comes byte by byte cheap, and allocates nothing for a length that is only claimed.
+      // Doubling keeps byte-by-byte arrival cheap, and allocates nothing for a length that is only claimed.
       const grown = Buffer.allocUnsafe(Math.max(end, 2 * this.#filled));
       this.#held.copy(grown, 0, 0, this.#filled);
       chunk.copy(grown, this.#filled);
@@ -87,7 +87,7 @@ export class MessageSplitter implements CallSplitter<Message> {
     this.#filled = end;
   }
 
-  /** Looks for the end of the next message. Yields when it needs more data. */
+  /** Scans to the end of the next message. Yields when it needs more data. */
   *#message(): Generator<void, Message> {
     let first = yield* this.#byte();
     while (SPACES.includes(first)) first = yield* this.#byte();
@@ -103,7 +103,8 @@ export class MessageSplitter implements CallSplitter<Message> {
       first = yield* this.#byte();
     }
     const isJson = first === OPEN_LIST;
-    // A program that speaks something else, such as psql, may wait for an answer before it sends as much as a frame claims.
+    // Fail early: a client of another protocol, such as psql, may wait for a reply and never complete the apparent
+    // frame.
     if (!isJson && first !== BINARY) throw malformed('this is neither the binary protocol of Thrift nor its JSON');
     const way = { isFramed, isJson };
     this.#way = way;
@@ -113,7 +114,7 @@ export class MessageSplitter implements CallSplitter<Message> {
     return { way, bytes: this.#held.subarray(this.#start, this.#at) };
   }
 
-  /** Passes `bytes` of the message, and returns where they begin. */
+  /** Consumes `bytes` of the message, and returns their offset. */
   *#take(bytes: number): Generator<void, number> {
     const at = this.#at;
     if (at + bytes > this.#bytesMax) throw malformed(`a message of more than ${this.#bytesMax} bytes`);
@@ -123,7 +124,7 @@ export class MessageSplitter implements CallSplitter<Message> {
   }
 
   *#byte(): Generator<void, number> {
-    // The data may be elsewhere once more of it has come.
+    // The buffer may be reallocated while waiting for data.
     const at = yield* this.#take(1);
     return this.#held[at] as number;
   }
@@ -174,7 +175,7 @@ export class MessageSplitter implements CallSplitter<Message> {
     return length;
   }
 
-  /** Passes the rest of a JSON list. */
+  /** Consumes the rest of a JSON array. */
   *#json(): Generator<void, void> {
     let isText = false;
     for (let depth = 1; depth > 0; ) {

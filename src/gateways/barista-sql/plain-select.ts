@@ -1,4 +1,4 @@
-/** Functions that only compute, and words that stand before a parenthesis without being one. */
+/** Functions without side effects, and keywords that can precede a parenthesis. */
 const HARMLESS = new Set(
   `abs all and any array_agg array_length as avg avg between bit_length bool_and bool_or btrim by case ceil char_length
   coalesce concat concat_ws count cume_dist date_part date_trunc decimal dense_rank distinct else every except exists
@@ -14,8 +14,8 @@ const HARMLESS = new Set(
 const BEFORE_PARENTHESIS = /([^\s(),;=<>+\-*/%|&^~!@#?:[\]']*)\s*\(/g;
 
 /**
- * True if a text is one `select` that calls no functions but harmless ones. Any other function may write, and may behave
- * differently where it must not.
+ * True for a single `select` that calls only side-effect-free functions. Any other function may write, or behave
+ * differently in a read-only transaction.
  */
 export function isPlainSelect(text: string): boolean {
   if (!/^\s*select\b[^;]*;?\s*$/i.test(text) || /--|\/\*/.test(text)) return false;

@@ -3,31 +3,31 @@ import type { Content } from './calls.js';
 import { isPlainSelect } from './plain-select.js';
 import type { Statement } from './statement.js';
 
-/** PostgreSQL's code for a change where only reads are allowed. */
+/** The SQLSTATE for a write in a read-only transaction. */
 const READ_ONLY = '25006';
-/** The characters that are the same text and the same binary data, in every encoding. */
+/** Characters whose text and binary forms are identical in every encoding. */
 const PLAIN = /^[\t\n -[\]-~]*$/;
 
-/** Returns the parameters of a statement that a `Reading` can carry out; null if it cannot. */
+/** Returns the parameters as strings if the statement can run as a `Reading`; otherwise null. */
 export function plainValues(text: string, parameters: readonly Buffer[]): readonly string[] | null {
   const values = parameters.map((bytes) => bytes.toString('latin1'));
   return values.every((value) => PLAIN.test(value)) && isPlainSelect(text) ? values : null;
 }
 
 interface Texts {
-  /** Begins a transaction. The last of them returns true if the select counts. */
+  /** The statements that begin the transaction. The last one returns true if the select's result may be used. */
   readonly before: readonly string[];
   readonly select: string;
   readonly values: readonly string[];
 }
 
-/** Carries out a select, and all that its session needs around it, in one round trip. */
+/** Executes a select together with its session bookkeeping in one round trip. */
 export class Reading implements pg.Submittable {
-  /** Resolves to null if the call must be carried out step by step, after a rollback. */
+  /** Resolves to null if the caller must roll back and execute the call step by step. */
   readonly result: Promise<Content | null>;
   readonly #texts: Texts;
   readonly #statement: Statement;
-  /** How many of the statements are complete. */
+  /** The number of completed statements. */
   #complete = 0;
   #counts = false;
   #resolve: (content: Content | Promise<Content> | null) => void = () => undefined;

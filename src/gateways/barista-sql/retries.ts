@@ -2,29 +2,29 @@ import { type Content, type MethodName, NOTHING } from './calls.js';
 import { DatabaseError } from './database-error.js';
 import type { Change, Entry } from './ledger.js';
 
-/* Tells a call that is sent again from a new one. */
+/* Distinguishes retries from new calls. */
 
 export const OPEN = 'open_connection';
 
-/** The marks by which a call differs from others of its session. */
+/** Identifies a call within its session. */
 export interface Numbered {
-  /** Null if a repeated call is a new one. */
+  /** The sequence number; null if the call is not deduplicated. */
   readonly seq: bigint | null;
-  /** When the call came, on the clock of `performance.now()`. */
+  /** The arrival time, from `performance.now()`. */
   readonly receivedAt: number;
 }
 
-/** The last numbered call that took effect, and its reply. */
+/** The last sequenced call that took effect, and its reply. */
 export type Remembered = Pick<Entry, 'seq' | 'method' | 'reply'>;
 
-/** Returns what a numbered call changes in its session. */
+/** Returns the session update that records a sequenced call. */
 export function mark(method: MethodName, { seq }: Numbered, reply = NOTHING): Change {
   return seq === null ? {} : { seq, method, reply };
 }
 
 /**
- * Returns the reply to a call that took effect before; null if the call is new, or only read. Throws if a later call took
- * effect, or if the call came before the session was opened: such a call comes from a client that has given it up.
+ * Returns the stored reply to a call that already took effect; null if the call is new or was read-only. Throws if a
+ * later call took effect, or if the call arrived before the session was opened: its client has abandoned it.
  */
 export function replyTo(last: Remembered, method: MethodName, { seq }: Numbered, isOutlived = false): Content | null {
   if (seq === null || last.seq === null) return null;
@@ -34,7 +34,7 @@ export function replyTo(last: Remembered, method: MethodName, { seq }: Numbered,
   throw new DatabaseError('08P01', `seq_id ${seq} is not new: ${before}`, 'Give each call a higher seq_id.');
 }
 
-/** True for a copy of the last call, or one that was held up while the session went on. */
+/** True for a duplicate of the last call, or one that was delayed while the session continued. */
 export function isRepeatedOpen({ seq: last, method, wasUsedSince }: Entry, { seq }: Numbered): boolean {
   if (seq === null || last === null || seq > last) return false;
   return wasUsedSince || (seq === last && method === OPEN);

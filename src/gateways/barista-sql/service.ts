@@ -18,32 +18,32 @@ import { DatabaseError, toDatabaseError } from './database-error.js';
 import { MessageSplitter } from './message-splitter.js';
 import { type Arrival, ElsewhereError, type Place, Session } from './session.js';
 
-/** The sessions that a member knows passwords of. Beyond it, the one that was unused longest is forgotten. */
+/** The maximum number of sessions whose passwords a member keeps. The least recently used is evicted. */
 const SESSIONS_MAX = 10_000;
-/** The connections to PostgreSQL that a member keeps for clients that send nothing. */
+/** The maximum number of PostgreSQL connections that a member keeps for idle clients. */
 const IDLE_CONNECTIONS_MAX = 8;
-/** How long another member may take to accept a connection, and to answer, in milliseconds. */
+/** The connect and reply timeouts for calls forwarded to another member. */
 const REACH_MS_MAX = 3_000;
 const REPLY_MS_MAX = 90_000;
 
-/** Begins the ids of clients that speak the draft of the service. Every member knows them by it. */
+/** The id prefix by which every member recognizes clients of the draft version of the service. */
 const DRAFT = 'draft-';
 const DEFAULT_USER = 'postgres';
 const SEQ = /^[+-]?\d{1,19}$/;
 
 export interface ServiceOptions extends Omit<Place, 'self'> {
-  /** Tells the address at which other members reach this service. */
+  /** Returns the address at which other members reach this service. */
   reachedAt(): Promise<string>;
 }
 
-/** Answers the calls of Barista SQL's clients at one member. */
+/** Serves Barista SQL calls on one member. */
 export class BaristaSql {
   readonly #reachedAt: () => Promise<string>;
-  /** Where all sessions are. The address is known once the member has a group. */
+  /** Shared by all sessions. The address is known once the member has joined a group. */
   readonly #place: Place & { self: string };
-  /** By the id, the user and the database of the client, those unused longest first. */
+  /** Keyed by client id, user and database; least recently used first. */
   readonly #sessions = new Map<string, Session>();
-  /** The sessions that may have a connection, those unused longest first. */
+  /** The sessions that may have a connection, least recently used first. */
   readonly #connected = new Set<Session>();
 
   constructor({ reachedAt, ...place }: ServiceOptions) {
@@ -55,7 +55,7 @@ export class BaristaSql {
     for (const session of this.#connected) session.release();
   }
 
-  /** Never rejects: an error is a reply too. */
+  /** Never rejects: errors are encoded as replies. */
   async answer(call: Call): Promise<Content> {
     const receivedAt = performance.now();
     if (call.name === 'get_version') return versionContent();
@@ -81,7 +81,7 @@ export class BaristaSql {
     const name = nameOf(client_id, login);
     const known = this.#sessions.get(name);
     const session = known?.login.password === password ? known : this.#begin(client_id, login);
-    // A copy of this call that comes meanwhile must find the same session. Another password has to prove itself first.
+    // A concurrent duplicate of this call must find the same session. A different password must be verified first.
     if (known === undefined) this.#remember(name, session);
     try {
       await this.#inTurn(session, () => this.#openSession(session, { seq: seqOf(params), receivedAt, gone: null }));
@@ -98,7 +98,7 @@ export class BaristaSql {
     });
   }
 
-  /** Opens a session. If another member has a transaction of it, that is ended there. */
+  /** Opens a session. If another member owns its transaction, rolls that back first. */
   async #openSession(session: Session, arrival: Arrival): Promise<void> {
     try {
       await session.open(arrival);
@@ -118,7 +118,7 @@ export class BaristaSql {
     const name = nameOf(client_id, login);
     checkText(call.query);
     const session = this.#sessions.get(name) ?? this.#begin(client_id, login);
-    // Clients of the draft hand the same connection to each call.
+    // Draft clients pass the same connection struct to every call.
     const seq = client_id.startsWith(DRAFT) ? null : seqOf(call.connection);
     const arrival = { seq, receivedAt, gone: null };
     this.#remember(name, session);
@@ -137,7 +137,7 @@ export class BaristaSql {
     return new Session(id, login, id.startsWith(DRAFT) ? 'struct' : 'binary', this.#place);
   }
 
-  /** Fills in what a client left out: from its session here, else as PostgreSQL's own clients do. */
+  /** Fills in omitted fields from the client's existing session, or else with the defaults of PostgreSQL's clients. */
   #loginOf({ client_id, user, database }: Connection): Login {
     for (const text of [client_id, user, database]) checkText(text ?? '');
     const isWhole = user !== undefined && database !== undefined;
@@ -175,18 +175,18 @@ function nameOf(id: string, { user, database }: Login): string {
   return JSON.stringify([id, user, database]);
 }
 
-/** Returns null if the call has no number, and so no protection from being carried out twice. */
+/** Returns null if the call has no sequence number, and so is not protected from executing twice. */
 function seqOf({ seq_id = '' }: Connection): bigint | null {
   const seq = SEQ.test(seq_id) ? BigInt(seq_id) : null;
   return seq !== null && BigInt.asIntN(64, seq) === seq ? seq : null;
 }
 
-/** PostgreSQL ends each text with a zero byte. */
+/** PostgreSQL strings are NUL-terminated. */
 function checkText(text: string): void {
   if (text.includes('\0')) throw new DatabaseError('22021', 'text with a zero byte, which PostgreSQL does not take');
 }
 
-/** Has another member answer a call. Resolves to null if it does not. */
+/** Forwards a call to another member. Resolves to null if that member does not reply. */
 async function askMember(member: string, call: SessionCall): Promise<Content | null> {
   const socket = connect({ ...(readAddress(member) as Address), noDelay: true });
   const splitter = new MessageSplitter(Number.MAX_SAFE_INTEGER);
@@ -201,7 +201,7 @@ async function askMember(member: string, call: SessionCall): Promise<Content | n
       for (const { bytes } of splitter.split(chunk as Buffer)) return readReply(bytes);
     }
   } catch {
-    // It is gone.
+    // The member is unreachable.
   } finally {
     clearTimeout(timer);
     socket.destroy();

@@ -10,32 +10,31 @@ import { plainValues, Reading } from './reading.js';
 import { isRepeatedOpen, mark, type Numbered, OPEN, type Remembered, replyTo } from './retries.js';
 import { Statement } from './statement.js';
 
-/** How long a call waits for a PostgreSQL that answers, in milliseconds. */
+/** How long a call retries while PostgreSQL is unavailable. */
 const ANSWER_MS_MAX = 60_000;
 const TRY_AGAIN_MS = 50;
-/** The longest reply that is remembered for a call that only read. A retry of a larger one reads again. */
+/** The largest stored reply to a read-only call. If it is larger, a retry reads again. */
 const READ_BYTES_KEPT = 64 * 1024;
 
 const NOT_OPEN = new DatabaseError('08003', 'this client has no open connection', 'Call open_connection first.');
 const NO_TRANSACTION = new DatabaseError('25P01', 'there is no transaction', 'Call begin_txn first.');
 const LOSS = 'the transaction was rolled back';
-/** PostgreSQL's code for whatever comes after an error in a transaction. */
+/** The SQLSTATE for any statement in a transaction that has already failed. */
 const FAILED_STATE = '25P02';
 const FAILED_BEFORE = new DatabaseError(FAILED_STATE, LOSS, 'A statement in it had failed.');
 
-/** The place of a session. */
+/** The environment that the sessions of a member share. */
 export interface Place extends Way {
-  /** The address at which other members reach the service of this one. */
+  /** The address at which other members reach this member's service. */
   readonly self: string;
 }
 
-/** A call as its session sees it. */
 export interface Arrival extends Numbered {
-  /** A member that does not answer, so that its transaction counts as lost; null: none. */
+  /** An unreachable member, whose transaction counts as lost; null if none. */
   readonly gone: string | null;
 }
 
-/** Thrown when another member has the transaction of the session, and must answer. */
+/** Thrown when another member owns the session's transaction, so the call must be forwarded. */
 export class ElsewhereError extends Error {
   readonly member: string;
 
@@ -49,11 +48,11 @@ export class ElsewhereError extends Error {
 interface Transaction {
   readonly name: string;
   readonly client: pg.Client;
-  /** The last call in it, which ends with it. */
+  /** The last call within the transaction. It is forgotten when the transaction ends. */
   last: Remembered;
 }
 
-/** A client of the service at this member. */
+/** The state of one client on this member. */
 export class Session {
   readonly id: string;
   readonly login: Login;
@@ -78,7 +77,7 @@ export class Session {
     return this.#waiting > 0 || this.#transaction !== null;
   }
 
-  /** Carries out one call after the other. */
+  /** Serializes the calls of the session. */
   async inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
     this.#waiting += 1;
     const result = this.#turn.then(work);
@@ -90,14 +89,14 @@ export class Session {
     }
   }
 
-  /** Ends the connections. The session goes on with new ones. */
+  /** Closes the connections. The session reconnects on demand. */
   release(): void {
     for (const client of [this.#client, this.#transaction?.client]) void client?.end().catch(() => undefined);
     this.#client = null;
     this.#transaction = null;
   }
 
-  /** Opens the session, or begins it anew: a program that runs again may use the numbers of its last run. */
+  /** Opens or resets the session: a restarted program may reuse the sequence numbers of its last run. */
   async open(arrival: Arrival): Promise<void> {
     await this.#persist(async (client, ledger) => {
       await prepare(client);
@@ -139,7 +138,7 @@ export class Session {
         await client.query('rollback');
       }
       const entry = opened(await ledger.begin(receivedAt));
-      // The connection may have been lost when all was done.
+      // The connection may have been lost after the commit succeeded.
       const known = entry.token === token ? result : replyTo(entry, 'execute_sql', arrival, entry.wasOpenedSince);
       if (known !== null) return known;
       result = await this.#run(client, query, parameters);
@@ -169,7 +168,7 @@ export class Session {
     }
   }
 
-  /** Says why a statement has no transaction to be carried out in. */
+  /** Throws the reason why there is no transaction to execute a statement in. */
   async #withoutTransaction(arrival: Arrival): Promise<never> {
     return this.#persist(async (_, ledger) => {
       const entry = opened(await ledger.begin(arrival.receivedAt));
@@ -205,19 +204,19 @@ export class Session {
     }
     return this.#persist(async (_, ledger) => {
       const entry = opened(await ledger.begin(arrival.receivedAt));
-      // The connection may have been lost when all was done.
+      // The connection may have been lost after the commit succeeded.
       if (transaction !== null && entry.token === transaction.name) return NOTHING;
       const known = replyTo(entry, 'commit_txn', arrival, entry.wasOpenedSince);
       if (known !== null) return known;
       if (!this.#hasLost(entry, arrival)) return NOTHING;
-      // A repeated call must hear the same, since a session without a transaction commits without an error.
+      // Store the error for retries, because committing without a transaction would otherwise succeed.
       const reply = errorContent(this.#lossOf());
       await ledger.commit({ ...mark('commit_txn', arrival, reply), transaction: null });
       return reply;
     });
   }
 
-  /** False if the transaction was not committed, or if that is not known. */
+  /** False if the transaction was not committed, or its outcome is unknown. */
   async #commitTransaction({ name, client }: Transaction, arrival: Arrival): Promise<boolean> {
     try {
       const ledger = new Ledger(client, this.id, this.login.user);
@@ -258,7 +257,7 @@ export class Session {
     return NOTHING;
   }
 
-  /** Rolls back the transaction of the session. False if there is none. Throws if another member has it. */
+  /** Rolls back the session's transaction. False if there is none. Throws if another member owns it. */
   async #endTransaction(entry: Entry | null, arrival: Arrival): Promise<boolean> {
     const transaction = this.#transaction;
     this.#transaction = null;
@@ -266,7 +265,7 @@ export class Session {
     return entry !== null && this.#hasLost(entry, arrival);
   }
 
-  /** True if the session has a transaction that this member does not have. Throws if another member has it. */
+  /** True if the session row names a transaction that this member does not have. Throws if another member owns it. */
   #hasLost({ transaction }: Entry, { gone }: Arrival): boolean {
     if (transaction === null) return false;
     const [member = ''] = transaction.split(' ');
@@ -286,8 +285,8 @@ export class Session {
   }
 
   /**
-   * Does work that may be done again on another connection, until PostgreSQL answers. A transaction that the work
-   * leaves open is rolled back.
+   * Runs idempotent work, retrying on a new connection until PostgreSQL responds. Rolls back a transaction that the
+   * work leaves open.
    */
   async #persist<Result>(work: (client: pg.Client, ledger: Ledger) => Promise<Result>): Promise<Result> {
     for (const until = performance.now() + ANSWER_MS_MAX; ; await pause(TRY_AGAIN_MS)) {
@@ -309,7 +308,7 @@ export class Session {
     }
   }
 
-  /** Keeps a connection for the next call, unless there is one. */
+  /** Keeps a connection for the next call, unless the session already has one. */
   #keep(client: pg.Client): void {
     if (this.#client === null) this.#client = client;
     else void client.end().catch(() => undefined);
@@ -320,11 +319,11 @@ export class Session {
       await client.query('rollback');
       this.#keep(client);
     } catch {
-      // Its transaction has ended with the connection.
+      // The transaction was aborted with the connection.
     }
   }
 
-  /** Forgets a connection that was lost, and the transaction in it. */
+  /** Discards a lost connection and its transaction. */
   #drop(client: pg.Client, why: unknown): void {
     if (this.#client === client) this.#client = null;
     if (this.#transaction?.client === client) {

@@ -4,10 +4,10 @@ import type { CallListener } from '../../net/call-listener.js';
 import { listenToBaristaSql } from './listener.js';
 import { BaristaSql } from './service.js';
 
-/** The ports for clients of Barista SQL. Port 0: the system picks one; null: none. */
+/** The ports for Barista SQL clients. 0 picks a free port; null disables the listener. */
 export interface BaristaSqlPorts {
   readonly binary: number | null;
-  /** The port for clients that speak JSON, who may use the other one too. */
+  /** The port for JSON clients. The other port accepts JSON too. */
   readonly json: number | null;
 }
 
@@ -17,8 +17,8 @@ export interface RunningBaristaSql {
 }
 
 /**
- * Answers clients of Barista SQL from the PostgreSQL at `postgres`. `hostOf` tells where other members reach this one, once
- * the group is there.
+ * Serves Barista SQL clients from the PostgreSQL at `postgres`. `hostOf` resolves to the host at which other members
+ * reach this one, once the group exists.
  */
 export async function startBaristaSql(
   ports: BaristaSqlPorts,

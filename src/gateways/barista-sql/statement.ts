@@ -5,7 +5,7 @@ import { type CellForm, type Content, resultContent, writeTuple } from './calls.
 import { BYTEA, cellOf } from './cells.js';
 import { DatabaseError } from './database-error.js';
 
-/** The most that the rows of a result take in a reply, in bytes. */
+/** The maximum encoded size of the rows of a result. */
 const RESULT_BYTES_MAX = 64 * 1024 * 1024;
 
 /** The parts of PostgreSQL's messages that a statement needs. */
@@ -23,11 +23,11 @@ interface CopyConnection {
 }
 
 /**
- * Carries out one statement, and writes its rows into the reply as they come. Without parameters, the text may hold
- * several statements: the first one that returns rows counts. `pg` calls the methods whose names begin with `handle`.
+ * Executes one statement, encoding its rows as they arrive. Without parameters, the text may contain several
+ * statements; the first result set is returned. `pg` calls the `handle…` methods.
  */
 export class Statement implements pg.Submittable {
-  /** Settles when PostgreSQL has answered. */
+  /** Settles when PostgreSQL has responded. */
   readonly result: Promise<Content>;
   readonly #text: string;
   readonly #parameters: readonly Buffer[];
@@ -35,7 +35,7 @@ export class Statement implements pg.Submittable {
   readonly #rows = new BinaryWriter(RESULT_BYTES_MAX);
   #rowCount = 0;
   #columns: RowDescription['fields'] | null = null;
-  /** True once the rows of a later statement come. */
+  /** True once the rows of a later statement arrive. */
   #isOver = false;
   #error: DatabaseError | null = null;
   #connection: pg.Connection | null = null;
@@ -67,7 +67,7 @@ export class Statement implements pg.Submittable {
     connection.flush();
   }
 
-  /** Sends the parameters once their types are known: binary data as it is, and all else as text. */
+  /** Sends the parameters once their types are known: bytea as bytes, everything else as text. */
   readonly #bind = ({ dataTypeIDs }: ParameterDescription): void => {
     const connection = this.#connection;
     if (connection === null) return;
@@ -96,7 +96,7 @@ export class Statement implements pg.Submittable {
       const limit = `${RESULT_BYTES_MAX / 1024 / 1024} MiB`;
       this.#error = new DatabaseError('54000', `the result has more than ${limit}`, 'Use limit and offset.', thrown);
       this.#reject(this.#error);
-      // PostgreSQL would go on to send all the rest.
+      // Otherwise PostgreSQL would send the rest of the result.
       this.#connection?.stream.destroy();
     }
   }

@@ -2,7 +2,7 @@ import { DEFAULT_LIMITS } from '../../base/limits.js';
 import type { Procedure } from './rpc.js';
 import { words, XdrError, XdrReader, xdrString } from './xdr.js';
 
-/* The program KvStoreApi, which metaDR's clients call. */
+/* The RPC program KvStoreApi, which metaDR's clients call. */
 
 export const PROGRAM = 0x4004_8086;
 export const VERSION = 1;

@@ -8,25 +8,25 @@ import { type Received, RecordSplitter } from './records.js';
 import { type End, readReply, writeCall } from './rpc.js';
 import { XdrError } from './xdr.js';
 
-/** The longest answer, in bytes: the names below a node of a full tree. */
+/** The maximum reply size, reached when listing the children of a node in a full tree. */
 const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
-/** How long a server may take to answer a call that has reached it, in milliseconds. */
+/** The reply timeout, excluding the time to send the call. */
 const ANSWER_MS_MAX = 30_000;
 
-/** The likely reasons of refusals. */
+/** The likely cause of each rejection. */
 const REASONS: Readonly<Partial<Record<End, string>>> = {
   'garbage arguments': `a key has at most ${KEY_BYTES_MAX} bytes, and a value ${DEFAULT_LIMITS.valueBytesMax}`,
   'system error': 'its tree is full',
 };
 
-/** Thrown when the server took a call and did not carry it out. */
+/** Thrown when the server received a call but did not execute it. */
 export class RefusedError extends Error {
   constructor(end: End) {
     super(`The server refused the command: ${REASONS[end] ?? end}`);
   }
 }
 
-/** A connection to a server that speaks metaDR's protocol, for one call at a time. */
+/** A connection to a metaDR server. One call at a time. */
 export class MetadrClient {
   readonly #socket: Socket;
   readonly #answers: AsyncGenerator<Received>;
@@ -42,7 +42,7 @@ export class MetadrClient {
     socket.on('timeout', () => socket.destroy(new Error('The server does not answer')));
     await once(socket, 'connect');
     socket.setTimeout(0);
-    // An error that comes between two calls fails the next one.
+    // An error between two calls fails the next one.
     socket.on('error', () => undefined);
     return new MetadrClient(socket);
   }

@@ -6,11 +6,11 @@ export interface MetadrConfig {
   /** The endpoints of all replicas, in the same order in every file. The position is the replica's number. */
   readonly endPoints: readonly Address[];
   readonly self: number;
-  /** True for a replica that restarts, and so never begins a group. */
+  /** True for a restarting replica, which never bootstraps a group. */
   readonly isRecovering: boolean;
 }
 
-/** Thrown for a file that cannot be used. The message is for people. */
+/** Thrown for an invalid configuration file. The message is shown to the user. */
 export class ConfigError extends Error {}
 
 const LOCAL = ['localhost', '127.0.0.1'];
@@ -19,7 +19,7 @@ export function isLocal({ host }: Address): boolean {
   return LOCAL.includes(host);
 }
 
-/** Reads a configuration file. Only spaces are dropped around lines, keys and values, as metaDR does. */
+/** Parses a configuration file. Like metaDR, it trims only spaces from lines, keys and values. */
 export function readConfig(text: string): MetadrConfig {
   let clientPort: number | null = null;
   let replicationPort: number | null = null;

@@ -11,7 +11,7 @@ import { words, XdrError } from './xdr.js';
 /** A message holds a value, its key, and the header of the call. */
 const MESSAGE_BYTES_MAX = DEFAULT_LIMITS.valueBytesMax + 2 * 1024;
 
-/** Answers metaDR's clients from the tree of a group. */
+/** Serves metaDR's clients from the tree of a group. */
 export function listenToMetadr(address: Address, tree: Tree, log: Log): Promise<CallListener> {
   const begin = () => {
     const client = new TreeClient(tree);

@@ -1,31 +1,31 @@
 import { words, XdrError } from './xdr.js';
 
-/** The bit in front of a fragment's length that marks the last one of a record (RFC 5531, section 11). */
+/** The high bit of a fragment's length, which marks the last fragment of a record (RFC 5531, section 11). */
 const LAST = 0x8000_0000;
 const MARK_BYTES = 4;
-/** A longer record is a mistake, such as a program that speaks HTTP. Nobody waits for its end. */
+/** A longer record indicates another protocol, such as HTTP, and is rejected without waiting for its end. */
 const LENGTH_MAX = 64 * 1024 * 1024;
 
 export interface Received {
   readonly bytes: Buffer;
-  /** False if the record was longer than allowed. Then `bytes` is its beginning. */
+  /** False if the record exceeded the limit, so `bytes` is truncated. */
   readonly isWhole: boolean;
 }
 
-/** Returns the record with a message, in one fragment. */
+/** Wraps a message in a single-fragment record. */
 export function recordOf(...parts: readonly Uint8Array[]): Buffer {
   const length = parts.reduce((sum, part) => sum + part.length, 0);
   return Buffer.concat([words(LAST + length), ...parts]);
 }
 
-/** Puts the records together that a connection brings, and holds no more than `bytesMax` of one. */
+/** Reassembles records from a byte stream, buffering at most `bytesMax` of each. */
 export class RecordSplitter {
   readonly #bytesMax: number;
   #mark = Buffer.alloc(0);
   #isLast = false;
-  /** The bytes of the fragment that have yet to come. */
+  /** The bytes of the current fragment that have not arrived yet. */
   #missing = 0;
-  /** The length of the record, as far as its fragments have begun. */
+  /** The total length of the record's fragments so far. */
   #length = 0;
   #held = Buffer.alloc(0);
   #filled = 0;
@@ -38,7 +38,7 @@ export class RecordSplitter {
     return this.#held.length;
   }
 
-  /** Yields the records that `chunk` completes. Throws an XdrError if the connection cannot go on. */
+  /** Yields the records that `chunk` completes. Throws an XdrError if the connection must be closed. */
   *split(chunk: Buffer): Generator<Received> {
     let rest = chunk;
     while (rest.length > 0) {
@@ -78,7 +78,7 @@ export class RecordSplitter {
   #hold(part: Buffer): void {
     const end = Math.min(this.#filled + part.length, this.#bytesMax);
     if (end > this.#held.length) {
-      // Doubling keeps a message that comes byte by byte cheap, and allocates nothing for a length that is only claimed.
+      // Doubling keeps byte-by-byte arrival cheap, and allocates nothing for a length that is only claimed.
       const grown = Buffer.alloc(Math.min(Math.max(end, 2 * this.#held.length), this.#bytesMax));
       this.#held.copy(grown, 0, 0, this.#filled);
       this.#held = grown;

@@ -13,7 +13,7 @@ const AUTH_NONE = [0, 0] as const;
 /** The longest credentials and verifier, in bytes. */
 const AUTH_BYTES_MAX = 400;
 
-/** How a call that was understood ended, in the order of their numbers. */
+/** The values of `accept_stat`, in numeric order. */
 const ENDS = [
   'success',
   'program unavailable',
@@ -24,7 +24,7 @@ const ENDS = [
 ] as const;
 export type End = (typeof ENDS)[number];
 
-/** The numbers by which a procedure is called. */
+/** Identifies a remote procedure. */
 export interface Procedure {
   readonly program: number;
   readonly version: number;
@@ -36,7 +36,7 @@ export interface RpcCall extends Procedure {
   readonly argument: Buffer;
 }
 
-/** Reads a call. Returns the reply to one of another version of RPC, and throws an XdrError if it is no call at all. */
+/** Decodes a call. For another RPC version, returns the rejection to send. Throws an XdrError if it is not a call. */
 export function readCall(message: Buffer): RpcCall | Buffer {
   const reader = new XdrReader(message);
   const xid = reader.word();
@@ -61,7 +61,7 @@ export function writeReply(xid: number, end: End, content: Uint8Array = new Uint
   return recordOf(words(xid, REPLY, ACCEPTED, ...AUTH_NONE, ENDS.indexOf(end)), content);
 }
 
-/** Reads the reply to a call. Throws an XdrError if it is none. */
+/** Decodes the reply to a call. Throws an XdrError if it is malformed. */
 export function readReply(message: Buffer, xid: number): { readonly end: End; readonly content: Buffer } {
   const reader = new XdrReader(message);
   if (reader.word() !== xid || reader.word() !== REPLY) throw new XdrError('the answer belongs to no call');

@@ -5,17 +5,17 @@ import type { Call, ErrorName, Result } from './calls.js';
 import { MetadrClient, RefusedError } from './client.js';
 
 /*
- * metaDR's shell. Its scripts and their readers know each byte of its output. Text is Latin-1 throughout, so that every
- * byte of a line and of a value stays as it is.
+ * metaDR's shell. Existing scripts depend on its exact output. Text is Latin-1 throughout, which preserves every byte
+ * of a line or value.
  */
 
 /** The longest line, in bytes: longer than the largest value. */
 const LINE_BYTES_MAX = 2 * 1024 * 1024;
-/** A line is cut into so many parts; the last one is the rest. */
+/** A line is split into at most this many parts; the last one holds the rest. */
 const PARTS_MAX = 5;
 
 export interface ShellStreams {
-  /** The lines to carry out if there is no script. */
+  /** The lines to execute if there is no script. */
   readonly input: AsyncIterable<Uint8Array>;
   readonly read: (path: string) => AsyncIterable<Uint8Array>;
   /** Resolves when the text is written. */
@@ -45,7 +45,7 @@ const HELP = [
   ['set', 'Set a node'],
 ].map(([name = '', meaning]) => `${name.padEnd(11)}${meaning}`);
 
-/** Runs the shell with the words `HOST:PORT [SCRIPT]`. Returns the exit status. */
+/** Runs the shell with the arguments `HOST:PORT [SCRIPT]`. Returns the exit status. */
 export async function runShell(words: readonly string[], { input, read, out, error }: ShellStreams): Promise<number> {
   const print = (text: string): Promise<void> => out(Buffer.from(text, 'latin1'));
   const [server, script] = words;
@@ -93,7 +93,7 @@ class Shell {
   async prompt(input: AsyncIterable<Uint8Array>): Promise<void> {
     await this.#print('Client Shell\n> ');
     for await (const { text, isEnded } of linesOf(input)) {
-      // After a last line without its end, metaDR does not ask again.
+      // After an unterminated last line, metaDR prints no further prompt.
       if (!(await this.#take(text)) || !isEnded) return;
       await this.#print('> ');
     }
@@ -103,7 +103,7 @@ class Shell {
     for await (const { text } of linesOf(script)) if (!(await this.#take(text))) return;
   }
 
-  /** Carries out a line. False if it ends the shell. */
+  /** Executes a line. Returns false to exit the shell. */
   async #take(line: string): Promise<boolean> {
     const parts = partsOf(line);
     if (parts[0] === 'exit') return false;
@@ -159,7 +159,7 @@ function linesFor({ name }: Call, result: Result): readonly string[] {
   return name === 'remove' ? ['REMOVED'] : [];
 }
 
-/** Cuts a line at single spaces. */
+/** Splits a line at single spaces. */
 function partsOf(line: string): readonly string[] {
   const parts = line.split(' ');
   return parts.length <= PARTS_MAX ? parts : [...parts.slice(0, PARTS_MAX - 1), parts.slice(PARTS_MAX - 1).join(' ')];
@@ -176,14 +176,11 @@ async function* named(path: string, chunks: AsyncIterable<Uint8Array>): AsyncGen
 
 interface Line {
   readonly text: string;
-  /** False for a last line without its end. */
+  /** False for an unterminated last line. */
   readonly isEnded: boolean;
 }
 
-/**
- * Yields the lines. If the first line ends as on Windows, all do. Else a carriage return
- * is a part of its line.
- */
+/** Yields the lines. If the first line ends with CRLF, all are assumed to. Otherwise a carriage return is data. */
 async function* linesOf(input: AsyncIterable<Uint8Array>): AsyncGenerator<Line> {
   let text = '';
   let isOfWindows: boolean | null = null;
@@ -199,7 +196,7 @@ async function* linesOf(input: AsyncIterable<Uint8Array>): AsyncGenerator<Line> 
   if (text !== '') yield { text, isEnded: false };
 }
 
-/** Says what went wrong as the system does: `Connection refused`. */
+/** Formats an error like strerror: `Connection refused`. */
 function reasonOf(thrown: unknown): string {
   const cause = thrown instanceof AggregateError ? thrown.errors[0] : thrown;
   const known = cause instanceof Error && 'errno' in cause ? getSystemErrorMap().get(Number(cause.errno)) : undefined;

@@ -11,24 +11,24 @@ import type { Call, ErrorName, Result } from './calls.js';
 /** The calls of a group that the gateway needs. */
 export type Tree = Pick<GroupService, 'groupState' | 'confirm' | 'agree' | 'readNode'>;
 
-/** How long a call waits for a majority, in milliseconds. metaDR waits as long. */
+/** How long a call waits for a quorum; the same as in metaDR. */
 const QUORUM_MS = 2_000;
-/** The pause between two looks for a leader. */
+/** The interval at which to poll for a leader. */
 const LOOK_MS = 20;
 
 const FAULTS: Readonly<Partial<Record<NodeFault, ErrorName>>> = {
   exists: 'KEY_ALREADY_PRESENT',
   absent: 'KEY_NOT_PRESENT',
   'no parent': 'KEY_HAS_NO_PARENT',
-  // A node that ends with its session can have none below it, which metaDR has no word for.
+  // An ephemeral node cannot have children. metaDR has no error for that.
   'parent is ephemeral': 'KEY_HAS_NO_PARENT',
   'has children': 'KEY_HAS_CHILDREN',
 };
 
-/** Thrown when the tree holds as much as it may. */
+/** Thrown when the tree has reached its size limit. */
 export class FullError extends Error {}
 
-/** Answers the calls of one connection, one at a time, from the tree of a group. */
+/** Serves the calls of one connection, one at a time, from the tree of a group. */
 export class TreeClient {
   readonly #tree: Tree;
   readonly #client = randomUUID();
@@ -59,7 +59,7 @@ export class TreeClient {
       if (call.name === 'get') return { kind: 'value', value: node.value };
       return { kind: 'names', names: children.map((name) => Buffer.from(name)).sort(Buffer.compare) };
     }
-    // A change that is put into the log without a majority may take effect later. metaDR promises that it does not.
+    // Confirm the quorum first: a change appended without one could commit later, which metaDR rules out.
     await promised<number>((done) => this.#tree.confirm(undefined, done));
     return this.#change(changeOf(call, path));
   }
@@ -75,7 +75,7 @@ export class TreeClient {
     return errorOf(error);
   }
 
-  /** Says why this member does not answer; null if it leads. While a leader is being found, it waits. */
+  /** Returns the reason why this member cannot serve calls; null if it is the leader. Waits during an election. */
   async #unreadiness(): Promise<ErrorName | null> {
     for (const until = performance.now() + QUORUM_MS; performance.now() < until; await pause(LOOK_MS)) {
       const { id, number, leader } = await promised<GroupStatus>((done) => this.#tree.groupState(undefined, done));
@@ -86,7 +86,7 @@ export class TreeClient {
   }
 }
 
-/** Returns the path of the node that is meant; null if it is malformed. */
+/** Returns the normalized path of the call's node; null if it is malformed. */
 function pathOf({ name, key }: Call): string | null {
   const text = key.toString('latin1');
   if (name === 'list' && text === '/') return text;

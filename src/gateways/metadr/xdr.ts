@@ -1,8 +1,8 @@
-/* The few forms of XDR (RFC 4506) that metaDR uses: words of 32 bits, and strings, which are filled up with zeros to whole words. */
+/* The subset of XDR (RFC 4506) that metaDR uses: 32-bit words, and strings zero-padded to whole words. */
 
 const WORD = 4;
 
-/** Thrown for bytes that do not have the form that was expected. */
+/** Thrown for malformed data. */
 export class XdrError extends Error {}
 
 export function words(...values: readonly number[]): Buffer {

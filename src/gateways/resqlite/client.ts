@@ -7,37 +7,36 @@ import { decodeMessage, endWhenSilent, framed, GrpcError, messageSplitter, SESSI
 import { type Content, decode, encode } from './protobuf.js';
 import { COMMAND_REQUEST, COMMAND_RESPONSE, RAFT } from './schema.js';
 
-/** The longest answer, in bytes. */
 const ANSWER_BYTES_MAX = 256 * 1024 * 1024;
-/** The data that a server may send ahead, in bytes. */
+/** The HTTP/2 flow control window. */
 const WINDOW_BYTES = 1024 * 1024;
-/** How long a server may take to say that it speaks HTTP/2, in milliseconds. */
+/** The timeout for the server's HTTP/2 settings. */
 const GREETING_MS_MAX = 5_000;
-/** Says of a server that was reached why it cannot be used, by the code of Node's error. */
+/** Why a reachable server is unusable, by Node error code. */
 const STRANGE: Readonly<Record<string, string>> = {
   ABORT_ERR: 'does not speak gRPC, or hangs',
   ERR_HTTP2_ERROR: 'does not speak gRPC',
 };
-/** The beginnings of statements that open a transaction or end it. */
+/** Matches statements that begin or end a transaction. */
 const BOUNDS = /^\s*(?:begin|savepoint|commit|end|release|rollback)\b/gim;
-/** How often a request is sent, each time to the server that the one before has named as the leader. */
+/** The maximum number of attempts of a request while following leader redirects. */
 const TRIES_MAX = 5;
 
-/** Thrown for a statement that was not carried out. */
+/** Thrown for a statement that was not executed. */
 export class CommandError extends Error {}
 
-/** Thrown when there is no such server. Nothing was sent. */
+/** Thrown when the server is unreachable. Nothing was sent. */
 export class UnreachableError extends GrpcError {
   constructor(server: Address, why: string) {
     super(STATUS.unavailable, `${nameAddress(server)}: ${why}`);
   }
 }
 
-/** A client of ReSqlite's servers, which finds the leader. */
+/** A ReSqlite client that follows redirects to the leader. */
 export class ResqliteClient {
   #server: Address;
   #session: ClientHttp2Session | null = null;
-  /** True if the last commands have left a transaction open, which ends with the connection. */
+  /** True while a transaction is open. It is aborted if the connection is lost. */
   #isInTransaction = false;
 
   constructor(server: Address) {
@@ -49,7 +48,7 @@ export class ResqliteClient {
     this.#session = null;
   }
 
-  /** Sends statements that answer nothing. Rejects with a CommandError, or with a GrpcError if the call failed. */
+  /** Sends statements that return no rows. Rejects with a CommandError, or with a GrpcError if the call failed. */
   async run(command: string): Promise<void> {
     await this.#ask({ command });
     const bound = command.match(BOUNDS)?.at(-1)?.trim().toLowerCase();
@@ -99,7 +98,7 @@ export class ResqliteClient {
       }
     } catch (thrown) {
       if (stream.rstCode === constants.NGHTTP2_REFUSED_STREAM && !isAgain) {
-        // A server that ends has not taken the request.
+        // The server is shutting down and has not processed the request.
         this.close();
         return await this.#call(request, true);
       }
@@ -134,7 +133,7 @@ export class ResqliteClient {
       if (strange !== undefined) throw new GrpcError(STATUS.unavailable, `${nameAddress(this.#server)} ${strange}`);
       throw new UnreachableError(this.#server, messageOf(cause));
     }
-    // The calls of a connection fail with it.
+    // Connection errors surface through its calls.
     session.on('error', () => undefined);
     this.#session = session;
     return session;

@@ -7,36 +7,41 @@ import { type Content, decode, encode } from './protobuf.js';
 import { printRows } from './rows.js';
 import { COMMAND_REQUEST, COMMAND_RESPONSE } from './schema.js';
 
-/** The errors without advice: programs know SQLite's messages as they are, and no client of ReSqlite sets a time limit. */
+/**
+ * The errors reported without advice: programs match SQLite's exact messages, and ReSqlite clients cannot set a
+ * timeout.
+ */
 const PLAIN: readonly ErrorCode[] = ['ERR_SQL', 'ERR_SQL_BUSY'];
 
-/** The most bytes of printed rows in one answer, and in all answers that are being assembled. */
+/** The maximum size of the printed rows in one response, and in all responses being assembled. */
 const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
 const ANSWERS_BYTES_MAX = 256 * 1024 * 1024;
 
-/** The bytes of the answers that are being assembled for all clients of a listener. */
+/** The total size of the responses being assembled for all clients of a listener. */
 export interface AnswerMemory {
   bytes: number;
 }
 
-/** Answers the commands of one client from a database that every member has, so that none refers to a leader. */
+/** Executes the commands of one client. Every member serves the database, so there are no leader redirects. */
 export class Commands {
   readonly #connection: SqlConnection;
   readonly #memory: AnswerMemory;
 
   constructor(database: SqlDatabase, memory: AnswerMemory) {
     this.#memory = memory;
-    // The files of ReSqlite break foreign keys, and write texts in double quotes.
+    // ReSqlite's SQL files violate foreign keys, and use double-quoted string literals.
     this.#connection = new SqlConnection(database, { foreignKeys: false, looseQuotes: true });
   }
 
-  /** Answers a command. `gone` says that nobody waits for it any longer, so that no statement blocks the others for good. */
+  /**
+   * Executes a command. `gone` aborts it when the client disconnects, so that it cannot block other clients forever.
+   */
   async answer(message: Uint8Array, gone: AbortSignal): Promise<Uint8Array> {
     const { command = '', query = '' } = decode(COMMAND_REQUEST, message);
     return encode(COMMAND_RESPONSE, await this.#answer(`${command}`, `${query}`, gone));
   }
 
-  /** Takes back a transaction that the client has left open. */
+  /** Rolls back a transaction that the client left open. */
   async close(): Promise<void> {
     await this.#connection.end();
   }

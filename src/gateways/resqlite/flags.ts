@@ -1,18 +1,17 @@
-/* The flags of ReSqlite's prompt, in the forms that Go's programs take: one or two dashes, `-name=VALUE` or `-name VALUE`. */
+/* The flags of ReSqlite's shell, in Go syntax: one or two dashes, `-name=VALUE` or `-name VALUE`. */
 
 export interface Flags {
   readonly server: string;
-  /** A file of statements; empty: none. */
+  /** A file of statements to execute; empty if none. */
   readonly batch: string;
-  /** True to go on with the prompt after the file. */
+  /** True to show the prompt after executing the file. */
   readonly interactive: boolean;
-  /** True if the flags are asked for. */
   readonly isHelp: boolean;
-  /** The words from the first one on that is no flag. Go's programs ignore them. */
+  /** The first non-flag argument and all that follow. Go programs ignore them. */
   readonly ignored: readonly string[];
 }
 
-/** Thrown for flags that are none of these. */
+/** Thrown for an unknown or invalid flag. */
 export class FlagError extends Error {}
 
 export const USAGE = `Usage: barista resqlite [-server=HOST:PORT] [-batch=FILE] [-interactive=true]
@@ -21,7 +20,7 @@ export const USAGE = `Usage: barista resqlite [-server=HOST:PORT] [-batch=FILE] 
 const YES = ['1', 't', 'T', 'true', 'TRUE', 'True'];
 const NO = ['0', 'f', 'F', 'false', 'FALSE', 'False'];
 
-/** Reads the flags, up to the first word that is none. */
+/** Parses flags up to the first non-flag argument. */
 export function readFlags(words: readonly string[]): Flags {
   const flags = { server: 'localhost:50051', batch: '', interactive: false, isHelp: false };
   const rest = [...words];

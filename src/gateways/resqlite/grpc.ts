@@ -3,7 +3,7 @@ import { PrefixSplitter } from '../../net/prefix-splitter.js';
 
 /* The parts of gRPC over HTTP/2 that server and client share. */
 
-/** The result of a call, by gRPC's numbers. */
+/** gRPC status codes. */
 export const STATUS = {
   ok: 0,
   invalidArgument: 3,
@@ -16,7 +16,7 @@ export const STATUS = {
   unavailable: 14,
 } as const;
 
-/** Thrown for a call that ends with another status than `ok`. */
+/** Thrown for a call whose status is not `ok`. */
 export class GrpcError extends Error {
   readonly status: number;
 
@@ -33,14 +33,14 @@ export class GrpcError extends Error {
 }
 
 /**
- * Encodes the text of a status. Only what is not printable, and the percent sign, may be encoded: some clients show a slash
- * that was as `%2F`.
+ * Percent-encodes a status message. Only unprintable characters and `%` may be encoded, because some clients do not
+ * decode it and would show a slash as `%2F`.
  */
 export function encodeMessage(text: string): string {
   return text.replaceAll(/[^ -$&-~]+/g, (part) => encodeURIComponent(Buffer.from(part).toString()));
 }
 
-/** Reads the text of a status. One that is not encoded as it should be stays as it is. */
+/** Decodes a status message. A malformed one is returned unchanged. */
 export function decodeMessage(text: string): string {
   try {
     return decodeURIComponent(text);
@@ -49,15 +49,14 @@ export function decodeMessage(text: string): string {
   }
 }
 
-/** How much a connection may have in memory before it takes no more calls, in MB. Messages are held whole. */
+/** The memory use at which a connection rejects new calls, in MB. Messages are buffered whole. */
 export const SESSION_MEMORY_MB = 256;
 
-/** How often the other side is asked for a sign of life, in milliseconds. */
 const PING_MS = 10_000;
 
 /**
- * Ends a session from which nothing comes for this long, not even the answer to a ping: its machine, or the way to it, is
- * gone without a word. Returns a function that looks no longer.
+ * Destroys a session that receives nothing for this long, not even a ping reply, because its peer or network has failed
+ * silently. Returns a function that stops the monitoring.
  */
 export function endWhenSilent(session: Http2Session, silenceMsMax: number): () => void {
   let heardBytes = -1;
@@ -73,7 +72,7 @@ export function endWhenSilent(session: Http2Session, silenceMsMax: number): () =
   return () => clearInterval(timer);
 }
 
-/** A message follows a byte that says whether it is compressed, and its length. */
+/** Each message is prefixed with a compression flag and its length. */
 const PREFIX_BYTES = 5;
 
 export function framed(message: Uint8Array): Buffer {

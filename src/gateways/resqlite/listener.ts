@@ -11,7 +11,7 @@ import { type Method, serveGrpc } from './server.js';
 /** The longest command, in bytes. */
 const MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
 
-/** Answers ReSqlite's clients from a database of a group. */
+/** Serves ReSqlite's clients from a database of a group. */
 export async function listenToResqlite(at: Address, database: SqlDatabase, log: Log): Promise<CallListener> {
   const reflection = reflectionOf([RAFT]);
   const memory = { bytes: 0 };
@@ -23,7 +23,9 @@ export async function listenToResqlite(at: Address, database: SqlDatabase, log: 
         [`/${RAFT.name}/ClientCommand`, (message, gone) => commands.answer(message, gone)],
       ]),
       close: () => {
-        commands.close().catch((thrown) => log.debug?.({}, `a transaction was left open: ${messageOf(thrown)}`));
+        commands
+          .close()
+          .catch((thrown) => log.debug?.({}, `cannot roll back an open transaction: ${messageOf(thrown)}`));
       },
     };
   };

@@ -1,6 +1,6 @@
 import { anyTextOf } from '../../base/byte-codec.js';
 
-/* The few forms of Protocol Buffers (proto3) that ReSqlite's messages have, read and written by tables. */
+/* A table-driven codec for the subset of Protocol Buffers (proto3) that ReSqlite uses. */
 
 /** The types of fields, by their numbers in descriptors. */
 const TYPES = { int64: 3, int32: 5, bool: 8, string: 9, message: 11, bytes: 12, uint32: 13 } as const;
@@ -32,7 +32,7 @@ const FIXED_64 = 1;
 const DELIMITED = 2;
 const FIXED_32 = 5;
 
-/** Thrown for bytes that are not such a message. */
+/** Thrown for a malformed message. */
 export class ProtobufError extends Error {}
 
 export function numberOf({ type }: Field): number {
@@ -58,7 +58,7 @@ export function encode({ fields }: Message, content: Content): Buffer {
   return Buffer.concat(parts);
 }
 
-/** Reads a message. Fields that it does not know are passed over. */
+/** Decodes a message, skipping unknown fields. */
 export function decode({ fields }: Message, bytes: Uint8Array): Content {
   const content: Record<string, Value | readonly Value[]> = {};
   const byNumber = new Map(Object.entries(fields).map(([name, field]) => [field.number, { name, field }]));
@@ -75,7 +75,7 @@ export function decode({ fields }: Message, bytes: Uint8Array): Content {
   return content;
 }
 
-/** Reads the value of a field. Returns null if it is none of that type. */
+/** Reads the value of a field. Returns null on a type mismatch. */
 function readValue(reader: Reader, form: number, type: Field['type'] | undefined): Value | null {
   switch (form) {
     case VARINT: {

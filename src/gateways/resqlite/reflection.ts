@@ -3,7 +3,7 @@ import { type Content, decode, encode, type Field, type Message, numberOf } from
 import type { Service } from './schema.js';
 import type { Method } from './server.js';
 
-/* Server reflection: tells tools such as polyglot and grpcurl which services there are, and what their messages hold. */
+/* Server reflection, which describes the services and their messages to tools such as polyglot and grpcurl. */
 
 const EXTENSION_REQUEST: Message = {
   name: 'grpc.reflection.v1alpha.ExtensionRequest',
@@ -62,7 +62,7 @@ const REFLECTION: Service = {
   methods: [{ name: 'ServerReflectionInfo', request: REQUEST, response: RESPONSE, isStreaming: true }],
 };
 
-/** The parts of google.protobuf's descriptors that the files here have. */
+/** The subset of google.protobuf's descriptors that is needed here. */
 const FIELD: Message = {
   name: 'FieldDescriptorProto',
   fields: {
@@ -111,7 +111,7 @@ const FILE: Message = {
 const OPTIONAL = 1;
 const REPEATED = 3;
 
-/** Returns the reflection of the services, by the paths of its methods. Tools ask for `v1` first, or know no other than `v1alpha`. */
+/** Returns the reflection methods by path. Some tools try `v1` first; others only support `v1alpha`. */
 export function reflectionOf(services: readonly Service[]): ReadonlyMap<string, Method> {
   const all = [...services, REFLECTION];
   const answer: Method = async (message) => {

@@ -1,21 +1,18 @@
 import type { SqlResult } from '../../client/sql/sql.js';
 import type { SqlValue } from '../../group/machine/sql-values.js';
 
-/*
- * Rows as ReSqlite's servers print them. They were written in Go, so numbers, truth values and times have the forms of
- * that language.
- */
+/* Formats rows as ReSqlite's servers do, with Go's formats for numbers, booleans and times. */
 
-/** Go writes a number with an exponent if that is not between these. */
+/** Go uses exponent notation outside this range. */
 const EXPONENT_MIN = -4;
 const EXPONENT_MAX = 5;
-/** Integers in columns of times are seconds since 1970, and milliseconds from here on. */
+/** Integers in time columns are seconds since 1970, or milliseconds above this value. */
 const SECONDS_MAX = 1e12;
 const TIMES = ['date', 'datetime', 'timestamp'];
-/** The texts that are times. A `Z` at the end says nothing more. */
+/** Matches strings that are times. A trailing `Z` is ignored. */
 const TIME = /^(\d{4}-\d\d-\d\d)(?:[ T](\d\d?)(:\d\d)(:\d\d)?(?:\.(\d+))?([+-]\d\d:\d\d)?)?Z?$/;
 
-/** Returns a line for each row. The integers must be read as `bigint`, which tells them from reals. */
+/** Returns a line for each row. Integers must be read as `bigint`, to distinguish them from reals. */
 export function printRows({ columns, rows }: Pick<SqlResult, 'columns' | 'rows'>): Buffer {
   const types = columns.map(({ type }) => type?.toLowerCase() ?? '');
   const parts: Uint8Array[] = [];
@@ -49,7 +46,7 @@ function print(value: SqlValue, type: string): string | Uint8Array {
   }
 }
 
-/** Prints a number with the fewest digits that tell it from others, like `1`, `0.99` or `1e+06`. */
+/** Prints the shortest representation that round-trips, like `1`, `0.99` or `1e+06`. */
 export function printReal(value: number): string {
   if (!Number.isFinite(value)) return value > 0 ? '+Inf' : '-Inf';
   if (Object.is(value, -0)) return '-0';
@@ -58,12 +55,12 @@ export function printReal(value: number): string {
   return `${digits}e${power.charAt(0)}${power.slice(1).padStart(2, '0')}`;
 }
 
-/** Prints a time like `2009-01-01T00:00:00Z`. A text that is none stays as it is. */
+/** Prints a time like `2009-01-01T00:00:00Z`. Any other string is returned unchanged. */
 export function printTime(text: string): string {
   const [, date, hour = '00', minute = ':00', second = ':00', fraction = '', zone = 'Z'] = TIME.exec(text) ?? [];
   const time = `${date}T${hour.padStart(2, '0')}${minute}${second}`;
   const read = new Date(`${time}Z`);
-  // Date takes the 30th of February for a day in March.
+  // Date would roll February 30 over into March.
   if (Number.isNaN(read.getTime()) || !read.toISOString().startsWith(time)) return text;
   const digits = fraction.slice(0, 9).replace(/0+$/, '');
   return `${time}${digits === '' ? '' : `.${digits}`}${zone === '+00:00' ? 'Z' : zone}`;

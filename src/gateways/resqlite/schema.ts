@@ -73,7 +73,7 @@ export interface Service {
   }[];
 }
 
-/** ReSqlite's servers also speak to each other by this service. Barista's members do not. */
+/** ReSqlite's servers also replicate over this service. Barista's members do not. */
 export const RAFT: Service = {
   name: 'proto_raft.Raft',
   file: 'raft.proto',

@@ -9,21 +9,21 @@ import { listenAt } from '../../net/listen.js';
 import { seldom } from '../../net/throttled-log.js';
 import { encodeMessage, endWhenSilent, framed, GrpcError, messageSplitter, SESSION_MEMORY_MB, STATUS } from './grpc.js';
 
-/** The connections at a time. Beyond it, the one that was idle longest makes room. */
+/** Beyond this number, the connection that has been idle longest is evicted. */
 const CONNECTIONS_MAX = 1_000;
-/** The calls of one connection that are answered at a time. */
+/** The maximum number of concurrent calls per connection. */
 const CALLS_MAX = 100;
-/** The data that a client may send ahead, in bytes. HTTP/2's own default is slow over long links. */
+/** The HTTP/2 flow control window. The default is slow on high-latency links. */
 const WINDOW_BYTES = 1024 * 1024;
 
-/** Answers a message of a call with another, unless the client gives up. A GrpcError ends the call with its status. */
+/** Handles one message of a call, until the client cancels. Throwing a GrpcError ends the call with its status. */
 export type Method = (message: Buffer, gone: AbortSignal) => Promise<Uint8Array>;
 
 /** The service for one connection. */
 export interface Served {
   /** The methods by their paths, like `/package.Service/Method`. */
   readonly methods: ReadonlyMap<string, Method>;
-  /** Called when the connection has ended. */
+  /** Called when the connection has closed. */
   readonly close: () => void;
 }
 
@@ -34,7 +34,7 @@ export interface GrpcService {
   readonly log: Log;
 }
 
-/** Serves gRPC in plain text, by the HTTP/2 of Node. */
+/** Serves unencrypted gRPC over Node's HTTP/2. */
 export async function serveGrpc(at: Address, service: GrpcService): Promise<CallListener> {
   const { log } = service;
   const table = new ConnectionTable<Connection>({
@@ -55,7 +55,7 @@ export async function serveGrpc(at: Address, service: GrpcService): Promise<Call
     }
     const connection = new Connection(session, service, table);
     table.add(connection);
-    // A client that is gone without a word may have a transaction open, which others wait for.
+    // A client that vanished may hold a transaction that blocks other clients.
     const lookNoLonger = endWhenSilent(session, STALL_MS_MAX);
     session.on('close', () => {
       lookNoLonger();
@@ -65,7 +65,7 @@ export async function serveGrpc(at: Address, service: GrpcService): Promise<Call
     session.on('stream', (stream, headers) => void connection.serve(stream, `${headers[':path']}`));
   });
   const address = await listenAt(server, at);
-  server.on('error', (error) => log.warn({}, `a gRPC client could not be accepted: ${error.message}`));
+  server.on('error', (error) => log.warn({}, `cannot accept a gRPC connection: ${error.message}`));
   return {
     address,
     close: () => {
@@ -102,7 +102,7 @@ class Connection implements TableEntry {
     this.#served.close();
   }
 
-  /** Answers each message of a call in turn, and reads no further meanwhile. */
+  /** Handles the messages of a call one at a time, pausing reads meanwhile. */
   async serve(stream: ServerHttp2Stream, path: string): Promise<void> {
     this.#holds(stream, 0);
     this.#table.used(this);
@@ -126,7 +126,7 @@ class Connection implements TableEntry {
       end = thrown instanceof GrpcError ? thrown : new GrpcError(STATUS.internal, messageOf(thrown));
     }
     stream.end();
-    // A client that was refused may still send.
+    // A rejected client may still be sending.
     stream.resume();
     this.#calls.delete(stream);
     this.#holds(null, 0);
@@ -138,7 +138,7 @@ class Connection implements TableEntry {
     const splitter = messageSplitter(this.#messageBytesMax);
     for await (const chunk of stream.iterator({ destroyOnReturn: false })) {
       for (const message of splitter.split(chunk as Buffer)) {
-        // The time limit is for the client. An answer may take longer.
+        // The timeout applies to the client, not to the method.
         stream.setTimeout(0);
         const answer = framed(await method(message, gone));
         this.#holds(stream, answer.length);

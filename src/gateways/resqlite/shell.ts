@@ -5,11 +5,11 @@ import { CommandError, ResqliteClient, UnreachableError } from './client.js';
 import { FlagError, type Flags, readFlags, USAGE } from './flags.js';
 import { GrpcError } from './grpc.js';
 
-/* ReSqlite's prompt. Programs that read its output know each byte of it. */
+/* ReSqlite's shell. Existing programs depend on its exact output. */
 
-/** A line of progress is printed for every so many statements. They are sent together. */
+/** The number of statements per progress line. They are sent together. */
 const STATEMENTS = 1_000;
-/** The most text that is sent together, in characters. */
+/** The maximum length of a batch of statements, in characters. */
 const TEXT_MAX = 1024 * 1024;
 
 export interface ShellStreams {
@@ -22,17 +22,17 @@ export interface ShellStreams {
   readonly read: (path: string) => Promise<string>;
 }
 
-/** The statements that the prompt refuses, by their text in capitals. The messages are spelt as in the original. */
+/** The statements that the shell rejects, matched in upper case. The messages keep the original's spelling. */
 const REFUSALS: readonly (readonly [RegExp, string])[] = [
   [/^\.[^;]/, 'sqlite3 .* syntax not supported.'],
   [/RANDOM\(\)/, 'random() or other non-determinstic commands not supported.'],
   [/\('NOW'|'NOW'\)/, 'now or other non-determinstic commands not supported.'],
   [/(?:BEGIN|COMMIT|END|ROLLBACK) TRANSACTION/, 'transactions not supported.'],
 ];
-/** The statements that may have rows. */
+/** Matches statements that may return rows. */
 const READS = /^(?:select|values|with|explain|pragma)\b|\breturning\b/i;
 
-/** Runs the prompt with its flags. Returns the exit status. */
+/** Runs the shell with these arguments. Returns the exit status. */
 export async function runShell(words: readonly string[], streams: ShellStreams): Promise<number> {
   const { error } = streams;
   let flags: Flags;
@@ -50,7 +50,7 @@ export async function runShell(words: readonly string[], streams: ShellStreams):
     error(USAGE);
     return 0;
   }
-  // Go's programs take a port alone for one of this machine.
+  // In Go, an address without a host means localhost.
   const server = readAddress(flags.server.replace(/^:/, 'localhost:'));
   if (server === null || server.port > 65_535) {
     error(`-server is ${flags.server}, not HOST:PORT\n`);
@@ -87,7 +87,7 @@ class Shell {
     this.#streams = streams;
   }
 
-  /** Carries out a file up to the first error, and prints no rows. Returns the exit status. */
+  /** Executes a file up to the first error, printing no rows. Returns the exit status. */
   async batch(text: string): Promise<number> {
     const { out } = this.#streams;
     const error = await this.#process(
@@ -106,7 +106,7 @@ class Shell {
     for (;;) {
       const line = await ask(text === '' ? 'resqlite> ' : '     ...> ');
       if (line === null) {
-        // The last statement is not whole, but others in front of it may be.
+        // The last statement is incomplete, but earlier ones may be complete.
         if (text !== '') await this.#enter(splitSql(text).flatMap((part) => (part.isComplete ? part.text : [])));
         return;
       }
@@ -118,7 +118,7 @@ class Shell {
     }
   }
 
-  /** Carries out the statements of a line, and prints their rows. */
+  /** Executes the statements of a line, and prints their rows. */
   async #enter(statements: readonly string[]): Promise<void> {
     const { out } = this.#streams;
     const refusal = refusalOf(statements);
@@ -153,7 +153,7 @@ class Shell {
     return null;
   }
 
-  /** Tries a second time if the server cannot be reached. A command that was sent is never repeated. */
+  /** Retries once if the server is unreachable. A command that was sent is never repeated. */
   async #send<T>(call: () => Promise<T>): Promise<T> {
     try {
       return await call();
@@ -174,7 +174,7 @@ function refusalOf(statements: readonly string[]): string | null {
   return null;
 }
 
-/** Joins statements to texts that are sent together. */
+/** Joins statements into batches. */
 function* gathered(statements: readonly string[]): Generator<string> {
   let text = '';
   for (const statement of statements) {

@@ -1,4 +1,4 @@
-/** A number of any length, as JSON writes it: 0, or 0.DIGITS times ten to the power of `magnitude`. */
+/** An arbitrary-precision JSON number: 0, or 0.DIGITS times ten to the power of `magnitude`. */
 interface Decimal {
   /** -1, 0 or 1. */
   readonly sign: number;

@@ -13,14 +13,14 @@ import {
 import type { Merge } from './merge.js';
 
 /*
- * The ready procedures that read JSON, for merges marked `exact`. They compare numbers of any length, and keep the
- * spelling of everything they do not change. A merge without the mark is applied as release 0.1.0 does it
- * (ready-procedures.ts). Here, too, the behaviour behind a name never changes.
+ * The built-in JSON procedures for merges marked `exact`. They compare numbers with arbitrary precision, and preserve
+ * the formatting of everything they do not change. An unmarked merge is applied as in release 0.1.0
+ * (ready-procedures.ts). The behaviour of a name never changes.
  */
 
 const UNCHANGED = undefined;
 
-/** Keeps the greatest number if `direction` is 1, the least if it is -1, as JSON writes them. */
+/** Keeps the greatest JSON number if `direction` is 1, the least if it is -1. */
 function outermost(direction: number): Merge {
   return ({ value, current }) => {
     const written = textOf(value);
@@ -69,7 +69,7 @@ const firstFreeSlot: Merge = ({ value, current }) => {
   });
 };
 
-/** The exact procedures, by the name of the ready procedure that each replaces. */
+/** The exact procedures, by the name of the built-in procedure that each replaces. */
 export const EXACT_PROCEDURES: ReadonlyMap<string, Merge> = new Map([
   ['highest@1', outermost(1)],
   ['lowest@1', outermost(-1)],
@@ -79,9 +79,8 @@ export const EXACT_PROCEDURES: ReadonlyMap<string, Merge> = new Map([
 ]);
 
 /**
- * The version that ends the name of an exact procedure among replicas and on disk, instead of its own version 1.
- * Release 0.1.0 has no procedure of that name. The name keeps its length, because the sizes of merges and batches are
- * limited.
+ * The version that replaces version 1 in the name of an exact procedure, on disk and between replicas. Release 0.1.0
+ * has no procedure of that name. The name keeps its length, because the sizes of merges and batches are limited.
  */
 const EXACT_VERSION = '9';
 

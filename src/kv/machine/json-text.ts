@@ -1,10 +1,9 @@
 /*
- * Edits JSON as text. Parsing a document and writing it again would round its numbers, sort names that are
- * numbers, and lose its spacing. These functions change one part of a text and keep the rest. Each text passed in is
- * one JSON value without white space around it.
+ * Edits JSON as text. Parsing and re-serializing a document would round its numbers, reorder numeric keys, and lose its
+ * formatting. Every string passed in is one JSON value without surrounding white space.
  */
 
-/** A member of an object, as pieces of text. */
+/** The source text of an object member. */
 interface Member {
   readonly name: string;
   /** The text from the preceding comma or brace to the value: white space, the name, the colon. */
@@ -20,7 +19,7 @@ interface ObjectText {
   readonly tail: string;
 }
 
-/** The deepest patch. Patches are applied by recursion. */
+/** Limits nesting, because patches are applied recursively. */
 const PATCH_DEPTH_MAX = 100;
 
 /** A JSON value with the white space around it. */
@@ -71,7 +70,6 @@ export function withElement(array: string, element: string): string {
   return `[${elements},${indent}${element}${inside.slice(elements.length)}]`;
 }
 
-/** True if the patch is nested too deeply. */
 export function isTooDeep(patch: string): boolean {
   // A text of at most PATCH_DEPTH_MAX characters cannot be too deep.
   return patch.length > PATCH_DEPTH_MAX && depthOf(patch) > PATCH_DEPTH_MAX;

@@ -5,14 +5,17 @@ import { BATCH_BYTES_MAX, BATCH_PARTS_MAX } from '../../base/limits.js';
 import { kvOperationCodec } from './kv.js';
 import type { KvOperation } from './kv-operation.js';
 
-/** Says why these operations, each valid by itself, cannot form a batch; null if they can. */
+/** Checks that individually valid operations can form a batch. Returns the error, or null. */
 export function checkParts(
   parts: readonly { readonly key: string; readonly operation: KvOperation }[],
 ): BaristaError | null {
   if (parts.length < 1 || parts.length > BATCH_PARTS_MAX) {
     return parts.length === 0
-      ? wrong('the batch is empty', `Give it 1 to ${BATCH_PARTS_MAX} operations.`)
-      : wrong(`the batch has ${grouped(parts.length)} writes`, `Divide it: a batch has at most ${BATCH_PARTS_MAX}.`);
+      ? wrong('the batch is empty', `Add 1 to ${BATCH_PARTS_MAX} operations.`)
+      : wrong(
+          `the batch has ${grouped(parts.length)} writes`,
+          `Split it: a batch has at most ${BATCH_PARTS_MAX} writes.`,
+        );
   }
   const keys = new Set<string>();
   let bytes = 0;
@@ -20,7 +23,7 @@ export function checkParts(
     if (keys.has(key)) {
       return wrong(
         `the batch writes ${JSON.stringify(key.slice(0, 64))} twice`,
-        'Leave one of them out, or write it afterwards.',
+        'Remove one of the two writes, or send it after the batch.',
       );
     }
     keys.add(key);
@@ -28,8 +31,8 @@ export function checkParts(
   }
   if (bytes <= BATCH_BYTES_MAX) return null;
   return wrong(
-    `the batch takes ${grouped(bytes)} bytes`,
-    `Divide it: a batch has at most ${grouped(BATCH_BYTES_MAX)}.`,
+    `the batch is ${grouped(bytes)} bytes`,
+    `Split it: a batch has at most ${grouped(BATCH_BYTES_MAX)} bytes.`,
   );
 }
 

@@ -96,7 +96,7 @@ function decode(kind: number, body: Uint8Array): KvOperation {
     case KINDS.lastingTotal:
       return { kind: 'total', expires: timeFrom(body, 0), value: valueFrom(body, TIME_BYTES) };
   }
-  throw new RangeError(`no operation is of kind ${kind}, with ${body.length} bytes`);
+  throw new RangeError(`invalid operation: kind ${kind} with ${body.length} bytes`);
 }
 
 /** The longest body of an operation of this kind, in bytes. */
@@ -105,7 +105,7 @@ function bodyBytesMax(kind: number): number {
   return kind >= KINDS.lastingPut ? valueBytesMax + 2 * TIME_BYTES : valueBytesMax;
 }
 
-/** Returns the operation with memory of its own: a copy if it shares a buffer, else the operation itself. */
+/** Returns an operation that shares no buffer with other data, copying it if necessary. */
 function detached(operation: KvOperation): KvOperation {
   switch (operation.kind) {
     case 'delete':
@@ -121,7 +121,7 @@ function detached(operation: KvOperation): KvOperation {
       // `expects` of a merge was copied when the merge was decoded.
       const value = alone(operation.value);
       if (value === operation.value) return operation;
-      // Most operations are plain puts, and spreading an object that may be of many kinds takes longer.
+      // Most operations are plain puts, and spreading a polymorphic object is slower.
       const isPlain = operation.kind === 'put' && operation.expires === undefined && operation.ttlMs === undefined;
       return isPlain ? { kind: 'put', value } : { ...operation, value };
     }
@@ -148,15 +148,15 @@ export const kvOperationCodec = { kindOf, bodyOf, decode, detached, expiresOf, b
 
 function numberFrom(body: Uint8Array): number {
   const number = integerOf(body);
-  if (number === null) throw new RangeError('an increment that is no whole number within 2^53 - 1');
+  if (number === null) throw new RangeError('the increment is not a safe integer');
   return number;
 }
 
 function memberFrom(body: Uint8Array): string {
   const { memberBytesMax } = DEFAULT_LIMITS;
-  if (body.length > memberBytesMax) throw new RangeError(`a member of ${body.length} bytes`);
+  if (body.length > memberBytesMax) throw new RangeError(`set member too large: ${body.length} bytes`);
   const member = textOf(body);
-  if (member === null) throw new RangeError('a member that is not UTF-8');
+  if (member === null) throw new RangeError('the set member is not valid UTF-8');
   return member;
 }
 
@@ -192,7 +192,7 @@ function wordFrom(body: Uint8Array, at: number): number {
 
 function lastingFrom(kind: 'put' | 'putIfAbsent', body: Uint8Array): KvOperation {
   const ttlMs = timeFrom(body, 0);
-  if (ttlMs > TTL_MS_MAX) throw new RangeError(`a time to live of ${ttlMs} ms`);
+  if (ttlMs > TTL_MS_MAX) throw new RangeError(`invalid time to live: ${ttlMs} ms`);
   return { kind, ttlMs, expires: timeFrom(body, TIME_BYTES), value: valueFrom(body, 2 * TIME_BYTES) };
 }
 
@@ -200,15 +200,15 @@ function lastingFrom(kind: 'put' | 'putIfAbsent', body: Uint8Array): KvOperation
 function valueFrom(body: Uint8Array, at: number): Uint8Array {
   const value = body.slice(at);
   const { valueBytesMax } = DEFAULT_LIMITS;
-  if (value.length > valueBytesMax) throw new RangeError(`a value of ${value.length} bytes`);
+  if (value.length > valueBytesMax) throw new RangeError(`value too large: ${value.length} bytes`);
   return value;
 }
 
 /** Reads a time, which is at least 1. */
 function timeFrom(body: Uint8Array, at: number): number {
-  if (body.length < at + TIME_BYTES) throw new RangeError('a time to live that is cut off');
+  if (body.length < at + TIME_BYTES) throw new RangeError('the time to live is truncated');
   const time = wordFrom(body, at) * LOW_BITS + wordFrom(body, at + 4);
-  if (time < 1 || time > TIME_MAX) throw new RangeError(`a time to live, or its end, of ${time}`);
+  if (time < 1 || time > TIME_MAX) throw new RangeError(`invalid time to live or expiry: ${time}`);
   return time;
 }
 
@@ -264,7 +264,8 @@ function mergeFrom(body: Uint8Array, start: number): Extract<KvOperation, { kind
   }
   const isWhole = expectation !== undefined && expectation <= EXPECTS_VALUE && at <= body.length;
   const isKnown = expectation !== EXPECTS_VALUE || expects !== null;
-  if (!isWhole || !isKnown || !isProcedureName(procedure)) throw new RangeError('a merge that is cut off or misnamed');
+  if (!isWhole || !isKnown || !isProcedureName(procedure))
+    throw new RangeError('the merge is truncated or has an invalid procedure name');
   // Copies the value: the operation keeps it beside its own body, and must not keep a frame in memory.
   return { kind: 'merge', ...nameFromDisk(procedure), expects, value: body.slice(at) };
 }
@@ -294,7 +295,7 @@ function readingMergeFrom(body: Uint8Array): KvOperation {
   for (let left = body[0] ?? 0; left > 0; left--) {
     const end = at + 2 + (body[at] ?? 0) * 0x100 + (body[at + 1] ?? 0);
     const key = end <= body.length ? textOf(body.subarray(at + 2, end)) : null;
-    if (key === null) throw new RangeError('a merge that reads a key which is cut off or not UTF-8');
+    if (key === null) throw new RangeError('a key that the merge reads is truncated or not valid UTF-8');
     reads.push(key);
     at = end;
   }

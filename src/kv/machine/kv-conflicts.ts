@@ -1,7 +1,7 @@
 import { bytesOf, textOf } from '../../base/byte-codec.js';
 import type { KvOperation } from './kv-operation.js';
 
-/* The operations that bear on conflicts: patches, which lose field by field, and dismissals. */
+/* The operations that affect conflicts: patches, which conflict per field, and dismissals. */
 
 const PATCH_PROCEDURES: ReadonlySet<string> = new Set(['json-merge-patch@1', 'json-merge-patch-existing@1']);
 
@@ -43,19 +43,19 @@ function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
 }
 
 /*
- * A dismissal is a write on the key of the conflict, so it is replicated and permitted as any other. It has the form of
- * a merge that changes nothing, which every edition can apply.
+ * A dismissal is a write to the conflict's key, so it is replicated and authorized like any other. It is encoded as a
+ * no-op merge, which every edition can apply.
  */
 
 const DISMISSAL_PROCEDURE = 'first-wins@1';
 const DISMISSAL = '\u0000dismiss ';
 
-/** Makes the operation that dismisses the conflict of the losing write with this stamp, as text. */
+/** Creates the operation that dismisses the conflict of the losing write with this stamp. */
 export function dismissal(stamp: string): KvOperation {
   return { kind: 'merge', procedure: DISMISSAL_PROCEDURE, expects: null, value: bytesOf(DISMISSAL + stamp) };
 }
 
-/** The stamp, as text, of the write whose conflict the operation dismisses; null if it is no dismissal. */
+/** The stamp of the write whose conflict the operation dismisses; null if it is not a dismissal. */
 export function dismissed(operation: KvOperation): string | null {
   if (operation.kind !== 'merge' || operation.procedure !== DISMISSAL_PROCEDURE || operation.expects !== null)
     return null;

@@ -8,7 +8,7 @@ import type { Procedures } from './procedures.js';
 const { valueBytesMax } = DEFAULT_LIMITS;
 const BUFFER_MIN = 64;
 
-/** The current value in the form that the last operations need. Its bytes are made on demand. */
+/** The current value, in the representation that suits the last operations. It is serialized on demand. */
 type Form =
   | { readonly kind: 'absent' }
   | { readonly kind: 'bytes'; readonly value: Uint8Array }
@@ -22,10 +22,7 @@ type Form =
 const NONE: readonly Reading<Uint8Array>[] = [];
 const ABSENT: Form = { kind: 'absent' };
 
-/**
- * Folds operations on one key. A long run of operations of one kind costs as much as the operations, and not the size
- * of the value each time.
- */
+/** Folds operations on one key. A run of operations of one kind does not re-parse the value for each of them. */
 export class KvFolding implements Folding<KvOperation, Uint8Array> {
   #form: Form;
   #expires: number | null;
@@ -105,13 +102,13 @@ export class KvFolding implements Folding<KvOperation, Uint8Array> {
     }
   }
 
-  /** Replaces the value and the time at which it expires. */
+  /** Replaces the value and its expiry. */
   #begin(form: Form, expires: number | null): true {
     this.#expires = expires;
     return this.#become(form);
   }
 
-  /** Replaces the value, and keeps the time at which it expires. */
+  /** Replaces the value and keeps its expiry. */
   #become(form: Form): true {
     this.#form = form;
     return true;
@@ -191,10 +188,7 @@ export class KvFolding implements Folding<KvOperation, Uint8Array> {
   }
 }
 
-/**
- * The number that the value holds in decimal digits, as `String` writes it; null if it holds none, or one beyond 2^53 -
- * 1.
- */
+/** Parses a canonical decimal integer, as `String` writes it; null if the value is not one, or exceeds 2^53 - 1. */
 export function integerOf(value: Uint8Array): number | null {
   // The longest number has a sign and sixteen digits.
   if (value.length > 17) return null;

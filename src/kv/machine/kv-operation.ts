@@ -1,6 +1,6 @@
 /** A time to live, which begins when the operation is accepted. */
 export interface Lasting {
-  /** A whole number of milliseconds from 1 to TTL_MS_MAX; absent if the value never expires. */
+  /** An integer from 1 to TTL_MS_MAX; absent if the value never expires. */
   readonly ttlMs?: number;
   /**
    * The accept time at which the value expires. The replica that accepts the operation sets it, and it never changes.
@@ -9,7 +9,7 @@ export interface Lasting {
 }
 
 export type KvOperation =
-  /** Sets the value, whatever was there. */
+  /** Sets the value unconditionally. */
   | ({ readonly kind: 'put'; readonly value: Uint8Array } & Lasting)
   /** Removes the key. */
   | { readonly kind: 'delete' }
@@ -23,9 +23,8 @@ export type KvOperation =
   /** Sets the value if the key is absent. */
   | ({ readonly kind: 'putIfAbsent'; readonly value: Uint8Array } & Lasting)
   /**
-   * Sets the value if the key holds what is expected: these bytes, or nothing. Otherwise the procedure, `name@version`,
-   * decides from the values. If `expects` is null, the procedure always decides. It also receives the values of the
-   * keys in `reads`.
+   * Sets the value if the key matches `expects`. Otherwise, or if `expects` is null, the procedure (`name@version`)
+   * computes the result. It also receives the values of the keys in `reads`.
    */
   | {
       readonly kind: 'merge';
@@ -35,11 +34,11 @@ export type KvOperation =
       /** The other keys that the procedure reads, 1 to READS_MAX; absent if it reads none. */
       readonly reads?: readonly string[];
       /**
-       * Says that the procedure does not round numbers, as it does in release 0.1.0. The accepting replica sets it if
-       * no member is known to run that release. On disk and among replicas the procedure then has a name that the
-       * release does not know, so that it never guesses the result.
+       * Selects the variant of the procedure that does not round numbers as release 0.1.0 does. The accepting replica
+       * sets it if no member is known to run that release. On disk and between replicas the procedure then has a name
+       * unknown to that release, so it never computes a different result.
        */
       readonly exact?: true;
     }
-  /** Sets a snapshot value, which stands for compacted operations. No client sends it. */
+  /** Sets a snapshot value, which replaces compacted operations. No client sends it. */
   | { readonly kind: 'total'; readonly value: Uint8Array; readonly expires?: number };

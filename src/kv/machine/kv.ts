@@ -17,7 +17,7 @@ const MERGE_BYTES = 6;
 const READ_BYTES = 2;
 const NO_KEYS: readonly string[] = [];
 const NO_BYTES = new Uint8Array();
-/** The size of a time to live and its end, in bytes. */
+/** The encoded size of a time to live and its expiry. */
 const TTL_BYTES = 16;
 
 const { kindOf, bodyOf } = kvOperationCodec;
@@ -25,9 +25,9 @@ const { kindOf, bodyOf } = kvOperationCodec;
 export { type KvOperation, kvOperationCodec };
 
 /**
- * Makes the key-value store with these merge procedures. A put and a delete are blind. All other operations read the
- * value at their place in the order, and change nothing if it is of the wrong kind or the result would exceed a limit
- * (docs/reference/guarantees.md, "Operations").
+ * Creates the key-value state machine with these merge procedures. Puts and deletes are blind. All other operations
+ * read the value at their position in the order, and have no effect on a type mismatch or if the result would exceed a
+ * limit (docs/reference/guarantees.md, "Operations").
  */
 export function kvMachineWith(procedures: Procedures): StateMachine<KvOperation, Uint8Array> {
   return {
@@ -78,8 +78,8 @@ export function kvMachineWith(procedures: Procedures): StateMachine<KvOperation,
 }
 
 /**
- * Fixes what must stay the same when the operation gets other stamps: the end of a time to live, counted from the first
- * stamp, and whether a merge is exact.
+ * Pins the fields that must not change if the operation is restamped: the expiry, counted from the first stamp, and
+ * whether a merge is exact.
  */
 function accepted(operation: KvOperation, after: (ms: number) => number, amongReleased: boolean): KvOperation {
   if (operation.kind === 'merge') {
@@ -112,7 +112,7 @@ function mayLast(operation: KvOperation): operation is Extract<KvOperation, { ki
   return operation.kind === 'put' || operation.kind === 'putIfAbsent';
 }
 
-/** The key-value store with the ready procedures alone. */
+/** The key-value state machine with only the built-in procedures. */
 export const kvMachine = kvMachineWith(new Procedures());
 
 function sizeOf(operation: KvOperation): number {
@@ -141,7 +141,7 @@ function mergeBytes({ procedure, expects, value, reads = [] }: Extract<KvOperati
   return MERGE_BYTES + procedure.length + value.length + (expects instanceof Uint8Array ? expects.length : 0) + keys;
 }
 
-/** Says why a program may not submit the operation; null if it may. */
+/** Validates an operation from a client. Returns the error, or null. */
 export function checkOperation(operation: KvOperation): BaristaError | null {
   switch (operation.kind) {
     case 'delete':
@@ -149,20 +149,20 @@ export function checkOperation(operation: KvOperation): BaristaError | null {
     case 'increment':
       return Number.isSafeInteger(operation.by)
         ? null
-        : wrong(`${operation.by} is no whole number within 2^53 - 1`, 'Count in whole numbers, as in cents.');
+        : wrong(`${operation.by} is not a safe integer`, 'Use integers within 2^53 - 1; for money, count in cents.');
     case 'append':
       return checkValue(operation.bytes);
     case 'setAdd':
     case 'setRemove': {
       const bytes = utf8Length(operation.member);
-      if (bytes < 0) return wrong('the member holds half of a surrogate pair, which has no UTF-8 form', MEMBERS);
+      if (bytes < 0) return wrong('the member contains a lone surrogate, which cannot be encoded as UTF-8', MEMBERS);
       const { memberBytesMax } = DEFAULT_LIMITS;
-      return bytes <= memberBytesMax ? null : wrong(`the member takes ${grouped(bytes)} bytes`, MEMBERS);
+      return bytes <= memberBytesMax ? null : wrong(`the member is ${grouped(bytes)} bytes`, MEMBERS);
     }
     case 'merge': {
       if (!isProcedureName(operation.procedure)) {
         const name = JSON.stringify(operation.procedure);
-        return wrong(`${name} is no name of a merge procedure`, 'Name it with its version, as in keep-both@1.');
+        return wrong(`${name} is not a valid merge procedure name`, 'Include the version, as in keep-both@1.');
       }
       const unreadable = operation.reads === undefined ? null : checkReads(operation.reads);
       if (unreadable !== null) return unreadable;
@@ -171,14 +171,14 @@ export function checkOperation(operation: KvOperation): BaristaError | null {
       return bytes <= valueBytesMax
         ? null
         : wrong(
-            `the value, what is expected, the procedure's name and the keys it reads take ${grouped(bytes)} bytes together, and may take ${grouped(valueBytesMax)}`,
+            `the value, expected value, procedure name and read keys total ${grouped(bytes)} bytes, and the limit is ${grouped(valueBytesMax)}`,
             TOO_LONG,
           );
     }
     case 'total':
       return wrong(
-        'a total stands for operations that were folded: only replicas write it',
-        'Send the operation itself.',
+        'clients cannot write a total: replicas create it during compaction',
+        'Send the original operation.',
       );
     default:
       return checkTtl(operation) ?? checkValue(operation.value);
@@ -186,16 +186,15 @@ export function checkOperation(operation: KvOperation): BaristaError | null {
 }
 
 function checkTtl({ ttlMs, expires }: Lasting): BaristaError | null {
-  if (expires !== undefined)
-    return wrong('a client does not say when a value expires', 'Say for how long it is to stay: ttlMs.');
+  if (expires !== undefined) return wrong('clients cannot set an absolute expiry', 'Set a time to live with ttlMs.');
   if (ttlMs === undefined || (Number.isSafeInteger(ttlMs) && ttlMs >= 1 && ttlMs <= TTL_MS_MAX)) return null;
   return wrong(
-    `a time to live of ${ttlMs} ms`,
-    `It is a whole number of milliseconds from 1 to ${grouped(TTL_MS_MAX)}, ten years.`,
+    `invalid time to live: ${ttlMs} ms`,
+    `Use an integer from 1 to ${grouped(TTL_MS_MAX)} milliseconds (ten years).`,
   );
 }
 
-const MEMBERS = 'Members are texts of at most 4,096 bytes.';
+const MEMBERS = 'Set members are strings of at most 4,096 bytes.';
 
 function wrong(message: string, advice: string): BaristaError {
   return new BaristaError('ERR_INVALID_VALUE', message, { advice });

@@ -1,11 +1,8 @@
-/** The input of a merge procedure. Its byte arrays are those of the store, and must not be changed. */
+/** The input of a merge procedure. Its byte arrays belong to the store, and must not be modified. */
 export interface MergeCall {
   /** The value that the operation carries. */
   readonly value: Uint8Array;
-  /**
-   * The value that the writer expected under the key; undefined if it expected the key to be absent, or nothing in
-   * particular.
-   */
+  /** The value that the writer expected; undefined if it expected an absent key, or had no expectation. */
   readonly expected: Uint8Array | undefined;
   /** The current value of the key; undefined if the key is absent. */
   readonly current: Uint8Array | undefined;
@@ -17,7 +14,7 @@ export interface MergeCall {
 }
 
 /**
- * Returns the new value of the key; undefined leaves the key unchanged. A merge must depend on the call alone, so that
- * every replica gets the same result, and must never throw.
+ * Returns the new value of the key; undefined leaves the key unchanged. A merge must be a pure function of its input,
+ * so that every replica gets the same result, and must never throw.
  */
 export type Merge = (call: MergeCall) => Uint8Array | undefined;

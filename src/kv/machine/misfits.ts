@@ -7,19 +7,17 @@ import type { KvOperation } from './kv-operation.js';
 
 const { valueBytesMax } = DEFAULT_LIMITS;
 
-/** The number of characters that a message shows of a value. */
+/** The maximum number of characters of a value that a message shows. */
 const SHOWN_MAX = 40;
 
-/** True if the text is of the kind that a merge procedure reads. */
+/** True if the text has the type that a merge procedure requires. */
 type Reads = (text: string) => boolean;
 
 const isJson: Reads = (text) => jsonIn(text) !== undefined;
 const isArray: Reads = (text) => isArrayText(jsonIn(text)?.json);
 const isObject: Reads = (text) => isObjectText(jsonIn(text)?.json);
 
-/**
- * The kinds of text that the ready procedures read: as the value of the operation, and as the current value of the key.
- */
+/** The types that each built-in procedure requires of the operation's value and of the key's current value. */
 const MERGES: ReadonlyMap<string, readonly [value: Reads, current: Reads, kinds: readonly [string, string]]> = new Map([
   ['highest@1', [isNumberText, isNumberText, ['number', 'number']]],
   ['lowest@1', [isNumberText, isNumberText, ['number', 'number']]],
@@ -45,26 +43,26 @@ export function mayMisfit(operation: KvOperation): boolean {
 }
 
 /**
- * Says in words why the operation would leave `current` unchanged; null if `current` is of a kind that it applies to.
+ * Describes the type mismatch or limit that would make the operation a no-op on `current`; null if there is none.
  * `current` is undefined if the key is absent.
  */
 export function misfitOf(operation: KvOperation, current: Uint8Array | undefined): string | null {
   switch (operation.kind) {
     case 'increment': {
       const there = current === undefined ? 0 : integerOf(current);
-      if (there === null) return `${shown(current)} is no whole number within 2^53 - 1`;
+      if (there === null) return `${shown(current)} is not a safe integer`;
       return Number.isSafeInteger(there + operation.by)
         ? null
-        : `with ${operation.by} more, ${there} would be beyond 2^53 - 1`;
+        : `adding ${operation.by} to ${there} would exceed 2^53 - 1`;
     }
     case 'append':
-      return isTooLong(current, operation.bytes.length) ? 'the value would be longer than 1 MiB' : null;
+      return isTooLong(current, operation.bytes.length) ? 'the value would exceed 1 MiB' : null;
     case 'setAdd':
     case 'setRemove':
       if (current !== undefined && membersOf(current) === null)
-        return `${shown(current)} is no set, a JSON array of texts`;
+        return `${shown(current)} is not a set (a JSON array of strings)`;
       return operation.kind === 'setAdd' && isTooLong(current, operation.member.length)
-        ? 'the set would be longer than 1 MiB'
+        ? 'the set would exceed 1 MiB'
         : null;
     case 'merge':
       return misfitOfMerge(operation, current);
@@ -80,10 +78,10 @@ function misfitOfMerge(
   const known = MERGES.get(procedure);
   if (known === undefined) return null;
   const [readsValue, readsCurrent, [valueKind, currentKind]] = known;
-  if (!readsValue(textOf(value) ?? '')) return `the value is no ${valueKind}, which ${procedure} takes`;
+  if (!readsValue(textOf(value) ?? '')) return `the value is not the ${valueKind} that ${procedure} requires`;
   if (current === undefined && procedure === 'json-merge-patch-existing@1') return 'the key is absent';
   if (current === undefined || readsCurrent(textOf(current) ?? '')) return null;
-  return `${shown(current)} is no ${currentKind}, which ${procedure} takes`;
+  return `${shown(current)} is not the ${currentKind} that ${procedure} requires`;
 }
 
 function isTooLong(current: Uint8Array | undefined, more: number): boolean {
@@ -92,6 +90,6 @@ function isTooLong(current: Uint8Array | undefined, more: number): boolean {
 
 function shown(value: Uint8Array | undefined): string {
   const text = textOf(value ?? new Uint8Array());
-  if (text === null) return 'what is there';
+  if (text === null) return 'the current value';
   return JSON.stringify(text.length > SHOWN_MAX ? `${text.slice(0, SHOWN_MAX)}...` : text);
 }

@@ -9,21 +9,16 @@ export function isProcedureName(text: string): boolean {
   return NAME.test(text);
 }
 
-/**
- * The merge procedures that a replica knows, by `name@version`: the ready ones, and those that the program registered.
- */
+/** A replica's merge procedures by `name@version`: the built-in ones, and those that the program registered. */
 export class Procedures {
   readonly #known = new Map<string, Merge>(READY_PROCEDURES);
 
-  /**
-   * Finds a procedure. For merges that are not marked exact, `isExact` is false: then the ready procedures that read
-   * JSON behave as in release 0.1.0.
-   */
+  /** Finds a procedure. If `isExact` is false, the built-in JSON procedures behave as in release 0.1.0. */
   find(name: string, isExact = true): Merge | undefined {
     return (isExact ? EXACT_PROCEDURES.get(name) : undefined) ?? this.#known.get(name);
   }
 
-  /** Registers a procedure. Returns false if the name is taken, because the behaviour behind a name never changes. */
+  /** Registers a procedure. Returns false if the name is taken, because the behaviour of a name never changes. */
   add(name: string, merge: Merge): boolean {
     if (this.#known.has(name) || exactUnder(name) !== undefined) return false;
     this.#known.set(name, merge);

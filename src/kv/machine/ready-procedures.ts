@@ -3,27 +3,27 @@ import { jsonMergePatchExisting } from './exact-procedures.js';
 import type { Merge, MergeCall } from './merge.js';
 
 /*
- * The merge procedures that every replica has. The behaviour behind a name and version never changes: another behaviour
- * gets another version. Each procedure reads UTF-8 texts, and leaves the key unchanged if it finds anything else.
+ * The built-in merge procedures. The behaviour of a name and version never changes; new behaviour gets a new version.
+ * Each procedure reads UTF-8, and leaves the key unchanged on any other input.
  *
- * The procedures that read JSON do so as release 0.1.0 does: as floating-point numbers, which rounds integers beyond
- * 2^53 and turns numbers beyond 1e308 into null. They serve merges that were accepted by that release or beside it,
- * whose result must be the same on every replica. All other merges use exact-procedures.ts.
+ * The JSON procedures parse numbers as floating point, like release 0.1.0, which rounds integers beyond 2^53 and turns
+ * numbers beyond 1e308 into null. They apply merges accepted by that release or in a cluster that includes it, whose
+ * result must be the same on every replica. All other merges use exact-procedures.ts.
  */
 
-/** The deepest JSON that procedures read. Stacks differ between machines, and no merge may depend on where one ends. */
+/** The maximum JSON nesting. Stack sizes differ between machines, and a merge result must not depend on them. */
 const DEPTH_MAX = 100;
 
 type Json = null | boolean | number | string | readonly Json[] | { readonly [name: string]: Json };
 
 const UNCHANGED = undefined;
 
-/** Keeps the value that was there first. */
+/** Keeps the existing value. */
 const firstWins: Merge = () => UNCHANGED;
 
 /**
- * Keeps texts that were written concurrently, in the order of their writes, each once: `{"kept":["12","14"]}`. To
- * resolve the conflict, a client puts one text and expects the kept ones.
+ * Keeps concurrently written strings in write order, without duplicates: `{"kept":["12","14"]}`. To resolve the
+ * conflict, a client writes one string with the kept ones as the expected value.
  */
 const keepBoth: Merge = ({ value, current }) => {
   const added = textOf(value);
@@ -42,7 +42,7 @@ function keptOf(text: string): readonly string[] | null {
   return Array.isArray(kept) && kept.every((item): item is string => typeof item === 'string') ? kept : null;
 }
 
-/** Keeps the greatest or the least number, as JSON writes them. */
+/** Keeps the greatest or the least JSON number. */
 function outermost(isBeyond: (a: number, b: number) => boolean): Merge {
   return ({ value, current }) => {
     const written = numberOf(value);

@@ -3,7 +3,7 @@ import { BaristaError } from '../../base/errors.js';
 import type { Origin } from '../../base/ids.js';
 import { FIRST_SEGMENT } from '../../disk/write-ahead-log.js';
 
-/** The version of the format on disk. It rises with every change. */
+/** The on-disk format version. Increment it with every change. */
 const FORMAT = 2;
 
 /**
@@ -15,7 +15,7 @@ export interface StoredPart {
   readonly upTo: string;
 }
 
-/** Describes a checkpoint as a whole. */
+/** The metadata of a checkpoint. */
 export interface CheckpointMeta {
   /** The first segment of the log whose changes the fields below do not include. */
   readonly segment: number;
@@ -38,7 +38,7 @@ export interface CheckpointMeta {
 /** The encoded state of a replica that has saved none. */
 export const NO_STATE = new Uint8Array();
 
-/** The description that holds before the first checkpoint. */
+/** The metadata before the first checkpoint. */
 export const NO_CHECKPOINT: CheckpointMeta = {
   segment: FIRST_SEGMENT,
   from: FIRST_SEGMENT,
@@ -74,12 +74,12 @@ export function encodeMeta(meta: CheckpointMeta): Uint8Array {
   return writer.take();
 }
 
-/** Throws ERR_CORRUPT if the format is another, and a RangeError if the bytes are not an encoded description. */
+/** Throws ERR_CORRUPT for another format version, and a RangeError for malformed bytes. */
 export function decodeMeta(bytes: Uint8Array): CheckpointMeta {
   const reader = new ByteReader(bytes);
   const format = reader.number();
   if (format !== FORMAT) {
-    const message = `the data directory is of format ${format}, this version reads ${FORMAT}`;
+    const message = `the data directory has format ${format}, but this version reads ${FORMAT}`;
     throw new BaristaError('ERR_CORRUPT', message);
   }
   const [segment, from, size] = [reader.number(), reader.number(), reader.number()];

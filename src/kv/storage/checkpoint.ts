@@ -9,20 +9,20 @@ import { noEntry, type OriginDictionary, type RecordFormat } from './record-form
 import type { PutEntry, RunChanges, Table, TableChanges } from './table.js';
 
 /**
- * The least number of parts. Each part makes LMDB write new copies of the pages that it changes, and lets it reuse the
- * pages that the part before the last replaced. So more parts leave fewer unused pages in the file.
+ * The minimum number of parts. LMDB copies the pages that a part changes, and can reuse those replaced two parts
+ * earlier. So more parts leave fewer free pages in the file.
  */
 const PARTS_MIN = 8;
 
 type OriginChanges = readonly [ordinal: number, changes: RunChanges];
 
 /**
- * Commits a layer to the table in parts, each a range of keys. So no part blocks this thread for long, and the table,
- * which writes a new copy of every page that changes, can reuse the pages that earlier parts replaced.
+ * Commits a layer to the table in parts, each a key range. No part blocks this thread for long, and the copy-on-write
+ * table can reuse the pages that earlier parts replaced.
  *
- * Between two parts the table holds some keys with the changes of the layer and others without. Its description
- * includes all changes from the first part on, and names the stored parts (`StoredPart`). Opening then replays for each
- * key the changes that its part did not have. Runs are stored first, because storing them twice changes nothing.
+ * Between two parts, only some keys in the table have the layer's changes. The metadata includes all changes from the
+ * first part on, and lists the stored parts (`StoredPart`). Recovery then replays only the changes that each key's part
+ * is missing. Runs are stored first, because storing them is idempotent.
  */
 export class Checkpoint<Op> {
   readonly #table: Table;
@@ -31,11 +31,12 @@ export class Checkpoint<Op> {
   readonly #runs: OriginChanges[][];
   readonly #layer: Layer<Op>;
   readonly #keys: KeyRange[];
-  /** The parts that are stored. */
+  /** The parts stored so far. */
   #parts: readonly StoredPart[];
 
   /**
-   * `meta` describes the checkpoint with this layer, except that its `from` and `parts` are still those from before.
+   * `meta` describes the checkpoint including this layer, except that `from` and `parts` still have their previous
+   * values.
    */
   constructor(
     table: Table,
@@ -54,13 +55,13 @@ export class Checkpoint<Op> {
     this.#keys = divideKeys(layer.entries.keys(), Math.min(commitKeys, Math.ceil(layer.entries.size / PARTS_MIN)));
   }
 
-  /** Stores the remaining parts. Answers null, or the error and the parts that are stored. */
+  /** Stores the remaining parts. Completes with null, or with the error and the parts stored so far. */
   run(done: (failure: { readonly parts: readonly StoredPart[]; readonly error: BaristaError } | null) => void): void {
     const runs = this.#runs.shift() ?? [];
     const range = (this.#runs.length > 0 ? undefined : this.#keys.shift()) ?? NO_KEYS;
     const isLast = this.#runs.length === 0 && this.#keys.length === 0;
     const { segment } = this.#meta;
-    // Parts are named by their last key in the order of code units.
+    // A part is identified by its last key in UTF-16 order.
     const keys = range.from === null ? range.keys.sort() : range.keys;
     const upTo = keys.at(-1);
     const parts =
@@ -116,15 +117,15 @@ function divideRuns<Op>(layer: Layer<Op>, dictionary: OriginDictionary, writesMa
 interface KeyRange {
   readonly keys: string[];
   /**
-   * The position of the first key in the layer, if the layer has its keys in order. Otherwise null, and `keys` is not
-   * in order either.
+   * The index of the first key in the layer, if the layer's keys are sorted. Otherwise null, and `keys` is unsorted
+   * too.
    */
   readonly from: number | null;
 }
 
 const NO_KEYS: KeyRange = { keys: [], from: null };
 
-/** Divides keys into consecutive ranges of about `length` keys. */
+/** Splits keys into consecutive ranges of about `length` keys. */
 function divideKeys(keys: readonly string[], length: number): KeyRange[] {
   const count = Math.ceil(keys.length / length);
   if (keys.every((key, at) => at === 0 || (keys[at - 1] as string) < key)) {
@@ -133,7 +134,7 @@ function divideKeys(keys: readonly string[], length: number): KeyRange[] {
       from: i * length,
     }));
   }
-  // Keys are in the order in which they changed, so every n-th one is as good as a random choice.
+  // Keys are in modification order, so every n-th one is as good as a random sample.
   const step = Math.max(1, Math.floor(keys.length / (16 * count)));
   const sample: string[] = [];
   for (let at = 0; at < keys.length; at += step) sample.push(keys[at] as string);

@@ -27,11 +27,11 @@ import {
 import { readRun } from './run-reader.js';
 import type { Table } from './table.js';
 
-/** The further growth of the log during a checkpoint at which flushes begin to wait for the checkpoint. */
+/** The log growth during a checkpoint at which flushes start to wait for the checkpoint. */
 const CHECKPOINT_LAG_BYTES_MAX = 64 * 1024 * 1024;
 /**
- * The least size of the log for which a clean shutdown makes a checkpoint, so that the log takes no space and the next
- * start no time.
+ * The minimum log size at which a clean shutdown writes a checkpoint, to free the log's space and speed up the next
+ * start.
  */
 const CHECKPOINT_AT_END_BYTES = 64 * 1024;
 
@@ -40,26 +40,24 @@ export interface DurableConfig<Op> {
   readonly table: Table;
   readonly codec: OperationCodec<Op>;
   readonly checksum: (bytes: Uint8Array) => number;
-  /** Replaces some of `STORAGE_LIMITS`. */
+  /** Overrides for `STORAGE_LIMITS`. */
   readonly limits?: Partial<StorageLimits>;
   readonly logOptions?: WriteAheadLogOptions;
   /** Called when a checkpoint fails. No data is lost, but the log grows until a later checkpoint succeeds. */
   readonly onCheckpointFailure?: (error: BaristaError) => void;
-  /** Default: nobody counts. */
   readonly metrics?: Metrics | undefined;
 }
 
-/** The number of further keys that must change before a failed checkpoint is tried again. */
+/** The number of additional keys that must change before a failed checkpoint is retried. */
 const RETRY_KEYS = 8_192;
 
 /**
- * Stores a replica's data durably. Changes go to a write-ahead log, with one sync for all callers that wait, and into a
- * layer in memory. From time to time a checkpoint commits the layer to a table on disk, without delaying any write, and
- * the log before it is dropped. Reads look into the live layer, the layer that is being committed, and the table.
+ * Stores a replica's data durably. Changes go to a write-ahead log, with group commit, and to an in-memory layer.
+ * Periodically, a checkpoint commits the layer to a table on disk without blocking writes, and drops the older log.
+ * Reads search the live layer, the frozen layer being committed, and the table.
  *
- * So opening replays only the log since the last checkpoint, memory holds at most two layers, and a crash takes back
- * the unflushed changes and nothing else: the records of one flush are one group of the log, which is there whole or
- * not at all.
+ * So opening replays only the log since the last checkpoint, memory holds at most two layers, and a crash rolls back
+ * exactly the unflushed changes: the records of one flush form one atomic group of the log.
  */
 export class DurableStorage<Op> implements FlushedStorage<Op> {
   readonly #config: DurableConfig<Op>;
@@ -85,15 +83,15 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
   /** The error of the last checkpoint; null if it succeeded. */
   #checkpointFailure: BaristaError | null = null;
   /**
-   * The bytes of log that failed checkpoints left, without `#logBytes`, and the number of changed keys when the last
-   * one failed.
+   * The log bytes left by failed checkpoints, excluding `#logBytes`, and the number of changed keys at the last
+   * failure.
    */
   #leftBytes = 0;
   #leftKeys = 0;
-  /** Flushes that are done and wait for the checkpoint to catch up. They are called when it ends. */
+  /** Completed flushes whose callbacks wait for the lagging checkpoint to finish. */
   #behind: (() => void)[] = [];
 
-  /** Throws ERR_CORRUPT if the files are damaged. */
+  /** Throws ERR_CORRUPT if the files are corrupt. */
   constructor(config: DurableConfig<Op>) {
     this.#config = config;
     this.#limits = { ...STORAGE_LIMITS, ...config.limits };
@@ -239,10 +237,9 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
   }
 
   /**
-   * Continues after a failed flush: drops the changes that were not acknowledged, and reads the disk again. Every
-   * change since the last successful flush is taken back, except for those of the failed flush if they reached the disk
-   * whole. Fails while the disk cannot be read, and with ERR_CLOSED once the storage is being closed, because the files
-   * may belong to another process by then.
+   * Recovers from a failed flush by reloading from disk. Every change since the last successful flush is rolled back,
+   * except those of the failed flush if all of them reached the disk. Fails while the disk is unreadable, and with
+   * ERR_CLOSED once the storage is closing, because another process may own the files by then.
    */
   recover(done: Done<void>): void {
     this.#afterCheckpoint(() =>
@@ -296,7 +293,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
     this.#highestTime = meta.highestTime;
     const { directory, checksum, logOptions = {} } = this.#config;
     const replay = (record: Uint8Array, segment: number): void =>
-      readable('a record of the log', () => this.#replay(record, segment, meta));
+      readable('a log record', () => this.#replay(record, segment, meta));
     return WriteAheadLog.open(directory, checksum, meta.from, replay, logOptions);
   }
 
@@ -308,7 +305,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
     this.#logBytes += record.length;
     const change = this.#format.decodeChange(record);
     if (segment >= meta.segment) return this.#apply(change);
-    // The process ended during this checkpoint. Its numbers include the change, but its entries may not.
+    // The process exited during this checkpoint. Its counters include the change, but its entries may not.
     const key = keyOf(change);
     if (key === null || meta.parts.some((part) => segment < part.segment && key <= part.upTo)) return;
     this.#apply(change);
@@ -320,8 +317,9 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
     const { table } = this.#config;
     const bytes = table.meta();
     if (bytes !== undefined) return readable('the checkpoint', () => decodeMeta(bytes));
-    // Keys are always committed together with a description.
-    if (table.keys().next().done !== true) throw new BaristaError('ERR_CORRUPT', 'the checkpoint has only its keys');
+    // Keys are always committed together with metadata.
+    if (table.keys().next().done !== true)
+      throw new BaristaError('ERR_CORRUPT', 'the checkpoint has keys but no metadata');
     return NO_CHECKPOINT;
   }
 
@@ -382,7 +380,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
         }
         const entry = this.#layers.toChange(write.key);
         if (isEmpty(entry)) this.#keyCount += 1;
-        // Inserting into an empty array would make room for many writes, and most keys have one.
+        // Inserting into an empty array would over-allocate, and most keys have one write.
         if (entry.history.length === 0) entry.history = [write];
         else entry.history.splice(position, 0, write);
         this.#noteWrite(write, false);
@@ -409,7 +407,8 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
         this.#seen.lower(change.origin, change.acceptTime);
         break;
       case 'origin':
-        if (this.#dictionary.find(change.origin) !== undefined) throw new RangeError(`${change.origin} came twice`);
+        if (this.#dictionary.find(change.origin) !== undefined)
+          throw new RangeError(`duplicate origin ${change.origin}`);
         this.#dictionary.add(change.origin);
         break;
       case 'state':
@@ -485,7 +484,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
     done(failure === null ? succeed(undefined) : fail(failure));
   }
 
-  /** True if checkpoints fail and the layers hold as much as they may. */
+  /** True if checkpoints are failing and the layers have reached their size limit. */
   #isOverfull(): boolean {
     if (this.#checkpointFailure === null) return false;
     const { live } = this.#layers;
@@ -499,7 +498,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
     return this.#checkpointFailure === null ? layerKeysMax : Math.max(layerKeysMax, this.#leftKeys + RETRY_KEYS);
   }
 
-  /** Delays the answer while a checkpoint lags too far behind, so that the layers stay bounded. */
+  /** Delays the callback while a checkpoint lags too far behind, so that the layers stay bounded. */
   #answerInStep(done: Done<void>, outcome: Outcome<void>): void {
     if (this.#layers.frozen !== null && this.#exceeds(CHECKPOINT_LAG_BYTES_MAX, 2 * this.#limits.layerKeysMax))
       this.#behind.push(() => done(outcome));
@@ -508,8 +507,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
 
   #exceeds(bytes: number, keys: number): boolean {
     const { live } = this.#layers;
-    // A key with a long history is written again as a whole, so the checkpoint waits until as much other data has
-    // changed.
+    // A key with a long history is rewritten in full, so the checkpoint waits until as much other data has changed.
     const due = Math.max(bytes, 2 * live.copiedBytesMost);
     return this.#logBytes + live.copiedBytes >= due || live.entries.size >= keys;
   }
@@ -527,11 +525,11 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
         this.#layers.letGo();
         // Segments that cannot be removed are removed by the next checkpoint, or when the log is opened.
         this.#log.dropBefore(meta.segment);
-        // Changes that came meanwhile may be the last for a long time, and may free much of the table.
+        // The changes made meanwhile may be the last for a long time, and may free much of the table.
         this.#dirty ||= this.#layers.live.copiedBytes >= STORAGE_LIMITS.checkpointLogBytes;
       } else {
         this.#parts = failure.parts;
-        // The checkpoint has no effect: the log keeps everything that the layer holds.
+        // The checkpoint failed, but the log still has everything in the layer.
         layer.storedInPart();
         this.#layers.takeBack();
         this.#leftKeys = this.#layers.live.entries.size;

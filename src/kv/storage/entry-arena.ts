@@ -2,14 +2,14 @@ import { type BytesPart, ByteWriter } from '../../base/byte-codec.js';
 import { STORAGE_LIMITS } from '../../disk/limits.js';
 import { RECORD_HEADER_BYTES } from '../../disk/write-ahead-log.js';
 
-/** The limit of the offsets in a piece at which entries begin. */
+/** The upper bound on an entry's offset within its chunk. */
 const PLACES_A_PIECE = 2 ** 22;
-/** The length of an entry stands before it, as before a record of the log. */
+/** Each entry is prefixed with its length, like a log record. */
 const LENGTH_BYTES = RECORD_HEADER_BYTES;
 
 /**
- * Stores encoded entries one after the other in large pieces of memory, and finds each by a number. So the changes that
- * are kept until the next checkpoint are not objects, which the garbage collector would copy twice and scan ever after.
+ * Packs encoded entries into large chunks of memory, and identifies each by a number. The changes kept until the next
+ * checkpoint are thus not objects, which the garbage collector would copy twice and then keep scanning.
  */
 export class EntryArena {
   #writer: ByteWriter | null = null;

@@ -9,12 +9,12 @@ import { type Entry, entryOfFirst, noEntry, type RecordFormat } from './record-f
 import { SortedKeys } from './sorted-keys.js';
 import type { RunChanges, Table } from './table.js';
 
-/** The size on disk of all long entries that are cached, in bytes. */
+/** The maximum total on-disk size of the cached long entries. */
 const LONG_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * Finds the data of each key. The live layer holds the changes since the last checkpoint. Below it is the frozen layer,
- * while one is being committed, and below both is the table.
+ * Looks up keys in three levels: the live layer with the changes since the last checkpoint, the frozen layer while one
+ * is being committed, and the table.
  */
 export class Layers<Op> {
   readonly #format: RecordFormat<Op>;
@@ -25,18 +25,14 @@ export class Layers<Op> {
   #frozen: Layer<Op> | null = null;
   /** The number of times that the data below the live layer has changed. */
   #generation = 0;
-  /**
-   * The last key that was looked up, with its entry. One step reads the snapshot value and the history of a key, and
-   * then changes it.
-   */
+  /** The last lookup. One step typically reads a key's snapshot value and history, and then changes the key. */
   #last: Found<Op> | null = null;
   /** The last key that was looked up, if there is no data for it. */
   #lastAbsent: string | null = null;
   /** The write that was added last, if it is the first of its key and the key was not looked up since. */
   #lastAdded: Write<Op> | null = null;
   /**
-   * Caches entries of the table. Layers are searched first, so the cache may be outdated for their keys until they are
-   * committed.
+   * Caches table entries. Layers are searched first, so the cache may be stale for their keys until they are committed.
    */
   readonly #cache: EntryCache<Op>;
   /** Caches long entries of the table, because decoding them takes long. */
@@ -45,8 +41,7 @@ export class Layers<Op> {
   readonly #known: BloomFilter;
 
   /**
-   * `isTableEmpty` is true if the table has no data. Otherwise `isTablePartial` is true if the table has a part of what
-   * the live layer will hold again.
+   * `isTablePartial` is true if the table already has some of the changes that will be replayed into the live layer.
    */
   constructor(
     format: RecordFormat<Op>,
@@ -63,7 +58,7 @@ export class Layers<Op> {
     this.#known = new BloomFilter(isTableEmpty);
   }
 
-  /** The layer that takes changes. */
+  /** The layer that receives changes. */
   get live(): Layer<Op> {
     return this.#live;
   }
@@ -94,10 +89,7 @@ export class Layers<Op> {
     return found.in !== 'live layer' && isEmpty(found.entry);
   }
 
-  /**
-   * Finds the write on the key that has this stamp. It serves callers that go through many keys, each once, and
-   * therefore does not fill the cache.
-   */
+  /** Finds the key's write with this stamp. Meant for scans that visit each key once, so it does not fill the cache. */
   writeAt(key: string, origin: Origin, acceptTime: number): Write<Op> | null {
     const entry = (this.#inLayers(key) ?? this.#long.get(key))?.entry;
     const stored = entry === undefined ? this.#table.entry(key) : undefined;
@@ -109,15 +101,12 @@ export class Layers<Op> {
     const { base, history } = entry ?? (isLong ? this.#keepLong(found) : (found ?? NOTHING)).entry;
     if (origin === EXPIRING) return base;
     const isIt = (write: Write<Op> | undefined): boolean => write?.acceptTime === acceptTime && write.origin === origin;
-    // Long histories are searched fast if they are in the order of accept times.
+    // Binary search finds the write if the history is ordered by accept time.
     const at = countBefore(history.length, (place) => (history[place] as Write<Op>).acceptTime < acceptTime);
     return (isIt(history[at]) ? history[at] : history.find(isIt)) ?? null;
   }
 
-  /**
-   * Caches a long entry. It will be needed again, by a reader of the key or by a run that comes to the next of its
-   * writes.
-   */
+  /** Caches a long entry. It will be needed again, by a reader of the key or by a run that reaches its next write. */
   #keepLong(found: Found<Op>): Found<Op> {
     const kept = this.#toKeep(found);
     if (this.#long.size >= this.#limits.longKeysMax || this.#longBytes + found.bytes > LONG_BYTES_MAX) {
@@ -267,27 +256,27 @@ export interface Found<Op> {
 }
 
 /**
- * Takes the place of an origin for snapshot values that expire. Their run is in the order of the times at which they
- * do. No origin has this name, because the name of an origin includes its incarnation.
+ * The pseudo-origin of snapshot values that expire. Their run is ordered by expiry. It cannot collide with a real
+ * origin, whose name includes an incarnation.
  */
 export const EXPIRING = 'expiring' as Origin;
 
-/** Stands for a write that the entry of its key holds. */
+/** Placeholder for a write that is stored in its key's entry. */
 export const IN_ENTRY = 'in entry';
 
-/** A write in a layer; null if the layer removes the write that the data below it has there. */
+/** A write in a layer; null is a tombstone for the write at that position in a lower level. */
 type LayerWrite<Op> = Write<Op> | typeof IN_ENTRY | null;
 
 /** The changes to the writes of one origin in a layer. */
 class LayerRun<Op> {
   readonly #sorted: SortedMap<RunPosition, LayerWrite<Op>>;
   /**
-   * Writes that came after all of those, in order, and were not read yet. Most writes do. The entries of their keys
-   * hold them.
+   * Fast path for most writes: those appended in order after all of `#sorted`, and not read yet. They are stored in
+   * their keys' entries.
    */
   #times: number[] = [];
   #keys: string[] = [];
-  /** The names of the places at which a write of this layer replaces one below it. */
+  /** The positions at which a write of this layer replaces one in a lower level. */
   readonly #replacing = new Set<string>();
   /** True if the data below this layer may already have some of these writes. */
   isOverPart: boolean;
@@ -313,7 +302,7 @@ class LayerRun<Op> {
     return this.#sorted;
   }
 
-  /** Goes up from the first write after `after`. Stays valid while writes are added and removed. */
+  /** Iterates in ascending order from the first write after `after`. Stays valid while writes are added and removed. */
   cursor(after: RunPosition): SortedCursor<RunPosition, LayerWrite<Op>> {
     const cursor = this.writes.cursor(after);
     return {
@@ -340,7 +329,7 @@ class LayerRun<Op> {
     return changes;
   }
 
-  /** Adds a write that the entry of its key holds. */
+  /** Adds a write that is stored in its key's entry. */
   insertInEntry(write: Write<Op>): void {
     const { acceptTime, key } = write;
     const last = this.#times.at(-1);
@@ -351,7 +340,7 @@ class LayerRun<Op> {
   }
 
   insert({ acceptTime, key }: RunPosition, write: Write<Op> | typeof IN_ENTRY): void {
-    // A copy of the place, because the write itself would keep its value in memory after its removal.
+    // Copy the position: using the write itself would keep its value in memory after its removal.
     const place = { acceptTime, key };
     const { writes } = this;
     if (writes.get(place) === null) this.#replacing.add(nameOf(place));
@@ -359,7 +348,7 @@ class LayerRun<Op> {
   }
 
   remove({ acceptTime, key }: RunPosition): void {
-    // A copy of the place, because places are compared much faster if all of them are made alike.
+    // Copy the position: comparisons are much faster if all positions have the same shape.
     const place = { acceptTime, key };
     const write = this.writes.get(place);
     const isBelow = write === undefined || (this.#replacing.size > 0 && this.#replacing.delete(nameOf(place)));
@@ -408,14 +397,14 @@ export class Layer<Op> {
   readonly entries: KeyTable<Entry<Op> | number>;
   readonly encoded: EntryArena;
   readonly runs = new Map<Origin, LayerRun<Op>>();
-  /** The size of the entries that were copied from the table, in bytes. */
+  /** The total size of the entries copied from the table. */
   copiedBytes = 0;
-  /** The size of the longest of them, in bytes. */
+  /** The size of the largest of them. */
   copiedBytesMost = 0;
   #isOverPart: boolean;
   readonly #chunkLengthMax: number;
   readonly #sortedKeys: SortedKeys;
-  /** The number of keys, counted from the first that was added, that are already in order. */
+  /** The number of keys, in insertion order, that were already added to `#sortedKeys`. */
   #sorted = 0;
 
   /**
@@ -491,12 +480,9 @@ export class Layer<Op> {
   }
 }
 
-/** The size on disk of the entries in each half, in bytes. */
+/** The maximum on-disk size of the entries in each half of the cache. */
 const BYTES_MAX = 4 * 1024 * 1024;
-/**
- * Longer entries are read from the table each time: one would displace many others, and the lookup is the least part of
- * its cost.
- */
+/** Larger entries are not cached: one would evict many others, and the lookup is a small part of its cost. */
 const ENTRY_BYTES_MAX = 16 * 1024;
 
 interface Keys {
@@ -506,14 +492,13 @@ interface Keys {
 }
 
 /**
- * Caches decoded entries of the table for keys that are looked up more than once. Keys that are looked up only once are
- * not cached. So reading through a store that is larger than the cache costs nothing here, and displaces nothing that
- * is in use.
+ * Caches decoded table entries for keys that are looked up more than once. So a scan of a store larger than the cache
+ * costs nothing here, and evicts nothing that is in use.
  *
- * The cache consists of two halves, so that it can drop old entries without keeping them in order. When the younger
- * half is full, it replaces the older one. An entry that is found in the older half is copied to the younger one.
+ * Two halves approximate LRU without ordering the entries. When the younger half is full, it replaces the older one. A
+ * hit in the older half is copied to the younger one.
  *
- * The owner must call `forget` for the keys whose entries in the table change.
+ * The owner must call `forget` for keys whose table entries change.
  */
 export class EntryCache<Op> {
   #younger = new Map<string, Found<Op>>();
@@ -557,7 +542,7 @@ export class EntryCache<Op> {
     this.#youngerBytes += found.bytes;
   }
 
-  /** Forgets the keys that are in `changed`. It goes through the smaller of both sets. */
+  /** Invalidates the keys in `changed`, iterating over the smaller of the two sets. */
   forget(changed: Keys): void {
     const size = this.#younger.size + this.#older.size;
     if (size === 0) return;

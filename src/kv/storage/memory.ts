@@ -8,15 +8,13 @@ import { afterTime, compareRunPositions, type RunPosition, type Write } from '..
 import type { Entry, OperationCodec } from './record-format.js';
 import { SortedKeys } from './sorted-keys.js';
 
-/**
- * Keeps all data in the memory of this process. Nothing survives its end, so every change counts as durable at once.
- */
+/** Keeps all data in memory. Nothing survives the process, so every change counts as durable immediately. */
 export class MemoryStorage<Op> implements FlushedStorage<Op> {
   readonly #entries = new Map<string, Entry<Op>>();
   readonly #sortedKeys = new SortedKeys(this.#entries);
-  /** The writes of each origin, by accept time and key. Each write serves as its own place. */
+  /** The writes of each origin, by accept time and key. Each write doubles as its own position. */
   readonly #runs = new Map<Origin, SortedMap<RunPosition, Write<Op>>>();
-  /** The snapshot values that expire, by the time at which they do and by key. */
+  /** The snapshot values that expire, by expiry and key. */
   readonly #expiring = new SortedMap<RunPosition, Write<Op>>(compareRunPositions);
   readonly #expiresOf: (operation: Op) => number | null;
   readonly #seen = new VersionVector();
@@ -70,7 +68,9 @@ export class MemoryStorage<Op> implements FlushedStorage<Op> {
       this.#runs.set(write.origin, run);
     }
     if (run.get(write) !== undefined) {
-      throw new RangeError(`two writes of ${write.origin} at ${write.acceptTime} on ${JSON.stringify(write.key)}`);
+      throw new RangeError(
+        `duplicate write from ${write.origin} at ${write.acceptTime} on key ${JSON.stringify(write.key)}`,
+      );
     }
     run.set(write, write);
     this.#size += 1;
@@ -195,7 +195,7 @@ function* writesOf<Op>(
   return undefined;
 }
 
-/** Copies the state, because the caller goes on to change its vectors. */
+/** Copies the state, because the caller keeps modifying its vectors. */
 function copyOf(state: ReplicaState): ReplicaState {
   const { baseVector, replaced, retired, resume, store } = state;
   return {

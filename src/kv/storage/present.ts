@@ -5,7 +5,7 @@ import type { Layer } from './layers.js';
 import type { Entry, RecordFormat } from './record-format.js';
 import type { Table } from './table.js';
 
-/** The layers from the uppermost down; null for a layer that does not exist. */
+/** The layers from top to bottom; null for a layer that does not exist. */
 type Layers<Op> = readonly (Layer<Op> | null)[];
 
 /** The keys after `after` that have data in the layers or in the table below them. */
@@ -26,10 +26,7 @@ interface Walk<Op> {
   readonly visit: Visit<Op>;
 }
 
-/**
- * Visits keys with their entries, as `walk` of a storage does. It goes through the table once, and adds the changes of
- * the layers in between.
- */
+/** Implements a storage's `walk`: scans the table once, merging in the changes of the layers. */
 export function walkPresent<Op>(
   table: Table,
   all: Layers<Op>,

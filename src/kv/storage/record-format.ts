@@ -16,7 +16,6 @@ export interface Entry<Op> {
   history: Write<Op>[];
 }
 
-/** Makes the entry of a key without data. */
 export function noEntry<Op>(): Entry<Op> {
   return { base: null, history: [] };
 }
@@ -55,14 +54,14 @@ const UNSEEN = 10;
 const FIRST = 11;
 const REMOVE_MORE = 12;
 
-/** Marks that are added to twice the kind of a write. `PART` came later, and is larger than every doubled kind. */
+/** Flags that are added to twice the kind of a write. `PART` came later, and is larger than every doubled kind. */
 const RESUBMITTED = 1;
 const PART = 64;
-/** Says that the write's knowledge of other writes on its key follows the operation. */
+/** Flags that the operation is followed by the write's causality: its knowledge of other writes to its key. */
 const KNOWS = 128;
 const KIND_WORD_MAX = 255;
 
-/* The parts of that knowledge that follow. */
+/* Flags for the causality fields that follow. */
 const HAS_AFTER = 1;
 const HAS_OVER = 2;
 const REPLACED = 4;
@@ -172,7 +171,7 @@ export class RecordFormat<Op> {
       case STATE:
         return { kind: 'state', state: reader.bytes() };
       default:
-        throw new RangeError(`no change is of kind ${kind}`);
+        throw new RangeError(`unknown change kind ${kind}`);
     }
   }
 
@@ -201,12 +200,12 @@ export class RecordFormat<Op> {
     try {
       reader.open(bytes, start, end);
       const base = reader.number() === 0 ? null : this.#read(reader, key);
-      // Most keys have one write, and an array that begins empty gets room for many.
+      // Most keys have one write, and an array that starts empty over-allocates.
       const history = reader.remaining > 0 ? [this.#read(reader, key)] : [];
       while (reader.remaining > 0) history.push(this.#read(reader, key));
       return { base, history };
     } catch (thrown) {
-      throw unreadable(`what is stored under ${JSON.stringify(key)}`, thrown);
+      throw unreadable(`the entry of key ${JSON.stringify(key)}`, thrown);
     }
   }
 
@@ -222,11 +221,11 @@ export class RecordFormat<Op> {
       const write = this.#read(reader, key);
       return reader.remaining === 0 ? write : null;
     } catch (thrown) {
-      throw unreadable(`what is stored under ${JSON.stringify(key)}`, thrown);
+      throw unreadable(`the entry of key ${JSON.stringify(key)}`, thrown);
     }
   }
 
-  /** Returns the entry with memory of its own, so that it can be kept for long. */
+  /** Returns the entry without shared buffers, so that it can be retained. */
   detached({ base, history }: Entry<Op>): Entry<Op> {
     return {
       base: base === null ? null : this.#detached(base),
@@ -345,7 +344,7 @@ export class RecordFormat<Op> {
     const client = reader.text() as ClientId;
     const clientTime = reader.time();
     const word = reader.number();
-    if (word > KIND_WORD_MAX) throw new RangeError(`no write is marked ${word}`);
+    if (word > KIND_WORD_MAX) throw new RangeError(`invalid write flags ${word}`);
     const operation = this.#codec.decode((word % PART) >>> 1, reader.bytes());
     const write: Write<Op> = { origin, acceptTime, client, clientTime, key, operation };
     if (word < PART && word % 2 === 0) return write;
@@ -393,13 +392,11 @@ function compactionFrom(text: string): CompactionState {
   try {
     return JSON.parse(text, revive) as CompactionState;
   } catch (thrown) {
-    throw new RangeError('the state of compaction is not JSON', { cause: thrown });
+    throw new RangeError('the compaction state is not valid JSON', { cause: thrown });
   }
 }
 
-/**
- * Numbers origins for the disk. The ordinal of an origin is its position in the order in which they were added, from 0.
- */
+/** Maps origins to their on-disk ordinals, which count from 0 in insertion order. */
 export class OriginDictionary {
   readonly #origins: Origin[] = [];
   readonly #ordinals = new Map<Origin, number>();
@@ -418,7 +415,7 @@ export class OriginDictionary {
   }
 
   add(origin: Origin): void {
-    assert(!this.#ordinals.has(origin), `${origin} has an ordinal`);
+    assert(!this.#ordinals.has(origin), `${origin} already has an ordinal`);
     this.#ordinals.set(origin, this.#origins.push(origin) - 1);
   }
 
@@ -431,7 +428,7 @@ export class OriginDictionary {
   /** The origin with this ordinal. Throws a RangeError if there is none. */
   originAt(ordinal: number): Origin {
     const origin = this.#origins[ordinal];
-    if (origin === undefined) throw new RangeError(`no origin has number ${ordinal}`);
+    if (origin === undefined) throw new RangeError(`unknown origin ordinal ${ordinal}`);
     return origin;
   }
 }
@@ -444,13 +441,13 @@ export interface OperationCodec<Op> {
   bodyOf(operation: Op): Uint8Array;
   /** Decodes an operation, which may keep `body`. Throws a RangeError if there is no such operation. */
   decode(kind: number, body: Uint8Array): Op;
-  /** Returns the operation with memory of its own: a copy if it shares memory, else the operation itself. */
+  /** Returns an operation that shares no buffer with other data, copying it if necessary. */
   detached(operation: Op): Op;
   /** The accept time at which the result of the operation expires; null if it never does. */
   expiresOf(operation: Op): number | null;
 }
 
-/** Reads data from the disk. A RangeError means that the data is damaged, and becomes ERR_CORRUPT. */
+/** Decodes data from the disk. A RangeError means that the data is corrupt, and becomes ERR_CORRUPT. */
 export function readable<T>(what: string, read: () => T): T {
   try {
     return read();
@@ -459,7 +456,7 @@ export function readable<T>(what: string, read: () => T): T {
   }
 }
 
-/** The error to throw in place of the one that a read threw. */
+/** Converts a RangeError to ERR_CORRUPT, and returns other errors unchanged. */
 function unreadable(what: string, thrown: unknown): unknown {
   if (!(thrown instanceof RangeError)) return thrown;
   return new BaristaError('ERR_CORRUPT', `${what} cannot be read: ${thrown.message}`, { cause: thrown });

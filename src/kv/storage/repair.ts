@@ -15,9 +15,9 @@ import type { OperationCodec } from './record-format.js';
 import type { Table } from './table.js';
 
 /*
- * Finds the valid part of a replica's storage without changing any of it. The log is valid up to its first damage,
- * because each group depends on those before it. The check does what a start does: it reads the segments, and then
- * opens storage over the table and a log that ends there.
+ * Finds the valid part of a replica's storage without modifying it. The log is valid up to its first corruption,
+ * because each group depends on the earlier ones. Like a normal start, the check reads the segments, and then opens
+ * storage over the table and the valid part of the log.
  */
 
 /** The parts of a storage. */
@@ -34,7 +34,7 @@ export type TableFindings =
       /** The first segment of the log whose changes the table lacks. */
       readonly segment: number;
       /**
-       * The first segment whose changes the table's description lacks. It is a later one while a checkpoint is partly
+       * The first segment whose changes the table's metadata lacks. It exceeds `segment` while a checkpoint is partly
        * stored.
        */
       readonly counted: number;
@@ -47,13 +47,13 @@ export interface SegmentFindings {
   readonly segment: number;
   readonly name: string;
   readonly bytes: number;
-  /** The number of bytes that are kept: all, unless the segment is damaged or comes after damage. */
+  /** The number of bytes that are kept: all, unless this or an earlier segment is corrupt. */
   readonly soundBytes: number;
 }
 
 export interface Damage {
   readonly segment: number;
-  /** The place and kind of the damage: `log-00000003, offset 28: ...`. */
+  /** The location and kind of the corruption: `log-00000003, offset 28: ...`. */
   readonly what: string;
 }
 
@@ -66,10 +66,7 @@ export interface LogFindings {
 
 const SECTOR_BYTES = 512;
 
-/**
- * Reads all data of a table, and checks whether its parts agree. A table has no checksums, so a value may be damaged
- * all the same.
- */
+/** Reads the whole table and checks its consistency. A table has no checksums, so a value may still be corrupt. */
 export function inspectTable<Op>({ table, codec, checksum }: Omit<Stored<Op>, 'directory'>): TableFindings {
   try {
     const meta = table.meta();
@@ -90,13 +87,13 @@ export function inspectTable<Op>({ table, codec, checksum }: Omit<Stored<Op>, 'd
       while (run.next().done !== true) runs += 1;
     }
     storage.loadState();
-    // While a checkpoint is partly stored, the numbers in its description are ahead. The log from `segment` on makes up
-    // for that.
+    // While a checkpoint is partly stored, the counters in its metadata are ahead. The log from `segment` on covers the
+    // difference.
     if (segment < counted) return { kind: 'sound', segment, counted, keys, writes };
     const { size, keyCount } = storage;
-    if (keys !== keyCount) throw new RangeError(`it has ${keys} keys, and says that it has ${keyCount}`);
-    if (writes !== size) throw new RangeError(`it has ${writes} writes by key, and says that it has ${size}`);
-    if (runs !== size) throw new RangeError(`it has ${runs} writes by origin, and says that it has ${size}`);
+    if (keys !== keyCount) throw new RangeError(`it has ${keys} keys, but its metadata says ${keyCount}`);
+    if (writes !== size) throw new RangeError(`it has ${writes} writes by key, but its metadata says ${size}`);
+    if (runs !== size) throw new RangeError(`it has ${runs} writes by origin, but its metadata says ${size}`);
     return { kind: 'sound', segment, counted, keys, writes };
   } catch (thrown) {
     return { kind: 'damaged', what: messageOf(thrown) };
@@ -104,14 +101,14 @@ export function inspectTable<Op>({ table, codec, checksum }: Omit<Stored<Op>, 'd
 }
 
 /**
- * Judges the table beside a damaged log. While a checkpoint is partly stored, some keys and the description are ahead
- * of the log. Without the whole log up to the start of that checkpoint, the table matches no state at all.
+ * Reassesses the table given a corrupt log. While a checkpoint is partly stored, some keys and the metadata are ahead
+ * of the log. Without the complete log up to the start of that checkpoint, the table is inconsistent.
  */
 export function tableBeside(table: TableFindings, { damage }: LogFindings): TableFindings {
   if (table.kind === 'damaged' || damage === null || damage.segment >= table.counted) return table;
   return {
     kind: 'damaged',
-    what: `it holds a part of a checkpoint, and what the rest was to come from is gone: ${damage.what}`,
+    what: `it has a partial checkpoint, and the log needed to complete it is lost: ${damage.what}`,
   };
 }
 
@@ -143,7 +140,7 @@ export function inspectLog<Op>(stored: Stored<Op>, first: number): LogFindings {
   for (let segment = first; segment <= last; segment++) {
     const bytes = files.get(segment);
     if (bytes === undefined) {
-      return upTo(segment, 0, `${segmentName(segment)}, offset 0: this segment of the log is missing`);
+      return upTo(segment, 0, `${segmentName(segment)}, offset 0: this log segment is missing`);
     }
     try {
       previous = readSegment(segment, bytes, previous, segment === last, checksum);
@@ -182,15 +179,12 @@ function soundLength(segment: number, bytes: Uint8Array, previous: SegmentEnd | 
       return null;
     }
   };
-  // If a file is cut before the damage, it ends with a whole group or a torn one, and can be read.
+  // A file truncated before the corruption ends with a complete or torn group, and is readable.
   const length = highest(bytes.length, (length) => end(length) !== null);
   return end(length)?.length ?? 0;
 }
 
-/**
- * Finds the end of the last group before records that are whole, and yet cannot be read or do not fit the data before
- * them.
- */
+/** Finds the end of the last group before records that pass their checksum but cannot be decoded or applied. */
 function lastThatOpens<Op>(
   stored: Stored<Op>,
   files: ReadonlyMap<number, Uint8Array>,

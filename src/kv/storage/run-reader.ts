@@ -3,7 +3,7 @@ import { compareRunPositions, minPosition, RUN_END, type RunPosition, type Write
 import { IN_ENTRY, type Layers } from './layers.js';
 import type { RunWrites, Table } from './table.js';
 
-/** Goes through the writes of a run that the table has after the place `passed`. */
+/** Iterates over the table's writes of a run, after a given position. */
 class StoredRun {
   readonly #parts: Iterator<RunWrites>;
   #times: readonly number[] = [];
@@ -17,7 +17,6 @@ class StoredRun {
     while (key !== null && !this.isOver && this.time === acceptTime && compareKeys(this.key, key) <= 0) this.next();
   }
 
-  /** True if there are no more writes. */
   get isOver(): boolean {
     return this.#at >= this.#times.length;
   }

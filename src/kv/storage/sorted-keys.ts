@@ -9,14 +9,14 @@ interface KeyedMap {
 }
 
 /**
- * Keeps the keys of a map in order. New keys are sorted in when the order is next needed, each by a search. Removed
- * keys are skipped. So neither a change nor a read goes through all keys.
+ * Keeps the keys of a map in order. New keys are inserted lazily, by binary search, and removed keys are skipped. So
+ * neither a change nor a read scans all keys.
  */
 export class SortedKeys {
   readonly #map: KeyedMap;
   readonly #limits: StorageLimits;
   #sorted: SortedMap<string, null>;
-  /** Keys that were added to the map and are not sorted in yet. Some may have been removed since. */
+  /** Keys that were added to the map but not yet to `#sorted`. Some may have been removed since. */
   #unsorted: string[] = [];
 
   constructor(map: KeyedMap, limits = STORAGE_LIMITS) {
@@ -28,7 +28,7 @@ export class SortedKeys {
   /** Records that `key` was added to the map. */
   add(key: string): void {
     this.#unsorted.push(key);
-    // Most of these keys were added and removed while nobody needed the order.
+    // Most of these keys were added and removed with no ordered read in between.
     if (this.#unsorted.length > this.#limits.removedKeysMax + 2 * this.#map.size) this.#startAnew();
   }
 
@@ -47,8 +47,8 @@ export class SortedKeys {
   }
 
   /**
-   * The keys beyond `after`, or all if it is null; in descending order if `reverse` is true. It must be used up before
-   * the map changes.
+   * The keys beyond `after`, or all if it is null; in descending order if `reverse` is true. Changing the map
+   * invalidates it.
    */
   *beyond(after: string | null, reverse: boolean): Generator<string, undefined> {
     if (!reverse) return yield* this.after(after ?? undefined);

@@ -3,8 +3,7 @@ import { assert, type Done, succeed } from '../../base/outcome.js';
 
 /**
  * The ordered, transactional table on disk that holds the checkpoints of a replica's storage. Reads are synchronous and
- * see the last commit. An iterator must be used up before the caller gives up control, so that no commit comes in
- * between.
+ * see the last commit. An iterator must be drained before the caller yields, so that no commit interleaves.
  */
 export interface Table {
   /** The keys in ascending order of code points, after `after` if it is given. */
@@ -20,14 +19,14 @@ export interface Table {
   run(ordinal: number, after: number, upTo: number): Iterator<RunWrites>;
   /** The approximate number of writes that `run` would return. */
   count(ordinal: number, after: number, upTo: number): number;
-  /** The description that the last commit stored; undefined before the first. */
+  /** The metadata of the last commit; undefined before the first. */
   meta(): Uint8Array | undefined;
-  /** Makes all changes durable, or none if it fails. Only one commit may be under way. */
+  /** Atomically makes all changes durable. Only one commit may be in flight. */
   commit(changes: TableChanges, done: Done<void>): void;
   close(done: Done<void>): void;
 }
 
-/** A table to which nothing was ever committed, and nothing can be. */
+/** An empty, read-only table. */
 export const EMPTY_TABLE: Table = {
   entry: () => undefined,
   keys: () => [].values(),
@@ -35,7 +34,7 @@ export const EMPTY_TABLE: Table = {
   run: () => [].values(),
   count: () => 0,
   meta: () => undefined,
-  commit: () => assert(false, 'an empty table is only read'),
+  commit: () => assert(false, 'the empty table is read-only'),
   close: (done) => done(succeed(undefined)),
 };
 
@@ -43,16 +42,14 @@ export const EMPTY_TABLE: Table = {
 export type PutEntry = (key: string, entry: BytesPart | null) => void;
 
 export interface TableChanges {
-  /** Puts each changed entry. The entries must stay valid until the commit has answered. */
+  /** Puts each changed entry. The entries must stay valid until the commit completes. */
   readonly entries: (put: PutEntry) => void;
   /** The changes to the runs of origins, by ordinal. */
   readonly runs: Iterable<readonly [ordinal: number, changes: RunChanges]>;
   readonly meta: Uint8Array;
 }
 
-/**
- * Writes of one origin, ascending by accept time and key. There are many, so times and keys are in arrays of their own.
- */
+/** Writes of one origin, ascending by accept time and key. Stored as parallel arrays, because there are many. */
 export interface RunWrites {
   readonly times: readonly number[];
   readonly keys: readonly string[];

@@ -30,7 +30,7 @@ export type { Identity } from './identity-file.js';
 export const LOG_FOLDER = 'log';
 export const TABLE_FOLDER = 'table';
 
-/** The folders with users' data, including those that were set aside. PostgreSQL restricts its own. */
+/** The directories with user data, including those that were set aside. PostgreSQL restricts its own. */
 const DATA_FOLDER = /^(?:log|table|group)(?:-before(?:-\d+)?)?$/;
 
 const MISMATCHES: Readonly<Record<keyof Identity, ErrorCode>> = {
@@ -43,9 +43,9 @@ const MISMATCHES: Readonly<Record<keyof Identity, ErrorCode>> = {
 };
 
 /**
- * A replica's data on disk, which one process uses at a time. `replica.json` names the replica, `mark` tells the
- * directory from a copy, `log/` holds the write-ahead log, `table/` the checkpoints, and `lock` is locked while the
- * directory is in use.
+ * A replica's data on disk, used by one process at a time. `replica.json` identifies the replica, `mark` detects
+ * copies, `log/` holds the write-ahead log, `table/` the checkpoints, and `lock` is locked while the directory is in
+ * use.
  */
 export class DataDirectory<Op> {
   readonly storage: DurableStorage<Op>;
@@ -61,13 +61,12 @@ export class DataDirectory<Op> {
   }
 
   /**
-   * Opens the directory, or makes one with the incarnation `newIncarnation`. With `takeNew`, an existing directory gets
-   * a new incarnation too: `newIncarnation` if that is higher than its own. It may then also be a copy, even of another
-   * replica's directory.
+   * Opens the directory, or creates one with the incarnation `newIncarnation`. With `takeNew`, an existing directory
+   * also gets a new incarnation, at least `newIncarnation`. It may then be a copy, even of another replica's directory.
    *
    * Throws ERR_LOCKED if another process, thread or container uses the directory, ERR_COPIED if it is a copy,
-   * ERR_IDENTITY or a mismatch if it belongs to another replica or cluster, ERR_CORRUPT if it is damaged, and
-   * ERR_STORAGE if it cannot be used.
+   * ERR_IDENTITY or a mismatch if it belongs to another replica or cluster, ERR_CORRUPT if it is corrupt, and
+   * ERR_STORAGE on I/O errors.
    */
   static open<Op>(
     path: string,
@@ -78,7 +77,7 @@ export class DataDirectory<Op> {
     takeNew = false,
     metrics?: Metrics,
   ): DataDirectory<Op> {
-    // It would be the folder in which the process happens to run.
+    // An empty path would mean the working directory.
     if (path === '') throw new BaristaError('ERR_OPTION', 'the path of the data directory is empty');
     attempt('use', path, () => {
       for (const folder of ['', LOG_FOLDER, TABLE_FOLDER]) makeDirectory(join(path, folder), 0o700);
@@ -98,10 +97,7 @@ export class DataDirectory<Op> {
     }
   }
 
-  /**
-   * The replica's id in its cluster: the one that it was started under, or the one that it took because another machine
-   * has that id too.
-   */
+  /** The replica's id in its cluster: the configured one, or a suffixed one if another machine has the same id. */
   get id(): ReplicaId {
     return (this.#identity.namesake ?? this.#identity.id) as ReplicaId;
   }
@@ -115,14 +111,14 @@ export class DataDirectory<Op> {
     return this.#identity.reopenedAs;
   }
 
-  /** The incarnation that the directory was made with. */
+  /** The incarnation that the directory was created with. */
   get founded(): number {
     return this.#identity.founded;
   }
 
   /**
-   * Returns a number for the process that uses the directory. It is higher than that of every process before, even if
-   * the clock was set back, so that peers never take this process for an older one. It is durable when this returns.
+   * Durably assigns this process its run number. It exceeds that of every earlier process, even if the clock was set
+   * back, so peers never mistake this process for an older one.
    */
   beginLife(now: number): number {
     const life = Math.max(now, (this.#identity.life ?? 0) + 1);
@@ -130,13 +126,13 @@ export class DataDirectory<Op> {
     return life;
   }
 
-  /**
-   * Takes a new incarnation, and the id `id` in the cluster. Both are durable when this returns. A crash leaves either
-   * the old state or the new one.
-   */
+  /** Durably and atomically switches to a new incarnation and the id `id`. */
   renew(incarnation: number, id: ReplicaId = this.id): void {
     const before = this.#identity.incarnation;
-    assert(Number.isSafeInteger(incarnation) && incarnation > before, `${incarnation} does not follow ${before}`);
+    assert(
+      Number.isSafeInteger(incarnation) && incarnation > before,
+      `incarnation ${incarnation} is not greater than ${before}`,
+    );
     const namesake = id === this.#identity.id ? {} : { namesake: id };
     this.#identity = writeIdentity(this.#path, { ...withoutNamesake(this.#identity), incarnation, ...namesake });
   }
@@ -186,8 +182,8 @@ function checkIdentity(path: string, there: Identity, asked: Identity): void {
   ];
   for (const what of ['id', 'cluster', 'tieBreak', 'clock', 'retryWindowMs', 'history'] as const) {
     if (stored[what] === wanted[what]) continue;
-    const message = `${path} holds a replica with ${what} ${stored[what]}, not ${wanted[what]}`;
-    const advice = `Start it with ${what} ${stored[what]}, or name another directory.`;
+    const message = `${path} belongs to a replica with ${what} ${stored[what]}, not ${wanted[what]}`;
+    const advice = `Start it with ${what} ${stored[what]}, or choose another directory.`;
     throw BaristaError.of(MISMATCHES[what], message, { advice });
   }
 }
@@ -210,7 +206,7 @@ function openStorage<Op>(
   }
 }
 
-/** Opens the table. Its file is durable when this returns, before any of the log is dropped in its favour. */
+/** Opens the table and makes its file durable, before any log is dropped in its favour. */
 function openTable(path: string): LmdbTable {
   return attempt('open', path, () => {
     const fault = tableFileFault(path);
@@ -221,7 +217,7 @@ function openTable(path: string): LmdbTable {
   });
 }
 
-/** Adds the whole path to an error. The log names only the segment, and other errors name no place. */
+/** Adds the full path to an error. Log errors name only the segment, and other errors name no file. */
 function located(path: string, damage: BaristaError): BaristaError {
   const where = /^log-\d/.test(damage.message) ? `${join(path, LOG_FOLDER)}/` : `${path}: `;
   return new BaristaError('ERR_CORRUPT', `${where}${damage.message}`, { cause: damage });

@@ -21,20 +21,19 @@ import type { HistoryKind } from '../../core/messages/messages.js';
 import type { TieBreak } from '../../core/write.js';
 
 /*
- * `replica.json` names the replica that owns a directory and its incarnation. It also identifies the file `mark` and
- * the symbolic link `mark-link` that were made with it. A copy of the directory has a mark and a link of its own, with
- * other inode numbers or creation times. So a replica that is started on a copy, beside the original or in its place,
- * is detected before it gives a stamp a second time.
+ * `replica.json` records the replica that owns a directory, and its incarnation. It also identifies the file `mark` and
+ * the symbolic link `mark-link` that were created with it. In a copy of the directory, these have other inode numbers
+ * or creation times. So a replica started on a copy, alongside the original or instead of it, is detected before it
+ * reuses a stamp.
  *
- * These copies are detected: those made by cp, rsync, tar and the like; a directory restored from such a backup, even
- * over existing files; and a move to another file system. cp overwrites files in place, but makes links anew. rsync
- * leaves links that are the same, but replaces files that differ, and every start touches the mark. Copies that keep
- * inodes and their times are not detected: a snapshot of the file system, and an image of the disk or of the whole
- * machine.
+ * Detected: copies made by cp, rsync, tar and the like; a directory restored from such a backup, even over existing
+ * files; and a move to another file system. cp overwrites files in place, but recreates links. rsync keeps unchanged
+ * links, but replaces files that differ, and every start touches the mark. Not detected: copies that preserve inodes
+ * and their times, such as file system snapshots and disk or machine images.
  *
- * A restart, a rename on the same file system, and another owner or mode change neither the mark nor the link. Where
- * the file system does not tell when a file was created, the inode number alone decides. The mark of a restored backup
- * may get the same inode number if the original was removed before.
+ * A restart, a rename within the file system, and a change of owner or mode affect neither the mark nor the link. If
+ * the file system does not report creation times, only the inode number is compared. The mark of a restored backup may
+ * reuse the inode number if the original was removed first.
  */
 
 /**
@@ -51,10 +50,10 @@ export interface Identity {
   readonly history?: HistoryKind;
 }
 
-/** The numbers that tell a file from a copy of it. They are texts, because both may exceed exact numbers. */
+/** Distinguishes a file from a copy of it. The numbers are strings, because they may exceed 2^53. */
 interface Birth {
   readonly inode: string;
-  /** The creation time in nanoseconds; "0" where the file system does not tell it. */
+  /** The creation time in nanoseconds; "0" if the file system does not report it. */
   readonly bornNs: string;
 }
 
@@ -67,17 +66,14 @@ interface Mark extends Birth {
 export interface StoredIdentity extends Identity {
   readonly format: number;
   readonly incarnation: number;
-  /** The incarnation that the directory was made with. */
+  /** The incarnation that the directory was created with. */
   readonly founded: number;
   readonly mark: Mark;
   /** The incarnation that the directory took when it was last opened as a possible copy; absent if it never was. */
   readonly reopenedAs?: number;
-  /**
-   * The id that the replica took because another machine was started under `id` too; absent while the replica uses
-   * `id`.
-   */
+  /** The suffixed id that the replica switched to because another machine also uses `id`; absent otherwise. */
   readonly namesake?: string;
-  /** The number of the last process that used the directory; absent before the first. */
+  /** The run number of the last process that used the directory; absent before the first. */
   readonly life?: number;
 }
 
@@ -90,8 +86,8 @@ const MARK_LINK = 'mark-link';
 const MARK_TEXT = 'This file tells the directory from a copy of it: see `barista help server`, --new-incarnation.\n';
 
 /**
- * Reads the identity; null if there is none. Throws ERR_CORRUPT if the file is damaged, and ERR_STORAGE if it cannot be
- * read.
+ * Reads the identity; null if there is none. Throws ERR_CORRUPT if the file is corrupt, and ERR_STORAGE if it is
+ * unreadable.
  */
 export function readIdentity(path: string): StoredIdentity | null {
   const file = join(path, IDENTITY_FILE);
@@ -103,9 +99,9 @@ export function readIdentity(path: string): StoredIdentity | null {
     throw fileFailure(thrown, 'read', file);
   }
   const stored = parsed(text);
-  if (stored === null) throw new BaristaError('ERR_CORRUPT', `${file} is not what was written there`);
+  if (stored === null) throw new BaristaError('ERR_CORRUPT', `${file} is corrupt`);
   if (READABLE_FORMATS.includes(stored.format)) return stored;
-  throw new BaristaError('ERR_CORRUPT', `${file} is of format ${stored.format}, this version reads ${FORMAT}`);
+  throw new BaristaError('ERR_CORRUPT', `${file} has format ${stored.format}, but this version reads ${FORMAT}`);
 }
 
 function parsed(text: string): StoredIdentity | null {
@@ -133,8 +129,8 @@ export function writeIdentity(path: string, identity: StoredIdentity): StoredIde
 }
 
 /**
- * Writes an identity in which only `life` has changed. If the disk has no room for another file, this overwrites the
- * existing one in place, so that a replica can be started, and read, on a full disk.
+ * Writes an identity in which only the run number has changed. If the disk is full, overwrites the file in place, so
+ * that a replica can still start and serve reads.
  */
 export function writeLife(path: string, identity: StoredIdentity): StoredIdentity {
   try {
@@ -146,7 +142,7 @@ export function writeLife(path: string, identity: StoredIdentity): StoredIdentit
   try {
     const descriptor = openSync(file, 'r+');
     try {
-      // One call writes the text, followed by spaces over the rest of a longer one.
+      // A single write, padded with spaces to cover longer previous content.
       writeSync(descriptor, textOf(identity).padEnd(fstatSync(descriptor).size), 0);
       fsyncSync(descriptor);
     } finally {
@@ -169,13 +165,12 @@ export function isCopied(path: string, mark: Mark): boolean {
 
 function isOther(file: string, birth: Birth): boolean {
   try {
-    // rsync compares whole seconds, so each start moves the time by at least one.
+    // rsync compares whole seconds, so each start advances the time by at least one.
     const touched = new Date(Math.max(Date.now(), lstatSync(file).mtimeMs + 1_001));
     lutimesSync(file, touched, touched);
     const { ino, birthtimeNs, ctimeNs } = lstatSync(file, { bigint: true });
     if (birth.inode !== `${ino}`) return true;
-    // Some file systems that do not tell the creation time return the time of the last change, which is that of the
-    // touch above.
+    // Some file systems without creation times report the change time instead, which the touch above just set.
     const isBirthTold = birthtimeNs !== 0n && birthtimeNs !== ctimeNs;
     return isBirthTold && birth.bornNs !== '0' && birth.bornNs !== `${birthtimeNs}`;
   } catch (thrown) {
@@ -191,7 +186,7 @@ export function withLink(path: string, identity: StoredIdentity): StoredIdentity
   return link === undefined ? identity : { ...identity, mark: { ...identity.mark, link } };
 }
 
-/** Identifies the mark of the directory, and makes one if there is none. */
+/** Identifies the mark of the directory, creating it if necessary. */
 export function ownMark(path: string): Mark {
   const file = join(path, MARK_FILE);
   try {
@@ -205,7 +200,7 @@ export function ownMark(path: string): Mark {
   }
 }
 
-/** Makes a new link. Undefined if links cannot be made or there is no room for one: the mark alone is enough. */
+/** Creates a new link. Undefined if links are unsupported or the disk is full: the mark alone is enough. */
 function ownLink(path: string): Birth | undefined {
   const file = join(path, MARK_LINK);
   try {

@@ -10,8 +10,8 @@ const LINKS_FILE = 'links.json';
 const NO_LINKS: StoredLinks = { links: [], cut: [] };
 
 /**
- * Keeps the links of a replica in `links.json` of its data directory. An operator can read the file, and mend or delete
- * it while the replica does not run. Earlier versions leave the file as it is.
+ * Stores a replica's links in `links.json` in its data directory. An operator can read the file, and edit or delete it
+ * while the replica is stopped. Earlier versions ignore it.
  */
 export function linksFile(path: string): LinkStore {
   const file = join(path, LINKS_FILE);
@@ -26,10 +26,7 @@ export function linksFile(path: string): LinkStore {
       }
       const stored = parsed(text);
       if (stored !== null) return stored;
-      throw new BaristaError(
-        'ERR_CORRUPT',
-        `${file} is not what was written there: mend it, or delete it and link the replica anew`,
-      );
+      throw new BaristaError('ERR_CORRUPT', `${file} is corrupt: fix it, or delete it and link the replica again`);
     },
     save: (links) => {
       replaceFile(file, `${JSON.stringify(links, null, 2)}\n`);
@@ -37,7 +34,7 @@ export function linksFile(path: string): LinkStore {
   };
 }
 
-/** Parses the stored links; null if the text holds none. */
+/** Returns null if the text is malformed. */
 function parsed(text: string): StoredLinks | null {
   try {
     const { links, cut } = JSON.parse(text) as StoredLinks;

@@ -2,12 +2,12 @@ import type { BytesPart } from '../../../base/byte-codec.js';
 import { type LmdbEnvironment, PAGE_HEADER_BYTES } from './lmdb-environment.js';
 
 /*
- * An entry that is longer than half a page gets pages of its own. If the last of these holds only a little of the
- * entry, it is mostly empty: an entry of 4,150 bytes would take 8,192. So this rest, the tail, is stored among others
- * in the database `tails`, under the same key. The head then fills its pages exactly, which shows that it has a tail.
+ * An entry longer than half a page gets its own overflow pages, the last of which may be mostly empty: 4,150 bytes
+ * would take 8,192. So this remainder, the tail, is stored in the database `tails` under the same key. The head then
+ * fills its pages exactly, which indicates that it may have a tail.
  */
 
-/** The largest tail, as a share of a page. A longer rest stays with the entry. */
+/** The largest tail, as a fraction of a page. A longer remainder stays with the entry. */
 const TAIL_SHARE = 1 / 3;
 
 /** The number of bytes of an entry that are stored under its key in `entries`. The rest is its tail. */

@@ -8,25 +8,25 @@ import { writeWhole } from '../../../disk/node/write-whole.js';
 /** The name that LMDB gives the file in its directory. */
 export const DATA_FILE = 'data.mdb';
 const LOCK_FILE = 'lock.mdb';
-/** The approximate size with which a new file begins, in bytes. */
+/** The approximate initial size of a new file. */
 const FIRST_BYTES = 16 * 1024;
 
 /**
- * The longest key that is stored as it is, in bytes. LMDB takes keys of up to 1,978 bytes, and ours have up to 4 KiB. A
- * longer key is stored as its beginning and a digest.
+ * The longest key that is stored verbatim. LMDB allows 1,978 bytes, and ours have up to 4 KiB. A longer key is stored
+ * as a prefix and a digest.
  */
 export const DIRECT_KEY_BYTES_MAX = 1_900;
 
 /**
- * The least possible key. Every range over a table begins here or at a key of the caller, or ends there in reverse: by
- * default LMDB's adapter leaves out keys whose first byte is below 5.
+ * The smallest possible key. Every range must be bounded by it or by a caller's key, because by default LMDB's adapter
+ * skips keys whose first byte is below 5.
  */
 export const LEAST_KEY = Buffer.of(0);
 
 /** The length up to which a loop copies ASCII faster than a call. */
 const SHORT_KEY_MAX = 64;
 
-/** Passes keys between LMDB and texts directly. */
+/** Converts directly between LMDB keys and strings. */
 const keyEncoder = {
   writeKey(key: string | Buffer, target: Buffer, start: number): number {
     if (typeof key !== 'string') return start + key.copy(target, start);
@@ -39,7 +39,7 @@ const keyEncoder = {
     }
     return start + length;
   },
-  /** Returns a long key as bytes, because it is not the text of a whole key. */
+  /** Returns a long key as bytes, because it is only a prefix and a digest. */
   readKey(source: Buffer, start: number, end: number): string | Buffer {
     if (end - start <= DIRECT_KEY_BYTES_MAX) return source.toString('utf8', start, end);
     return Buffer.from(source.subarray(start, end));
@@ -53,7 +53,7 @@ export const PAGE_HEADER_BYTES = 24;
 export interface LmdbEnvironment {
   readonly root: RootDatabase;
   readonly entries: Database<Buffer, string | Buffer>;
-  /** The entries once more, for going through them. Their values are LMDB's own memory, valid until the next read. */
+  /** A second handle on `entries` for scans. Its values point into LMDB's memory, and are valid until the next read. */
   readonly walked: Database<BytesPart, string | Buffer>;
   readonly runs: Database<Buffer, Buffer>;
   readonly meta: Database<Buffer, string>;
@@ -69,8 +69,8 @@ const REQUIRED = ['entries', 'runs', 'meta'] as const;
 const NAMES = [...REQUIRED, 'tails'] as const;
 
 /**
- * Opens the table in the directory `path`, and creates what does not exist. A commit answers when it is on disk, unless
- * `noSync` is set. Throws ERR_CORRUPT, and changes nothing, if the file has lost a database.
+ * Opens or creates the table in the directory `path`. A commit completes when it is on disk, unless `noSync` is set.
+ * Throws ERR_CORRUPT, without changing anything, if the file has lost a database.
  */
 export function openEnvironment(path: string, noSync = false): LmdbEnvironment {
   tryFiles(path);
@@ -78,8 +78,8 @@ export function openEnvironment(path: string, noSync = false): LmdbEnvironment {
 }
 
 /**
- * Opens and closes the files that LMDB is about to open, with as many descriptors, and checks that there is room for
- * their first pages. LMDB may end the process if it meets such a failure itself. Throws the errors of the system.
+ * Checks that LMDB will have enough descriptors for its files and disk space for their first pages, because LMDB may
+ * abort the process on such a failure. Throws system errors.
  */
 function tryFiles(path: string): void {
   mkdirSync(path, { recursive: true, mode: 0o700 });
@@ -99,8 +99,8 @@ function tryFiles(path: string): void {
 }
 
 /**
- * Opens the table for reading, without changing any byte of the file, whatever is wrong with it. Null if the file does
- * not exist or was never finished. Throws ERR_CORRUPT if it has lost a database.
+ * Opens the table read-only; even a corrupt file is never modified. Null if the file does not exist or was never fully
+ * initialized. Throws ERR_CORRUPT if it has lost a database.
  */
 export function openToRead(path: string): LmdbEnvironment | null {
   // LMDB cannot open an empty file for reading.
@@ -128,20 +128,20 @@ function openRoot(path: string, options: RootDatabaseOptions): OpenedRoot {
     noSubdir: false,
     maxDbs: 4,
     overlappingSync: false,
-    // With this option, each batch has a second promise, which nobody can handle when a commit fails.
+    // If enabled, each batch has a second promise, whose rejection on a failed commit cannot be handled.
     eventTurnBatching: false,
     keyEncoding: 'binary',
     ...options,
   }) as RootDatabase<Buffer, Buffer>;
   try {
     const names = [...root.getKeys({ start: LEAST_KEY })].map((name) => name.toString());
-    // LMDB stores names with a zero at the end.
+    // LMDB stores names NUL-terminated.
     const known = NAMES.filter((name) => names.includes(`${name}\0`));
-    // Some are missing if a crash came while they were created. Then nothing was ever stored in them.
+    // Some are missing after a crash during their creation, in which case they never held data.
     if (known.length === names.length) {
       return { root, isFinished: REQUIRED.every((name) => known.includes(name)), hasTails: known.includes('tails') };
     }
-    const what = `of ${names.length} databases only ${known.length} are known by their names`;
+    const what = `only ${known.length} of ${names.length} databases have known names`;
     throw new BaristaError('ERR_CORRUPT', `${join(path, DATA_FILE)}: ${what}`);
   } catch (thrown) {
     void root.close();
@@ -153,7 +153,7 @@ const OPTIONS = { encoding: 'binary', keyEncoder } as const;
 
 function databasesOf({ root, hasTails }: OpenedRoot): LmdbEnvironment {
   const options = OPTIONS;
-  // The types of the adapter do not know encoders.
+  // The adapter's types omit encoders.
   const walked = { name: 'entries', ...options, encoder: passing() };
   return {
     root,
@@ -197,7 +197,7 @@ interface Stats extends Tree {
   readonly free: Tree;
 }
 
-/** Makes a decoder that returns LMDB's own memory in one shared object, without a copy. */
+/** Creates a zero-copy decoder, which returns LMDB's memory in one shared object. */
 function passing() {
   const found: { bytes: Uint8Array; start: number; end: number } = { bytes: new Uint8Array(), start: 0, end: 0 };
   const decode = (bytes: Uint8Array, length: number): BytesPart => {
@@ -209,8 +209,8 @@ function passing() {
 }
 
 /**
- * Runs a transaction, which is on disk when this resolves. If it fails, this rejects with the system's error, and
- * nothing of the transaction is stored. LMDB may then refuse every read and write until the table is opened again.
+ * Runs a transaction, which is on disk when this resolves. On failure it rejects with the system error, and stores
+ * nothing. LMDB may then reject every read and write until the table is reopened.
  */
 export async function transact(root: RootDatabase, change: () => void): Promise<void> {
   try {
@@ -232,7 +232,8 @@ export function putLast<K extends string | Buffer>(database: Database<Buffer, K>
 }
 
 /**
- * Returns the reason of a failed commit. It comes as a promise of its own, which ends the process if nobody awaits it.
+ * Returns the cause of a failed commit. It comes as a separate promise, whose rejection would otherwise be unhandled
+ * and terminate the process.
  */
 function reasonOf(thrown: unknown): Promise<unknown> {
   const { commitError } = thrown as { readonly commitError?: Promise<never> };
@@ -242,9 +243,9 @@ function reasonOf(thrown: unknown): Promise<unknown> {
   );
 }
 
-/** Closes a table without a commit under way, before this returns, so that the same file can be opened next. */
+/** Synchronously closes a table with no commit in flight, so that the same file can be reopened. */
 export function closeAtOnce(root: RootDatabase): void {
-  // Otherwise `close` first waits for commits that ended long ago, and nothing could be read meanwhile.
+  // Otherwise `close` first awaits long-finished commits, and nothing could be read meanwhile.
   Object.assign(root, { _endWrites: undefined });
   void root.close();
 }

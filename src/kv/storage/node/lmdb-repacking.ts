@@ -17,29 +17,29 @@ import {
 /** The size in bytes below which a file is not repacked. */
 export const REPACKED_BYTES_MIN = 1024 * 1024;
 /**
- * The ratio of the size of a file to that of its contents from which on the table is repacked: at a clean shutdown, and
- * while it is in use. Both files exist until the repacking is done.
+ * The ratio of file size to content size that triggers repacking: at a clean shutdown, and while in use. Both files
+ * exist until the repacking is done.
  */
 export const BLOAT_MAX_AT_END = 1.5;
 export const BLOAT_MAX_IN_USE = 2.5;
-/** The bytes that an entry takes in a page beside its key and value: a header, and its position. */
+/** The per-entry overhead in a page: a header and an offset. */
 const NODE_BYTES = 10;
-/** The least number of changes that tell enough about all entries. */
+/** The minimum number of changes that is a representative sample of all entries. */
 const SAMPLE_MIN = 1_000;
 /**
- * The largest table, in entries, for which a commit or a shutdown waits until it is repacked: a second or two. With a
- * larger one, they abandon the repacking.
+ * The largest table, in entries, whose repacking a commit or a shutdown waits for: a second or two. For a larger table,
+ * they abandon the repacking.
  */
 export const AWAITED_ENTRIES_MAX = 500_000;
 /** The same limit for the size of its contents. */
 export const AWAITED_BYTES_MAX = 512 * 1024 * 1024;
-/** The size of the free pages, in bytes, from which on a file is repacked however few entries changed. */
+/** The amount of free pages that triggers repacking regardless of how many entries changed. */
 export const FREE_BYTES_MIN = 4 * 1024 * 1024;
 /** The limits of one step, which blocks this thread. */
 const STEP_ENTRIES = 1_000;
 const STEP_BYTES_MAX = 1024 * 1024;
 
-/** Counts the changes to a table since it was opened or repacked. They show how long its entries are. */
+/** Counts the changes to a table since it was opened or repacked, to estimate the size of its entries. */
 export class ChangedEntries {
   #written = 0;
   #bytes = 0;
@@ -56,9 +56,9 @@ export class ChangedEntries {
   }
 
   /**
-   * True if the file is more than `bloatMax` times as large as its contents, and about half of the entries were changed
-   * since the count began. LMDB never shrinks a file: pages that were divided, or whose entries became shorter, stay
-   * half empty, and unused pages stay in the file.
+   * True if the file is more than `bloatMax` times as large as its contents, and about half of the entries changed
+   * since counting began. LMDB never shrinks a file: split pages and pages whose entries shrank stay half empty, and
+   * free pages stay in the file.
    */
   showBloat(environment: LmdbEnvironment, fileBytesMin: number, bloatMax: number): boolean {
     const changed = this.#written + this.#removed;
@@ -98,7 +98,7 @@ export class Repacking {
     this.#folder = join(path, name);
   }
 
-  /** Returns the new file, on disk and open, but not yet in its place; null if the repacking was abandoned. */
+  /** Returns the new file, synced and open, but not yet renamed; null if the repacking was abandoned. */
   async copy(from: LmdbEnvironment): Promise<LmdbEnvironment | null> {
     const to = openEnvironment(this.#folder, true);
     try {
@@ -121,8 +121,8 @@ export class Repacking {
   }
 
   /**
-   * Replaces the old file with the new one. Both must hold the same, and the caller must sync the directory. Throws if
-   * a commit came since the copy.
+   * Replaces the old file with the new one, which must have the same contents. The caller must sync the directory.
+   * Throws if there was a commit since the copy.
    */
   takePlace(): void {
     if (this.isAbandoned) throw new Error('the table has changed');
@@ -158,6 +158,6 @@ export class Repacking {
       }
     } while (last !== undefined && !this.isAbandoned);
     const [copied, there] = [to, from].map((database) => (database.getStats() as { entryCount: number }).entryCount);
-    if (copied !== there && !this.isAbandoned) throw new Error(`of ${there} records ${copied} were copied`);
+    if (copied !== there && !this.isAbandoned) throw new Error(`copied only ${copied} of ${there} records`);
   }
 }

@@ -4,15 +4,15 @@ import { compareKeys } from '../../../base/ids.js';
 import { countBefore } from '../../../base/maps.js';
 import type { RunChanges, RunWrites } from '../table.js';
 
-/** The number of writes from which on a record is divided. Writes of one accept time are never divided. */
+/** The number of writes at which a record is split. Writes with the same accept time are never split. */
 const RECORD_WRITES_MAX = 64;
 /** The size of the buffer into which records are encoded, in bytes. */
 const RECORDS_BYTES = 64 * 1024;
 /** The number of records whose writes are counted. Other records are assumed to have as many on average. */
 const COUNTED_RECORDS_MAX = 16;
 /**
- * The number of records that are read at once. Every iterator over the database is used up at once, because an open one
- * would keep replaced pages from being reused.
+ * The number of records per read. Iterators are drained immediately, because an open one would prevent the reuse of
+ * replaced pages.
  */
 const RECORDS_READ = 16;
 
@@ -124,7 +124,7 @@ export class LmdbRuns {
   #decode(start: number, bytes: Uint8Array): RunRecord {
     const reader = this.#reader;
     reader.open(bytes);
-    // No record is empty. Arrays that begin empty get room for many items.
+    // No record is empty, and arrays that start empty over-allocate.
     let time = start + reader.number();
     const times = [time];
     const keys = [reader.newText()];

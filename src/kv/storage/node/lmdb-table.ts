@@ -39,29 +39,27 @@ import { LmdbRuns } from './lmdb-runs.js';
 
 const DIGEST_BYTES = 32;
 /**
- * The number of keys that are read at once. Every iterator over the database is used up at once, because an open one
- * would keep replaced pages from being reused.
+ * The number of keys per read. Iterators are drained immediately, because an open one would prevent the reuse of
+ * replaced pages.
  */
 const KEYS_READ = 256;
 
-/** The space that a commit takes for the branches of the trees and the list of free pages, in bytes. */
+/** The overhead of a commit for branch pages and the free list. */
 const SPACE_BESIDE_BYTES = 64 * 1024;
 
-/** The free disk space that a repacking leaves, in bytes. */
+/** The disk space that repacking must leave free. */
 const ROOM_LEFT_BYTES = 32 * 1024 * 1024;
 
 const META = 'meta';
-/** The beginning of the names of the directories in which a table is repacked. */
+/** The name prefix of the temporary directories for repacking. */
 const REPACKED = 'repacked-';
 
 /**
- * Keeps checkpoints in LMDB: several databases in one file. Each commit is one synced transaction, on a thread of its
- * own.
+ * Stores checkpoints in LMDB: several databases in one file. Each commit is one synced transaction on a separate
+ * thread.
  *
- * `entries`: key -> encoded entry (for a long key, after the key's length and text).
- * `runs`: see LmdbRuns.
- * `meta`: the description of the checkpoint.
- * `tails`: see lmdb-entries.ts.
+ * `entries`: key -> encoded entry (for a long key, preceded by the key's length and text). `runs`: see LmdbRuns.
+ * `meta`: the checkpoint metadata. `tails`: see lmdb-entries.ts.
  */
 export class LmdbTable implements Table {
   readonly #path: string;
@@ -72,25 +70,25 @@ export class LmdbTable implements Table {
   readonly #joiner = new EntryJoiner();
   readonly #found: { bytes: Uint8Array; start: number; end: number } = { bytes: new Uint8Array(), start: 0, end: 0 };
   #changed = new ChangedEntries();
-  /** The greatest key of the table, or one above it; null if that is not known. */
+  /** An upper bound on the keys of the table; null if unknown. */
   #greatest: string | null;
   #repacking: { readonly work: Repacking; readonly ended: Promise<void> } | null = null;
-  /** The number of repackings that were begun. */
+  /** The number of repackings started. */
   #repackings = 0;
   /**
-   * The size of the free pages that start a repacking. An attempt that does not finish raises it. It is infinite until
-   * the table is known to be sound, so that a damaged file is left as it is.
+   * The amount of free pages that triggers repacking. An unfinished attempt raises it. It is infinite until the table
+   * is known to be intact, so that a corrupt file is left untouched.
    */
   #freeBytesMin = Number.POSITIVE_INFINITY;
-  /** True while the replacement of the table's file by another may not be on disk yet. */
+  /** True while the rename of the repacked file may not be durable yet. */
   #isUnsynced = false;
   #isCommitting = false;
   #isClosed = false;
 
   /**
-   * `path` is a directory, which is created if it does not exist. A file of at least `repackedBytesMin` bytes is
-   * repacked when it is bloated. With `toRead`, an environment opened from `path` for reading, nothing there is
-   * changed. Throws ERR_CORRUPT, and then has changed nothing.
+   * `path` is a directory, which is created if necessary. A bloated file of at least `repackedBytesMin` bytes is
+   * repacked. With `toRead`, a read-only environment opened from `path`, nothing is modified. Throws ERR_CORRUPT
+   * without changing anything.
    */
   constructor(path: string, repackedBytesMin = REPACKED_BYTES_MIN, toRead?: LmdbEnvironment) {
     this.#path = path;
@@ -105,10 +103,7 @@ export class LmdbTable implements Table {
     }
   }
 
-  /**
-   * Opens the table in the directory for reading. Nothing there is changed, so nothing may be committed. Throws
-   * ERR_CORRUPT.
-   */
+  /** Opens the table read-only. Nothing may be committed. Throws ERR_CORRUPT. */
   static toRead(path: string): Table {
     const environment = openToRead(path);
     return environment === null ? EMPTY_TABLE : new LmdbTable(path, REPACKED_BYTES_MIN, environment);
@@ -151,7 +146,7 @@ export class LmdbTable implements Table {
     return this.#environment;
   }
 
-  /** Opens the table again after a failed commit. */
+  /** Reopens the table after a failed commit. */
   #openAnew(): void {
     if (this.#opened !== null) closeAtOnce(this.#opened.root);
     this.#opened = null;
@@ -206,7 +201,7 @@ export class LmdbTable implements Table {
       let found = isInParts ? this.entry(key) : value;
       if (alike.length > 0 && (typeof key === 'string' || !isAlike(key, alike[0] as Buffer))) {
         if (!giveAlike()) return;
-        // The reads of those entries have overwritten the one that was found here.
+        // Reading those entries has overwritten the current one.
         if (typeof key === 'string') found = this.entry(key);
       }
       if (typeof key !== 'string') alike.push(key);
@@ -238,8 +233,7 @@ export class LmdbTable implements Table {
         await ended;
       }
       if (this.#isUnsynced) this.#sync();
-      // The records are made before the transaction: if an error were thrown within it, LMDB would commit what was put
-      // so far.
+      // Build the records before the transaction: if an error were thrown inside it, LMDB would commit the puts so far.
       const records = recordsOf(entries, this.#environment.pageBytes);
       const changedRuns = [...runs];
       if (records.some(({ tail }) => tail !== null)) this.#needTails();
@@ -279,18 +273,16 @@ export class LmdbTable implements Table {
       this.#opened = null;
       await opened?.root.close();
     };
-    // The file is closed at once if possible: LMDB opens a file only once in a process, and the next user may want to
-    // open it in another way.
+    // Close immediately if possible: LMDB opens a file only once per process, and the next user may need other options.
     const closed = this.#repacking === null ? close() : this.#repacking.ended.then(close);
     closed.then(
       () => done(succeed(undefined)),
-      (cause: unknown) => done(fail(new BaristaError('ERR_STORAGE', 'the table could not be closed', { cause }))),
+      (cause: unknown) => done(fail(new BaristaError('ERR_STORAGE', 'cannot close the table', { cause }))),
     );
   }
 
   /**
-   * Repacks a bloated file. It does so only while no commit is under way: a caller that was just answered may have
-   * begun the next.
+   * Repacks a bloated file, unless a commit is in flight: the callback of the last commit may have started the next.
    */
   #repackIfBloated(bloatMax: number): void {
     if (this.#isCommitting || this.#isClosed || this.#repacking !== null) return;
@@ -304,7 +296,7 @@ export class LmdbTable implements Table {
     // Whether this succeeds or not, the next repacking begins only after as many changes again.
     this.#changed = new ChangedEntries();
     const end = (): void => {
-      // After a failure the table is unchanged. The rest of the new file is removed when the table is opened next.
+      // After a failure the table is unchanged. The partial new file is removed when the table is next opened.
       this.#repacking = null;
       this.#repackIfBloated(BLOAT_MAX_IN_USE);
     };
@@ -314,11 +306,11 @@ export class LmdbTable implements Table {
   async #repack(work: Repacking): Promise<void> {
     const old = this.#environment;
     const { file, free } = spaceIn(old);
-    // The copy must not take the room that the log needs.
+    // The copy must not use up the disk space that the log needs.
     if (freeBytes(this.#path) < file - free + Math.min(file - free, ROOM_LEFT_BYTES)) return;
     const repacked = await work.copy(old);
     if (repacked === null) return;
-    // From here to the end of the replacement no commit can come in between, because nothing is awaited.
+    // Nothing is awaited until the file is replaced, so no commit can interleave.
     try {
       work.takePlace();
     } catch (thrown) {
@@ -349,8 +341,8 @@ export class LmdbTable implements Table {
   }
 
   /**
-   * Returns the keys as texts, in order. Long keys with the same beginning are stored in the order of their digests, so
-   * they are sorted here.
+   * Returns the keys as strings, in order. Long keys with the same prefix are stored in digest order, so they are
+   * sorted here.
    */
   *#inOrder(stored: Iterable<string | Buffer>): Generator<string> {
     let alike: string[] = [];
@@ -389,8 +381,8 @@ export class LmdbTable implements Table {
   }
 
   /**
-   * Throws if the disk lacks room for the commit. LMDB finds out only when it has written half of it, and may then end
-   * the process.
+   * Throws if the disk lacks space for the commit. LMDB would notice only halfway through, and may then abort the
+   * process.
    */
   #checkRoom(records: readonly EntryRecord[], runs: readonly (readonly [number, RunChanges])[]): void {
     const left = freeBytes(this.#path) + spaceIn(this.#environment).free;
@@ -452,7 +444,7 @@ function recordsOf(entries: TableChanges['entries'], pageBytes: number): EntryRe
   return records;
 }
 
-/** The approximate largest size of a commit: LMDB writes a new copy of each page that it changes. */
+/** Estimates an upper bound on the size of a commit: LMDB copies each page that it changes. */
 function spaceFor(
   { entries, runs, pageBytes }: LmdbEnvironment,
   records: readonly EntryRecord[],
@@ -510,17 +502,17 @@ function digestKey(key: Buffer): Buffer {
   return Buffer.concat([key.subarray(0, DIRECT_KEY_BYTES_MAX), digest]);
 }
 
-/** True if two long keys have the same stored beginning. */
+/** True if two long keys have the same stored prefix. */
 function isAlike(a: Buffer, b: Buffer): boolean {
   return a.compare(b, 0, DIRECT_KEY_BYTES_MAX, 0, DIRECT_KEY_BYTES_MAX) === 0;
 }
 
-/** The position of a key, or that of the first long key with the same beginning. */
+/** The position of a key, or of the first long key with the same prefix. */
 function firstAlike(key: string): string | Buffer {
   return longKey(key)?.subarray(0, DIRECT_KEY_BYTES_MAX) ?? key;
 }
 
-/** The position of a key, or the end of the long keys with the same beginning. */
+/** The position of a key, or the end of the long keys with the same prefix. */
 function lastAlike(key: string): string | Buffer {
   const first = firstAlike(key);
   return typeof first === 'string' ? first : Buffer.concat([first, Buffer.alloc(DIGEST_BYTES + 1, 0xff)]);

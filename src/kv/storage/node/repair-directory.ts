@@ -35,14 +35,14 @@ interface Repaired {
 
 export interface RepairOptions<Op> {
   readonly path: string;
-  /** True to make a damaged directory usable again. Otherwise nothing is changed. */
+  /** True to repair a corrupt directory; false for a dry run. */
   readonly apply: boolean;
   /** The wall clock in milliseconds. */
   readonly now: number;
   readonly codec: OperationCodec<Op>;
   /**
-   * Reads the whole table in a folder, if there is one, and changes nothing in it. It must run in another process,
-   * because reading a damaged table may end the process.
+   * Reads the whole table in a directory, if any, without modifying it. It must run in another process, because reading
+   * a corrupt table may crash.
    */
   readonly inspectTable: (path: string) => TableFindings;
 }
@@ -58,19 +58,19 @@ const NO_LOG: LogDirectory = {
 };
 
 /**
- * Checks the data directory of a replica that does not run. With `apply`, a damaged directory is made usable again: the
- * data before the first damage is kept, the rest is set aside in a folder of its own, and the replica gets a new
- * incarnation, because the lost data may hold stamps that it gave.
+ * Checks the data directory of a stopped replica. With `apply`, repairs it: the data before the first corruption is
+ * kept, and the rest is moved to a separate directory. The replica gets a new incarnation, because the lost data may
+ * contain stamps that it issued.
  *
- * Throws ERR_LOCKED if a process uses the directory, ERR_STORAGE if it is no data directory or cannot be read or
- * changed, and ERR_CORRUPT if not even its owner can be read.
+ * Throws ERR_LOCKED if a process uses the directory, ERR_STORAGE if it is not a data directory or on I/O errors, and
+ * ERR_CORRUPT if even its identity is unreadable.
  */
 export function repairDirectory<Op>(options: RepairOptions<Op>): RepairReport {
   const path = resolve(options.path);
   if (readIdentity(path) === null) {
-    const message = `${path} is no data directory of a replica: it has no replica.json`;
+    const message = `${path} is not a data directory: it has no replica.json`;
     throw new BaristaError('ERR_STORAGE', message, {
-      advice: 'Name the folder that the replica was started with as --data-dir.',
+      advice: 'Specify the directory that the replica uses as --data-dir.',
     });
   }
   const lock = lockDirectory(path);
@@ -106,14 +106,13 @@ function inspect<Op>(
       table.close(() => undefined);
     }
   }
-  // Without the table, only a log from its very beginning is of use.
+  // Without the table, the log is only usable if it starts at the first segment.
   return { table: found, log: inspectLog({ directory, table: EMPTY_TABLE, codec, checksum: crc32 }, FIRST_SEGMENT) };
 }
 
 /**
- * Repairs the directory in an order that a crash may interrupt anywhere. The new incarnation comes first, because from
- * the next step on writes may be lost. Then the log is repaired from its end backward, so that it still counts as
- * damaged until everything is done.
+ * Repairs the directory in a crash-safe order. The new incarnation comes first, because later steps may lose writes.
+ * The log is then repaired from the end backward, so that it counts as corrupt until the repair is complete.
  */
 function repair(path: string, identity: StoredIdentity, table: TableFindings, log: LogFindings, now: number): Repaired {
   const incarnation = Math.max(now, identity.incarnation + 1);
@@ -145,8 +144,8 @@ function repair(path: string, identity: StoredIdentity, table: TableFindings, lo
 }
 
 /**
- * Replaces the damaged segment by its valid part, and sets the whole segment aside. Returns its new path, or null if
- * the segment is missing.
+ * Replaces the corrupt segment with its valid prefix, and sets the original aside. Returns its new path, or null if the
+ * segment is missing.
  */
 function cutAside(logPath: string, log: LogFindings, segment: number, aside: string): string | null {
   const name = segmentName(segment);
@@ -171,7 +170,7 @@ function moveAside(file: string, aside: string): string {
   return to;
 }
 
-/** Creates the folder `set-aside.1`, or the next number that is free. */
+/** Creates the directory `set-aside.N` with the next unused number. */
 function newAside(path: string): string {
   try {
     const numbers = readdirSync(path).map((name) => Number(/^set-aside\.(\d{1,9})$/.exec(name)?.[1] ?? 0));
@@ -179,6 +178,6 @@ function newAside(path: string): string {
     mkdirSync(aside, { mode: 0o700 });
     return aside;
   } catch (thrown) {
-    throw fileFailure(thrown, 'make a folder in', path);
+    throw fileFailure(thrown, 'create a directory in', path);
   }
 }

@@ -27,9 +27,7 @@ const MAGIC_NUMBER = 0xbeefc0de;
 const DATA_VERSION = 2;
 const NO_PAGE = 2n ** 64n - 1n;
 
-/**
- * Says why the file in the folder of a table is not one of LMDB. Null if it may be one, does not exist, or is empty.
- */
+/** Describes why the table's file is not a valid LMDB file. Null if it looks valid, does not exist, or is empty. */
 export function tableFileFault(folder: string): string | null {
   const is64Bit = process.arch === 'x64' || process.arch === 'arm64';
   if (!is64Bit || endianness() !== 'LE') return null;
@@ -47,7 +45,7 @@ export function tableFileFault(folder: string): string | null {
     if (typeof first === 'string') return first;
     const second = metaAt(descriptor, first.pageSize, size);
     if (typeof second === 'string') return second;
-    return first.pageSize === second.pageSize ? null : 'its meta pages disagree on the size of pages';
+    return first.pageSize === second.pageSize ? null : 'its meta pages disagree on the page size';
   } finally {
     closeSync(descriptor);
   }
@@ -56,22 +54,22 @@ export function tableFileFault(folder: string): string | null {
 function metaAt(descriptor: number, offset: number, size: number): { readonly pageSize: number } | string {
   const bytes = Buffer.alloc(META_END);
   const where = `data.mdb, offset ${offset}`;
-  if (readSync(descriptor, bytes, 0, META_END, offset) < META_END) return `${where}: the file ends here`;
+  if (readSync(descriptor, bytes, 0, META_END, offset) < META_END) return `${where}: unexpected end of file`;
   const version = bytes.readUInt32LE(VERSION) & 0xffff;
   const isMeta = (bytes.readUInt16LE(FLAGS) & META_FLAG) !== 0 && bytes.readUInt32LE(MAGIC) === MAGIC_NUMBER;
-  if (!isMeta || version !== DATA_VERSION) return `${where}: this is no meta page of LMDB`;
+  if (!isMeta || version !== DATA_VERSION) return `${where}: not an LMDB meta page`;
   const pageSize = bytes.readUInt32LE(PAGE_SIZE);
   if (pageSize < 512 || pageSize > 65_536 || (pageSize & (pageSize - 1)) !== 0) {
-    return `${where}: it says that pages have ${pageSize} bytes`;
+    return `${where}: invalid page size ${pageSize}`;
   }
   for (const tree of [FREE_ROOT, MAIN_ROOT]) {
     const root = bytes.readBigUInt64LE(tree);
-    // LMDB would begin such a tree anew, over the existing data.
+    // LMDB would recreate such a tree over the existing data.
     if (root === NO_PAGE && bytes.readBigUInt64LE(tree - ROOT_AFTER_ENTRIES) !== 0n) {
-      return `${where}: a tree has entries, and begins nowhere`;
+      return `${where}: a tree has entries but no root page`;
     }
     if (root !== NO_PAGE && (root + 1n) * BigInt(pageSize) > BigInt(size)) {
-      return `${where}: a tree begins beyond the end of the file`;
+      return `${where}: a root page is beyond the end of the file`;
     }
   }
   return { pageSize };

@@ -107,7 +107,7 @@ export function dial(address: Address, done: Done<Socket>, options: DialOptions 
 /** Describes a connection failure. If `names` is true, the text includes the address. */
 function reasonOf(cause: unknown, names: boolean): string {
   const address = cause instanceof Error && 'address' in cause ? String(cause.address) : '';
-  const where = names ? `at ${address}` : 'there';
+  const where = names ? ` at ${address}` : '';
   switch (systemCodeOf(cause)) {
     case 'ECONNREFUSED':
       return `connection refused${where}`;

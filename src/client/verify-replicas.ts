@@ -14,7 +14,7 @@ import type { ReplicaConnection } from '../rpc/client.js';
 import { type Comparison, compareReplicas } from './comparison.js';
 import { retrying } from './session/retrying.js';
 
-/** Limits the attempts of a call before its replica is left out. */
+/** Limits the attempts of a call before its replica is skipped. */
 const RETRIES = { attemptsMax: 3, pauseMs: 1_000 };
 
 interface Reached {
@@ -23,7 +23,7 @@ interface Reached {
   readonly status: Status;
 }
 
-/** Says which writes of an origin a replica lacks: those after an accept time. */
+/** The writes of an origin that a replica is missing: those after an accept time. */
 interface Lack {
   readonly replica: Origin;
   readonly origin: Origin;
@@ -86,7 +86,7 @@ export async function verifyReplicas(options: VerifyOptions): Promise<Report> {
   }
 }
 
-/** Reaches the replicas that are named, those that they are linked with, and so on. Each is reached once. */
+/** Connects to the given replicas and, transitively, to their peers. Each replica is visited once. */
 async function reachAll(
   { at, timeoutMs }: VerifyOptions,
   open: (address: Address) => ReplicaConnection,
@@ -135,7 +135,7 @@ async function comparable(
         const message = `it belongs to cluster ${status.terms.cluster}, but the first replica belongs to ${cluster}`;
         throw new BaristaError('ERR_CLUSTER_MISMATCH', message);
       }
-      // This asks for no key, to see whether the replica answers at all.
+      // Requests an empty range, to check that the replica supports digests.
       const nothing = { after: '\u0000', upTo: '\u0000', ends: [], keysMax: 1, details: false, asOf: 0 };
       await digest(connection, nothing, timeoutMs, printable(nameAddress(address)));
       replicas.push(replica);
@@ -161,8 +161,7 @@ async function digest(
 }
 
 /**
- * Waits until each replica has the writes that any of them had when the command began. Returns what some still lack
- * then.
+ * Waits until each replica has the writes that any of them had at the start. Returns the writes that are still missing.
  */
 async function lacksOf(replicas: readonly Reached[], budgetMs: number, timeoutMs: number): Promise<readonly Lack[]> {
   const needs = new VersionVector();
@@ -179,7 +178,7 @@ export interface Report extends Comparison {
   readonly replicas: readonly Origin[];
   readonly terms: ClusterTerms | undefined;
   readonly lacks: readonly Lack[];
-  /** The accept time up to which every replica has every write; null if some lack writes. */
+  /** The accept time up to which every replica has every write; null if some writes are missing. */
   readonly upTo: number | null;
   /** True if the comparison stopped early, because a replica is missing too many writes. */
   readonly isAborted: boolean;

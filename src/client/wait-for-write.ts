@@ -5,19 +5,19 @@ import { EndpointPool } from './endpoint-pool.js';
 import { Deadline } from './session/arguments.js';
 import { waitUntil } from './session/replica-session.js';
 
-/** Says how far a write must have spread. */
+/** How widely a write must be replicated. */
 export interface WriteGoal {
-  /** The number of replicas that must hold the write on disk; 0: any number. */
+  /** The number of replicas that must have the write on disk; 0 for no minimum. */
   readonly replicas: number;
-  /** True if every member of the cluster must hold the write. */
+  /** True if every member of the cluster must have the write. */
   readonly stable: boolean;
-  /** The time limit in milliseconds, up to an hour. */
+  /** The timeout in milliseconds, at most an hour. */
   readonly patienceMs: number;
 }
 
 /**
- * Waits until the nearest replica knows that the write has spread as far as the goal says. Rejects with ERR_TIMEOUT,
- * which says how far it has spread.
+ * Waits until the nearest replica knows that the write has reached the goal. Rejects with ERR_TIMEOUT, which reports
+ * its progress.
  */
 export async function waitForWrite(
   addresses: readonly Address[],

@@ -28,11 +28,11 @@ import { TIMEOUT_MS_MAX } from './limits.js';
 import type { ValueCodec } from './value-codec.js';
 
 /*
- * The arguments of a program's calls: options, keys, time limits, operations and values. Each is checked here, and turned
- * into what replicas know.
+ * Validates the arguments of library calls (options, keys, timeouts, operations and values), and converts them to their
+ * protocol form.
  */
 
-/** The length up to which a mistyped word is compared with the names of options. */
+/** Only this many characters of an unknown option are compared with the known names. */
 const WORD_LENGTH_MAX = 40;
 
 /** Names that other libraries, or other calls, use for an option. */
@@ -51,12 +51,12 @@ const OTHER_NAMES: Readonly<Record<string, readonly string[]>> = {
   ttlMs: ['ex', 'px', 'expires', 'expireIn', 'maxAge'],
 };
 
-/** All names that the options may have. */
+/** The set of valid option names. */
 export type OptionNames<Options> = Readonly<Record<keyof Options, true | 'deprecated'>>;
 
 /**
- * Throws ERR_OPTION if the options of `call` are not an object, or have a name that is not `known`. Otherwise a
- * misspelt option would silently do nothing. This runs in each call, so it allocates nothing unless it throws.
+ * Throws ERR_OPTION if the options of `call` are not an object, or contain a name that is not `known`. Otherwise a
+ * misspelled option would silently do nothing. This runs in every call, so it allocates nothing unless it throws.
  */
 export function checkOptions<Options>(options: Options, known: OptionNames<Options>, call: string): void {
   if (typeof options !== 'object' || options === null || Array.isArray(options)) throw noOptions(call, options, known);
@@ -101,8 +101,8 @@ function sorted(text: string): string {
 }
 
 /**
- * Options that show in an error message how a call takes its options. A text that was given in place of the object
- * becomes the value.
+ * Example options for error messages. A string that was passed instead of the options object becomes the example's
+ * value.
  */
 const EXAMPLES: readonly (readonly [name: string, value: (text: string | null) => string])[] = [
   ['endpoints', (text) => `[${text ?? '"127.0.0.1:7070"'}]`],
@@ -121,9 +121,7 @@ function wrong(message: string): BaristaError {
   return new BaristaError('ERR_OPTION', message);
 }
 
-/*
- * The names of the options of each session call. Any other name is refused.
- */
+/* The option names of each session call. Any other name is rejected. */
 
 export const SESSION_OPTIONS: OptionNames<SessionOptions> = {
   guarantees: true,
@@ -167,8 +165,8 @@ export function checkText(text: unknown, what = 'the key'): void {
 function noText(given: unknown, what: string): BaristaError {
   const isNumber = typeof given === 'number' || typeof given === 'bigint';
   const name = isNumber ? `the number ${given}` : kindName(given);
-  const advice = isNumber ? { advice: `Give it as a string: ${JSON.stringify(`${given}`)}.` } : {};
-  return new BaristaError('ERR_INVALID_KEY', `${what} is not a string but ${name}`, advice);
+  const advice = isNumber ? { advice: `Pass it as a string: ${JSON.stringify(`${given}`)}.` } : {};
+  return new BaristaError('ERR_INVALID_KEY', `${what} must be a string, not ${name}`, advice);
 }
 
 /** Throws ERR_INVALID_KEY if `prefix` is neither empty nor a valid key. */
@@ -177,34 +175,34 @@ export function checkPrefix(prefix: unknown): void {
 }
 
 /**
- * Throws ERR_INVALID_KEY if `prefix` is not valid for a collection. It must end with a separator: otherwise the
- * collection `order` would also have the keys of `orders/`.
+ * Throws ERR_INVALID_KEY unless `prefix` ends with a separator. Otherwise the collection `order` would also contain the
+ * keys of `orders/`.
  */
 export function checkCollectionPrefix(prefix: unknown): void {
   checkPrefix(prefix);
   if (!/[\p{L}\p{N}]$/u.test(prefix as string)) return;
   const [given, meant] = [prefix, `${prefix}/`].map((text) => JSON.stringify(text));
-  const message = `the prefix ${given} of a collection ends without a separator: give ${meant}`;
-  const advice = `Otherwise a key such as ${JSON.stringify(`${prefix}s/1`)} would be in it too.`;
+  const message = `the collection prefix ${given} does not end with a separator: use ${meant}`;
+  const advice = `Otherwise the collection would also contain keys such as ${JSON.stringify(`${prefix}s/1`)}.`;
   throw new BaristaError('ERR_INVALID_KEY', message, { advice });
 }
 
 /**
- * Returns the key in the store for a key of a collection. Throws ERR_INVALID_KEY for an invalid key, even if it were
- * valid with the prefix.
+ * Returns the full key for a key of a collection. Throws ERR_INVALID_KEY for an invalid key, even if the prefix would
+ * make it valid.
  */
 export function keyBehind(prefix: string, key: string): string {
   checkText(key);
   const whole = prefix + key;
   const wrong = checkKey(whole);
   if (wrong === null) return whole;
-  throw wrong.told(`with ${JSON.stringify(prefix)} before it ${wrong.message}`);
+  throw wrong.told(`with the prefix ${JSON.stringify(prefix)}, ${wrong.message}`);
 }
 
 /**
- * The time limit of a call, and the signal that may end it earlier. Time does not pass while the machine sleeps: a call
- * in progress continues afterwards, and setting the wall clock does not end it either. A stopwatch, which counts sleep,
- * decides whether a write may still be sent again.
+ * The timeout and abort signal of a call. It uses the monotonic clock: a call in flight continues after the machine
+ * sleeps, and is unaffected by changes to the wall clock. Whether a write may still be retried is decided by a
+ * stopwatch, which does count sleep.
  */
 export class Deadline {
   readonly timeoutMs: number;
@@ -222,7 +220,7 @@ export class Deadline {
     if (signal?.aborted === true) throw aborted(signal);
   }
 
-  /** The milliseconds that are left; 0 if none are. */
+  /** The remaining milliseconds; never negative. */
   get leftMs(): number {
     return Math.max(0, this.#at - performance.now());
   }
@@ -256,7 +254,7 @@ export class Deadline {
       const expire = (): void => {
         if (end()) reject(timeout(what, timeoutMs < leftMs ? timeoutMs : this.timeoutMs));
       };
-      // While the program was busy the answer may have come, and is read before the turn of the event loop ends.
+      // The reply may have arrived while the event loop was blocked. `setImmediate` lets it be read first.
       const timer = setTimeout(() => setImmediate(expire), limitMs);
       signal?.addEventListener('abort', onAbort, { once: true });
       const done: Done<T> = (outcome) => {
@@ -285,13 +283,12 @@ function aborted(signal: AbortSignal): BaristaError {
 export function checkedMs(name: string, ms: number): number {
   if (typeof ms === 'number' && ms >= 0 && ms <= TIMEOUT_MS_MAX) return ms;
   const given = typeof ms === 'number' ? ms : kindName(ms);
-  throw new BaristaError('ERR_OPTION', `${name} is ${given}, where 0 to ${TIMEOUT_MS_MAX} milliseconds are allowed`);
+  throw new BaristaError('ERR_OPTION', `${name} must be from 0 to ${TIMEOUT_MS_MAX} milliseconds, not ${given}`);
 }
 
 /**
- * Starts a stopwatch and returns a function that tells the milliseconds since. It takes the larger of two clocks: the
- * monotonic one stands still while the machine sleeps, and the wall clock may be set back. So the time is never too
- * short.
+ * Returns a function that reports the milliseconds elapsed since this call. It takes the larger of two clocks, because
+ * the monotonic clock stops while the machine sleeps and the wall clock may be set back. So it never underestimates.
  */
 export function startStopwatch(): () => number {
   const [begun, wall] = [performance.now(), Date.now()];
@@ -306,8 +303,8 @@ export function kindName(value: unknown): string {
 }
 
 /**
- * The fields of each kind of operation, beside its key. Operations that `history` and `conflicts` return have these
- * fields too, so that they can be written as they are.
+ * The fields of each kind of operation, besides its key. They include the fields that `history` and `conflicts` return,
+ * so that those operations can be written back unchanged.
  */
 const FIELDS: {
   readonly [Kind in Operation<unknown>['kind']]: OptionNames<Extract<Operation<unknown>, { kind: Kind }>>;
@@ -322,7 +319,7 @@ const FIELDS: {
   merge: { kind: true, value: true, procedure: true, create: true, expects: true, expectsAbsent: true, reads: true },
 };
 
-/** Returns the operation under the name that replicas know. */
+/** Maps the aliases `addToSet` and `removeFromSet` to their protocol names. */
 export function operationOf<V>(given: Operation<V> | SetOperation): Operation<V> {
   if (given?.kind === 'addToSet') return { ...given, kind: 'setAdd' };
   if (given?.kind === 'removeFromSet') return { ...given, kind: 'setRemove' };
@@ -347,16 +344,17 @@ export function encodeOperation<V>(codec: ValueCodec<V>, operation: Operation<V>
   return encoded;
 }
 
-const WRITTEN = 'a part of the batch is a write that is under way already';
-const PARTS = "Have the collection make parts: batch([orders.part.put('7', order), stock.part.increment('tea', -1)]).";
+const WRITTEN = 'a part of the batch is a write that has already started';
+const PARTS =
+  "Build parts with the collection's `part`: batch([orders.part.put('7', order), stock.part.increment('tea', -1)]).";
 
 /** Encodes a program's batch for replicas. Throws ERR_BATCH if it is invalid. */
 export function encodeParts<V>(codec: ValueCodec<V>, parts: readonly BatchPart<V>[]): readonly CorePart<KvOperation>[] {
   if (!Array.isArray(parts)) {
-    const advice = "Give it operations in an array, like [{ key: 'a', kind: 'put', value: 'b' }].";
-    throw new BaristaError('ERR_BATCH', 'a batch is not an array of operations', { advice });
+    const advice = "Pass an array of operations, such as [{ key: 'a', kind: 'put', value: 'b' }].";
+    throw new BaristaError('ERR_BATCH', 'a batch must be an array of operations', { advice });
   }
-  // One part more than allowed is enough for `checkParts` to refuse the batch.
+  // One extra part is enough for `checkParts` to reject the batch.
   const encoded = parts.slice(0, BATCH_PARTS_MAX + 1).map((part: BatchPart<V>) => {
     if (part instanceof Promise) throw new BaristaError('ERR_BATCH', WRITTEN, { advice: PARTS });
     checkText(part?.key);
@@ -381,15 +379,15 @@ function encode<V>(codec: ValueCodec<V>, operation: Operation<V>): KvOperation {
       return { kind: 'increment', by: operation.by };
     case 'append':
       if (codec.concatenates !== true) {
-        const message = `values of the codec ${codec.name} cannot be appended to`;
+        const message = `the codec ${codec.name} does not support append`;
         throw new BaristaError('ERR_INVALID_VALUE', message, { advice: 'Put the whole value.' });
       }
       return { kind: 'append', bytes: encodeValue(codec, operation.value) };
     case 'setAdd':
     case 'setRemove':
       if (typeof operation.member !== 'string') {
-        const advice = 'Members are texts of at most 4,096 bytes.';
-        throw new BaristaError('ERR_INVALID_VALUE', `the member is not a string but ${kindName(operation.member)}`, {
+        const advice = 'A set member is a string of at most 4,096 bytes.';
+        throw new BaristaError('ERR_INVALID_VALUE', `the member must be a string, not ${kindName(operation.member)}`, {
           advice,
         });
       }
@@ -397,11 +395,11 @@ function encode<V>(codec: ValueCodec<V>, operation: Operation<V>): KvOperation {
     case 'merge': {
       const { procedure, expects, expectsAbsent, reads } = operation;
       if (expects !== undefined && expectsAbsent === true) {
-        throw new BaristaError('ERR_OPTION', 'a merge expects a value or an absent key, not both');
+        throw new BaristaError('ERR_OPTION', 'a merge cannot have both expects and expectsAbsent');
       }
       if (!procedure) {
-        const advice = 'Name one with its version, as in keep-both@1.';
-        throw new BaristaError('ERR_INVALID_VALUE', 'the merge names no merge procedure', { advice });
+        const advice = 'Specify one with its version, such as keep-both@1.';
+        throw new BaristaError('ERR_INVALID_VALUE', 'the merge has no merge procedure', { advice });
       }
       const expected = expects === undefined ? null : encodeValue(codec, expects);
       const value = encodeValue(codecOfMerge(codec, operation), operation.value);
@@ -414,7 +412,7 @@ function encode<V>(codec: ValueCodec<V>, operation: Operation<V>): KvOperation {
       };
     }
     default:
-      throw new BaristaError('ERR_OPTION', `there is no operation ${JSON.stringify(operation)}`);
+      throw new BaristaError('ERR_OPTION', `unknown operation ${JSON.stringify(operation)}`);
   }
 }
 
@@ -428,9 +426,10 @@ function isPatchProcedure(procedure: string): boolean {
   return procedure === MERGE_PATCH || procedure === MERGE_PATCH_EXISTING;
 }
 
-/** Returns the procedure that replicas run for a merge. Throws ERR_OPTION if `create` contradicts the rest of it. */
+/** Returns the procedure that replicas run for a merge. Throws ERR_OPTION if `create` contradicts the other options. */
 function procedureOf({ procedure, create, expectsAbsent }: MergeTerms): string {
-  if (create !== undefined && typeof create !== 'boolean') throw wrong(`create is ${kindName(create)}, not a boolean`);
+  if (create !== undefined && typeof create !== 'boolean')
+    throw wrong(`create must be a boolean, not ${kindName(create)}`);
   if (create !== false) return String(procedure);
   if (!isPatchProcedure(procedure)) throw wrong(`create: false applies to ${MERGE_PATCH}, not to ${procedure}`);
   if (expectsAbsent === true) throw wrong('a merge with create: false cannot expect an absent key');
@@ -438,8 +437,8 @@ function procedureOf({ procedure, create, expectsAbsent }: MergeTerms): string {
 }
 
 /**
- * Returns the codec for the value of a merge. A merge patch has only some fields of a value, but a patch that expects
- * something may become the whole value.
+ * Returns the codec for the value of a merge. A merge patch is a partial value, but a patch with an expectation may
+ * become the whole value.
  */
 function codecOfMerge<V>(codec: ValueCodec<V>, merge: MergeTerms): ValueCodec<V> {
   const isPatch = isPatchProcedure(merge.procedure) && merge.expects === undefined && merge.expectsAbsent !== true;
@@ -454,13 +453,13 @@ interface MergeTerms {
 }
 
 function notCounted(by: unknown): BaristaError {
-  const advice = 'It takes the key, the number and then its options.';
-  return new BaristaError('ERR_INVALID_VALUE', `increment adds a whole number, not ${kindName(by)}`, { advice });
+  const advice = 'The arguments are the key, the number and the options, in that order.';
+  return new BaristaError('ERR_INVALID_VALUE', `increment takes an integer, not ${kindName(by)}`, { advice });
 }
 
 function readsOf(reads: unknown): readonly string[] {
   if (Array.isArray(reads) && reads.every((key) => typeof key === 'string')) return [...reads];
-  throw new BaristaError('ERR_OPTION', 'the keys that a merge reads are no array of strings');
+  throw new BaristaError('ERR_OPTION', 'reads must be an array of strings');
 }
 
 export function lasting(ttlMs: number | undefined): { readonly ttlMs?: number } {
@@ -505,13 +504,13 @@ export function decodeOperation<V>(codec: ValueCodec<V>, key: string, operation:
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** Stores text as UTF-8. Refuses text with half of a surrogate pair, which has no such form. */
+/** Stores strings as UTF-8. Rejects a string with a lone surrogate, which UTF-8 cannot represent. */
 export const utf8: ValueCodec<string> = {
   name: 'utf8',
   concatenates: true,
   encode: (value) => {
-    if (typeof value !== 'string') throw new TypeError(`a string is wanted, not ${kindName(value)}`);
-    if (!isWellFormed(value)) throw new TypeError('it holds half of a surrogate pair, which has no UTF-8 form');
+    if (typeof value !== 'string') throw new TypeError(`expected a string, not ${kindName(value)}`);
+    if (!isWellFormed(value)) throw new TypeError('it contains a lone surrogate, which UTF-8 cannot represent');
     return encoder.encode(value);
   },
   decode: (bytes) => decoder.decode(bytes),
@@ -523,16 +522,16 @@ export const utf8: ValueCodec<string> = {
  */
 const slab = new Slab(markAsUntransferable);
 
-/** How a program gets the bytes of other values that hold some. */
+/** Hints for converting other types to bytes. */
 const BYTES_OF: Readonly<Record<string, string>> = {
-  'an ArrayBuffer': ': give new Uint8Array(value)',
-  'a Blob': ': give new Uint8Array(await value.arrayBuffer())',
-  'a File': ': give new Uint8Array(await value.arrayBuffer())',
-  'a string': ': give Buffer.from(value)',
+  'an ArrayBuffer': ': pass new Uint8Array(value)',
+  'a Blob': ': pass new Uint8Array(await value.arrayBuffer())',
+  'a File': ': pass new Uint8Array(await value.arrayBuffer())',
+  'a string': ': pass Buffer.from(value)',
 };
 
 /**
- * Stores bytes as they are, and copies them in and out. Short values that were read share a buffer, as with
+ * Stores bytes unchanged, copying them on write and on read. Short values that are read share a buffer, as with
  * `Buffer.from`, so take `byteOffset` into account.
  */
 export const binary: ValueCodec<Uint8Array> = {
@@ -541,23 +540,23 @@ export const binary: ValueCodec<Uint8Array> = {
   encode: (value) => {
     if (!types.isUint8Array(value)) {
       const given = kindName(value);
-      throw new TypeError(`a Uint8Array is wanted, not ${given}${BYTES_OF[given] ?? ''}`);
+      throw new TypeError(`expected a Uint8Array, not ${given}${BYTES_OF[given] ?? ''}`);
     }
     return new Uint8Array(value);
   },
   decode: (bytes) => slab.copyOf(bytes),
 };
 
-const NO_VALUE = 'Give one that the codec takes, or delete the key.';
-const TAKES = 'Give what the codec takes, or take another: json() for what JSON can say, binary for bytes.';
+const NO_VALUE = 'Pass a value that the codec accepts, or delete the key.';
+const TAKES = 'Pass a value that the codec accepts, or use another codec: json() for JSON values, binary for bytes.';
 
 /** Returns the codec. Throws ERR_OPTION if it is not one. */
 export function checkedCodec<V>(codec: ValueCodec<V>): ValueCodec<V> {
   if (typeof codec?.encode === 'function' || typeof codec?.decode === 'function') return codec;
   const call = typeof codec === 'function' ? ': call it, as in json()' : '';
-  const inner = Object(codec).codec === undefined ? '' : ': give the codec in it, and not { codec }';
+  const inner = Object(codec).codec === undefined ? '' : ': pass the codec itself, not { codec }';
   const message = `the codec is ${kindName(codec)}${call}${inner}`;
-  throw new BaristaError('ERR_OPTION', message, { advice: 'Give json(), utf8, binary or your own.' });
+  throw new BaristaError('ERR_OPTION', message, { advice: 'Pass json(), utf8, binary or your own codec.' });
 }
 
 const WRITTEN_OTHERWISE =
@@ -570,7 +569,7 @@ export function ofCodec<V, T extends object>(codec: ValueCodec<V>, part: T): T {
   return { ...part, [CODEC]: codec };
 }
 
-/** True for a part of a batch that a collection made. */
+/** True for a batch part that a collection built. */
 export function isOfCollection(part: object): boolean {
   return CODEC in part;
 }
@@ -581,30 +580,28 @@ function codecOf<V>(part: object, other: ValueCodec<V>): ValueCodec<V> {
 }
 
 /**
- * Returns the bytes of `value`. Throws what the codec throws, and ERR_INVALID_VALUE if it gives something else than
- * bytes, such as the text of JSON.stringify: the store would keep zeros of that.
+ * Encodes `value`. Throws what the codec throws, or ERR_INVALID_VALUE if it returns anything but bytes: a string from
+ * JSON.stringify, for example, would be stored as zeros.
  */
 export function bytesBy<V>(codec: ValueCodec<V>, value: V): Uint8Array {
   const bytes: unknown = codec.encode(value);
   if (types.isUint8Array(bytes)) return bytes;
-  const advice = 'Have its encode() return a Uint8Array, as new TextEncoder().encode(text) does.';
-  const message = `the codec ${codec.name} gives ${kindName(bytes)}, where bytes are wanted`;
+  const advice = 'Its encode() must return a Uint8Array, such as new TextEncoder().encode(text).';
+  const message = `the codec ${codec.name} returned ${kindName(bytes)} instead of bytes`;
   throw new BaristaError('ERR_INVALID_VALUE', message, { advice });
 }
 
-/**
- * Returns the bytes of `value`. Throws ERR_INVALID_VALUE if the codec refuses it, with the codec's error as the cause.
- */
+/** Encodes `value`. Throws ERR_INVALID_VALUE if the codec rejects it, with the codec's error as the cause. */
 export function encodeValue<V>(codec: ValueCodec<V>, value: V): Uint8Array {
   try {
     return bytesBy(codec, value);
   } catch (thrown) {
-    if (value === undefined) throw wrongValue('there is no value: it is undefined', thrown, NO_VALUE);
-    throw wrongValue(`the codec ${codec.name} does not take the value: ${messageOf(thrown)}`, thrown, TAKES);
+    if (value === undefined) throw wrongValue('the value is undefined', thrown, NO_VALUE);
+    throw wrongValue(`the codec ${codec.name} cannot encode the value: ${messageOf(thrown)}`, thrown, TAKES);
   }
 }
 
-/** Returns the value of `bytes`. Throws ERR_INVALID_VALUE if the codec cannot read them. */
+/** Decodes `bytes`. Throws ERR_INVALID_VALUE if the codec cannot read them. */
 export function decodeValue<V>(codec: ValueCodec<V>, key: string, bytes: Uint8Array): V {
   try {
     return codec.decode(bytes);
@@ -619,17 +616,15 @@ function wrongValue(message: string, thrown: unknown, advice: string): BaristaEr
   return new BaristaError('ERR_INVALID_VALUE', message, { cause: thrown, advice });
 }
 
-/** Maps each codec that `json` made to the same codec without its check. */
+/** Maps each codec created by `json` to the same codec without validation. */
 export const UNCHECKED = new WeakMap<object, object>();
 
-/** True if the values of the codec are JSON in the store. */
+/** True if the codec stores JSON. */
 export function isJson<V>(codec: ValueCodec<V>): boolean {
   return UNCHECKED.has(codec);
 }
 
-/**
- * Returns the codec for some fields of a value. It checks nothing, since a part would fail a check of the whole value.
- */
+/** Returns the codec for a partial value. It skips validation, which only a whole value would pass. */
 function codecOfFields<V>(codec: ValueCodec<V>): ValueCodec<V> {
   return (UNCHECKED.get(codec) as ValueCodec<V> | undefined) ?? codec;
 }
@@ -643,14 +638,14 @@ export const counter: ValueCodec<number> = {
   encode: (value) => {
     if (Number.isSafeInteger(value)) return utf8.encode(String(value));
     const given = typeof value === 'number' ? value : kindName(value);
-    const advice = 'Count in whole numbers, as in cents.';
-    throw new BaristaError('ERR_INVALID_VALUE', `a counter is a whole number within 2^53 - 1, not ${given}`, {
+    const advice = 'Count in integer units, such as cents.';
+    throw new BaristaError('ERR_INVALID_VALUE', `a counter must be a safe integer, not ${given}`, {
       advice,
     });
   },
   decode: (bytes) => {
     const count = integerOf(bytes);
-    if (count === null) throw new TypeError('it is no whole number within 2^53 - 1');
+    if (count === null) throw new TypeError('it is not a safe integer');
     return count;
   },
 };
@@ -659,8 +654,8 @@ export const set: ValueCodec<readonly string[]> = {
   name: 'set',
   encode: (value) => {
     if (!Array.isArray(value) || !value.every((member) => typeof member === 'string')) {
-      const message = `a set is put as an array of strings, not as ${kindName(value)}`;
-      throw new BaristaError('ERR_INVALID_VALUE', message, { advice: 'Give [...set], with strings in it.' });
+      const message = `a set must be an array of strings, not ${kindName(value)}`;
+      throw new BaristaError('ERR_INVALID_VALUE', message, { advice: 'Pass an array of strings, such as [...set].' });
     }
     const wrong = value.map((member) => checkOperation({ kind: 'setAdd', member })).find((it) => it !== null);
     if (wrong !== undefined) throw wrong;
@@ -668,7 +663,7 @@ export const set: ValueCodec<readonly string[]> = {
   },
   decode: (bytes) => {
     const members = membersOf(bytes);
-    if (members === null) throw new TypeError('it is no array of strings');
+    if (members === null) throw new TypeError('it is not an array of strings');
     return [...members];
   },
 };

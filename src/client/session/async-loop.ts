@@ -1,15 +1,15 @@
 interface Source<T> {
   /** Returns the next item, null if there is none. Returns a promise only if it must wait. */
   next(): T | null | Promise<T | null>;
-  /** Called once: after the last item, when something failed, or when the loop was left. */
+  /** Called once: after the last item, on failure, or when the loop exits early. */
   end(): void;
 }
 
 type Result<T> = IteratorResult<T, undefined>;
 
 /**
- * An async iterator. Calls resolve in order, as with an async generator. An item that is already there resolves at
- * once, in a third of the time of an async generator.
+ * An async iterator whose calls resolve in order, like an async generator's. An available item resolves immediately, in
+ * a third of the time that an async generator takes.
  */
 export class AsyncLoop<T> implements AsyncIterator<T, undefined> {
   readonly #source: Source<T>;
@@ -78,7 +78,7 @@ export class AsyncLoop<T> implements AsyncIterator<T, undefined> {
   }
 }
 
-/** Resolves to all items of a loop. */
+/** Collects all items into an array. */
 export async function allOf<T>(items: AsyncIterable<T>): Promise<T[]> {
   const all: T[] = [];
   for await (const item of items) all.push(item);

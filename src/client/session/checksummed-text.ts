@@ -4,14 +4,14 @@ import { BaristaError } from '../../base/errors.js';
 /** Allows for a token with as many origins as a vector can have, and the longest ids. */
 const CHARS_MAX = 8 * 1024 * 1024;
 
-/** The first byte of each kind of text, so that one is not mistaken for another. */
+/** The first byte of each kind of string, so that one kind is not mistaken for another. */
 const KINDS = { token: 0x73, cursor: 0x63, 'watch cursor': 0x77, 'conflict cursor': 0x78 } as const;
 
 export type Kind = keyof typeof KINDS;
 
 const CHECKSUM_BYTES = 4;
 
-/** Returns the kind that the first byte of the text gives; null if it is unknown. */
+/** Returns the kind given by the first byte; null if it is unknown. */
 export function kindOf(text: string): Kind | null {
   const first = fromBase64Url(text.slice(0, 4))?.[0];
   return (Object.keys(KINDS) as Kind[]).find((kind) => KINDS[kind] === first) ?? null;
@@ -28,42 +28,42 @@ export function toChecksummedText(kind: Kind, content: Uint8Array): string {
 }
 
 /**
- * Decodes what `toChecksummedText` returned. `read` must read all bytes. Throws ERR_TOKEN if the text is damaged, of
- * another kind, or has impossible content.
+ * Decodes the output of `toChecksummedText`. `read` must consume all bytes. Throws ERR_TOKEN if the string is corrupt,
+ * is of another kind, or has invalid content.
  */
 export function fromChecksummedText<T>(kind: Kind, text: string, read: (bytes: ByteReader) => T): T {
   const wrong = (why: string, cause?: unknown): BaristaError =>
     new BaristaError('ERR_TOKEN', `the ${kind} ${why}`, { cause });
-  if (typeof text !== 'string' || text.length > CHARS_MAX) throw wrong('is not a string, or too long');
+  if (typeof text !== 'string' || text.length > CHARS_MAX) throw wrong('is not a string, or is too long');
   const bytes = fromBase64Url(text);
-  if (bytes === null || bytes.length <= CHECKSUM_BYTES) throw wrong('is cut off, or not URL-safe base64');
+  if (bytes === null || bytes.length <= CHECKSUM_BYTES) throw wrong('is truncated, or is not URL-safe base64');
   const body = bytes.subarray(0, -CHECKSUM_BYTES);
   if (new DataView(bytes.buffer).getUint32(body.length) !== crc32(body)) {
-    throw wrong('is damaged: its checksum does not match');
+    throw wrong('is corrupt: its checksum does not match');
   }
-  if (body[0] !== KINDS[kind]) throw wrong('is something else');
+  if (body[0] !== KINDS[kind]) throw wrong('is a different kind of token or cursor');
   const reader = new ByteReader(body.subarray(1));
   try {
     const value = read(reader);
-    if (reader.remaining > 0) throw new RangeError('bytes after its end');
+    if (reader.remaining > 0) throw new RangeError('trailing bytes');
     return value;
   } catch (thrown) {
-    throw thrown instanceof BaristaError ? thrown : wrong('says what cannot be', thrown);
+    throw thrown instanceof BaristaError ? thrown : wrong('has invalid content', thrown);
   }
 }
 
-/** Reads a text that is not empty. Throws a RangeError if it has more than `bytesMax` bytes, or is not UTF-8. */
+/** Reads a non-empty string. Throws a RangeError if it is longer than `bytesMax` bytes, or is not UTF-8. */
 export function readText(reader: ByteReader, bytesMax: number): string {
   const bytes = reader.bytes();
   const text = bytes.length > bytesMax ? null : textOf(bytes);
-  if (text === null || text === '') throw new RangeError('a text of a wrong length, or not in UTF-8');
+  if (text === null || text === '') throw new RangeError('invalid string length or encoding');
   return text;
 }
 
-/** Reads a list that begins with its length. Throws a RangeError if it has more than `countMax` elements. */
+/** Reads a length-prefixed list. Throws a RangeError if it has more than `countMax` elements. */
 export function readList<T>(reader: ByteReader, countMax: number, element: () => T): T[] {
   const count = reader.number();
-  if (count > countMax || count > reader.remaining) throw new RangeError('a list of a wrong length');
+  if (count > countMax || count > reader.remaining) throw new RangeError('invalid list length');
   return Array.from({ length: count }, element);
 }
 
@@ -85,7 +85,7 @@ function toBase64Url(bytes: Uint8Array): string {
   return anyTextOf(digits);
 }
 
-/** Decodes what `toBase64Url` returned; null for any other text. */
+/** Decodes the output of `toBase64Url`; null for any other string. */
 function fromBase64Url(text: string): Uint8Array | null {
   const bytes = new Uint8Array(Math.floor((text.length * 3) / 4));
   let bits = 0;
@@ -109,7 +109,7 @@ const REMAINDERS = Uint32Array.from({ length: 256 }, (_, byte) => {
   return rest;
 });
 
-/** Returns the CRC-32 of short data. Storage takes the faster one of its platform. */
+/** A portable CRC-32 for short data. Storage uses its platform's faster one. */
 function crc32(bytes: Uint8Array): number {
   let rest = 0xffff_ffff;
   for (const byte of bytes) rest = (rest >>> 8) ^ (REMAINDERS[(rest ^ byte) & 0xff] as number);

@@ -16,21 +16,21 @@ import { checkedStamp } from './stamp.js';
 import { decodeWatchCursor } from './watch-cursor.js';
 
 /*
- * The position of `conflicts`, as a string: URL-safe base64 of
+ * The cursor of `conflicts` is URL-safe base64 of:
  *
  * - the letter x
  * - the version, 1
  * - the hashes of the cluster and of the prefix
  * - flags
  * - the vectors `target` and `told`
- * - if a part of the rest was told too, its last stamp
- * - a CRC-32 of all that
+ * - if the remainder was partly delivered, its last delivered stamp
+ * - a CRC-32 of all the above
  */
 
 const VERSION = 1;
 const IS_TOLD = 1;
 const HAS_AFTER = 2;
-const PLACES = "conflicts are told since 'start', 'now', a stamp or a cursor";
+const PLACES = "since must be 'start', 'now', a stamp or a cursor";
 
 export function encodeConflictCursor({ told, target, after }: ConflictCursor, scope: CursorScope): string {
   const isTold = told.equals(target);
@@ -49,7 +49,7 @@ function decodeConflictCursor(cursor: string, scope: CursorScope): ConflictCurso
   return fromChecksummedText('conflict cursor', cursor, (bytes) => {
     readScope(bytes, 'conflict cursor', VERSION, scope);
     const flags = bytes.number();
-    if (flags > 3) throw new RangeError('flags that there are not');
+    if (flags > 3) throw new RangeError('unknown flags');
     const position = readPosition(bytes, (flags & IS_TOLD) !== 0);
     if ((flags & HAS_AFTER) === 0) return { ...position, after: null };
     const origin = readOrigin(bytes);
@@ -58,8 +58,8 @@ function decodeConflictCursor(cursor: string, scope: CursorScope): ConflictCurso
 }
 
 /**
- * Says where conflicts begin. Throws ERR_INVALID_KEY for an invalid prefix, ERR_OPTION for an invalid `since`, and
- * ERR_TOKEN for a cursor that is damaged, or of another cluster or prefix.
+ * Parses the option `since`. Throws ERR_INVALID_KEY for an invalid prefix, ERR_OPTION for an invalid `since`, and
+ * ERR_TOKEN for a cursor that is corrupt or belongs to another cluster or prefix.
  */
 export function conflictsFrom(since: ConflictsOptions['since'], scope: CursorScope): ConflictsFrom {
   checkPrefix(scope.prefix);

@@ -1,4 +1,4 @@
-/** The exports of both `barista` and `barista/client`. */
+/** Exported by both `barista` and `barista/client`. */
 export { BaristaError, type ErrorCode, type ErrorReason } from '../../base/errors.js';
 export type { ClientId } from '../../base/ids.js';
 export { type SqlPart, splitSql } from '../../group/machine/split-sql.js';

@@ -8,14 +8,14 @@ import type { ValueCodec } from './value-codec.js';
 export type Tolerate = <T extends object>(key: string, stamp: Stamp, decode: () => T) => T | null;
 
 /**
- * Applies the option `onInvalid` to the values of one read. Its keys are whole; `hidden` is the prefix that the program
- * does not see. Throws ERR_OPTION for an invalid option.
+ * Applies the option `onInvalid` to the values of one read. It takes full keys, and strips the prefix `hidden` before
+ * the program sees them. Throws ERR_OPTION for an invalid option.
  */
 export function tolerating(onInvalid: OnInvalid, hidden: string): Tolerate {
   if (onInvalid === 'fail') return (_key, _stamp, decode) => decode();
   if (onInvalid !== 'warn' && typeof onInvalid !== 'function') {
     const given = typeof onInvalid === 'string' ? JSON.stringify(onInvalid) : kindName(onInvalid);
-    throw new BaristaError('ERR_OPTION', `onInvalid is ${given}, where "fail", "warn" or a function is allowed`);
+    throw new BaristaError('ERR_OPTION', `onInvalid must be "fail", "warn" or a function, not ${given}`);
   }
   return (key, stamp, decode) => {
     try {

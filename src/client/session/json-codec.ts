@@ -4,7 +4,7 @@ import { BaristaError } from '../../base/errors.js';
 import { checkOptions, UNCHECKED, utf8 } from './arguments.js';
 import type { ValueCodec } from './value-codec.js';
 
-/** A value that JSON can hold. */
+/** A value that JSON can represent. */
 export type JsonValue =
   | string
   | number
@@ -15,18 +15,19 @@ export type JsonValue =
 
 export interface JsonOptions {
   /**
-   * True: whole numbers beyond 2^53 are read as a `bigint`, exactly, and a `bigint` is written as a number. Default:
-   * false. Such a number, which another program has written, is then rounded to the nearest JavaScript number, as
-   * `JSON.parse` does.
+   * If true, integers beyond 2^53 are read exactly as a `bigint`, and a `bigint` is written as a JSON number. Otherwise
+   * such an integer, written by another program, is rounded as by `JSON.parse`. Default: false.
    */
   readonly bigints?: boolean;
 }
 
 /**
- * Stores values as JSON. `isValue` checks each value that is read or written; without it the type is not checked. The
- * codec refuses values that JSON would silently lose, and says where they are: NaN and infinities, functions, symbols,
- * maps, sets, bytes, promises, errors, instances without properties, and undefined except as a property. For an object
- * with a `toJSON`, such as a Date, it stores the result of that method, and so reads a text: type it as a string.
+ * Stores values as JSON. `isValue` validates each value that is read or written; without it the type is not checked.
+ *
+ * The codec rejects values that JSON would silently lose, and reports their path: NaN and infinities, functions,
+ * symbols, maps, sets, bytes, promises, errors, instances without properties, and undefined except as a property. An
+ * object with `toJSON` is stored as that method's result. A Date is therefore read back as a string, so declare it as
+ * one.
  */
 export function json<V = JsonValue>(
   isValue?: ((value: unknown) => value is V) | undefined,
@@ -35,13 +36,13 @@ export function json<V = JsonValue>(
   if (isValue !== undefined && typeof isValue !== 'function') {
     throw new BaristaError(
       'ERR_OPTION',
-      'json takes first a function that says what a value is, or undefined, and then its options',
+      'the first argument of json must be a type guard or undefined; the options come second',
     );
   }
   checkOptions(options, { bigints: true }, 'json');
   const bigints = options.bigints === true;
   const checked = (value: unknown): V => {
-    if (isValue !== undefined && !isValue(value)) throw new TypeError('it is not what the codec takes');
+    if (isValue !== undefined && !isValue(value)) throw new TypeError('it failed validation');
     return value as V;
   };
   const codec: ValueCodec<V> = {
@@ -73,7 +74,7 @@ function textOf(value: unknown, bigints: boolean): string {
     if (thrown instanceof Loss) throw new TypeError(`${thrown.message}${placeOf(value, thrown)}`);
     if (thrown instanceof RangeError) throw new TypeError('it is nested too deeply', { cause: thrown });
     if (!(thrown instanceof TypeError && thrown.message.includes('circular'))) throw thrown;
-    throw new TypeError('it holds itself, and JSON has no references', { cause: thrown });
+    throw new TypeError('it contains a circular reference', { cause: thrown });
   }
 }
 
@@ -83,16 +84,16 @@ function refuseLossy(this: unknown, key: string, value: unknown): unknown {
   return value;
 }
 
-/** Says what JSON would lose of a value, and what to give instead; null if nothing. */
+/** Describes what JSON would lose of a value, and what to pass instead; null if nothing is lost. */
 function lossOf(value: unknown): string | null {
   switch (typeof value) {
     case 'number':
-      return Number.isFinite(value) ? null : `JSON has no ${value}: give null, or a text`;
+      return Number.isFinite(value) ? null : `JSON cannot represent ${value}: pass null or a string`;
     case 'bigint':
-      return 'JSON.parse rounds a bigint: give String(value), or take the codec json(undefined, { bigints: true })';
+      return 'JSON.parse would round a bigint: pass String(value), or use the codec json(undefined, { bigints: true })';
     case 'function':
     case 'symbol':
-      return `JSON has no ${typeof value}: leave it out`;
+      return `JSON cannot represent a ${typeof value}: omit it`;
     case 'object':
       return value === null || Array.isArray(value) || isPlain(value) ? null : lossOfInstance(value);
     default:
@@ -100,32 +101,32 @@ function lossOf(value: unknown): string | null {
   }
 }
 
-/** Says the same for values whose loss depends on the object or array that contains them. */
+/** Like `lossOf`, for values whose loss depends on the containing object or array. */
 function lossIn(holder: unknown, key: string, value: unknown): string | null {
-  if (value === undefined && (Array.isArray(holder) || key === '')) return 'JSON has no undefined: give null';
+  if (value === undefined && (Array.isArray(holder) || key === '')) return 'JSON cannot represent undefined: pass null';
   if (value === null && types.isDate((holder as Readonly<Record<string, unknown>>)[key]))
     return 'it is an invalid Date';
   return null;
 }
 
-/** True for an object, of any realm, that consists of its properties alone. */
+/** True for a plain object of any realm. */
 function isPlain(value: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(value);
   return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null;
 }
 
 function lossOfInstance(value: object): string | null {
-  if (types.isMap(value)) return 'JSON would make {} of a Map: give Object.fromEntries(map), or [...map]';
-  if (types.isSet(value)) return 'JSON would make {} of a Set: give [...set]';
-  if (types.isPromise(value)) return 'JSON would make {} of a Promise: await it first';
-  if (types.isNativeError(value)) return 'JSON would lose the message of an Error: give that';
-  if (ArrayBuffer.isView(value)) return 'JSON has no bytes: give Array.from(bytes), or take the codec binary';
+  if (types.isMap(value)) return 'JSON would turn a Map into {}: pass Object.fromEntries(map) or [...map]';
+  if (types.isSet(value)) return 'JSON would turn a Set into {}: pass [...set]';
+  if (types.isPromise(value)) return 'JSON would turn a Promise into {}: await it first';
+  if (types.isNativeError(value)) return 'JSON would lose the message of an Error: pass error.message';
+  if (ArrayBuffer.isView(value)) return 'JSON cannot represent bytes: pass Array.from(bytes), or use the codec binary';
   if (types.isBoxedPrimitive(value) || Object.keys(value).length > 0) return null;
-  const name = value.constructor?.name || 'such an object';
-  return `JSON would make {} of ${name}: give an object with properties, or a toJSON()`;
+  const name = value.constructor?.name || 'this object';
+  return `JSON would turn ${name} into {}: pass an object with properties, or define toJSON()`;
 }
 
-/** Says where in the value the loss is. Returns an empty string if it is the value itself. */
+/** Formats the path of the lossy value within `root`. Returns an empty string for the root itself. */
 function placeOf(root: unknown, { holder, key }: Loss): string {
   const seen = new Set<unknown>();
   const left: (readonly [value: unknown, path: string])[] = [[root, '']];
@@ -147,7 +148,7 @@ function stepTo(path: string, holder: unknown, key: string): string {
   return path === '' ? key : `${path}.${key}`;
 }
 
-/** Marks the digits of a bigint while they are in a string. No other string begins with this random text. */
+/** Marks a string that holds the digits of a bigint. The prefix is random, so no other string starts with it. */
 const MARK = `${randomUUID()}:`;
 
 const MARKED = new RegExp(`"${MARK}(-?\\d+)"`, 'g');

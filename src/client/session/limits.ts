@@ -1,20 +1,17 @@
-/**
- * The most calls in progress of one client, or of the sessions in a replica's process. More fail with ERR_OVERLOADED.
- */
+/** The maximum number of calls in flight per client or embedded replica. Further calls fail with ERR_OVERLOADED. */
 export const CALLS_MAX = 1_024;
 
-/** The default time limit of a call, in milliseconds. */
+/** The default timeout of a call, in milliseconds. */
 export const TIMEOUT_MS = 10_000;
 
 /**
- * The default time, in milliseconds, that a call waits for writes that a replica lacks. The time limit of the call
- * still holds.
+ * The default milliseconds that a call waits for writes that a replica is missing. The call's timeout still applies.
  */
 export const WAIT_MS = 5_000;
 
 /**
- * The most watches of one client. More fail with ERR_OVERLOADED. A replica serves twice as many calls of one connection
- * at a time, so watches leave room for others.
+ * The maximum number of watches per client. Further ones fail with ERR_OVERLOADED. A replica serves twice as many
+ * concurrent calls per connection, so watches leave room for other calls.
  */
 export const WATCHES_MAX = 512;
 
@@ -24,16 +21,16 @@ export const WATCH_TIMEOUT_MS = 60_000;
 /** Milliseconds that one request of a watch waits at a replica for a change. */
 export const WATCH_SLICE_MS = 10_000;
 
-/** The most changes that a watch requests at once. */
+/** The maximum number of changes per watch request. */
 export const WATCH_CHANGES = 1_024;
 
 /** The default time, in milliseconds, to wait until a write is replicated or stable. */
 export const STATE_TIMEOUT_MS = 60_000;
 
-/** The longest time limit of a call, in milliseconds: an hour. */
+/** The maximum timeout of a call, in milliseconds: an hour. */
 export const TIMEOUT_MS_MAX = 3_600_000;
 
-/** Milliseconds that one request waits at a replica at most. So an abandoned call leaves nothing behind for long. */
+/** The maximum milliseconds that one request waits at a replica, so that an abandoned call soon frees its resources. */
 export const SLICE_MS = 5_000;
 
 /** Milliseconds that a waiting request may take beyond its wait. */
@@ -42,7 +39,7 @@ export const GRACE_MS = 2_000;
 /** The default number of writes in a page of a key's history. */
 export const HISTORY_WRITES = 1_024;
 
-/** The most conflicts that are requested at once. */
+/** The maximum number of conflicts per request. */
 export const CONFLICTS_PAGE = 1_024;
 
 /** The number of keys with invalid values that a process warns about within `WARNING_WINDOW_MS`. */

@@ -7,7 +7,7 @@ import { CALLS_MAX } from './limits.js';
 import type { Ask, AskOptions, Connection, Route } from './route.js';
 import { tooManyCalls } from './too-many-calls.js';
 
-/** Calls a replica in this process. The route enforces the time limit. */
+/** Calls a replica in this process. The route enforces the timeout. */
 class LocalConnection extends Caller<KvOperation, Uint8Array> {
   readonly #service: Answering<KvOperation, Uint8Array>;
   readonly #group: GroupService;
@@ -27,7 +27,7 @@ class LocalConnection extends Caller<KvOperation, Uint8Array> {
   }
 }
 
-/** Says how a call in progress counts. */
+/** How a call in flight is tracked. */
 interface Counted {
   readonly isWatch: boolean;
   readonly among: Set<(error: BaristaError) => void>;
@@ -41,9 +41,9 @@ export class LocalRoute implements Route {
   readonly #writes = new Set<(error: BaristaError) => void>();
   heard = 0;
   #closed = false;
-  /** Counts the calls in progress, without watches. */
+  /** The number of calls in flight, excluding watches. */
   #calls = 0;
-  /** Called when the last write in progress is answered. */
+  /** Called when the last write in flight completes. */
   #written = (): void => undefined;
 
   constructor(cluster: string, service: Answering<KvOperation, Uint8Array>, group: GroupService = NO_GROUP) {
@@ -67,8 +67,8 @@ export class LocalRoute implements Route {
   }
 
   /**
-   * Closes the route, and resolves when the writes in progress are answered: the replica has accepted them already, so a
-   * program that was told otherwise might make them again. Other calls in progress fail with ERR_CLOSED.
+   * Closes the route, and resolves when the writes in flight have completed. The replica has already accepted them, so
+   * failing them could make the program repeat them. Other calls in flight fail with ERR_CLOSED.
    */
   close(): Promise<void> {
     this.#closed = true;

@@ -10,13 +10,13 @@ import { type Kind, readList, readText } from './checksummed-text.js';
  * The common parts of the cursors of watches and conflicts.
  */
 
-/** The cluster and the prefix that a cursor belongs to. It is refused for any other. */
+/** The cluster and prefix that a cursor belongs to. It is rejected for any other. */
 export interface CursorScope {
   readonly cluster: string;
   readonly prefix: string;
 }
 
-/** `target` covers everything that is to be told. `told` covers what was told already. */
+/** `target` covers everything to be delivered. `told` covers the part already delivered. */
 export interface Position {
   readonly told: VersionVector;
   readonly target: VersionVector;
@@ -31,16 +31,16 @@ export function writeScope(bytes: ByteWriter, version: number, { cluster, prefix
 
 /** Checks what `writeScope` wrote. Throws ERR_TOKEN for another version, cluster or prefix. */
 export function readScope(bytes: ByteReader, kind: Kind, version: number, { cluster, prefix }: CursorScope): void {
-  const wrong = (what: string): BaristaError => new BaristaError('ERR_TOKEN', `the ${kind} is of ${what}`);
+  const wrong = (what: string): BaristaError => new BaristaError('ERR_TOKEN', `the ${kind} is for ${what}`);
   const its = bytes.number();
   if (its !== version) throw wrong(`version ${its}, not ${version}`);
-  if (bytes.number() !== hashText(cluster)) throw wrong(`another cluster than ${JSON.stringify(cluster)}`);
-  if (bytes.number() !== hashText(prefix)) throw wrong(`another prefix than ${JSON.stringify(prefix)}`);
+  if (bytes.number() !== hashText(cluster)) throw wrong(`a cluster other than ${JSON.stringify(cluster)}`);
+  if (bytes.number() !== hashText(prefix)) throw wrong(`a prefix other than ${JSON.stringify(prefix)}`);
 }
 
 /**
- * Writes the highest accept time of the target, then for each origin how far its time is below that and, unless all was
- * told, how far `told` is below its time.
+ * Writes the target's highest accept time. Then, for each origin, it writes the distance of the origin's time below
+ * that and, unless everything was delivered, the distance of `told` below the origin's time.
  */
 export function writePosition(bytes: ByteWriter, { told, target }: Position, isTold: boolean): void {
   const highest = target.highestTime();
@@ -53,7 +53,7 @@ export function writePosition(bytes: ByteWriter, { told, target }: Position, isT
   }
 }
 
-/** Reads what `writePosition` wrote. Throws a RangeError for an impossible time. */
+/** Reads the output of `writePosition`. Throws a RangeError for an invalid time. */
 export function readPosition(bytes: ByteReader, isTold: boolean): Position {
   const highest = bytes.number();
   const target = new VersionVector();
@@ -62,7 +62,7 @@ export function readPosition(bytes: ByteReader, isTold: boolean): Position {
     const origin = readOrigin(bytes);
     const time = highest - bytes.number();
     const toldTime = isTold ? time : time - bytes.number();
-    if (toldTime < 0 || target.has(origin)) throw new RangeError('a time that cannot be');
+    if (toldTime < 0 || target.has(origin)) throw new RangeError('invalid time');
     target.raise(origin, time);
     told.raise(origin, toldTime);
   });

@@ -7,12 +7,12 @@ import { type AnyProcedure, nameOfProcedure } from './procedures.js';
 
 const MODULE_BYTES_MAX = 16 * 1024 * 1024;
 
-const WANTED = 'Name a JavaScript module, in UTF-8, whose default export is a merge procedure, or a list of them.';
+const WANTED = 'Specify a UTF-8 JavaScript module whose default export is a merge procedure or an array of them.';
 
 /**
- * Loads the merge procedures that modules export as their default: one, or a list. Rejects with ERR_OPTION if a file
- * cannot be loaded or exports something else. Each number of `copy` loads separate instances of the modules, which
- * share no state.
+ * Loads merge procedures from the default exports of modules: one procedure, or an array. Rejects with ERR_OPTION if a
+ * file cannot be loaded or exports something else. Each value of `copy` loads separate module instances, which share no
+ * state.
  */
 export async function loadProcedures(paths: readonly string[], copy = 0): Promise<readonly AnyProcedure[]> {
   const loaded = await Promise.all(paths.map((path) => load(path, copy)));
@@ -26,16 +26,16 @@ async function load(path: string, copy: number): Promise<readonly AnyProcedure[]
     if (!stats.isFile()) throw new TypeError('it is not a regular file');
     if (stats.size > MODULE_BYTES_MAX) throw new RangeError(`it is larger than ${MODULE_BYTES_MAX} bytes`);
     // Node.js reads any module as UTF-8 and silently replaces invalid bytes.
-    if (!isUtf8(await readFile(path))) throw new TypeError('it is not UTF-8: save it as such');
+    if (!isUtf8(await readFile(path))) throw new TypeError('it is not valid UTF-8');
     const { href } = pathToFileURL(resolve(path));
     module = await import(copy === 0 ? href : `${href}?copy=${copy}`);
   } catch (thrown) {
     const code = thrown instanceof Error && 'code' in thrown ? thrown.code : null;
     const hint =
       code === 'ERR_UNKNOWN_FILE_EXTENSION'
-        ? `; this Node.js (${process.version}) reads no TypeScript: name the compiled file, or use 22.18 or later`
+        ? `; Node.js ${process.version} cannot load TypeScript: specify the compiled file, or use 22.18 or later`
         : '';
-    const message = `the merge procedures of ${path} cannot be loaded: ${code === 'ENOENT' ? 'the file is not there' : messageOf(thrown)}${hint}`;
+    const message = `cannot load the merge procedures of ${path}: ${code === 'ENOENT' ? 'the file does not exist' : messageOf(thrown)}${hint}`;
     throw new BaristaError('ERR_OPTION', message, { cause: thrown, advice: WANTED });
   }
   const exported = Array.isArray(module.default) ? module.default : [module.default];

@@ -6,47 +6,43 @@ import { isProcedureName, type Procedures } from '../../kv/machine/procedures.js
 import { bytesBy, utf8 } from './arguments.js';
 import type { ValueCodec } from './value-codec.js';
 
-/** The most steps that one run of a procedure may spend. */
+/** The maximum number of steps that one run of a procedure may spend. */
 const STEPS_MAX = 1_000_000;
 
 /** The input of a merge procedure. */
 export interface Conflict<V> {
   /** The value that the write carries. */
   readonly value: V;
-  /** The value that the writer expected: `undefined` for an absent key, or if it expected nothing in particular. */
+  /** The value that the writer expected; `undefined` if it expected an absent key, or had no expectation. */
   readonly expected: V | undefined;
-  /** The value of the key at the write's place in the order of all writes: `undefined` if the key is absent. */
+  /** The key's value at the write's position in the global write order; `undefined` if the key is absent. */
   readonly current: V | undefined;
-  /**
-   * The values, at the same place, of the other keys that the write reads, in the order of its `reads`: `undefined` for
-   * absent ones.
-   */
+  /** The values of the write's `reads` keys at the same position, in the same order; `undefined` for absent keys. */
   readonly reads: readonly (V | undefined)[];
   /**
-   * Counts steps in loops (default: 1). After a million steps the procedure ends without effect, at the same step on
-   * every replica.
+   * Call this in loops to count steps (default: 1). After a million steps the procedure is aborted without effect, at
+   * the same step on every replica.
    */
   spend(steps?: number): void;
 }
 
 /**
- * Makes a new value for a key if a write finds something else than it expects: the merge procedure of Bayou (Terry et
- * al., SOSP 1995, section 4.3). It changes one key, and may read others.
+ * Computes a key's new value when a write finds a value other than the expected one. This is Bayou's merge procedure
+ * (Terry et al., SOSP 1995, section 4.3). It changes one key, and may read others.
  *
- * Every replica runs it at the write's place in the order of all writes, and again whenever an earlier write arrives.
- * So the result must depend on the conflict alone: no clock, no random numbers, no state. `barista sim --procedures`
- * tests that.
+ * Every replica runs it at the write's position in the global write order, and again whenever an earlier write arrives.
+ * It must therefore be deterministic: no clock, no random numbers, no state. `barista sim --procedures` tests this.
  */
 export interface MergeProcedure<V = string> {
   /** 1 to 64 lower-case letters, digits and hyphens. */
   readonly name: string;
-  /** A number from 1. Change it with the behaviour of the procedure, since replicas run old writes again. */
+  /** A positive integer. Increase it whenever the behaviour changes, because replicas re-execute old writes. */
   readonly version: number;
-  /** Converts the values of the store. Default: utf8. If it cannot read a value the write has no effect. */
+  /** Converts values to and from bytes. If it cannot read a value, the write has no effect. Default: utf8. */
   readonly codec?: ValueCodec<V>;
   /**
-   * Returns the new value, or `undefined` to leave the key as it is. The key also stays as it is if the procedure
-   * throws, if the codec refuses the value, or if the value is longer than 1 MiB.
+   * Returns the new value, or `undefined` to leave the key unchanged. The key is also unchanged if the procedure
+   * throws, if the codec rejects the value, or if the value is longer than 1 MiB.
    */
   merge(conflict: Conflict<V>): V | undefined;
   /** Values that clients write in `barista sim --procedures`. */
@@ -62,11 +58,11 @@ export type AnyProcedure = MergeProcedure<any>;
 /** The merge procedures that a replica knows. */
 export interface ProcedureRegistry {
   /**
-   * Registers a procedure. Writes and reads that waited for it continue. Throws ERR_OPTION if it is not a valid
-   * procedure, or if its name and version are taken.
+   * Registers a procedure. Writes and reads that were waiting for it resume. Throws ERR_OPTION if it is invalid, or if
+   * its name and version are already registered.
    */
   register<V = string>(procedure: MergeProcedure<V>): void;
-  /** Lists all procedures as `name@version`, ascending, including the built-in ones. */
+  /** Lists all procedures as `name@version`, sorted, including the built-in ones. */
   names(): readonly string[];
 }
 
@@ -89,10 +85,7 @@ export class ProgramProcedures implements ProcedureRegistry {
       hasThrown = true;
     };
     if (!this.#procedures.add(name, mergeOf(procedure, onThrow))) {
-      throw new BaristaError(
-        'ERR_OPTION',
-        `there is a merge procedure ${name} already: another one takes another version`,
-      );
+      throw new BaristaError('ERR_OPTION', `merge procedure ${name} is already registered: use a new version number`);
     }
   }
 
@@ -113,13 +106,13 @@ export function nameOfProcedure<V>(procedure: MergeProcedure<V>): string {
   }
   throw new BaristaError(
     'ERR_OPTION',
-    `${full} is no merge procedure: it has a name of 1 to 64 lower-case letters, digits and hyphens, a version from 1, and a function merge`,
+    `${full} is not a valid merge procedure: it needs a name of 1 to 64 lower-case letters, digits and hyphens, a version of at least 1, and a merge function`,
   );
 }
 
-/** Converts a procedure to one over bytes that never throws. `onThrow` receives the errors. */
+/** Wraps a procedure as a function over bytes that never throws. `onThrow` receives the errors. */
 export function mergeOf<V>(procedure: MergeProcedure<V>, onThrow: (thrown: unknown) => void): Merge {
-  // With no codec, V is string: that is its default.
+  // Without a codec, V defaults to string.
   const codec = procedure.codec ?? (utf8 as unknown as ValueCodec<V>);
   return ({ value, expected, current, reads = [] }) => {
     let left = STEPS_MAX;
@@ -146,13 +139,14 @@ export function mergeOf<V>(procedure: MergeProcedure<V>, onThrow: (thrown: unkno
 }
 
 /**
- * Says what kind of error a program threw, and where. Its message stays out of the log, since it may quote a value, as
- * that of `JSON.parse` does.
+ * Describes the type and source location of a thrown error. Its message is kept out of the log because it may quote a
+ * value, as those of `JSON.parse` do.
  */
 function placeOf(thrown: unknown): string {
-  if (!(thrown instanceof Error)) return 'something that is no error';
+  if (!(thrown instanceof Error)) return 'a value that is not an Error';
   const { name, stack = '' } = thrown;
   const head = `${thrown}`;
-  const [, place = 'an unknown place'] = (stack.startsWith(head) && /^\s+at (.+)/.exec(stack.slice(head.length))) || [];
+  const [, place = 'an unknown location'] =
+    (stack.startsWith(head) && /^\s+at (.+)/.exec(stack.slice(head.length))) || [];
   return `${name} at ${place}`;
 }

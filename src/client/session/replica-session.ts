@@ -119,20 +119,22 @@ import { watchBeginning } from './watch-cursor.js';
 
 const ON_MISSING: readonly OnMissing[] = ['wait', 'try-another', 'report'];
 
-/** Passed as the earlier needs of a key, so that the write that was read adds to them and replaces none. */
+/**
+ * Passed as a key's previous needs, so that the write that was read is added to its needs instead of replacing them.
+ */
 const ANOTHER = new VersionVector();
 
 const NOTHING = new VersionVector();
 
-/** Milliseconds that a request to forget a watch may take. */
+/** The timeout for cancelling a watch request, in milliseconds. */
 const FORGET_MS = 1_000;
 
 type Defaults = Required<Pick<CallOptions, 'timeoutMs' | 'onMissing' | 'waitMs'>>;
 
-/** Opens a session over a route. Without a codec its values are text. */
+/** Opens a session over a route. Without a codec its values are strings. */
 export function openSession<V>(route: Route, options: SessionOptions<V>): Session<V> {
   checkOptions(options, SESSION_OPTIONS, 'session');
-  // With no codec, V is string: that is its default.
+  // Without a codec, V defaults to string.
   const codec = checkedCodec(options.codec ?? (utf8 as unknown as ValueCodec<V>));
   const timeoutMs = checkedMs('timeoutMs', options.timeoutMs ?? TIMEOUT_MS);
   const defaults = {
@@ -168,18 +170,16 @@ export function openConflicts<V>(
   return openSession<V>(route, { guarantees: [], ...(codec === undefined ? {} : { codec }) }).conflicts(options);
 }
 
-/** Says how a session shows values and keys to the program. */
+/** How a session presents keys and values to the program. */
 interface View<V> {
   readonly codec: ValueCodec<V>;
-  /** The prefix that scans, watches and conflicts leave out of keys. */
+  /** The prefix that scans, watches and conflicts strip from keys. */
   readonly hidden: string;
-  /** The default of the option. */
+  /** The default for calls that do not set it. */
   readonly onInvalid: OnInvalid;
 }
 
-/**
- * ReplicaSession makes requests over a route. `needs`, the session of the protocol, keeps what it has seen and written.
- */
+/** Sends a session's requests over a route. `#needs`, the protocol's session, tracks what it has read and written. */
 class ReplicaSession<V> implements Session<V> {
   readonly #route: Route;
   readonly #needs: Needs<KvOperation>;
@@ -213,7 +213,7 @@ class ReplicaSession<V> implements Session<V> {
     return new SessionSets(this.#viewOf(prefix, set), prefix, new SessionSetParts(prefix, set));
   }
 
-  /** Returns the same session with the codec of a collection, and without its prefix in keys. */
+  /** Returns a view of this session that uses a collection's codec and strips its prefix from keys. */
   #viewOf<W>(prefix: string, codec: ValueCodec<W>): Session<W> {
     checkCollectionPrefix(prefix);
     return new ReplicaSession(this.#route, this.#needs, this.#defaults, { codec, hidden: prefix, onInvalid: 'warn' });
@@ -246,7 +246,7 @@ class ReplicaSession<V> implements Session<V> {
     checkOptions(options, READ_MANY_OPTIONS, 'getMany');
     const tolerate = this.#tolerating(options);
     if (!Array.isArray(keys) || keys.length > READ_KEYS_MAX) {
-      throw new BaristaError('ERR_OPTION', `getMany takes at most ${READ_KEYS_MAX} keys, in an array`);
+      throw new BaristaError('ERR_OPTION', `getMany takes an array of at most ${READ_KEYS_MAX} keys`);
     }
     const asked = [...new Set(keys)];
     for (const key of asked) checkText(key);
@@ -277,7 +277,7 @@ class ReplicaSession<V> implements Session<V> {
     const position = positionOf(options);
     const limit = options.limit ?? Number.POSITIVE_INFINITY;
     if (!(limit === Number.POSITIVE_INFINITY || (Number.isSafeInteger(limit) && limit >= 1))) {
-      throw new BaristaError('ERR_OPTION', `limit is ${limit}, not a whole number from 1`);
+      throw new BaristaError('ERR_OPTION', `limit must be a positive integer, not ${limit}`);
     }
     const pin: Pin = { to: null };
     const hold = options.snapshot !== false;
@@ -302,7 +302,7 @@ class ReplicaSession<V> implements Session<V> {
           value: decodeValue(this.#codec, key, value),
           ...markOf(found),
         }));
-        // The state may be older than later reads, so this read adds to the needs of the key and replaces none.
+        // The snapshot may be older than later reads, so this read adds to the key's needs instead of replacing them.
         this.#needs.found(key, stamp, ANOTHER, basis);
         return entry;
       },
@@ -382,7 +382,7 @@ class ReplicaSession<V> implements Session<V> {
       connection.history(request, timeoutMs, done),
     );
     if (reply.kind === 'missing') {
-      throw new BaristaError('ERR_DEP', `no replica that answered holds the write ${nameStamp(stamp)}`);
+      throw new BaristaError('ERR_DEP', `no responding replica has the write ${nameStamp(stamp)}`);
     }
     return (reply.writes[0] ?? reply.base)?.fate ?? null;
   }
@@ -425,7 +425,7 @@ class ReplicaSession<V> implements Session<V> {
     const beginning = watchBeginning(options.from, { cluster, prefix });
     // Throws if the signal has fired.
     void new Deadline(timeoutMs, signal);
-    // The needs of the session are checked at the beginning. After that the watch tells everything that arrives.
+    // The session's needs are checked only at the start. After that the watch reports everything that arrives.
     let needs = beginning.needs ?? this.#needs.readRange((key) => key.startsWith(prefix));
     const name = randomBytes(12).toString('base64url') as ClientId;
     const requestOf = (from: WatchFrom, budgetMs: number) => {
@@ -510,7 +510,7 @@ class ReplicaSession<V> implements Session<V> {
     const only = checkedStamp(stamp, `${call} takes the stamp of a write`);
     const { signal, timeoutMs = this.#defaults.timeoutMs } = options;
     const deadline = new Deadline(timeoutMs, signal);
-    // Without this a replica that the write has not reached yet would answer that the write is gone.
+    // Otherwise a replica that has not received the write yet would report it as gone.
     const needs = new VersionVector([[only.origin, only.acceptTime]]);
     needs.merge(this.#needs.read(key).needs ?? NOTHING);
     const request = { key, after: null, only, writesMax: 1, needs };
@@ -556,7 +556,7 @@ class ReplicaSession<V> implements Session<V> {
     return tolerating(onInvalid, this.#hidden);
   }
 
-  /** Returns the key as the program knows it. */
+  /** Strips the collection's prefix. */
   #told(key: string): string {
     return this.#hidden === '' ? key : key.slice(this.#hidden.length);
   }
@@ -565,7 +565,7 @@ class ReplicaSession<V> implements Session<V> {
     return encodeToken(this.#needs.state, this.#route.cluster);
   }
 
-  /** Repeats a request as `onMissing` says, until it is answered or its time is over. */
+  /** Repeats a request according to `onMissing`, until it is served or times out. */
   async #serve<T extends { readonly kind: string }>(
     what: string,
     options: CallOptions,
@@ -581,7 +581,7 @@ class ReplicaSession<V> implements Session<V> {
     if (onMissing === 'try-another') return this.#route.ask(ask, another);
     const until = performance.now() + waitMs;
     for (;;) {
-      // A watch may change to another replica at once.
+      // A watch may switch to another replica immediately.
       const reply = await this.#route.ask(ask, how.isWatch === true ? another : request);
       if (!isMissing(reply)) return reply;
       const leftMs = until - performance.now();
@@ -594,7 +594,7 @@ class ReplicaSession<V> implements Session<V> {
 
   #waitFor(needs: VersionVector, budgetMs: number, deadline: Deadline, pin: Pin | undefined): Promise<unknown> {
     return this.#route.ask((connection, timeoutMs, done) => connection.holds({ needs, budgetMs }, timeoutMs, done), {
-      what: 'waiting for what is missing',
+      what: 'waiting for missing writes',
       deadline,
       waitsMs: budgetMs,
       ...(pin === undefined ? {} : { pin }),
@@ -620,26 +620,29 @@ function missingOf(missing: VersionVector): Missing {
 }
 
 /**
- * Every session gets a new client id. So two sessions that continue from one token, or the one that gave it, never give
- * two writes the same name.
+ * Every session gets a new client id, so that sessions resumed from one token, and the session that issued it, never
+ * give two writes the same name.
  */
 function openNeeds<V>(cluster: string, { token, guarantees }: SessionOptions<V>): Needs<KvOperation> {
   const client = randomBytes(12).toString('base64url') as ClientId;
   if (token === undefined) return new Needs(client, guaranteesOf(guarantees));
   if (guarantees !== undefined) {
-    throw new BaristaError('ERR_OPTION', 'a session that goes on from a token keeps its guarantees: leave them out');
+    throw new BaristaError(
+      'ERR_OPTION',
+      'guarantees cannot be combined with token: a resumed session keeps its guarantees',
+    );
   }
   return Needs.resume(client, decodeToken(token, cluster));
 }
 
 function guaranteesOf(asked: SessionOptions['guarantees']): readonly Guarantee[] {
   if (asked === undefined) return DEFAULT_GUARANTEES;
-  if (!Array.isArray(asked)) throw new BaristaError('ERR_OPTION', 'guarantees are an array of their names');
+  if (!Array.isArray(asked)) throw new BaristaError('ERR_OPTION', 'guarantees must be an array of names');
   const wrong = asked.find((guarantee) => guarantee !== 'causal' && !GUARANTEES.includes(guarantee));
   if (wrong !== undefined) {
     throw new BaristaError(
       'ERR_OPTION',
-      `there is no guarantee "${wrong}"; there are ${GUARANTEES.join(', ')} and causal`,
+      `unknown guarantee "${wrong}"; the guarantees are ${GUARANTEES.join(', ')} and causal`,
     );
   }
   return GUARANTEES.filter((guarantee) => asked.includes(guarantee) || asked.includes('causal'));
@@ -647,7 +650,7 @@ function guaranteesOf(asked: SessionOptions['guarantees']): readonly Guarantee[]
 
 function checkedOnMissing(onMissing: OnMissing): OnMissing {
   if (ON_MISSING.includes(onMissing)) return onMissing;
-  throw new BaristaError('ERR_OPTION', `onMissing is ${onMissing}, where ${ON_MISSING.join(', ')} are allowed`);
+  throw new BaristaError('ERR_OPTION', `onMissing must be one of ${ON_MISSING.join(', ')}, not ${onMissing}`);
 }
 
 const STATE_OPTIONS: OptionNames<StateOptions> = { timeoutMs: true, signal: true };
@@ -658,9 +661,9 @@ interface Wanted {
   readonly stable: boolean;
 }
 
-/** Advice for the case that a write has not reached the wanted state, or that nobody can tell. */
+/** Advice for a write that was accepted, but is not known to have reached the requested state. */
 export const WRITE_STANDS =
-  'The write stands, and comes to the other replicas by itself. Do not make it again: that would be another one.';
+  'The write succeeded and will replicate in the background. Do not repeat it: that would be a second write.';
 
 /** Returns an accepted write whose progress can be awaited. */
 function accepted(route: Route, stamp: Stamp): WriteProgress & { readonly kind: 'accepted'; readonly stamp: Stamp } {
@@ -677,10 +680,7 @@ function accepted(route: Route, stamp: Stamp): WriteProgress & { readonly kind: 
     stamp,
     replicated: async (replicas, options) => {
       if (!Number.isInteger(replicas) || replicas < 1 || replicas > 0x7fff_ffff) {
-        throw new BaristaError(
-          'ERR_OPTION',
-          `a write is replicated on a number of replicas from 1, not on ${replicas}`,
-        );
+        throw new BaristaError('ERR_OPTION', `the number of replicas must be a positive integer, not ${replicas}`);
       }
       return until('replicated', { holders: replicas, stable: false }, options);
     },
@@ -692,12 +692,12 @@ function accepted(route: Route, stamp: Stamp): WriteProgress & { readonly kind: 
 function refusedFor(missing: Missing): Omit<RefusedWrite, 'key'> {
   const fail = async (): Promise<never> => {
     const lacking = missing.missing.map(nameStamp).join(', ');
-    throw new BaristaError('ERR_DEP', `the write was not made: the replica lacks ${lacking}`);
+    throw new BaristaError('ERR_DEP', `the write was not made: the replica is missing ${lacking}`);
   };
   return { ...missing, replicated: fail, stable: fail, state: fail, effect: fail };
 }
 
-/** Waits until a write is known to have reached a state. Rejects with ERR_TIMEOUT, which says how far it has come. */
+/** Waits until a write is known to have reached a state. Rejects with ERR_TIMEOUT, which reports its progress. */
 export async function waitUntil(
   route: Route,
   stamp: Stamp,
@@ -706,7 +706,7 @@ export async function waitUntil(
 ): Promise<WriteState> {
   const timeoutMs = checkedMs('timeoutMs', options.timeoutMs ?? STATE_TIMEOUT_MS);
   const until = performance.now() + timeoutMs;
-  // Allows the last answer to arrive, which says how far the write has come.
+  // Leaves time for the last reply, which reports the write's progress.
   const deadline = new Deadline(Math.min(timeoutMs + GRACE_MS, TIMEOUT_MS_MAX), options.signal);
   for (;;) {
     const budgetMs = Math.ceil(Math.min(Math.max(until - performance.now(), 0), SLICE_MS));
@@ -721,7 +721,7 @@ export async function waitUntil(
 
 function notThere(stamp: Stamp, { holders, stable }: Wanted, state: WriteState, timeoutMs: number): BaristaError {
   const goal = stable ? 'stable' : `on ${holders} replicas`;
-  const message = `the write ${nameStamp(stamp)} stands, but after ${timeoutMs} ms is not known to be ${goal}`;
+  const message = `the write ${nameStamp(stamp)} succeeded, but after ${timeoutMs} ms is not known to be ${goal}`;
   const here = `it is on ${state.holders.join(', ') || 'none'}`;
   const there = `not known to be on ${state.waitsFor.join(', ') || 'others'}`;
   return new BaristaError('ERR_TIMEOUT', `${message}: ${here}, and ${there}`, { advice: WRITE_STANDS });

@@ -8,7 +8,6 @@ import { checkText } from './arguments.js';
 import type { ScanOptions } from './calls.js';
 import { fromChecksummedText, readText, toChecksummedText } from './checksummed-text.js';
 
-/** The position of a scan. */
 export interface ScanPosition {
   readonly range: KeyRange;
   readonly reverse: boolean;
@@ -24,14 +23,17 @@ const HAS_AFTER = 8;
 const BOUND = 'a bound of the scan';
 
 /**
- * Returns the position at which a scan begins. Throws ERR_OPTION for invalid options, ERR_INVALID_KEY for an invalid
- * key, or ERR_TOKEN for an invalid cursor.
+ * Returns a scan's starting position. Throws ERR_OPTION for invalid options, ERR_INVALID_KEY for an invalid key, or
+ * ERR_TOKEN for an invalid cursor.
  */
 export function positionOf(options: ScanOptions): ScanPosition {
   const { prefix, from, before, reverse, cursor } = options;
   if (cursor !== undefined) {
     if ([prefix, from, before, reverse].some((option) => option !== undefined)) {
-      throw new BaristaError('ERR_OPTION', 'a cursor keeps the keys and the order of its scan: leave them out');
+      throw new BaristaError(
+        'ERR_OPTION',
+        'cursor cannot be combined with prefix, from, before or reverse: it keeps the range and order of its scan',
+      );
     }
     return decodeCursor(cursor);
   }
@@ -50,10 +52,9 @@ export function cursorWithin(prefix: string, { range }: ScanPosition): void {
   const { from, before } = positionOf({ prefix }).range;
   const isBehind = from === null || (range.from !== null && compareKeys(range.from, from) >= 0);
   if (isBehind && (before === null || (range.before !== null && compareKeys(range.before, before) <= 0))) return;
-  throw new BaristaError('ERR_TOKEN', `the cursor is of a scan of other keys than those of ${JSON.stringify(prefix)}`);
+  throw new BaristaError('ERR_TOKEN', `the cursor belongs to a scan outside the prefix ${JSON.stringify(prefix)}`);
 }
 
-/** True if the key is in the range. */
 export function isInRange({ from, before }: KeyRange, key: string): boolean {
   return (from === null || compareKeys(key, from) >= 0) && (before === null || compareKeys(key, before) < 0);
 }
@@ -74,9 +75,9 @@ export function encodeCursor({ range, reverse, after }: ScanPosition): string {
 function decodeCursor(cursor: string): ScanPosition {
   return fromChecksummedText('cursor', cursor, (bytes) => {
     const version = bytes.number();
-    if (version !== VERSION) throw new BaristaError('ERR_TOKEN', `the cursor is of version ${version}, not ${VERSION}`);
+    if (version !== VERSION) throw new BaristaError('ERR_TOKEN', `the cursor has version ${version}, not ${VERSION}`);
     const flags = bytes.number();
-    if (flags > 15) throw new RangeError('flags that there are not');
+    if (flags > 15) throw new RangeError('unknown flags');
     const key = (flag: number): string | null =>
       (flags & flag) === 0 ? null : readText(bytes, DEFAULT_LIMITS.keyBytesMax);
     const range = { from: key(HAS_FROM), before: key(HAS_BEFORE) };

@@ -40,12 +40,9 @@ import { cursorWithin, encodeCursor, positionOf } from './scan-range.js';
 import type { Session } from './session.js';
 import type { ValueCodec } from './value-codec.js';
 
-const LACKING = 'Try again when the replicas are linked, or begin another session to see what this replica has.';
+const LACKING = "Try again once the replicas have synced, or start a new session to read this replica's current data.";
 
-/**
- * SessionCollection makes its calls through a session that has the codec of the collection and leaves the prefix out of
- * keys.
- */
+/** Delegates to a session view that has the collection's codec and strips its prefix from keys. */
 export class SessionCollection<V, Parts extends CollectionParts<V> = CollectionParts<V>> implements Collection<V> {
   readonly prefix: string;
   readonly part: Parts;
@@ -83,7 +80,7 @@ export class SessionCollection<V, Parts extends CollectionParts<V> = CollectionP
     const whole = {
       ...others,
       prefix: this.prefix + prefix,
-      // The scan begins after the key that equals the prefix, which does not belong to the collection.
+      // The key that equals the prefix does not belong to the collection, so start after it.
       from: this.prefix + (from || (this.prefix === '' ? '' : '\0')),
       ...(before === undefined ? {} : { before: this.prefix + before }),
     };
@@ -167,7 +164,7 @@ export class SessionSets extends SessionCollection<readonly string[], SetParts> 
   }
 }
 
-/** CollectionScan requests its first page when the loop begins. */
+/** A scan that requests its first page only when the loop starts. */
 class CollectionScan<V> implements Scan<V> {
   readonly kind = 'scan';
   readonly #begin: () => Promise<Scan<V>>;
@@ -195,12 +192,12 @@ class CollectionScan<V> implements Scan<V> {
   }
 }
 
-/** Returns the answer. Throws ERR_DEP if the replica lacks writes that the session needs. */
+/** Returns the result. Throws ERR_DEP if the replica is missing writes that the session needs. */
 export function served<T extends { readonly kind: string }>(answer: T | Missing): Exclude<T, Missing> {
   if (answer.kind !== 'missing') return answer as Exclude<T, Missing>;
   const { missing } = answer as Missing;
   const [from, stamps] = [missing.map(({ origin }) => replicaIdOf(origin)), missing.map(nameStamp)];
-  const message = `the replica lacks writes of ${from.join(', ')} that this session has seen or made (${stamps.join(', ')})`;
+  const message = `the replica is missing writes from ${from.join(', ')} that this session has read or made (${stamps.join(', ')})`;
   throw new BaristaError('ERR_DEP', message, { advice: LACKING });
 }
 
@@ -212,7 +209,7 @@ function areOptions<Options extends object>(third: string | Options, fourth: Opt
 type Staying = Pick<Lasting, 'ttlMs'>;
 type MergeTerms<V> = Omit<MergeOptions<V>, keyof CallOptions>;
 
-/** SessionParts makes the parts of a batch that write to one collection. */
+/** Builds the batch parts for one collection. */
 export class SessionParts<V> implements CollectionParts<V> {
   readonly #prefix: string;
   readonly #codec: ValueCodec<V>;
@@ -251,7 +248,7 @@ export class SessionParts<V> implements CollectionParts<V> {
     return this.of(key, { kind: 'merge', value: value as V, procedure, ...options });
   }
 
-  /** Makes a part with the codec of this collection, so that any session accepts it in a batch. */
+  /** Builds a part that carries this collection's codec, so that any session accepts it in a batch. */
   protected of(key: string, operation: Operation<V>): BatchPart<never> {
     return ofCodec(this.#codec, { ...operation, key: keyBehind(this.#prefix, key) }) as BatchPart<never>;
   }

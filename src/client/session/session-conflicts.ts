@@ -17,11 +17,11 @@ type Reply = ConflictsReply<KvOperation>;
 export interface ConflictSteps<V> {
   /** Requests the next page. */
   ask(from: ConflictsFrom): Promise<Reply>;
-  /** Converts a conflict for the program, and counts it as read. Null if its value is invalid and skipped. */
+  /** Converts a conflict for the program, and records it as read. Null if its value is invalid and skipped. */
   read(conflict: CoreConflict<KvOperation>): Loss<V> | null;
 }
 
-/** Iterates over conflicts. It requests the next page when the program has taken the last conflict. */
+/** Iterates over conflicts, and requests the next page once the program has consumed the current one. */
 export class SessionConflicts<V> implements Conflicts<V> {
   readonly #steps: ConflictSteps<V>;
   readonly #scope: CursorScope;
@@ -43,7 +43,7 @@ export class SessionConflicts<V> implements Conflicts<V> {
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Loss<V>, undefined> {
     if (this.#isIterated) {
-      throw new BaristaError('ERR_OPTION', 'conflicts are gone through once: ask again since their cursor');
+      throw new BaristaError('ERR_OPTION', 'conflicts can be iterated only once: list them again from their cursor');
     }
     this.#isIterated = true;
     this.#position ??= (await this.#ask(this.#from)).cursor;
@@ -68,6 +68,6 @@ export class SessionConflicts<V> implements Conflicts<V> {
   async #ask(from: ConflictsFrom): Promise<Extract<Reply, { kind: 'conflicts' }>> {
     const reply = await this.#steps.ask(from);
     if (reply.kind === 'conflicts') return reply;
-    throw new BaristaError('ERR_DEP', `no replica that answered holds what is needed: ${reply.missing}`);
+    throw new BaristaError('ERR_DEP', `no responding replica has the required writes: ${reply.missing}`);
   }
 }

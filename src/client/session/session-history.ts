@@ -18,8 +18,8 @@ import { checkedStamp, readStamp } from './stamp.js';
 import type { ValueCodec } from './value-codec.js';
 
 /**
- * Reasons for which a write takes no effect and does not count under another stamp either. Such a write may be made
- * again.
+ * The reasons for which a write has no effect and was not applied under another stamp either. Such a write may be
+ * restored.
  */
 const LOST: ReadonlySet<NoEffect> = new Set(['met', 'inapplicable']);
 
@@ -28,11 +28,11 @@ type Page = Extract<HistoryReply<KvOperation>, { kind: 'history' }>;
 /** Converts a program's options to a request. Throws ERR_OPTION for an invalid limit or stamp. */
 export function historyRequestOf(key: string, { after, limit }: HistoryOptions): Omit<HistoryRequest, 'needs'> {
   if (limit !== undefined && !(Number.isSafeInteger(limit) && limit >= 1)) {
-    throw new BaristaError('ERR_OPTION', `limit is ${limit}, not a whole number from 1`);
+    throw new BaristaError('ERR_OPTION', `limit must be a positive integer, not ${limit}`);
   }
   return {
     key,
-    after: after === undefined ? null : checkedStamp(after, 'a history goes on behind a stamp'),
+    after: after === undefined ? null : checkedStamp(after, 'after must be a stamp'),
     only: null,
     writesMax: Math.min(limit ?? HISTORY_WRITES, 0x7fff_ffff),
   };
@@ -54,8 +54,8 @@ export function historyOf<V>(
 }
 
 /**
- * Returns the last write that a page shows, and a vector of all its writes, which the session has then read. Null if
- * the page shows none.
+ * Returns a page's last write and a vector of all its writes, for the session to record as read. Null for an empty
+ * page.
  */
 export function shownBy({ base, writes }: Page): { readonly last: Stamp; readonly all: VersionVector } | null {
   const stamps = [...(base === null ? [] : [base.stamp]), ...writes.map(({ stamp }) => stamp)];
@@ -87,7 +87,7 @@ function baseOf<V>(codec: ValueCodec<V>, key: string, base: CoreBase<KvOperation
   return { stamp, client, value, isTotal: kvMachine.isTotal(operation), fate };
 }
 
-/** Returns the write of a page that was requested for it alone. Throws ERR_GONE if the page lacks it. */
+/** Returns the write from a page that was requested for that write alone. Throws ERR_GONE if it is missing. */
 function onlyWrite({ base, writes }: Page, key: string, stamp: Stamp): CoreWrite<KvOperation> | CoreBase<KvOperation> {
   const [write = base] = writes;
   if (write !== null) return write;
@@ -99,12 +99,12 @@ export function dismissing(page: Page, key: string, stamp: Stamp): KvOperation {
   return dismissal(nameStamp(onlyWrite(page, key, stamp).stamp));
 }
 
-/** Returns the operation that restores the page's write. Throws ERR_OPTION if the operation would count twice. */
+/** Returns the operation that restores the page's write. Throws ERR_OPTION if that would apply it twice. */
 export function restoring(page: Page, key: string, stamp: Stamp): KvOperation {
   const write = onlyWrite(page, key, stamp);
   if ('replaced' in write && write.replaced === true) {
     const what = `the value of ${nameStamp(stamp)} on ${JSON.stringify(key)} is gone`;
-    throw new BaristaError('ERR_GONE', `${what}: who had seen it has overwritten it`);
+    throw new BaristaError('ERR_GONE', `${what}: a client that had read it overwrote it`);
   }
   const { operation, fate } = write;
   if ('late' in write) {
@@ -112,7 +112,7 @@ export function restoring(page: Page, key: string, stamp: Stamp): KvOperation {
     throw new BaristaError('ERR_OPTION', message, { advice: 'Check the value of the key, and dismiss the conflict.' });
   }
   if (dismissed(operation) !== null) {
-    const advice = 'Name the stamp of the write that lost.';
+    const advice = 'Specify the stamp of the losing write.';
     throw new BaristaError('ERR_OPTION', `${nameStamp(stamp)} is a dismissal, which has no value`, { advice });
   }
   if (operation.kind === 'merge' && isPatch(operation)) {
@@ -131,8 +131,8 @@ export function restoring(page: Page, key: string, stamp: Stamp): KvOperation {
       const isLost =
         fate.kind === 'overwritten' || fate.kind === 'expired' || (fate.kind === 'no-effect' && LOST.has(fate.rule));
       if (isLost) return operation;
-      const what = `the ${operation.kind} ${nameStamp(stamp)} is not lost, but ${fate.kind === 'no-effect' ? fate.rule : fate.kind}`;
-      throw new BaristaError('ERR_OPTION', `${what}: made again it would count twice`);
+      const what = `the ${operation.kind} ${nameStamp(stamp)} was not lost (${fate.kind === 'no-effect' ? fate.rule : fate.kind})`;
+      throw new BaristaError('ERR_OPTION', `${what}: restoring it would apply it twice`);
     }
   }
 }

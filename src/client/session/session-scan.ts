@@ -11,7 +11,7 @@ type PageEntry = Page['entries'][number];
 export interface ScanSteps<V> {
   /** Requests a page. */
   page(request: Omit<ScanRequest, 'needs'>): Promise<Page | Missing>;
-  /** Converts an entry for the program, and counts it as read. Null if its value is invalid and skipped. */
+  /** Converts an entry for the program, and records it as read. Null if its value is invalid and skipped. */
   read(entry: PageEntry): ScanEntry<V> | null;
   /** True if `read` would skip the entry. */
   skips(entry: PageEntry): boolean;
@@ -22,7 +22,7 @@ export interface ScanSettings {
   readonly hold: boolean;
 }
 
-/** The most entries that are requested at once. */
+/** The maximum number of entries per request. */
 const PAGE_ENTRIES = 1_024;
 
 /** A scan whose first page has arrived. */
@@ -34,7 +34,7 @@ export class SessionScan<V> implements Scan<V> {
   #after: string | null;
   #left: number;
   #page: Page;
-  /** The number of entries of the page that the program received. */
+  /** The number of entries of the current page that were consumed. */
   #given = 0;
   /** The number of invalid values so far. They do not count towards the limit, and enlarge the next pages. */
   #skipped = 0;
@@ -61,7 +61,7 @@ export class SessionScan<V> implements Scan<V> {
     const isShort = ({ entries, upTo }: Page): boolean =>
       upTo !== null && (entries.length < entriesMax || entries.some(steps.skips));
     if (settings.hold && !hold && page.kind === 'page' && isShort(page)) {
-      // The page does not reach the limit after all, and the next one must show the same state.
+      // The page falls short of the limit, so more pages follow, and they must come from the same snapshot.
       hold = true;
       page = await steps.page({ ...position, entriesMax, hold, snapshot: null });
     }
@@ -73,7 +73,8 @@ export class SessionScan<V> implements Scan<V> {
   }
 
   [Symbol.asyncIterator](): AsyncIterator<ScanEntry<V>, undefined> {
-    if (this.#begun) throw new BaristaError('ERR_OPTION', 'a scan is gone through once: begin another from its cursor');
+    if (this.#begun)
+      throw new BaristaError('ERR_OPTION', 'a scan can be iterated only once: start another from its cursor');
     this.#begun = true;
     return new AsyncLoop({ next: () => this.#step(), end: () => this.#letGo() });
   }
@@ -106,16 +107,16 @@ export class SessionScan<V> implements Scan<V> {
     const entriesMax = Math.min(this.#left + this.#skipped, PAGE_ENTRIES);
     const page = await this.#steps.page({ ...this.#from, after, entriesMax, hold: this.#hold, snapshot });
     if (page.kind === 'missing') {
-      // This happens only without a snapshot, if another replica serves this page than the one before.
+      // This happens only without a snapshot, when a different replica serves this page.
       const lacking = page.missing.map(nameStamp).join(', ');
-      throw new BaristaError('ERR_DEP', `the scan cannot go on: the replica lacks ${lacking}`);
+      throw new BaristaError('ERR_DEP', `cannot continue the scan: the replica is missing ${lacking}`);
     }
     this.#after = after;
     this.#page = page;
     this.#given = 0;
   }
 
-  /** Releases the snapshot at the replica. Nobody waits for that, since the snapshot also expires by itself. */
+  /** Releases the snapshot at the replica, without waiting: it would also expire by itself. */
   #letGo(): void {
     const { snapshot, upTo } = this.#page;
     if (snapshot === null || upTo === null) return;

@@ -14,12 +14,12 @@ type Reply = WatchReply<Uint8Array>;
 
 export interface WatchSteps<V> {
   /**
-   * Requests the next changes. The replica may wait for `budgetMs` before it answers. Rejects when the signal fires.
+   * Requests the next changes. The replica may wait up to `budgetMs` before replying. Rejects when the signal fires.
    */
   ask(from: WatchFrom, budgetMs: number, signal: AbortSignal): Promise<Reply>;
-  /** Converts a change for the program, and counts it as read. Null if the program does not receive it. */
+  /** Converts a change for the program, and records it as read. Null if it is not delivered. */
   read(change: CoreChange<Uint8Array>): Change<V> | null;
-  /** Tells the replica to forget a request that still waits there. Nobody waits for the answer. */
+  /** Cancels a request that is still waiting at the replica, without waiting for the reply. */
   forget(from: WatchFrom): void;
 }
 
@@ -29,19 +29,19 @@ export interface WatchScope {
   readonly signal: AbortSignal | undefined;
 }
 
-/** Iterates over changes. It requests more when the program has taken the last one. */
+/** Iterates over changes, and requests more once the program has consumed the last one. */
 export class SessionWatch<V> implements Watch<V> {
   readonly #steps: WatchSteps<V>;
   readonly #scope: WatchScope;
   readonly #beginning: Promise<void>;
   /** The position after the last change that the program received. */
   #position: WatchCursor | null;
-  /** Aborts the request in progress. All requests share one controller, since controllers are expensive. */
+  /** Aborts the request in flight. All requests share one controller, since controllers are expensive. */
   readonly #ending = new AbortController();
   #isClosed = false;
   #isIterated = false;
 
-  /** Requests the beginning at once, unless `from` is a cursor. */
+  /** Requests the starting position immediately, unless `from` is a cursor. */
   constructor(steps: WatchSteps<V>, from: WatchFrom, scope: WatchScope) {
     this.#steps = steps;
     this.#scope = scope;
@@ -70,7 +70,7 @@ export class SessionWatch<V> implements Watch<V> {
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Change<V>, undefined> {
     if (this.#isIterated) {
-      throw new BaristaError('ERR_OPTION', 'a watch is gone through once: begin another from its cursor');
+      throw new BaristaError('ERR_OPTION', 'a watch can be iterated only once: start another from its cursor');
     }
     this.#isIterated = true;
     try {
@@ -108,7 +108,7 @@ export class SessionWatch<V> implements Watch<V> {
     try {
       const reply = await this.#steps.ask(from, budgetMs, ending.signal);
       if (reply.kind === 'changes') return reply;
-      throw new BaristaError('ERR_DEP', `the watch cannot go on: no replica that answered holds ${reply.missing}`);
+      throw new BaristaError('ERR_DEP', `cannot continue the watch: no responding replica has ${reply.missing}`);
     } finally {
       signal?.removeEventListener('abort', abort);
       if (ending.signal.aborted && budgetMs > 0) this.#steps.forget(from);

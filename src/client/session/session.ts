@@ -27,88 +27,89 @@ import type { Collection, Counters, Sets } from './collection.js';
 import type { ValueCodec } from './value-codec.js';
 
 /**
- * A program's view of the store. By default it sees its own writes, and never an older state than before, whichever
- * replica serves it. It is the same in the process of a replica and over the wire.
+ * A program's view of the key-value store. By default it reads its own writes and never sees an older state than
+ * before, whichever replica serves it. It behaves the same with an embedded replica and over the network.
  *
- * Calls may overlap, and then take effect in any order. Expected outcomes, such as an absent key, are values.
+ * Concurrent calls may take effect in any order. Expected outcomes, such as an absent key, are returned as values.
  * Everything else rejects with a `BaristaError`.
  */
 export interface Session<V = string> {
   readonly guarantees: readonly Guarantee[];
   /**
-   * Returns the keys that begin with `prefix`, such as `order/`, as a collection with values of its own type. All
-   * collections of a session share what it has seen and written.
+   * Returns the keys that start with `prefix`, such as `order/`, as a typed collection. All collections of a session
+   * share its guarantees.
    */
   collection(prefix: string): Collection<V>;
-  /** Does the same with another codec: `session.collection('order/', json<Order>())`. */
+  /** Returns a collection with its own codec: `session.collection('order/', json<Order>())`. */
   collection<W>(prefix: string, codec: ValueCodec<W>): Collection<W>;
-  /** Returns the keys that begin with `prefix` as counters: whole numbers. */
+  /** Returns the keys that start with `prefix` as integer counters. */
   counters(prefix: string): Counters;
-  /** Returns the keys that begin with `prefix` as sets of strings. */
+  /** Returns the keys that start with `prefix` as sets of strings. */
   sets(prefix: string): Sets;
   /** Reads a key. */
   get(key: string, options?: CallOptions): Promise<Read<V>>;
   /**
-   * Reads several keys from one state of the replica, which has all parts of a batch or none: at most 1,024 keys, and 8
-   * MiB of values. Fails with ERR_BEHIND while the replica fetches writes that it missed; a client of several replicas
-   * asks the others first.
+   * Reads up to 1,024 keys and 8 MiB of values from one snapshot, which contains each batch entirely or not at all.
+   * Fails with ERR_BEHIND while the replica is catching up; a client of several replicas tries the others first.
    */
   getMany(keys: readonly string[], options?: ReadManyOptions): Promise<ReadMany<V>>;
   /**
-   * Reads a range of keys. It is `missing` if the replica lacks writes that the session needs for any key of the range,
-   * and fails with ERR_BEHIND as `getMany` does.
+   * Reads a range of keys. The result is `missing` if the replica is missing writes that the session needs for any key
+   * in the range. Fails with ERR_BEHIND as `getMany` does.
    */
   scan(options?: ScanOptions): Promise<Scan<V> | Missing>;
-  /** Sets the key to a value. With `ttlMs` it expires after so many milliseconds. */
+  /** Sets the key to a value. With `ttlMs` it expires after that many milliseconds. */
   put(key: string, value: V, options?: PutOptions): Promise<Write>;
-  /** Makes the key absent. */
+  /** Deletes the key. */
   delete(key: string, options?: CallOptions): Promise<Write>;
   /**
-   * Adds `by` to the number under the key, by default 1. The number is stored as decimal digits: utf8 reads it as text,
-   * json as a number.
+   * Adds `by` (default: 1) to the key's number. It is stored as decimal digits: utf8 reads it as a string, json as a
+   * number.
    */
   increment(key: string, by?: number, options?: CallOptions): Promise<Write>;
-  /** Appends a value to the one under the key. Only with utf8, binary, or another codec with `concatenates`. */
+  /** Appends to the key's value. Requires utf8, binary, or another codec with `concatenates`. */
   append(key: string, value: V, options?: CallOptions): Promise<Write>;
-  /** Adds a member to the set under the key. The set is stored as a JSON array of strings, ascending, each once. */
+  /** Adds a member to the key's set, which is stored as a sorted JSON array of unique strings. */
   addToSet(key: string, member: string, options?: CallOptions): Promise<Write>;
-  /** Removes a member from the set under the key. */
+  /** Removes a member from the key's set. */
   removeFromSet(key: string, member: string, options?: CallOptions): Promise<Write>;
   /**
-   * Sets the key if it is absent, or its value has expired. If several replicas each accept such a write, the first in
-   * the order of all writes takes effect: read the key once the write is stable.
+   * Sets the key if it is absent or has expired. If several replicas each accept such a write, the first in the global
+   * write order takes effect. To learn the winner, read the key once the write is stable.
    */
   putIfAbsent(key: string, value: V, options?: PutOptions): Promise<Write>;
   /**
-   * Sets the key if it holds what `options` expect. Otherwise a merge procedure makes a new value from both, with the
-   * same result at every replica: `first-wins@1`, `keep-both@1`, `highest@1`, `lowest@1`, `json-merge-patch@1`,
-   * `json-merge-patch-existing@1`, `add-to-list@1`, `first-free-slot@1`, or one that the program has registered.
-   * `if-there@1` and `unless-there@1` decide by other keys. Rejects with ERR_PROCEDURE if the replica lacks the
-   * procedure. See docs/reference/guarantees.md, "Merge procedures".
+   * Sets the key if it matches the expectation in `options`. Otherwise a merge procedure computes a new value from
+   * both, with the same result at every replica: `first-wins@1`, `keep-both@1`, `highest@1`, `lowest@1`,
+   * `json-merge-patch@1`, `json-merge-patch-existing@1`, `add-to-list@1`, `first-free-slot@1`, or one that the program
+   * has registered. `if-there@1` and `unless-there@1` depend on other keys. Rejects with ERR_PROCEDURE if the replica
+   * does not have the procedure. See docs/reference/guarantees.md, "Merge procedures".
    */
   merge(key: string, value: V, procedure: string, options?: MergeOptions<V>): Promise<Write>;
   /** Writes any operation. */
   write(key: string, operation: Operation<V> | SetOperation, options?: CallOptions): Promise<Write>;
   /**
-   * Writes several keys as one atomic write: 1 to 128 operations, each on another key, of at most 1 MiB together with
-   * their keys. Other batches fail with ERR_BATCH. `getMany` and `scan` show all of it or nothing, at every replica. If
-   * a collection made one of the parts, a batch that would end as `missing` rejects with ERR_DEP.
+   * Writes several keys atomically: 1 to 128 operations on distinct keys, at most 1 MiB in total including the keys.
+   * Any other batch fails with ERR_BATCH. At every replica, `getMany` and `scan` see all of it or none. If a collection
+   * built one of the parts, the call rejects with ERR_DEP instead of returning `missing`.
    */
   batch(parts: readonly BatchPart<V>[], options?: CallOptions): Promise<Batch>;
   /**
-   * Reports changes to keys that begin with `prefix`, from now on or as `from` says. The session counts them as read.
+   * Reports changes to keys that start with `prefix`, from now on or as `from` specifies. The session records them as
+   * read.
    */
   watch(prefix: string, options?: WatchOptions): Watch<V>;
   /**
-   * Returns the writes on a key that the replica still holds, and the effect of each. Writes that their own client
-   * overwrote, and writes that every member holds, may be gone. The session counts all of them as read.
+   * Returns the writes to a key that the replica still has, and the effect of each. Writes that their own client
+   * overwrote, and writes that every member has, may already be compacted. The session records all of them as read.
    */
   history(key: string, options?: HistoryOptions): Promise<History<V> | Missing>;
   /**
-   * Makes a lost write again, as the session's own. `stamp` names it, as `history` and `conflicts` report it. A write
-   * that set a value becomes a put, without its condition. A JSON merge patch is applied again. An operation that
-   * changes a value is made again, unless it still counts, as a `late` one does (ERR_OPTION). Rejects with ERR_GONE if
-   * the write is neither in the log nor a conflict that is kept. The conflict stays listed until it is dismissed.
+   * Reapplies a losing write as a new write of this session. `stamp` identifies it, as reported by `history` and
+   * `conflicts`. A write that set a value becomes an unconditional put. A JSON merge patch is applied again. An
+   * operation that modifies a value is repeated, unless it is still in effect, as a `late` one is (ERR_OPTION). Rejects
+   * with ERR_GONE if the write is neither in the log nor a retained conflict. The conflict stays listed until it is
+   * dismissed.
    */
   restore(key: string, stamp: Stamp, options?: CallOptions): Promise<Write>;
   /**
@@ -117,31 +118,31 @@ export interface Session<V = string> {
    */
   dismiss(key: string, stamp: Stamp, options?: CallOptions): Promise<Write>;
   /**
-   * Returns the writes that lost, and the writes that they lost to: all that are kept, or as `since` says. The session
-   * counts them as read.
+   * Lists the losing writes and their winners: all that are retained, or those selected by `since`. The session records
+   * them as read.
    */
   conflicts(options?: ConflictsOptions): Conflicts<V>;
   /**
-   * Returns everything that the session has seen and written as a URL-safe string. `session({ token })` continues from
-   * it, in this process or another, any number of times. It has at most about 1,400 characters, however many keys the
-   * session touched, and for each replica whose writes it needs 30 more and 4/3 of the length of its id. It does not
-   * include calls in progress.
+   * Returns a URL-safe string that captures everything that the session has read and written, excluding calls in
+   * flight. `session({ token })` resumes from it, in any process and any number of times. However many keys the session
+   * touched, its length is at most about 1,400 characters, plus for each replica whose writes it needs 30 and 4/3 of
+   * the length of its id.
    */
   token(): string;
 }
 
-/** Begins sessions: a replica in this process, or a client of several replicas. */
+/** Opens sessions. Implemented by embedded replicas and by clients. */
 export interface Sessions {
-  /** Begins a session, or continues from a token. Values are text. */
+  /** Opens a session, or resumes one from a token. Values are strings. */
   session(options?: SessionOptions): Session;
-  /** Does the same with the values of a codec. */
+  /** The same, with values converted by `codec`. */
   session<V>(options: SessionOptions<V> & { readonly codec: ValueCodec<V> }): Session<V>;
-  /** Reports changes to keys that begin with `prefix`, in a session of its own. Values are text. */
+  /** Reports changes to keys that start with `prefix`, in a session of its own. Values are strings. */
   watch(prefix: string, options?: WatchOptions): Watch<string>;
-  /** Does the same with the values of a codec. */
+  /** The same, with values converted by `codec`. */
   watch<V>(prefix: string, options: WatchOptions & { readonly codec: ValueCodec<V> }): Watch<V>;
-  /** Returns the writes that lost, and the writes that they lost to, in a session of its own. Values are text. */
+  /** Lists the losing writes and their winners, in a session of its own. Values are strings. */
   conflicts(options?: ConflictsOptions): Conflicts<string>;
-  /** Does the same with the values of a codec. */
+  /** The same, with values converted by `codec`. */
   conflicts<V>(options: ConflictsOptions & { readonly codec: ValueCodec<V> }): Conflicts<V>;
 }

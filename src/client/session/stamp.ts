@@ -6,8 +6,7 @@ import { HYBRID_TICKS_PER_MS } from '../../kv/core/clock.js';
 import type { Stamp } from './calls.js';
 
 /**
- * Returns the stamp without other properties of the object. Throws ERR_OPTION if it is invalid; `what` begins the
- * message.
+ * Returns a copy of the stamp without extra properties. Throws ERR_OPTION if it is invalid; `what` starts the message.
  */
 export function checkedStamp(stamp: Stamp, what: string): Stamp {
   const { origin, acceptTime } = stamp ?? {};
@@ -30,7 +29,7 @@ export function readStamp(text: string): Stamp | null {
   return { acceptTime, origin: originOf(name as ReplicaId, life) };
 }
 
-/** Turns an accept time of a hybrid clock into milliseconds since 1970. A logical clock knows no time. */
+/** Converts an accept time of a hybrid clock to Unix milliseconds. The result is meaningless with a logical clock. */
 export function millisecondsOf(acceptTime: number): number {
   return Math.floor(acceptTime / HYBRID_TICKS_PER_MS);
 }

@@ -9,7 +9,7 @@ import { fromChecksummedText, readList, readText, toChecksummedText } from './ch
 import { readOrigin, writeOrigin } from './position-bytes.js';
 
 /*
- * A session as a string, for another process to continue from: URL-safe base64 of
+ * A session token, from which another process can resume, is URL-safe base64 of:
  *
  * - the letter s
  * - the version, 1
@@ -19,19 +19,19 @@ import { readOrigin, writeOrigin } from './position-bytes.js';
  * - the origins that the vectors below name, once each
  * - the needs of writes
  * - the needs of reads of any key not listed below
- * - the keys with needs of their own, the least recently used first
- * - a CRC-32 of all that
+ * - the keys with needs of their own, least recently used first
+ * - a CRC-32 of all the above
  *
- * Times are stored as the difference to the highest.
+ * Times are stored as their distance from the highest.
  *
- * A token is neither secret nor proof of anything. A forged one gives a session that waits for writes that do not
- * exist.
+ * A token is not a secret or a credential. A forged one only yields a session that waits for writes that do not exist.
  */
 
 const VERSION = 1;
 
 /**
- * The most bytes for keys with needs of their own. Beyond that the needs of the least recently used keys are merged.
+ * The maximum bytes for keys with needs of their own. Beyond that, the needs of the least recently used keys are
+ * merged.
  */
 export const TOKEN_KEYS_BYTES_MAX = 1_024;
 
@@ -80,18 +80,18 @@ export function encodeToken(state: SessionState, cluster: string): string {
   return toChecksummedText('token', bytes.take());
 }
 
-/** Decodes a token. Throws ERR_TOKEN if it is damaged, of another version, or of another cluster. */
+/** Throws ERR_TOKEN if the token is corrupt, has another version, or belongs to another cluster. */
 export function decodeToken(token: string, cluster: string): SessionState {
   return fromChecksummedText('token', token, (bytes) => decodeBody(bytes, cluster));
 }
 
 function decodeBody(bytes: ByteReader, cluster: string): SessionState {
   const version = bytes.number();
-  if (version !== VERSION) throw new BaristaError('ERR_TOKEN', `the token is of version ${version}, not ${VERSION}`);
+  if (version !== VERSION) throw new BaristaError('ERR_TOKEN', `the token has version ${version}, not ${VERSION}`);
   const bits = bytes.number();
-  if (bits >= 1 << GUARANTEES.length) throw new RangeError('guarantees that there are not');
+  if (bits >= 1 << GUARANTEES.length) throw new RangeError('unknown guarantees');
   if (bytes.number() !== hashText(cluster)) {
-    throw new BaristaError('ERR_TOKEN', `the token is of another cluster than ${JSON.stringify(cluster)}`);
+    throw new BaristaError('ERR_TOKEN', `the token is for a cluster other than ${JSON.stringify(cluster)}`);
   }
   const highest = bytes.number();
   const origins = readList(bytes, ORIGINS_MAX, () => readOrigin(bytes));
@@ -100,7 +100,7 @@ function decodeBody(bytes: ByteReader, cluster: string): SessionState {
     readList(bytes, ORIGINS_MAX, () => {
       const origin = origins[bytes.number()];
       const time = highest - bytes.number();
-      if (origin === undefined || time < 0 || needs.has(origin)) throw new RangeError('a need that cannot be');
+      if (origin === undefined || time < 0 || needs.has(origin)) throw new RangeError('invalid version vector');
       needs.raise(origin, time);
     });
     return needs;

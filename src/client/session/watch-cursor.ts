@@ -10,15 +10,15 @@ import { checkedStamp } from './stamp.js';
 import { decodeToken } from './token.js';
 
 /*
- * The position of a watch, as a string: URL-safe base64 of
+ * A watch cursor is URL-safe base64 of:
  *
  * - the letter w
  * - the version, 1
  * - the hashes of the cluster and of the prefix
  * - flags
  * - the vectors `target` and `told`
- * - while a base store is being told, its time and the last key
- * - a CRC-32 of all that
+ * - while a snapshot is being delivered, its time and the last key
+ * - a CRC-32 of all the above
  */
 
 const VERSION = 1;
@@ -37,15 +37,15 @@ export function encodeWatchCursor({ told, target, store }: WatchCursor, scope: C
   return toChecksummedText('watch cursor', bytes.take());
 }
 
-/** Decodes a cursor. Throws ERR_TOKEN if it is damaged, or of another version, cluster or prefix. */
+/** Throws ERR_TOKEN if the cursor is corrupt, or is for another version, cluster or prefix. */
 export function decodeWatchCursor(cursor: string, scope: CursorScope): WatchCursor {
   return fromChecksummedText('watch cursor', cursor, (bytes) => {
     readScope(bytes, 'watch cursor', VERSION, scope);
     const flags = bytes.number();
-    if (flags > 7) throw new RangeError('flags that there are not');
+    if (flags > 7) throw new RangeError('unknown flags');
     const position = readPosition(bytes, (flags & IS_TOLD) !== 0);
     if ((flags & HAS_STORE) === 0) {
-      if ((flags & HAS_AFTER) !== 0) throw new RangeError('a key of no base store');
+      if ((flags & HAS_AFTER) !== 0) throw new RangeError('a snapshot key without a snapshot');
       return { ...position, store: null };
     }
     const time = bytes.number();
@@ -54,17 +54,17 @@ export function decodeWatchCursor(cursor: string, scope: CursorScope): WatchCurs
   });
 }
 
-const PLACES = "a watch begins at 'now', 'start', a stamp, a cursor or a token";
+const PLACES = "from must be 'now', 'start', a stamp, a cursor or a token";
 
-/** Says where a watch begins, and which writes the replica must hold for that. */
+/** Where a watch starts, and which writes the replica must have first. */
 export interface WatchBeginning {
   readonly from: WatchFrom;
   readonly needs: VersionVector | null;
 }
 
 /**
- * Returns where a watch begins. Throws ERR_INVALID_KEY for an invalid prefix, ERR_OPTION for an invalid `from`, and
- * ERR_TOKEN for a cursor or token that is damaged or belongs elsewhere.
+ * Parses the option `from`. Throws ERR_INVALID_KEY for an invalid prefix, ERR_OPTION for an invalid `from`, and
+ * ERR_TOKEN for a cursor or token that is corrupt or belongs to another cluster or prefix.
  */
 export function watchBeginning(from: WatchOptions['from'], scope: CursorScope): WatchBeginning {
   checkPrefix(scope.prefix);

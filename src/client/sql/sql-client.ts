@@ -39,32 +39,34 @@ import { copyDatabase, piecesOf } from './sql-files.js';
 import { counterIn, SESSION, type SessionOptions } from './sql-session.js';
 
 /**
- * The calls to a database that are under way at a time, and those of a transaction, for which the others may wait. Together
- * they are fewer than a client may have.
+ * The maximum concurrent calls to a database, and within a transaction. The latter have their own limit because the
+ * former may be waiting for them. The sum is below a client's call limit.
  */
 const CALLS = 768;
 const CALLS_WITHIN = 192;
-/** How often a transaction says that its client lives, in milliseconds. */
+/** The heartbeat interval of a transaction, in milliseconds. */
 const SIGN_MS = 2_500;
-/** The time for a whole file, in milliseconds. */
+/** The default timeout for transferring a whole file, in milliseconds. */
 const FILE_MS = 3_600_000;
-/** The low byte of SQLite's code for a change by somebody who may only read. */
+/** SQLITE_READONLY, the low byte of the error code for a write on a read-only connection. */
 const READ_ONLY = 8;
-/** The first words of statements that mostly change nothing. If one does, it is sent again to the leader. */
+/** The first words of statements that usually only read. One that turns out to write is resent to the leader. */
 const READING = ['SELECT', 'VALUES', 'EXPLAIN', 'WITH', 'PRAGMA'];
 
-/** Words without which a statement that begins with `with` changes nothing. */
+/** A `with` statement that contains none of these words only reads. */
 const CHANGING = /\b(?:insert|update|delete|replace)\b/i;
 
-/** The most bytes of SQL and parameters. A larger value would fit into a message, but not into an answer. */
+/** The maximum bytes of SQL and parameters. A larger value would fit in a request, but not in a response. */
 const REQUEST_BYTES_MAX = 15 * 1024 * 1024;
-/** The most bytes of rows, as they are on the wire, that one call returns. In memory they take several times as much. */
+/** The maximum encoded size of the rows that one call returns. In memory they take several times as much. */
 const ROWS_BYTES_MAX = 256 * 1024 * 1024;
-/** The length from which on a text of several statements is sent in parts, in characters. */
+/** A script of at least this many characters is sent in parts. */
 const LONG_TEXT = 4 * 1024 * 1024;
-/** How long a member may take to hear that a long answer is no longer needed, in milliseconds. It finds out in the end. */
+/**
+ * The timeout for releasing a large result at a member, in milliseconds. The member also frees it by itself eventually.
+ */
 const RELEASE_MS = 1_000;
-/** How often rows are read anew because the member that had the rest of them was lost. */
+/** The maximum attempts to read a result when the member that holds its remaining rows is lost. */
 const TRIES_MAX = 5;
 const NOTHING: SqlAnswer = { changes: 0, lastInsertRowid: 0, columns: [], rows: [], failure: null };
 
@@ -79,14 +81,14 @@ interface Caller {
   readonly times: ClientTimes;
 }
 
-/** Begins the ids of callers, so that others who wait for a transaction are told whose it is. */
+/** The prefix of caller ids, so that clients waiting for a transaction can see which process owns it. */
 const PROGRAM = `${hostname()}/${process.pid}/`;
 
 function newCaller(): Caller {
   return { id: `${PROGRAM}${randomUUID()}`, times: new ClientTimes() };
 }
 
-/** A piece of an answer, and the bytes that it took on the wire. */
+/** A chunk of a result, with its encoded size. */
 type Piece = SqlAnswer & { readonly bytes: number };
 
 interface Asked {
@@ -102,11 +104,14 @@ interface Asked {
 /** The calls that a database and a transaction have in common. */
 abstract class SqlCaller<Options extends SqlOptions> {
   protected abstract ask(asked: Asked): Promise<SqlAnswer>;
-  /** Carries out a statement, and yields its answer in pieces. */
+  /** Executes a statement, and yields its result in chunks. */
   protected abstract answers(asked: Omit<Asked, 'kind'>, options: Options): AsyncGenerator<Piece, undefined>;
   protected abstract readonly turns: Turns;
 
-  /** Makes a call in its turn, with the time that is left by then. So a program may make any number of calls at once. */
+  /**
+   * Waits for a slot, then makes the call with the remaining timeout. So a program may start any number of concurrent
+   * calls.
+   */
   protected async inTurn<O extends GroupCallOptions, T>(
     call: string,
     options: O,
@@ -125,7 +130,7 @@ abstract class SqlCaller<Options extends SqlOptions> {
     }
   }
 
-  /** Does the same for an answer in pieces, which has its turn until the first of them is here. */
+  /** Like `inTurn`, for a chunked result. The slot is held until the first chunk arrives. */
   async *#answersInTurn(asked: Omit<Asked, 'kind'>, given: Options): AsyncGenerator<Piece, undefined> {
     const { pieces, first } = await this.inTurn(asked.call, given, async (options) => {
       const begun = this.answers({ ...asked, options }, options);
@@ -196,7 +201,9 @@ abstract class SqlCaller<Options extends SqlOptions> {
     await this.inTurn('exec', options, (left) => this.ask({ call: 'exec', kind: 'script', text, options: left }));
   }
 
-  /** Takes all pieces of an answer, and begins again if the member that has the rest is lost. Returns the last piece. */
+  /**
+   * Consumes all chunks of a result, and restarts if the member that holds the rest is lost. Returns the last chunk.
+   */
   async #collect(
     asked: Omit<Asked, 'kind'>,
     options: Options,
@@ -229,14 +236,14 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
   #caller = newCaller();
   /** The index of the last change that this client has made or seen. */
   #seen = 0;
-  /** The id of the replica that leads, as far as another one has told; null if none has. */
+  /** The leader's replica id, as last reported by a member; null if unknown. */
   #leader: string | null = null;
 
   constructor(route: Route, name: string) {
     super();
     if (typeof name !== 'string' || name === '') {
-      const given = name === '' ? 'an empty one' : kindName(name);
-      throw new BaristaError('ERR_OPTION', `a database has a name, as in group.sql("shop"), not ${given}`);
+      const given = name === '' ? 'an empty string' : kindName(name);
+      throw new BaristaError('ERR_OPTION', `expected a database name, as in group.sql("shop"), not ${given}`);
     }
     const wrong = databaseNameError(name);
     if (wrong !== null) throw wrong;
@@ -275,11 +282,12 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
   ): Promise<T> {
     checkOptions(options, TRANSACTION, 'transaction');
     if (typeof work !== 'function') {
-      const advice = 'Pass it as transaction(async (tx) => { await tx.run(...); }). It is called at once.';
+      const advice = 'Use transaction(async (tx) => { await tx.run(...); }). The function is called immediately.';
       throw new BaristaError('ERR_OPTION', `transaction takes a function, not ${kindName(work)}`, { advice });
     }
     const { tries = 1, ...others } = options;
-    if (!Number.isInteger(tries) || tries < 1) throw new BaristaError('ERR_OPTION', `tries is ${tries}, not 1 or more`);
+    if (!Number.isInteger(tries) || tries < 1)
+      throw new BaristaError('ERR_OPTION', `tries must be a positive integer, not ${tries}`);
     for (let left = tries - 1; ; left--) {
       const transaction = await this.#begin(others);
       try {
@@ -325,7 +333,7 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
     return changes > 0;
   }
 
-  /** Throws soon if no majority is in reach, or no member keeps databases, before a call that may take an hour. */
+  /** Fails fast, before a call that may take an hour, if there is no quorum or no member serves SQL. */
   async #reach(call: string, { signal, timeoutMs = TIMEOUT_MS }: GroupCallOptions): Promise<void> {
     const options = { timeoutMs: Math.min(timeoutMs, TIMEOUT_MS), ...(signal === undefined ? {} : { signal }) };
     await this.ask({ call, kind: 'read', text: 'select 1', options });
@@ -335,7 +343,10 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
     return this.send(this.#callerNow(), 0, asked);
   }
 
-  /** Returns the caller for the next request. One statement may take as long as thousands of others, which then go on as another caller. */
+  /**
+   * Returns the caller for the next request. One statement may outlast thousands of others, which then continue as a
+   * new caller.
+   */
   #callerNow(): Caller {
     if (this.#caller.times.isFull) this.#caller = newCaller();
     return this.#caller;
@@ -367,7 +378,7 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
     return undefined;
   }
 
-  /** Carries out a statement, and yields its answer in pieces. A member that has the rest of it must stay there. */
+  /** Executes a statement, and yields its result in chunks. All chunks come from the same member. */
   async *piecesOf(caller: Caller, transaction: number, asked: Asked): AsyncGenerator<Piece, undefined> {
     const { call, options } = asked;
     const { timeoutMs = TIMEOUT_MS, signal } = options;
@@ -391,7 +402,8 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
       throw advised(thrown, transaction !== 0);
     } finally {
       caller.times.end(request.clientTime);
-      // The member has it on disk until then. The client may be closed right afterwards.
+      // The member keeps the result on disk until it is released. Wait for that, since the client may be closed right
+      // afterwards.
       const last = { kind: 'release', text: '', parameters: NO_PARAMETERS } as const;
       if (isLong) await ask(last, Math.min(timeoutMs, RELEASE_MS)).catch(() => undefined);
     }
@@ -401,16 +413,16 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
   #requestFor(caller: Caller, transaction: number, asked: Asked): SqlRequest {
     const { kind, text = '', params, options } = asked;
     if ('text' in asked && typeof asked.text !== 'string') {
-      throw new BaristaError('ERR_OPTION', `SQL is a text, not ${kindName(asked.text)}`);
+      throw new BaristaError('ERR_OPTION', `SQL must be a string, not ${kindName(asked.text)}`);
     }
     const session = kind === 'run' || kind === 'script' || kind === 'begin' ? options[SESSION] : undefined;
     if (transaction === 0 && kind !== 'script' && session === undefined) refuseOfConnection(text);
     const parameters = encodeParameters(params ?? []);
     const bytes = parameters.length + Buffer.byteLength(text);
     if (bytes > REQUEST_BYTES_MAX) {
-      const message = `${asked.call}: SQL and parameters take ${bytes} bytes, where ${REQUEST_BYTES_MAX} are allowed`;
+      const message = `${asked.call}: the SQL and parameters take ${bytes} bytes, but the limit is ${REQUEST_BYTES_MAX}`;
       throw new BaristaError('ERR_FRAME_TOO_LARGE', message, {
-        advice: 'Store a large value in several rows, and carry out a long text in parts.',
+        advice: 'Split a large value over several rows, and execute a long script in parts.',
       });
     }
     const request: SqlRequest = {
@@ -427,7 +439,7 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
       foreignKeys: options.foreignKeys ?? true,
       looseQuotes: options.looseQuotes ?? false,
       isAgain: false,
-      // Each try has a budget of its own. To add a field later would take longer than all else here.
+      // Each attempt sets its own budget. Adding the field later would cost more than everything else here.
       budgetMs: 0,
     };
     return session === undefined ? request : { session: session.nextCall(text, transaction !== 0), ...request };
@@ -436,14 +448,14 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
   #read({ index, answer: bytes, leader }: SqlReply, { call, options, isSliced }: Asked): SqlAnswer {
     this.#seen = Math.max(this.#seen, index);
     this.#leader = leader ?? this.#leader;
-    // Rows that nobody asks for may have any integers.
+    // `run` discards the rows, so their integers need no range check.
     const answer = decodeAnswer(bytes, options.bigints === true || call === 'run' ? BigInt : numberOf, isSliced);
     if (answer.session !== undefined) options[SESSION]?.update(answer.session);
     if (answer.failure !== null) throw new SqlError(answer.failure);
     return answer;
   }
 
-  /** Sends a request until it is answered. `transaction` is the client time of the one that it belongs to, or 0. */
+  /** Retries a request until it gets a reply. `transaction` is the client time of its transaction, or 0. */
   async send(caller: Caller, transaction: number, asked: Asked): Promise<SqlAnswer> {
     const { call, kind, options } = asked;
     const { timeoutMs = TIMEOUT_MS, signal } = options;
@@ -457,7 +469,7 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
       caller.times.end(clientTime);
       return answer;
     } catch (thrown) {
-      // A transaction that its client has not begun takes no effect.
+      // A `begin` whose reply was lost has no effect, since its client never uses the transaction.
       const isUnknown =
         !['read', 'begin'].includes(kind) &&
         (transaction === 0 || kind === 'commit') &&
@@ -467,7 +479,7 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
         caller.times.end(clientTime);
         throw advised(thrown, transaction !== 0);
       }
-      // The group remembers what became of it for this client, until the client says that it knows.
+      // The group remembers this caller's result only until the caller acknowledges it, so switch to a new caller.
       if (caller === this.#caller) this.#caller = newCaller();
       throw new SqlOutcomeError(toBaristaError(thrown), async (next = {}) => {
         const deadline = new Deadline(next.timeoutMs ?? TIMEOUT_MS, next.signal);
@@ -487,7 +499,7 @@ class OpenTransaction extends SqlCaller<SqlOptions> implements SqlTransaction {
   readonly #sign: NodeJS.Timeout;
   protected readonly turns = new Turns(CALLS_WITHIN);
   #isOver = false;
-  /** True once the group has said that it lost the transaction, so that nothing of it takes effect. */
+  /** True once the group has reported the transaction as lost, so that none of it takes effect. */
   isLost = false;
 
   constructor(database: SqlClient, caller: Caller, options: SqlOptions) {
@@ -503,7 +515,7 @@ class OpenTransaction extends SqlCaller<SqlOptions> implements SqlTransaction {
     this.#sign.unref();
   }
 
-  /** Hands over the next piece of the file that replaces the database. */
+  /** Sends the next chunk of the file that replaces the database. */
   async replace(piece: Uint8Array): Promise<void> {
     await this.ask({ call: 'restore', kind: 'replace', params: [piece], options: {} });
   }
@@ -517,7 +529,7 @@ class OpenTransaction extends SqlCaller<SqlOptions> implements SqlTransaction {
   async rollback(): Promise<void> {
     if (this.#isOver) return;
     this.#end();
-    // Without an answer the transaction ends all the same, by the silence of its client.
+    // If this fails, the transaction still times out once its heartbeats stop.
     const session = this.#options[SESSION];
     const options = session === undefined ? {} : { [SESSION]: session };
     await this.#send({ call: 'rollback', kind: 'rollback', options }).catch(() => undefined);
@@ -560,8 +572,8 @@ class OpenTransaction extends SqlCaller<SqlOptions> implements SqlTransaction {
 
   #checkOpen(call: string): void {
     if (!this.#isOver) return;
-    const advice = 'This call did nothing. Await all calls of a transaction before it ends, or begin another one.';
-    throw new BaristaError('ERR_TRANSACTION', `${call}: the transaction was committed or rolled back before`, {
+    const advice = 'This call had no effect. Await all calls of a transaction before it ends, or begin a new one.';
+    throw new BaristaError('ERR_TRANSACTION', `${call}: the transaction was already committed or rolled back`, {
       advice,
     });
   }
@@ -572,7 +584,7 @@ class OpenTransaction extends SqlCaller<SqlOptions> implements SqlTransaction {
   }
 }
 
-/** A row as node:sqlite gives it. */
+/** Builds a row object as node:sqlite does. */
 function rowOf<Row>(names: readonly string[], values: readonly SqlValue[]): Row {
   const row = Object.create(null) as Record<string, SqlValue>;
   for (let i = 0; i < names.length; i++) row[names[i] as string] = values[i] as SqlValue;
@@ -582,10 +594,10 @@ function rowOf<Row>(names: readonly string[], values: readonly SqlValue[]): Row 
 function numberOf(integer: number | bigint): number {
   if (typeof integer === 'number') return integer;
   const message = `${integer} is too large for a number`;
-  throw new BaristaError('ERR_INVALID_VALUE', message, { advice: 'Ask for bigints: { bigints: true }.' });
+  throw new BaristaError('ERR_INVALID_VALUE', message, { advice: 'Use the option { bigints: true }.' });
 }
 
-/** Values that SQLite can store, in place of others. */
+/** Suggested replacements for values that SQLite cannot store. */
 const INSTEAD: Readonly<Record<string, string>> = {
   undefined: 'null',
   'a boolean': '1 or 0',
@@ -598,7 +610,7 @@ const INSTEAD: Readonly<Record<string, string>> = {
 function checkParams(params: unknown): void {
   if (params === undefined) return;
   if (typeof params !== 'object' || params === null || params instanceof Uint8Array) {
-    const message = `parameters are an array, or an object with their names, not ${kindName(params)}`;
+    const message = `parameters must be an array or an object of named values, not ${kindName(params)}`;
     throw new BaristaError('ERR_OPTION', message, { advice: 'Pass them as run(sql, [1, 2]).' });
   }
   if (Object.values(params).every(isStorable)) return;
@@ -607,8 +619,8 @@ function checkParams(params: unknown): void {
     const what = typeof value === 'bigint' ? `${value}` : kindName(value);
     const isOption = !Array.isArray(params) && Object.hasOwn(READ, name);
     const advice = isOption
-      ? 'Options come behind the parameters: all(sql, [], options).'
-      : `Pass ${INSTEAD[what] ?? 'null, a number, a bigint of 64 bits, a string or a Uint8Array'}.`;
+      ? 'Options come after the parameters: all(sql, [], options).'
+      : `Pass ${INSTEAD[what] ?? 'null, a number, a 64-bit bigint, a string or a Uint8Array'}.`;
     throw new BaristaError(
       'ERR_INVALID_VALUE',
       `parameter ${Array.isArray(params) ? Number(name) + 1 : name} is ${what}, which SQLite cannot store`,
@@ -625,22 +637,26 @@ function isStorable(value: unknown): boolean {
 function refuseOfConnection(text: string): void {
   const name = counterIn(text);
   if (name === null) return;
-  throw new SqlError(logicError(`${name} tells only of statements of its own transaction: begin one for both`));
+  throw new SqlError(
+    logicError(`${name} only reports on statements of the same transaction: run both in one transaction`),
+  );
 }
 
-/** Advice where nothing took effect. That of the catalogue leaves it open, for other calls. */
+/**
+ * Advice for calls that certainly had no effect. The catalogue's advice leaves that open, because other calls share it.
+ */
 const UNCHANGED: Readonly<Partial<Record<ErrorCode, string>>> = {
-  ERR_NO_MAJORITY: 'Nothing was changed. Start the members that are away: barista group status names them.',
-  ERR_CONN: 'Nothing was changed. Check the address, and that a replica runs there.',
-  ERR_TIMEOUT: 'Nothing was changed. The replica is busy, hangs or is out of reach.',
+  ERR_NO_MAJORITY: 'Nothing was changed. Start the members that are down: barista group status lists them.',
+  ERR_CONN: 'Nothing was changed. Check the address, and that a replica is running there.',
+  ERR_TIMEOUT: 'Nothing was changed. The replica is busy, hung or unreachable.',
 };
 
-/** Adds advice to the error of a call that has failed for certain. Within a transaction it may have been carried out. */
+/** Adds advice to the error of a call that certainly failed. Within a transaction it may still have been executed. */
 function advised(thrown: unknown, isWithin: boolean): unknown {
   if (!(thrown instanceof BaristaError)) return thrown;
   const unchanged = isWithin ? undefined : UNCHANGED[thrown.code];
   if (unchanged !== undefined) return thrown.advised(unchanged);
-  const advice = 'This program has it open. Within a transaction call tx.run(), and not db.run().';
+  const advice = 'This program has the transaction open. Within a transaction, call tx.run() instead of db.run().';
   return thrown.reason === 'locked-by-caller' ? thrown.advised(advice) : thrown;
 }
 
@@ -649,16 +665,16 @@ const NO_PARAMETERS = encodeParameters([]);
 function tooManyRows(call: string): BaristaError {
   const message = `${call}: the rows take more than ${ROWS_BYTES_MAX} bytes`;
   return new BaristaError('ERR_SQL', message, {
-    advice: 'Read them one after the other: for await (const row of db.each(...)).',
+    advice: 'Stream them instead: for await (const row of db.each(...)).',
   });
 }
 
-/** Says that the rest of an answer is lost with the member that had it. */
+/** Reports that the rest of a result was lost with the member that held it. */
 function lost(thrown: unknown): never {
   const { code, message } = toBaristaError(thrown);
   if (!isUnreachable(code) && !['ERR_SNAPSHOT', 'ERR_GROUP', 'ERR_NO_MAJORITY'].includes(code)) throw thrown;
   const advice = 'Read the rows again.';
-  throw new BaristaError('ERR_SNAPSHOT', `the member that had the rest of the rows is gone: ${message}`, {
+  throw new BaristaError('ERR_SNAPSHOT', `the member that held the remaining rows is unavailable: ${message}`, {
     cause: thrown,
     advice,
   });

@@ -6,7 +6,7 @@ import type { SqlDatabase, SqlOptions, SqlResult, SqlTransaction } from './sql.j
 import { SqlError, SqlOutcomeError } from './sql-error.js';
 import { SESSION, type SessionOptions, SqlSession } from './sql-session.js';
 
-/** The statements that a connection may have to carry out itself. */
+/** The statements that a connection may have to handle itself. */
 const OWN = /^(?:begin|commit|end|rollback|savepoint|release|pragma)\b/i;
 const FOREIGN_KEYS = /^pragma\s+(?:\w+\s*\.\s*)?foreign_keys\s*(?:[=(]\s*\+?(\w+)\s*\)?\s*)?;?\s*$/i;
 /** Comments, and the characters that quote a name or value. */
@@ -14,32 +14,31 @@ const DECORATION = /--.*|\/\*[\s\S]*?\*\/|['"`[\]]/g;
 const SAVEPOINT = /^(?:savepoint|(?:release|rollback\b.*?\bto)(?:\s+savepoint)?)\s+(.+?)\s*;?\s*$/is;
 const NOTHING: SqlResult = { changes: 0, lastInsertRowid: 0n, columns: [], rows: [] };
 
-/** The length from which on the values in a statement are sent as parameters, which are shorter, in characters. */
+/** In a statement of at least this many characters, large literals are sent as parameters, which are more compact. */
 const LARGE = 1024 * 1024;
-/** The length from which on statements that stand together are sent, in characters. */
+/** Consecutive statements are sent together once they reach this many characters. */
 const SLICE = 2 * LARGE;
-/** The time that the leader has to close the connection, in milliseconds. */
+/** The timeout for closing the connection at the leader, in milliseconds. */
 const END_MS = 1_000;
-/** The calls of the library that errors name, whose user has typed a statement. */
+/** Matches library call names in error messages. They mean nothing to a user who typed a statement. */
 const NAMED = /\b(?:pieces|query|exec|begin|commit)(?:: | (?=took ))/;
 
-/** Says how the statements of a connection are carried out. */
 export interface ConnectionOptions extends Pick<SqlOptions, 'foreignKeys' | 'looseQuotes'> {
-  /** The milliseconds that the group may be silent, or the database be locked. A statement may take longer. */
+  /** Milliseconds that the group may be unresponsive, or the database locked. A statement may run longer. */
   readonly timeoutMs?: number;
 }
 
 type Target = SqlDatabase | SqlTransaction;
 
-/** An answer whose first piece is here. */
+/** A result whose first chunk has arrived. */
 interface Begun {
   readonly first: SqlResult;
   readonly rest: AsyncGenerator<SqlResult, undefined>;
 }
 
 /**
- * Executes one statement after the other, as a connection of SQLite does: transactions, pragmas, temporary objects and
- * `last_insert_rowid()` hold for the statements that follow.
+ * Executes statements in sequence, like an SQLite connection: transactions, pragmas, temporary objects and
+ * `last_insert_rowid()` carry over to later statements.
  */
 export class SqlConnection {
   readonly #database: SqlDatabase;
@@ -50,10 +49,10 @@ export class SqlConnection {
   #transaction: SqlTransaction | null = null;
   /** The open savepoints of a transaction that a savepoint began. Releasing the first one commits. */
   #savepoints: string[] = [];
-  /** Ends the statement that is carried out. */
+  /** Aborts the current statement. */
   #ending = new AbortController();
 
-  /** Integers come as `bigint`. */
+  /** Integers are returned as `bigint`. */
   constructor(database: SqlDatabase, { foreignKeys = true, looseQuotes = false, timeoutMs }: ConnectionOptions) {
     this.#database = database;
     this.#options = { looseQuotes, bigints: true, [SESSION]: this.#session };
@@ -65,19 +64,19 @@ export class SqlConnection {
     return this.#transaction !== null;
   }
 
-  /** Waits no longer for the statement that is carried out. */
+  /** Stops waiting for the current statement. */
   interrupt(): void {
     this.#ending.abort();
   }
 
-  /** Carries out one statement, and resolves to all that it answers. `signal` interrupts this one alone. */
+  /** Executes one statement, and resolves to its whole result. `signal` interrupts only this statement. */
   async query(statement: string, signal?: AbortSignal): Promise<SqlResult> {
     const done = OWN.test(statement) ? await this.#own(statement, signal) : null;
     const { text, params } = withParameters(statement);
     return done ?? this.#carryOut((target, options) => target.query(text, params, options), signal);
   }
 
-  /** Carries out one statement, and yields its answer in pieces, however many rows it has. */
+  /** Executes one statement, and yields its result in chunks, however many rows it has. */
   async *pieces(statement: string, signal?: AbortSignal): AsyncGenerator<SqlResult, undefined> {
     const done = OWN.test(statement) ? await this.#own(statement, signal) : null;
     if (done !== null) {
@@ -90,7 +89,7 @@ export class SqlConnection {
       const { value } = await pieces.next();
       return { first: value ?? NOTHING, rest: pieces };
     }, signal);
-    // A change whose outcome was asked for again has no rest.
+    // A write whose outcome was recovered by a retry returns its whole result at once.
     if (!('rest' in begun)) yield begun;
     else {
       try {
@@ -105,7 +104,7 @@ export class SqlConnection {
     return undefined;
   }
 
-  /** Carries out a text of any number of statements, up to the first that fails. An SqlError has its offset. */
+  /** Executes a script, and stops at the first statement that fails. An SqlError gives that statement's offset. */
   async exec(text: string, signal?: AbortSignal): Promise<void> {
     let from = 0;
     for (const { text: statement, offset } of statementsOf(text)) {
@@ -122,7 +121,7 @@ export class SqlConnection {
     await this.#execSlice(text, from, text.length, signal);
   }
 
-  /** Takes back a transaction that is open. */
+  /** Rolls back the open transaction, if any. */
   async close(): Promise<void> {
     const transaction = this.#transaction;
     this.#transaction = null;
@@ -134,7 +133,7 @@ export class SqlConnection {
   async end(): Promise<void> {
     await this.close();
     if (!this.#session.hasState) return;
-    // If this fails, the leader closes the connection when it needs the room.
+    // If this fails, the leader evicts the connection when it needs the space.
     await this.#database.exec('', { ...this.#options, timeoutMs: END_MS }).catch(() => undefined);
   }
 
@@ -144,7 +143,7 @@ export class SqlConnection {
     await atOffset(from, () => this.#carryOut((target, options) => target.exec(slice, options), signal));
   }
 
-  /** Returns the signal for a statement that begins, which `interrupt` and its caller can end. */
+  /** Returns the signal for a new statement, which both `interrupt` and the caller can fire. */
   #begun(caller?: AbortSignal): AbortSignal {
     this.#ending = new AbortController();
     const { signal } = this.#ending;
@@ -167,22 +166,22 @@ export class SqlConnection {
     } catch (thrown) {
       if (codeOf(thrown) === 'ERR_TRANSACTION') await this.close();
       if (!signal.aborted) throw thrown;
-      // The statement is still carried out, and its transaction ends behind it.
+      // The statement is still executing. The rollback follows it.
       this.close().catch(() => undefined);
       if (codeOf(thrown) !== 'ERR_ABORTED') throw thrown;
-      throw interrupted(thrown, 'Nothing of its transaction takes effect.');
+      throw interrupted(thrown, 'Its transaction is rolled back.');
     }
   }
 
-  /** Has a statement outside of a transaction go on for as long as the group says that it carries it out. */
+  /** Runs a statement outside a transaction, and keeps waiting while the group reports that it is still executing. */
   async #alone<T>(work: (timeoutMs: number) => Promise<T>, signal: AbortSignal): Promise<T> {
     for (let timeoutMs = this.#timeoutMs; ; timeoutMs = Math.min(2 * timeoutMs, TIMEOUT_MS_MAX)) {
       try {
         return await work(timeoutMs);
       } catch (thrown) {
         if (thrown instanceof SqlOutcomeError) return (await this.#outcomeOf(thrown, signal)) as T;
-        if (codeOf(thrown) === 'ERR_ABORTED') throw interrupted(thrown, 'It has changed nothing.');
-        // A query that needs more time begins again.
+        if (codeOf(thrown) === 'ERR_ABORTED') throw interrupted(thrown, 'Nothing was changed.');
+        // A query that needs more time is restarted with a longer timeout.
         if (!isSlow(thrown) || timeoutMs === TIMEOUT_MS_MAX) throw thrown;
       }
     }
@@ -200,7 +199,7 @@ export class SqlConnection {
     throw unknown;
   }
 
-  /** Ends a statement of a transaction when the group does not answer any more. */
+  /** Runs a statement of a transaction, and aborts it if the group stops responding. */
   async #watched<T>(work: () => Promise<T>): Promise<T> {
     let silence: unknown = null;
     const look = (): void => {
@@ -241,7 +240,7 @@ export class SqlConnection {
     await this.close();
   }
 
-  /** Carries out a statement about the connection. Returns null for one that the database must carry out. */
+  /** Handles a statement that controls the connection. Returns null if the database must execute it. */
   async #own(statement: string, signal?: AbortSignal): Promise<SqlResult | null> {
     const bare = statement.replace(DECORATION, ' ');
     const name = SAVEPOINT.exec(bare)?.[1]?.toLowerCase() ?? null;
@@ -293,7 +292,7 @@ export class SqlConnection {
   }
 }
 
-/** Leaves out of an error which call of the library it comes from. */
+/** Strips the name of the library call from an error. */
 async function asTyped<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work();
@@ -303,7 +302,7 @@ async function asTyped<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
-/** Makes parameters of the large values of a statement. */
+/** Turns a statement's large literals into parameters. */
 function withParameters(statement: string): { readonly text: string; readonly params: readonly SqlValue[] } {
   if (statement.length < LARGE) return { text: statement, params: [] };
   const params: SqlValue[] = [];
@@ -316,7 +315,7 @@ function withParameters(statement: string): { readonly text: string; readonly pa
   return { text, params };
 }
 
-/** True for a query that was still being carried out at the end of its time. */
+/** True for a query that was still executing when it timed out. */
 function isSlow(thrown: unknown): boolean {
   return thrown instanceof BaristaError && (thrown.code === 'ERR_OUTCOME' || thrown.reason === 'still-executing');
 }
@@ -329,7 +328,7 @@ function refusal(message: string): SqlError {
   return new SqlError(logicError(message));
 }
 
-/** Has the offset of an error count from the beginning of a text that has the statement at this place. */
+/** Makes an error's offset relative to the script in which the statement starts at `offset`. */
 async function atOffset(offset: number, work: () => Promise<unknown>): Promise<void> {
   try {
     await work();

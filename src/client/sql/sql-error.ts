@@ -3,7 +3,7 @@ import type { SqlFailure } from '../../group/machine/sql-values.js';
 import type { GroupCallOptions } from '../group/call-options.js';
 import type { SqlResult } from './sql.js';
 
-/** Says that SQLite refuses a statement. */
+/** SQLite rejected a statement. */
 export class SqlError extends BaristaError implements SqlFailure {
   readonly errcode: number;
   readonly errstr: string;
@@ -18,14 +18,14 @@ export class SqlError extends BaristaError implements SqlFailure {
 }
 
 /**
- * Says that no answer came to a request that changes a database: it may have taken effect, or may yet. `retry` sends the
- * same request again. It counts once, so the answer tells what became of it, with the rows of `returning`.
+ * A write got no reply: it may have taken effect, or still may. `retry` resends the same request, which is applied at
+ * most once. Its result therefore reveals the outcome, including the rows of `returning`.
  */
 export class SqlOutcomeError extends BaristaError {
   readonly retry: (options?: GroupCallOptions) => Promise<SqlResult>;
 
   constructor(cause: BaristaError, retry: (options?: GroupCallOptions) => Promise<SqlResult>) {
-    super('ERR_OUTCOME', `it is not known whether this took effect: ${cause.message}`, { cause });
+    super('ERR_OUTCOME', `the outcome is unknown: ${cause.message}`, { cause });
     this.retry = retry;
   }
 }

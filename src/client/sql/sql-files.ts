@@ -10,22 +10,22 @@ import type { Deadline } from '../session/arguments.js';
 import type { Pin, Route } from '../session/route.js';
 
 const PIECE_BYTES = 4 * 1024 * 1024;
-/** The time that a member has for a piece of a copy, in milliseconds. */
+/** The timeout for one chunk of a copy, in milliseconds. */
 const PIECE_MS = 60_000;
 
-/** Answers of members that cannot give a copy at the moment, or never. Another one may. */
+/** Errors from a member that cannot provide a copy, although another member might. */
 const ELSEWHERE: readonly ErrorCode[] = ['ERR_GROUP', 'ERR_NO_MAJORITY'];
-/** How often a copy is begun, and the pause before it is begun again, in milliseconds. */
+/** The maximum attempts at a copy, and the milliseconds between them. */
 const TRIES_MAX = 10;
 const PAUSE_MS = 1_000;
 
-/** The code of SQLite for a full disk. */
+/** SQLITE_FULL. */
 const FULL = 13;
 
-/** The number of copies that this process has begun. */
+/** The number of copies that this process has started. */
 let begun = 0;
 
-/** Writes a copy of a database to a file, as one member has it. Begins again if this member is lost, or has yet to open it. */
+/** Copies one member's database to a file. Restarts if that member is lost, or has not opened the database yet. */
 export async function copyDatabase(route: Route, database: string, path: string, deadline: Deadline): Promise<void> {
   for (let tries = 1; ; tries++) {
     const refusal = await copyOnce(route, database, path, deadline).catch((thrown) => {
@@ -38,7 +38,7 @@ export async function copyDatabase(route: Route, database: string, path: string,
   }
 }
 
-/** Returns null once the copy is whole, or why a member did not give it. */
+/** Returns null once the copy is complete, or the error with which a member refused it. */
 async function copyOnce(
   route: Route,
   database: string,
@@ -47,14 +47,14 @@ async function copyOnce(
 ): Promise<BaristaError | null> {
   type Answer = { readonly piece: SqlCopyPiece } | { readonly refusal: BaristaError };
   const pin: Pin = { to: null };
-  // Each copy has a file of its own, since the program may begin another one of this name meanwhile.
+  // The name is unique, since the program may copy to the same path concurrently.
   const part = `${path}.${++begun}.part`;
   const file = await open(part, 'w', 0o600);
   try {
     let copy = 0;
     for (let offset = 0, length = 1; offset < length; ) {
       const request = { database, copy, offset };
-      // Another member may give a copy, but no other one has the rest of this one.
+      // Another member may provide a new copy, but cannot continue this one.
       const isRefusal = ({ code }: BaristaError): boolean => copy !== 0 || ELSEWHERE.includes(code);
       const answer = await route.ask<Answer>(
         (connection, timeoutMs, done) => {
@@ -69,7 +69,7 @@ async function copyOnce(
       if ('refusal' in answer) return answer.refusal;
       const { piece } = answer;
       if (piece.length === 0) throw noDatabase(database);
-      // Unlike `write`, this fails on a full disk instead of writing a part.
+      // Unlike `write`, this fails on a full disk instead of writing partially.
       await file.appendFile(piece.bytes);
       ({ copy, length } = piece);
       offset += piece.bytes.length;
@@ -84,20 +84,20 @@ async function copyOnce(
   }
 }
 
-/** A group makes a database with its first change, so that an empty copy would be one of a name that was mistyped. */
+/** A database is created by its first write, so an empty copy indicates a mistyped name. */
 function noDatabase(name: string): BaristaError {
-  const advice = 'group.databases() lists those that are there, as .databases does in the shell.';
+  const advice = 'List the databases with group.databases(), or with .databases in the shell.';
   return new BaristaError('ERR_OPTION', `there is no database ${JSON.stringify(name)}`, { advice });
 }
 
-/** Hands on the content of an SQLite file in pieces, as a database with pages of the size that groups have. */
+/** Passes an SQLite file to `take` in chunks, after converting it to the page size that groups use. */
 export async function piecesOf(path: string, take: (piece: Uint8Array) => Promise<unknown>): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'barista-import-'));
   try {
     const whole = join(folder, 'whole.db');
     const { DatabaseSync } = await import('@photostructure/sqlite');
     try {
-      // SQLite takes it for a database without tables. A backup that failed may have left it.
+      // SQLite would read an empty file as a database without tables, but a failed backup may have left it.
       const { size } = await stat(path);
       if (size === 0) throw new Error('it is empty');
       const db = new DatabaseSync(path, { readOnly: true });
@@ -116,15 +116,15 @@ export async function piecesOf(path: string, take: (piece: Uint8Array) => Promis
     } catch (thrown) {
       if (thrown instanceof BaristaError) throw thrown;
       if ((thrown as { readonly errcode?: number }).errcode === FULL) {
-        const advice = 'Make room there, or name another folder with TMPDIR.';
-        throw new BaristaError('ERR_OUTPUT', `${tmpdir()} has no room for a copy of ${path}`, {
+        const advice = 'Free some space there, or set TMPDIR to another directory.';
+        throw new BaristaError('ERR_OUTPUT', `${tmpdir()} has no space for a copy of ${path}`, {
           cause: thrown,
           advice,
         });
       }
       if (systemCodeOf(thrown) === 'ENOENT') throw fileError('ERR_OPTION', thrown, 'read', path);
       const message = `${path} cannot be read as an SQLite database: ${messageOf(thrown)}`;
-      const advice = 'Name a file of SQLite, such as a backup.';
+      const advice = 'Specify an SQLite database file, such as a backup.';
       throw new BaristaError('ERR_STORAGE', message, { cause: thrown, advice });
     }
     const file = await open(whole, 'r');
@@ -143,10 +143,13 @@ export async function piecesOf(path: string, take: (piece: Uint8Array) => Promis
   }
 }
 
-/** SQLite has no connection to two databases of different encodings, and members have connections to the one before. */
+/**
+ * One SQLite connection cannot use databases with different encodings, and members hold connections to the previous
+ * database.
+ */
 function otherEncoding(path: string, encoding: string): BaristaError {
   const advice = `Load its statements: sqlite3 ${path} .dump | barista sql DATABASE`;
-  return new BaristaError('ERR_STORAGE', `${path} has its texts in ${encoding}, and a group has them in UTF-8`, {
+  return new BaristaError('ERR_STORAGE', `${path} is encoded in ${encoding}, but a group requires UTF-8`, {
     advice,
   });
 }

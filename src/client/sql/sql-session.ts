@@ -45,7 +45,7 @@ export class SqlSession {
     return { id: this.#id, sequence: ++this.#sequence, needsState: this.hasState || needsCounts, lastInsertRowid };
   }
 
-  /** Takes the state from an answer. Null starts a new session. */
+  /** Updates the state from a reply. Null starts a new session. */
   update(state: SqlSessionState | null): void {
     this.#state = state;
     if (state !== null) return;

@@ -1,129 +1,138 @@
 import type { SqlColumn, SqlParams, SqlValue } from '../../group/machine/sql-values.js';
 import type { GroupCallOptions } from '../group/call-options.js';
 
-/** A row: its values by the names of the columns. */
+/** A row, as its values by column name. */
 export type SqlRow = Readonly<Record<string, SqlValue>>;
 
 export interface SqlOptions extends GroupCallOptions {
-  /** True to get every integer as a `bigint`. Default: false, and an integer that no `number` holds is an error. */
+  /**
+   * True to return every integer as a `bigint`. Otherwise an integer that a `number` cannot hold exactly is an error.
+   * Default: false.
+   */
   readonly bigints?: boolean;
-  /** False to let changes break foreign keys, as dumps do while they are loaded. Default: true. */
+  /** False to disable foreign key enforcement, for example while loading a dump. Default: true. */
   readonly foreignKeys?: boolean;
-  /** True to take a text in double quotes that names nothing as a string. Default: false. */
+  /** True to treat a double-quoted identifier that matches nothing as a string literal. Default: false. */
   readonly looseQuotes?: boolean;
 }
 
 export interface SqlReadOptions extends SqlOptions {
   /**
-   * For statements that only read:
+   * The consistency of read-only statements:
    *
-   * - `current`, the default: the rows have all that was answered before, to anybody. It needs a majority.
-   * - `leader`: the rows are those of the member that believes it leads. One that was cut off a moment ago may be wrong.
-   * - `here`: the rows are as new as the member that is asked has them, and have all that this program has written through the same client or replica.
+   * - `current` (default): linearizable. It sees every write acknowledged to any client before the read, and needs a
+   *   quorum.
+   * - `leader`: reads from the member that believes it is the leader. It may be stale if that member was just
+   *   partitioned.
+   * - `here`: reads from the contacted member. It may be stale, but includes everything that this program wrote through
+   *   the same client or replica.
    */
   readonly read?: 'current' | 'leader' | 'here';
 }
 
 export interface SqlTransactionOptions extends SqlOptions {
   /**
-   * How often the transaction may be begun, if its leader is lost each time before the commit. Nothing of an earlier try
-   * takes effect in the database, but all else that `work` does is done again. Default: 1.
+   * The maximum number of attempts if the leader is lost before the commit. A failed attempt has no effect on the
+   * database, but any other side effects of `work` are repeated. Default: 1.
    */
   readonly tries?: number;
 }
 
-/** The outcome of a statement that changes something. */
+/** The result of a write statement. */
 export interface SqlRun {
-  /** The number of rows that were inserted, changed or deleted, without those of triggers. */
+  /** The number of rows inserted, updated or deleted, excluding changes made by triggers. */
   readonly changes: number;
-  /** The rowid of the last row that was inserted. It says nothing after a statement that has inserted none. */
+  /** The rowid of the last inserted row. Meaningless if the statement inserted none. */
   readonly lastInsertRowid: number | bigint;
 }
 
-/** A database of a group. */
+/** The name and size of one of a group's databases. */
 export interface SqlDatabaseSize {
   readonly name: string;
-  /** The bytes that it takes on the disk of the member that was asked. */
+  /** Its size on the disk of the contacted member. */
   readonly bytes: number;
 }
 
-/** A member whose database differs. */
+/** A member whose copy of the database differs. */
 export interface SqlDifference {
-  /** Its number, as `barista group status` has it. */
+  /** The member's number, as shown by `barista group status`. */
   readonly member: number;
   /** The first table or index that differs. */
   readonly table: string;
 }
 
-/** All that one statement answers. */
+/** The complete result of one statement. */
 export interface SqlResult extends SqlRun {
-  /** In order, also if there are no rows; none for a statement that never has any. */
+  /** The columns in order, even if there are no rows; empty for a statement that never returns rows. */
   readonly columns: readonly SqlColumn[];
   /** The values of each row, in the order of the columns. */
   readonly rows: readonly (readonly SqlValue[])[];
 }
 
-/** The calls that a database and a transaction have in common. One that SQLite refuses rejects with an SqlError. */
+/**
+ * The methods that a database and a transaction have in common. They reject with an SqlError if SQLite rejects the
+ * statement.
+ */
 interface SqlCalls<Options extends SqlOptions> {
-  /** Carries out one statement. */
+  /** Executes one statement. */
   run(sql: string, params?: SqlParams, options?: SqlOptions): Promise<SqlRun>;
-  /** Resolves to the rows of one statement. `all<Order>(...)` takes your word for their type. */
+  /** Resolves to the rows of one statement. The row type in `all<Order>(...)` is not checked at run time. */
   all<Row = SqlRow>(sql: string, params?: SqlParams, options?: Options): Promise<Row[]>;
-  /** Resolves to the first row of one statement; to `undefined` if there is none. */
+  /** Resolves to the first row of one statement, or to `undefined` if there is none. */
   get<Row = SqlRow>(sql: string, params?: SqlParams, options?: Options): Promise<Row | undefined>;
-  /** Carries out one statement, and resolves to all that it answers. */
+  /** Executes one statement, and resolves to its columns, rows and change count. */
   query(sql: string, params?: SqlParams, options?: Options): Promise<SqlResult>;
   /**
-   * Reads the rows of one statement one after the other, however many there are, from one state of the database. Leaving the
-   * loop ends the statement. If the member that has the rest of the rows is lost, the loop ends with ERR_SNAPSHOT.
-   * `timeoutMs` is the time for each piece of the rows.
+   * Streams the rows of one statement from one snapshot, however many there are. Leaving the loop stops the statement.
+   * If the member that holds the remaining rows is lost, the loop fails with ERR_SNAPSHOT. `timeoutMs` applies to each
+   * chunk of rows.
    */
   each<Row = SqlRow>(sql: string, params?: SqlParams, options?: Options): AsyncGenerator<Row, undefined>;
-  /** Does the same, with some rows at a time and the names of their columns. There is at least one piece. */
+  /** Like `each`, but yields chunks of rows with their columns. There is at least one chunk. */
   pieces(sql: string, params?: SqlParams, options?: Options): AsyncGenerator<SqlResult, undefined>;
   /**
-   * Carries out a text of any number of statements, as SQLite does: one after the other, up to the first that fails.
-   * `splitSql` cuts a text into its statements.
+   * Executes a script as SQLite does: one statement after another, stopping at the first failure. `splitSql` splits a
+   * script into its statements.
    */
   exec(text: string, options?: SqlOptions): Promise<void>;
 }
 
-/** A transaction that is open. It keeps all other writers waiting. */
+/** An open transaction. It blocks all other writers. */
 export interface SqlTransaction extends SqlCalls<SqlOptions>, AsyncDisposable {
-  /** Resolves once the group has agreed on the changes. */
+  /** Resolves once the group has committed the changes. */
   commit(options?: GroupCallOptions): Promise<void>;
-  /** Takes the changes back. Does nothing after the end of the transaction. */
+  /** Discards the changes. Does nothing if the transaction has already ended. */
   rollback(): Promise<void>;
 }
 
 /**
- * An SQLite database that every member of a group has. Any member takes any call. A change counts once a majority of the
- * members has it on disk.
+ * An SQLite database that is replicated across a group. Any member accepts any call. A write is committed once a quorum
+ * of members has it on disk.
  */
 export interface SqlDatabase extends SqlCalls<SqlReadOptions> {
   readonly name: string;
   /**
-   * Carries out `work` as one transaction: it commits when `work` resolves, and rolls back when it rejects. Resolves to
-   * what `work` does.
+   * Runs `work` in a transaction, which commits when `work` resolves and rolls back when it rejects. Resolves to the
+   * result of `work`.
    */
   transaction<T>(work: (transaction: SqlTransaction) => Promise<T>, options?: SqlTransactionOptions): Promise<T>;
   /**
-   * Begins a transaction, as `begin immediate` does. It ends by itself when this program ends. `options` hold for all of
-   * its statements; `timeoutMs` says how long it may wait for others.
+   * Begins a transaction, like `begin immediate`. It is rolled back automatically if this program exits. `options`
+   * apply to all its statements; `timeoutMs` also limits the wait for other writers.
    */
   begin(options?: SqlOptions): Promise<SqlTransaction>;
   /**
-   * Has the members compare the database, and resolves to those that differ from most others. They mend themselves: each
-   * takes a copy. Changes wait meanwhile, for about a second a gigabyte.
+   * Compares the members' copies of the database, and resolves to the members that differ from the majority. Those
+   * repair themselves by fetching a copy. Writes are blocked meanwhile, for about a second per gigabyte.
    */
   check(options?: GroupCallOptions): Promise<readonly SqlDifference[]>;
-  /** Writes a copy of the database to a file of SQLite, while all go on. It is as new as the member that is asked has it. */
+  /** Writes an online backup of the database to an SQLite file. It reflects the state of the contacted member. */
   backup(path: string, options?: GroupCallOptions): Promise<void>;
-  /** Replaces the whole database by that in a file of SQLite, such as a backup, at once for everybody. */
+  /** Atomically replaces the whole database with an SQLite file, such as a backup. */
   restore(path: string, options?: GroupCallOptions): Promise<void>;
   /**
-   * Removes the whole database from all members, once no transaction is open. The next change of this name begins an empty
-   * one. Resolves to false if there was none.
+   * Deletes the database from all members, once no transaction is open. The next write to this name creates an empty
+   * one. Resolves to false if it did not exist.
    */
   drop(options?: GroupCallOptions): Promise<boolean>;
 }

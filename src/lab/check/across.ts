@@ -15,9 +15,8 @@ export interface KeyGroup {
 }
 
 /**
- * Groups the keys that merges read, or change by what they read: keys that depend on each other share a group.
- * `placesOf` returns the writes on a key, or null if the place of some write is not known. A group with such a key is
- * left out, since nothing can be said of it.
+ * Groups the keys that depend on each other through merges. `placesOf` returns the writes on a key, or null if some
+ * write's position is unknown. A group with such a key cannot be checked, and is omitted.
  */
 export function groupsOf(
   recording: Recording,
@@ -63,7 +62,7 @@ export function checkTogether(
     if (mayShow(folded, shown, state.asOf)) continue;
     findings.violated('changes', () => {
       const comesTo = folded.value === null ? 'nothing' : quoted(folded.value);
-      return `${describeState(state)} shows ${key} = ${quoted(shown)}, and what it holds there, and reads, comes to ${comesTo}`;
+      return `${describeState(state)} shows ${key} = ${quoted(shown)}, but its writes on that key and the keys that they read yield ${comesTo}`;
     });
   }
 }

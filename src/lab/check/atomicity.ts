@@ -7,9 +7,9 @@ import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
 
 /**
- * Checks that a batch is seen whole. If a read of several keys shows a part of a batch under one key, it shows nothing
- * that is ordered before the batch under the other keys of the batch. "Before the batch" means before every stamp that
- * any of its parts may have. Parts that read their key are not checked, since such a part leaves no trace where it takes no effect.
+ * Checks that batches are atomic. If a multi-key read shows a part of a batch under one key, it shows nothing that is
+ * ordered before the batch under the batch's other keys. "Before the batch" means before every stamp that any of its
+ * parts may have. Parts that read their key are not checked, since such a part leaves no trace if it has no effect.
  */
 export function checkAtomicity({ clients, operations }: Recording, stamps: PossibleStamps, findings: Findings): void {
   const batches = batchesOf(operations);
@@ -42,8 +42,8 @@ function isBefore(read: ReadStep, part: Operation, batch: readonly Operation[], 
 }
 
 /**
- * True if the place holds a later write of the part's client on the key. A repeat of the part yields to it, wherever it
- * is.
+ * True if the write is a later one of the part's client on the key. A retry of the part yields to it, wherever it is
+ * ordered.
  */
 function isOvertaking({ operation, mayBe }: Place, part: Operation): boolean {
   const isLater = (other: Operation): boolean => other.client === part.client && other.clientTime > part.clientTime;
@@ -61,7 +61,7 @@ function batchesOf(operations: readonly Operation[]): ReadonlyMap<string, readon
   return batches;
 }
 
-/** Groups the client's reads of several keys. */
+/** Groups the client's reads into multi-key reads. */
 function readsTogether({ steps }: Client): readonly (readonly ReadStep[])[] {
   const all: ReadStep[][] = [];
   let last: number | null = null;

@@ -11,10 +11,10 @@ import type { Findings } from './report.js';
 import { describeState, type State } from './state.js';
 
 /**
- * Checks that each operation that reads its key counts once, at its place (invariants 6 and 7): a state shows for each
- * key the result of all writes that it holds. If the outcome and the stamp of every write are known there is one right
- * value. Otherwise a counter or a set that only grows still has bounds. A late write excuses no other key than one
- * whose operations depend on their order.
+ * Checks that each read-modify-write operation is applied once, at its position (invariants 6 and 7): a state shows for
+ * each key the result of all writes that it holds. If every write's outcome and stamp are known, exactly one value is
+ * correct. Otherwise a counter or a grow-only set still has bounds. A late write excuses only keys whose operations do
+ * not commute.
  */
 export function checkChanges(recording: Recording, stamps: PossibleStamps, late: LateWrites, findings: Findings): void {
   const checks = new Map<string, KeyCheck>();
@@ -24,12 +24,12 @@ export function checkChanges(recording: Recording, stamps: PossibleStamps, late:
   if (checks.size === 0) return;
   const groups = groupsOf(recording, (key) => {
     const record = recording.keys.get(key);
-    // Also a late put changes what a compacted merge should have read.
+    // A late put, too, changes the value that a compacted merge should have read.
     return record?.operations.some((it) => late.mayBeLate(it)) === true ? null : surePlaces(record, recording, stamps);
   });
   for (const state of recording.states) {
     const values = new Map(state.store.map(({ key }, i) => [key, state.values[i] ?? null]));
-    // A write of which only the name is left counts only if the vector covers it: its replacement is then covered too.
+    // A pruned write counts only if the vector covers it: its replacement is then covered too.
     const log = new Set(state.log.filter((place) => !state.names.has(place)));
     for (const [key, check] of checks) check.checkState(state, values.get(key) ?? null, log);
     for (const group of groups) checkTogether(group, recording, state, values, findings);
@@ -52,7 +52,7 @@ class KeyCheck {
   readonly #stamps: PossibleStamps;
   readonly #late: LateWrites;
   readonly #findings: Findings;
-  /** The writes on the key, in total order; null if the place of some operation is not known. */
+  /** The writes on the key, in total order; null if some operation's position is unknown. */
   readonly #places: readonly Place[] | null;
   /** True if all operations on the key are increments above 0. */
   readonly #isCounter: boolean;
@@ -105,7 +105,7 @@ class KeyCheck {
     this.#least ??= new LeastSums(this.#record.operations);
     const least = this.#least.of(read.seen);
     this.#findings.looked('changes');
-    if (Number(read.value ?? 0) < least) this.#tell(() => describeRead(read), read.value, `${least} at least`);
+    if (Number(read.value ?? 0) < least) this.#tell(() => describeRead(read), read.value, `at least ${least}`);
   }
 
   #checkBounds(shown: string | null, { least, most }: Bounds, describe: () => string): void {
@@ -143,8 +143,8 @@ class KeyCheck {
   }
 
   /**
-   * False if some of its stamps may be at least a retry window apart, so that replicas take them for several operations. One
-   * that was sent again may have a stamp that was folded early, at a replica whose clock was behind that of another.
+   * False if some of its stamps may be at least a retry window apart, so that replicas treat them as separate
+   * operations. A retried one may have a stamp that was compacted early, at a replica whose clock was behind.
    */
   #isOnce(operation: Operation): boolean {
     const { places, repeated, after } = operation;
@@ -159,7 +159,7 @@ class KeyCheck {
   #tell(describe: () => string, shown: string | null, expected: string): void {
     this.#findings.violated('changes', () => {
       const has = shown === null ? `no ${this.#key}` : `${this.#key} = ${quoted(shown)}`;
-      return `${describe()} shows ${has}, and what it holds comes to ${expected}`;
+      return `${describe()} shows ${has}, but its writes yield ${expected}`;
     });
   }
 }

@@ -25,11 +25,11 @@ import { checkWriteGuarantees } from './write-guarantees.js';
 const NONE: Merges = () => undefined;
 
 /**
- * Says whether a recorded history keeps what Barista promises. The check knows the cluster only from the history and
- * shares no code with it: it defines once more what the total order is, what a vector covers, and which write replaces
- * another.
+ * Checks a recorded history against Barista's guarantees. The checker knows the cluster only from the history, and
+ * shares no code with it: it has its own definitions of the total order, of what a vector covers, and of which write
+ * replaces another.
  *
- * A correct history has no violations. Where the history does not tell enough, the check reports nothing.
+ * A correct history has no violations. Where the history has too little information, nothing is reported.
  */
 export function checkHistory({ header, events }: History, merges: Merges = NONE): CheckReport {
   const checker = new HistoryChecker(header, merges);

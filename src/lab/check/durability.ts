@@ -64,7 +64,7 @@ class FinalCheck {
 
   #isThere(places: readonly Place[]): boolean {
     const { seen } = this.#state;
-    // A write that was moved may have been compacted under a stamp that the history does not show.
+    // A moved write may have been compacted under a stamp that the history does not show.
     return places.some((place) => this.#log.has(place) || covers(seen, place) || this.#stamps.isWithdrawn(place));
   }
 
@@ -74,7 +74,7 @@ class FinalCheck {
     return !this.#recording.states.some(({ origin, seen, at }) => covers(seen, accepted) && this.#isLeft(origin, at));
   }
 
-  /** True if the disk that held something at the time `since` is still there at the end, under any incarnation. */
+  /** True if the disk that the origin had at the time `since` survives to the end, under any incarnation. */
   #isLeft(origin: Origin, since: number): boolean {
     const disk = this.#diskOf(origin);
     const lives = [origin, ...this.#recording.origins.laterOf(origin)];

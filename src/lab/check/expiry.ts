@@ -25,9 +25,8 @@ export const HYBRID_MIN = 2 ** 50;
 const SLOWEST_RATE = 1 / 16;
 
 /**
- * Checks that nobody shows a value at or after the accept time at which it expires. A time to live ends so much accept
- * time after the first stamp of its write, or sooner if the clock was ahead. Other checks find values that are gone too
- * early.
+ * Checks that no value is shown at or after its expiry. A value expires one time to live after the first stamp of its
+ * write, or sooner if the clock was ahead. Other checks find values that disappear too early.
  */
 export function checkExpiry({ states, clients }: Recording, findings: Findings): void {
   const check = (shown: Shown, asOf: Reading): void => {
@@ -53,7 +52,7 @@ export function checkExpiry({ states, clients }: Recording, findings: Findings):
 
 function checkState(state: State, check: (shown: Shown, asOf: Reading) => void): void {
   const describe = (): string => describeState(state);
-  // A log keeps an expired write until it is folded.
+  // A log keeps an expired write until it is compacted.
   for (const place of state.log) {
     if (!state.names.has(place)) check({ place, expires: place.expires, describe }, [0, 0]);
   }
@@ -61,9 +60,9 @@ function checkState(state: State, check: (shown: Shown, asOf: Reading) => void):
     check({ place, expires: state.ends[i] ?? null, describe }, state.asOf);
 }
 
-/** True if the value that the place sets may expire at `expires`. */
+/** True if the value of this write may expire at `expires`. */
 function isEndOf({ operation, change, time }: Place, expires: number | null): boolean {
-  // Other operations that read their key keep the end of the value that they find.
+  // Other read-modify-write operations keep the expiry of the existing value.
   if (operation === null || (change !== null && change !== 'putIfAbsent')) return true;
   if (operation.ttl === null || expires === null) return operation.ttl === expires;
   const latest = endAfter(time, operation.ttl);
@@ -79,7 +78,7 @@ function endAfter(time: number, ttl: number): number {
   return Math.min(time + ttl, TIME_MAX);
 }
 
-/** Returns the accept time at which the value that the place sets expires; null if it stays. */
+/** Returns the accept time at which the value of this write expires; null if it never does. */
 export function endOf({ time, expires, operation }: Place): number | null {
   if (expires !== null || operation?.ttl == null) return expires;
   return endAfter(time, operation.ttl);
@@ -101,7 +100,7 @@ export function earliestEnd({ ttl, places, repeated, after }: Operation): number
   );
 }
 
-/** The time at which something was shown. It decides whether a missing value may have been deleted or have expired. */
+/** The time of an observation. It decides whether a missing value may have been deleted or have expired. */
 export interface Moment {
   /** Milliseconds of the observer's clock. Operations that were sent later have no effect yet. */
   readonly by: number;

@@ -3,20 +3,20 @@ import type { ChangeName, Reading } from './history.js';
 import { carriedByMerge, type Merges } from './merge.js';
 import type { Place } from './operation.js';
 
-/** The longest value, in bytes. An operation whose result would be longer takes no effect. */
+/** The size limit of a value in bytes. An operation whose result would exceed it has no effect. */
 const VALUE_BYTES_MAX = 1024 * 1024;
 
 type Change = Pick<Place, 'value' | 'change'>;
 
-/** The value of a key, null if it is absent, and the accept time at which it expires, null if it stays. */
+/** The value of a key (null if absent), and the accept time at which it expires (null if never). */
 export interface Fold {
   readonly value: string | null;
   readonly expires: number | null;
 }
 
 /**
- * Applies writes on one key in order and returns the result. It implements what docs/reference/guarantees.md says of each
- * operation a second time, and in the plainest way.
+ * Applies the writes on one key in order. It is an independent, naive implementation of the operations in
+ * docs/reference/guarantees.md.
  */
 export function fold(writes: readonly Place[], merges: Merges): Fold {
   let folded = NOTHING;
@@ -66,7 +66,7 @@ export function mayShow({ value, expires }: Fold, shown: string | null, [least, 
   return shown === value && (expires === null || expires > least);
 }
 
-/** Returns the value of the key after the write; undefined if the write takes no effect. */
+/** Returns the value of the key after the write; undefined if the write has no effect. */
 function after(
   before: string | null,
   { value, change }: Change,
@@ -78,7 +78,7 @@ function after(
   return next !== null && bytesOf(next) <= VALUE_BYTES_MAX ? next : undefined;
 }
 
-/** Returns the result of a merge; null if it takes no effect. */
+/** Returns the result of a merge; null if it has no effect. */
 function merged(
   before: string | null,
   carried: string,
@@ -95,7 +95,7 @@ function merged(
   return result === undefined || result === before ? null : result;
 }
 
-/** Returns the result of any other operation that reads its key; null if it takes no effect. */
+/** Returns the result of any other read-modify-write operation; null if it has no effect. */
 function changed(before: string | null, change: Exclude<ChangeName, 'merge'>, carried: string): string | null {
   switch (change) {
     case 'putIfAbsent':
@@ -126,7 +126,7 @@ function isSafe(number: bigint): boolean {
   return number >= BigInt(Number.MIN_SAFE_INTEGER) && number <= BigInt(Number.MAX_SAFE_INTEGER);
 }
 
-/** Returns the members of a set, each once; null if the text is no set. */
+/** Returns the distinct members of a set; null if the text is not a set. */
 export function membersOf(text: string): string[] | null {
   try {
     const array: unknown = JSON.parse(text);
@@ -168,8 +168,8 @@ export function readsOf({ change, value }: Change): readonly string[] {
 }
 
 /**
- * Returns the writes on one key that take effect, in order. Within the retry window a write takes no effect behind a
- * copy of the same operation, and a put or delete takes none behind a later put or delete of its client.
+ * Returns the writes on one key that take effect, in order. Within the retry window, a write has no effect after a
+ * duplicate of itself, and a put or delete has none after a later put or delete of its client.
  */
 export function effective(writes: readonly Place[], retryWindow: number): Place[] {
   const taken: Place[] = [];

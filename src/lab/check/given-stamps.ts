@@ -3,7 +3,7 @@ import { isSetApart, type Place } from './operation.js';
 import type { Origins } from './origins.js';
 import type { State } from './state.js';
 
-/** The parts of a recording that refer to places. */
+/** The parts of a recording that refer to stamped writes. */
 interface Stamped {
   readonly operations: readonly Operation[];
   readonly origins: Origins;
@@ -14,8 +14,8 @@ interface Stamped {
 }
 
 /**
- * Puts every write that a replica has stamped again back at the timestamp that its client was given, so that all checks
- * judge it there. Earlier releases did that after a retirement, and marked such writes in their logs as `resubmitted`.
+ * Moves every restamped write back to the stamp that its client received, so that all checks use that one. Earlier
+ * releases restamped writes after a retirement, and marked them in their logs as `resubmitted`.
  */
 export function restoreGivenStamps(recording: Stamped, resubmitted: ReadonlySet<Place>): void {
   const { operations, origins, keys, clients, states, order } = recording;

@@ -2,9 +2,9 @@ import type { GroupHistoryEvent } from './group/events.js';
 import type { TransactionEvent } from './transactions/events.js';
 
 /*
- * A recorded history: the requests of clients, their answers, and what replicas showed, as an observer wrote it down.
- * It has one JSON object per line: the header, then events in the order in which they ended.
- * docs/reference/formats/recorded-history.md describes the format.
+ * A recorded history: the clients' requests, their results, and the observed states of replicas. It has one JSON object
+ * per line: the header, then the events in the order in which they ended. docs/reference/formats/recorded-history.md
+ * describes the format.
  */
 
 /** (accept time, replica id, incarnation). */
@@ -13,10 +13,7 @@ export type Stamp = readonly [acceptTime: number, replica: string, incarnation: 
 /** For each origin, its highest accept time. */
 export type Vector = readonly Stamp[];
 
-/**
- * Bounds for the accept time that a replica's clock showed in a step, as closely as the observer can tell. Values that
- * expire by then are gone.
- */
+/** The observer's bounds on a replica's clock during a step, in accept time. Values that expire by then are gone. */
 export type Reading = readonly [least: number, most: number];
 
 export interface Header {
@@ -31,7 +28,7 @@ export interface Header {
 
 export type GuaranteeName = 'read-your-writes' | 'monotonic-reads' | 'writes-follow-reads' | 'monotonic-writes';
 
-/** Begins a session. It comes before the first operation of its client; a client has one session. */
+/** Opens a session. It precedes its client's first operation; a client has one session. */
 export interface SessionEvent {
   readonly type: 'session';
   readonly client: string;
@@ -41,9 +38,7 @@ export interface SessionEvent {
 interface OperationEvent {
   readonly client: string;
   readonly key: string;
-  /**
-   * Milliseconds of the observer's clock. A client's operations do not overlap; `end` is null if it was never answered.
-   */
+  /** Milliseconds of the observer's clock. A client's operations do not overlap; `end` is null if no reply came. */
   readonly begin: number;
   readonly end: number | null;
   /** The replica that answered; null if none did. */
@@ -52,7 +47,7 @@ interface OperationEvent {
   readonly code?: string;
 }
 
-/** An operation whose result depends on the value before it. */
+/** A read-modify-write operation. */
 export type ChangeName = 'increment' | 'append' | 'setAdd' | 'setRemove' | 'putIfAbsent' | 'merge';
 
 export interface WriteEvent extends OperationEvent {
@@ -76,8 +71,8 @@ export interface WriteEvent extends OperationEvent {
   /** Set if it was accepted. */
   readonly stamp?: Stamp;
   /**
-   * Set if the client sent the write again, to this or another replica, after an attempt without an answer. Several
-   * replicas may then have accepted it, each under a stamp of its own.
+   * Set if the client retried the write, at any replica, after an attempt without a reply. Several replicas may then
+   * have accepted it, each under its own stamp.
    */
   readonly repeated?: true;
   /**
@@ -95,22 +90,22 @@ export interface ReadEvent extends OperationEvent {
   /** The stamp of the write that was found. */
   readonly stamp?: Stamp;
   /**
-   * The accept time at which the value that was found expires; left out if it stays. If the key was absent: the highest
-   * accept time at which a value that the client asked for had expired, as the replica told it.
+   * The accept time at which the value expires; absent: never. If the key was absent: the latest expiry that the
+   * replica reported among the requested values.
    */
   readonly expires?: number;
-  /** The replica's clock in the step that answered. Left out where the observer cannot tell. */
+  /** The replica's clock when it replied; absent: unknown. */
   readonly asOf?: Reading;
   /**
-   * The vector that the replica claimed in the step that answered, where the observer could tell. Left out while the
-   * replica takes over writes that it missed, since its claims have gaps then.
+   * The vector that the replica claimed when it replied, if known. It is absent while the replica catches up on missed
+   * writes, since its claims have gaps then.
    */
   readonly seen?: Vector;
-  /** Successive reads of one client with the same number are one read of several keys, all from one state. */
+  /** Successive reads of one client with the same number form one multi-key read, from one state. */
   readonly together?: number;
 }
 
-/** A write in a replica's log or base store. */
+/** A write in a replica's log or snapshot. */
 export interface LoggedWrite {
   readonly stamp: Stamp;
   readonly client: string;
@@ -119,7 +114,7 @@ export interface LoggedWrite {
   /** Null: a delete. */
   readonly value: string | null;
   /**
-   * As in `WriteEvent`, or `total`: the write stands for folded operations. It has the name of the last of them, and
+   * As in `WriteEvent`, or `total`: the write replaces compacted operations. It has the id of the last of them, and
    * sets `value`.
    */
   readonly change?: ChangeName | 'total';
@@ -130,18 +125,18 @@ export interface LoggedWrite {
    * one.
    */
   readonly expires?: number;
-  /** Set if a replica of an earlier release gave the write a new stamp. It is judged by the one that its client got. */
+  /** Set if a replica of an earlier release restamped the write. The checks use the stamp that its client received. */
   readonly resubmitted?: true;
   /** Set if it is a part of a batch. */
   readonly part?: true;
-  /** Set if only the name of the write is left, because a later write replaced it for good. `value` is then null. */
+  /** Set if the write was pruned, because a later one replaced it. Only its id remains, and `value` is null. */
   readonly replaced?: true;
 }
 
 /**
- * Everything that one replica showed in one step. It is recorded only when the replica has nothing left to flush, since
- * a crash could undo unflushed changes, and not while the replica takes over writes that it missed, since its claims
- * have gaps then.
+ * The complete state of one replica at one moment. It is recorded only when the replica has nothing left to flush,
+ * since a crash could undo unflushed changes, and not while it catches up on missed writes, since its claims have gaps
+ * then.
  */
 export interface StateEvent {
   readonly type: 'state';
@@ -149,23 +144,23 @@ export interface StateEvent {
   readonly replica: string;
   readonly incarnation: number;
   readonly seen: Vector;
-  /** The writes that each unfinished transfer has brought. Several may be in progress. */
+  /** The writes received so far by each unfinished transfer. */
   readonly received: readonly Vector[];
-  /** Writes up to this accept time are folded; 0 if none are. */
+  /** Writes up to this accept time are compacted; 0 if none are. */
   readonly base: number;
-  /** Every member holds every write up to this accept time, as far as the replica knows; 0 if it cannot tell. */
+  /** Every member holds every write up to this accept time, as far as the replica knows; 0 if unknown. */
   readonly stable: number;
   /** The live log, in the total order. */
   readonly log: readonly LoggedWrite[];
   /** The present keys, ascending, with the stamp of the write that set each, and when it expires, if it does. */
   readonly store: readonly (readonly [key: string, value: string, stamp: Stamp, expires?: number])[];
-  /** The replica's clock in this step. Left out where the observer cannot tell. */
+  /** The replica's clock at that moment; absent: unknown. */
   readonly asOf?: Reading;
-  /** True once the faults are over and the replicas have had time to converge and to fold their logs. */
+  /** True once the faults are over and the replicas have had time to converge and to compact their logs. */
   readonly final: boolean;
 }
 
-/** Records that a process began or ended, or that something was done to a replica. */
+/** A lifecycle event of a replica. */
 export interface LifeEvent {
   readonly type: 'life';
   readonly at: number;

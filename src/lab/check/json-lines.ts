@@ -21,7 +21,7 @@ const OF_GROUP: ReadonlySet<string> = new Set(['groupChange', 'groupRead', 'tran
 export class HistoryReader {
   #header: Header | null = null;
   #lines = 0;
-  /** True if the header says nothing of the local-first store. */
+  /** True if the header lacks the fields of the key-value store. */
   #isOfGroup = false;
 
   /** Reads the next line, without its line break. Returns null for the header and for blank lines. */
@@ -38,13 +38,15 @@ export class HistoryReader {
       if (tombstonesMax !== undefined) this.#header = { ...this.#header, tombstonesMax };
       return null;
     }
-    if (type === 'history') throw this.#error('is another header: one history a file');
+    if (type === 'history') throw this.#error('is a second header: a file holds one history');
     if (typeof type !== 'string' || !isLineType(type)) {
       const types = Object.keys(LINES).filter((known) => known !== 'history');
-      throw this.#error(`is of no known type: ${JSON.stringify(type)}; there are ${types.join(', ')}`);
+      throw this.#error(`has the unknown type ${JSON.stringify(type)}; the types are ${types.join(', ')}`);
     }
     if (this.#isOfGroup && !OF_GROUP.has(type)) {
-      throw this.#error(`(${type}) needs tieBreak and retryWindow in the header: only histories of a group do without`);
+      throw this.#error(
+        `(${type}) needs tieBreak and retryWindow in the header: only histories of a group may omit them`,
+      );
     }
     return this.#checked<HistoryEvent>(object, type);
   }
@@ -65,7 +67,7 @@ export class HistoryReader {
     try {
       value = JSON.parse(text);
     } catch (thrown) {
-      throw this.#error(`is not JSON, or was cut off: ${messageOf(thrown)}`, thrown);
+      throw this.#error(`is not JSON, or is truncated: ${messageOf(thrown)}`, thrown);
     }
     if (isObject(value)) return value;
     throw this.#error('is not an object');
@@ -85,7 +87,7 @@ export class HistoryReader {
     const advice =
       this.#header === null
         ? RECORD
-        : 'Mend the line, or record the history again: docs/reference/formats/recorded-history.md says what each line holds.';
+        : 'Fix the line, or record the history again: docs/reference/formats/recorded-history.md describes each line.';
     return new BaristaError('ERR_HISTORY', `line ${this.#lines} ${what}`, { cause, advice });
   }
 }

@@ -6,8 +6,8 @@ import type { Recording } from './recording.js';
 const TOMBSTONES_MAX = 100_000;
 
 /**
- * Knows which writes may be late: they may have arrived after later ones were compacted. That takes a replica which the
- * others did not wait for, because it was retired, absent, or ran under an incarnation that they did not know.
+ * Determines which writes may have arrived after later ones were compacted. That needs a replica that its peers did not
+ * wait for, because it was retired, absent, or ran under an incarnation that they did not know.
  */
 export class LateWrites {
   readonly #recording: Recording;
@@ -49,7 +49,10 @@ export class LateWrites {
     return isInexact;
   }
 
-  /** True if the write may show although a later one has ended it: that one's tombstone was dropped before they met. */
+  /**
+   * True if the write may be visible although a later one removed it, because that tombstone was dropped before the
+   * write arrived.
+   */
   mayOutlive({ operation }: Place, later: Operation): boolean {
     if (!this.#mayDropTombstones) return false;
     return operation === null || this.mayBeLate(operation) || this.mayBeLate(later);

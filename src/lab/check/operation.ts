@@ -11,7 +11,7 @@ export interface Client {
   readonly steps: Step[];
 }
 
-/** One operation, identified by (client, client time), with all its places in the total order. */
+/** One operation, identified by (client, client time), with all its stamps. */
 export interface Operation {
   readonly client: Client;
   readonly clientTime: number;
@@ -19,19 +19,19 @@ export interface Operation {
   readonly value: string | null;
   /** Null: a put or a delete. */
   readonly change: ChangeName | null;
-  /** The time to live, in accept time; null if the value stays. */
+  /** The time to live, in accept time; null if the value does not expire. */
   readonly ttl: number | null;
-  /** The answer that the client got; null if the history has the write only from logs. */
+  /** The result that the client received; null if the write appears only in logs. */
   outcome: 'accepted' | 'missing' | 'failed' | 'unknown' | null;
-  /** The time at which the client sent it; before everything else if the history does not say. */
+  /** When the client sent it; minus infinity if unknown. */
   begin: number;
-  /** The time at which the client learned that it was accepted; after everything else if it did not. */
+  /** When the client received the acknowledgement; infinity if it did not. */
   acceptedAt: number;
-  /** The stamp that the client was told. */
+  /** The stamp in the acknowledgement. */
   accepted: Place | null;
   /** True if more than one replica may have accepted it. */
   repeated: boolean;
-  /** The highest place, in total order, that its client had read or written before. */
+  /** The latest write, in total order, that its client had read or written before. */
   after: Place | null;
   /** Every stamp of the operation that the history shows. */
   readonly places: Place[];
@@ -44,7 +44,7 @@ export function areOneBatch(a: Operation, b: Operation): boolean {
   return a.isPart && b.isPart && a.client === b.client && a.clientTime === b.clientTime;
 }
 
-/** Returns the name that the client gave the operation. The parts of a batch share it. */
+/** Returns the operation's id: its client time and client. The parts of a batch share it. */
 export function nameOperation({ client, clientTime }: Operation): string {
   return `${clientTime} ${client.id}`;
 }
@@ -61,7 +61,7 @@ export interface WriteStep {
    * between.
    */
   readonly isFirst: boolean;
-  /** The stamp that answered this attempt; null if it was not accepted. */
+  /** The stamp that acknowledged this attempt; null if it was not accepted. */
   readonly accepted: Place | null;
   readonly begin: number;
   readonly end: number | null;
@@ -76,24 +76,21 @@ export interface ReadStep {
   readonly end: number | null;
   readonly replica: string | null;
   readonly outcome: 'found' | 'absent';
-  /** The place of the value that was found; null if the key was absent. */
+  /** The write that was read; null if the key was absent. */
   readonly found: Place | null;
   /** The value that was found. */
   readonly value: string | null;
-  /**
-   * The accept time at which the value expires. If the key was absent: the accept time at which a value had expired, as
-   * the replica told it.
-   */
+  /** The accept time at which the value expires. If the key was absent: the expiry that the replica reported. */
   readonly expires: number | null;
   readonly asOf: Reading;
   readonly seen: readonly number[] | null;
-  /** The number of the read of several keys that this one belongs to; null if it stands alone. */
+  /** The number of the multi-key read that this read belongs to; null for a single read. */
   readonly together: number | null;
 }
 
 export type Step = WriteStep | ReadStep;
 
-/** A replica in one incarnation, which gives stamps. */
+/** One incarnation of a replica, which assigns stamps. */
 export interface Origin {
   readonly replica: string;
   readonly incarnation: number;
@@ -101,27 +98,27 @@ export interface Origin {
   readonly index: number;
 }
 
-/** A stamp that the history shows for a key, and so a place in the total order. */
+/** A write on one key under one stamp, which fixes its position in the total order. */
 export interface Place {
   readonly origin: Origin;
   readonly time: number;
   readonly key: string;
   /**
-   * The value of the write; null: a delete. Until a log or a client tells which write has the stamp, this is the value
-   * that reads and stores have shown.
+   * The value of the write; null: a delete. Until a log or a client identifies the write, this is the value that reads
+   * and stores have shown.
    */
   value: string | null;
   /** Null: a put or a delete, as far as is known. */
   change: ChangeName | 'total' | null;
-  /** The accept time at which the value expires, according to a log; null if it stays, or no log has shown it. */
+  /** The accept time at which the value expires, according to a log; null if it never does, or no log has shown it. */
   expires: number | null;
-  /** True if only reads and stores have shown the place. */
+  /** True if only reads and stores have shown the stamp. */
   isShown: boolean;
-  /** True if only the name of the write is known, from a log. `value` then says nothing. */
+  /** True if the write is known only as a pruned log entry. `value` is then meaningless. */
   isUnseen: boolean;
-  /** A second value that was shown for this place; null if there was none. */
+  /** A second value that was shown for this stamp; null if there was none. */
   other: string | null;
-  /** The operation that has this stamp; null if the history does not tell which one. */
+  /** The operation that has this stamp; null if unknown. */
   operation: Operation | null;
   /** The operations that may have this stamp, if `operation` is null. */
   mayBe: readonly Operation[];

@@ -4,14 +4,14 @@ import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
 
 /**
- * Checks that every value that is shown comes from a write that a client sent to that key, that no replica refused, and
- * that was sent before the value was read. `Recording` finds names and stamps that stand for two writes.
+ * Checks that every observed value comes from a write that a client sent to that key, that no replica refused, and that
+ * was sent before the value was read. `Recording` detects ids and stamps that two writes share.
  */
 export function checkOperations({ operations, keys, clients }: Recording, findings: Findings): void {
   for (const operation of operations) {
     const { outcome, places } = operation;
     if (outcome === null) {
-      findings.violated('operations', () => `nobody sent ${describeOperation(operation)}, and a replica holds it`);
+      findings.violated('operations', () => `no client sent ${describeOperation(operation)}, but a replica holds it`);
     } else if (!mayBeWritten(outcome) && places.length > 0) {
       findings.violated(
         'operations',
@@ -22,7 +22,7 @@ export function checkOperations({ operations, keys, clients }: Recording, findin
   for (const { places } of keys.values()) {
     for (const place of places) {
       if (place.operation !== null || place.mayBe.length > 0 || place.change === 'total') continue;
-      findings.violated('operations', () => `nobody wrote ${describePlace(place)}, and it was shown`);
+      findings.violated('operations', () => `no client wrote ${describePlace(place)}, but it was shown`);
     }
   }
   for (const { steps } of clients.values()) {

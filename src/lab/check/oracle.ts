@@ -22,7 +22,7 @@ interface Shown {
 /**
  * Checks that a replica shows for each key the fold of all writes that it claims (invariant 6), also after pruning,
  * truncation, resumed transfers and restarts. So it claims no write that is ordered after the one that it shows. If it
- * claims such a delete, a deleted value has come back to life (invariant 8).
+ * claims such a delete, a deleted value has been resurrected (invariant 8).
  */
 export function checkOracle(recording: Recording, stamps: PossibleStamps, late: LateWrites, findings: Findings): void {
   const oracle = new Oracle(recording, stamps, late, findings);
@@ -43,7 +43,7 @@ class Oracle {
   readonly #stamps: PossibleStamps;
   readonly #late: LateWrites;
   readonly #findings: Findings;
-  /** The places on each key, grouped by origin and sorted by accept time. */
+  /** The writes on each key, grouped by origin and sorted by accept time. */
   readonly #runs = new Map<string, readonly (readonly Place[])[]>();
   /** The keys that were ever deleted. */
   readonly #deleted = new Set<string>();
@@ -86,7 +86,7 @@ class Oracle {
   }
 
   #check(shown: Shown): void {
-    // `checkChanges` checks keys with operations that read them.
+    // `checkChanges` covers keys with read-modify-write operations.
     if (this.#recording.keys.get(shown.key)?.isChanged === true) return;
     this.#findings.looked('oracle');
     if (this.#deleted.has(shown.key)) this.#findings.looked('deletes');
@@ -100,14 +100,14 @@ class Oracle {
     }
     const tell = (place: Place) => (): string => {
       const what = shown.place === null ? `no ${shown.key}` : describePlace(shown.place);
-      return `${shown.describe()} shows ${what}, and claims to hold ${describePlace(place)}`;
+      return `${shown.describe()} shows ${what}, but claims to hold ${describePlace(place)}`;
     };
     if (wrong.put !== null) this.#findings.violated('oracle', tell(wrong.put));
     if (wrong.deleted !== null) this.#findings.violated('deletes', tell(wrong.deleted));
   }
 
   /**
-   * Searches the first `count` places of the run for a put and for a delete that take effect and are ordered after
+   * Searches the first `count` writes of the run for a put and for a delete that take effect and are ordered after
    * `shown`.
    */
   #findAfter(run: readonly Place[], count: number, shown: Place, wrong: Wrong): void {
@@ -124,7 +124,7 @@ class Oracle {
   }
 
   /**
-   * Returns the last of the first `count` places of the run, if it is a put whose value must still be there; else null.
+   * Returns the last of the first `count` writes of the run, if it is a put whose value must still be there; else null.
    */
   #notDeleted(run: readonly Place[], count: number, { when }: Shown): Place | null {
     const place = run[count - 1];
@@ -134,7 +134,7 @@ class Oracle {
     return this.#stamps.mayBeGone(operation, when) ? null : place;
   }
 
-  /** True if a delete or a time to live may have ended the key after this write. */
+  /** True if a delete or an expiry may have removed the key after this write. */
   #mayHaveEnded({ operation }: Place): boolean {
     const ever = Number.POSITIVE_INFINITY;
     return operation === null || this.#stamps.mayBeGone(operation, { by: ever, asOf: ever });
@@ -145,14 +145,14 @@ class Oracle {
 export function checkTombstones({ states, header }: Recording, findings: Findings): void {
   for (const state of states) {
     if (!state.final || state.stable === 0) continue;
-    // Folding lags by two retry windows and runs at intervals. A tombstone that is one more window older is late.
+    // Compaction lags by two retry windows and runs at intervals. A tombstone that is one more window older is overdue.
     const limit = state.stable - 3 * header.retryWindow;
     for (const place of state.log) {
       if (place.value !== null || place.change !== null) continue;
       findings.looked('deletes');
       if (place.time > limit) continue;
       findings.violated('deletes', () => {
-        return `${describeState(state)} still has the tombstone ${namePlace(place)} of ${place.key}, and all is stable up to ${state.stable}`;
+        return `${describeState(state)} still has the tombstone ${namePlace(place)} of ${place.key}, though the log is stable up to ${state.stable}`;
       });
     }
   }

@@ -19,7 +19,7 @@ export function checkOrder({ operations, states, order }: Recording, stamps: Pos
       findings.looked('order');
       if (order(after, place) < 0 || stamps.mayBeCorrected(after, place)) continue;
       findings.violated('order', () => {
-        return `${describeOperation(operation)} does not stand after what its client knew before: ${describePlace(after)}`;
+        return `${describeOperation(operation)} is not ordered after a write that its client knew: ${describePlace(after)}`;
       });
     }
   }

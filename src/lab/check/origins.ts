@@ -1,7 +1,7 @@
 import type { Vector } from './history.js';
 import type { Claims, Origin, Place } from './operation.js';
 
-/** Every origin in the history, once, with the stamps that it gave. */
+/** The distinct origins in the history, with the stamps that each assigned. */
 export class Origins {
   readonly all: Origin[] = [];
   readonly #byReplica = new Map<string, Map<number, Origin>>();
@@ -26,7 +26,7 @@ export class Origins {
     return origin;
   }
 
-  /** Returns the places of an origin by accept time. Only a batch has several at one time, one for each key. */
+  /** Returns the writes of an origin by accept time. Only a batch has several at one time, one for each key. */
   placesOf(origin: Origin): Map<number, Place[]> {
     return this.#places[origin.index] as Map<number, Place[]>;
   }

@@ -20,7 +20,7 @@ const CORRECTION_MIN = 15 * 60_000 * 2_048;
 /** Writes that leave their key absent from some time on, sorted by that time. */
 interface Removals {
   readonly times: readonly number[];
-  /** At each index, the highest place of any write up to it; null if one of them may be anywhere in the total order. */
+  /** At each index, the latest write so far in total order; null if the position of one of them is unknown. */
   readonly last: readonly (Place | null)[];
 }
 
@@ -33,10 +33,10 @@ interface KeyRemovals {
 }
 
 /**
- * Knows the stamps that operations may have. An operation that was sent again may have stamps that the history does not
+ * Reasons about the stamps that operations may have. A retried operation may have stamps that the history does not
  * show, and takes effect at the lowest. A replica whose disk was copied moves its writes to another origin, and one
- * whose clock was corrected also shifts them back. So the checks report a violation only if it is one for every stamp
- * that the operation may have. No write ever stands later than the timestamp that its client was given.
+ * whose clock was corrected also shifts them back. So the checks report a violation only if it is one for every
+ * possible stamp. No write is ever ordered later than the stamp that its client received.
  */
 export class PossibleStamps {
   readonly order: PlaceOrder;
@@ -80,12 +80,12 @@ export class PossibleStamps {
     return this.#moving.has(origin);
   }
 
-  /** True if the write was moved away from this stamp, as far as the history tells: no final state claims it. */
+  /** True if the write appears to have moved away from this stamp: no final state claims it. */
   isWithdrawn(place: Place): boolean {
     return this.#moving.has(place.origin) && !this.#finals.some(({ seen }) => covers(seen, place));
   }
 
-  /** True if the write may stand at a lower accept time than this stamp has. Only hybrid clocks are corrected. */
+  /** True if the write may have been shifted to a lower accept time. Only hybrid clocks are corrected. */
   mayBeShifted(place: Place): boolean {
     return place.time >= HYBRID_MIN && this.isWithdrawn(place) && place.time > (this.#unshifted.get(place.origin) ?? 0);
   }
@@ -137,9 +137,9 @@ export class PossibleStamps {
     return this.#precedes(shown, place);
   }
 
-  /** True if only a write that is ordered after the put or delete can keep it from showing. */
+  /** True if only a write that is ordered after the put or delete can hide it. */
   isSure({ accepted, client, clientTime, key }: Operation): boolean {
-    // If the client went on without an answer, its next write may be ordered before this one, which then yields to it.
+    // If the client continued without a reply, its next write may be ordered before this one, which then yields to it.
     return accepted !== null || clientTime >= (this.#lastOn(key).get(client) ?? 0);
   }
 

@@ -7,12 +7,12 @@ import type { Findings } from './report.js';
 import { describeState, type State } from './state.js';
 
 /**
- * Checks that a replica holds every write that its vector covers (invariant 1), in its log or folded. A write may be
+ * Checks that a replica holds every write that its vector covers (invariant 1), in its log or compacted. A write may be
  * missing if a later write of the same client on the same key, which the replica holds too, has replaced it. Also
  * checks that the vector covers the replica's own writes.
  *
- * For each state this looks only at writes that the state before it, of the same incarnation, did not cover, and at
- * writes that have left the log since. So the work grows with what is new.
+ * The check is incremental: it examines only writes that the incarnation's previous state did not cover, and writes
+ * that have left the log since.
  */
 export function checkPrefix(recording: Recording, stamps: PossibleStamps, findings: Findings): void {
   const { origins, states } = recording;
@@ -60,7 +60,7 @@ class StateCheck {
     if (place.time <= base || this.#log.has(place) || this.#isReplaced(place) || this.#mayHaveYielded(place)) return;
     if (this.#isReplacedByMoved(place)) return;
     this.#findings.violated('prefix', () => {
-      return `${describeState(this.#state)} covers ${describePlace(place)}, and holds neither it nor what replaces it`;
+      return `${describeState(this.#state)} covers ${describePlace(place)}, but holds neither it nor its replacement`;
     });
   }
 
@@ -82,13 +82,16 @@ class StateCheck {
       if (other.change === 'total') return this.#stamps.order(place, other) < 0;
       if (other.operation === null || other.operation.client !== operation?.client) return false;
       const { clientTime } = other.operation;
-      // An operation that reads its key neither replaces another write nor is replaced by one.
+      // A read-modify-write operation neither replaces another write nor is replaced by one.
       const isOverwritten = place.change === null && other.change === null && clientTime > operation.clientTime;
       return isOverwritten && this.#stamps.order(place, other) < 0;
     });
   }
 
-  /** True if a later write of the client was moved. It may have replaced this one first, and not be here again yet. */
+  /**
+   * True if a later write of the client was moved. It may have replaced this one, and not have arrived under its new
+   * stamp yet.
+   */
   #isReplacedByMoved({ operation, key }: Place): boolean {
     if (operation?.change !== null) return false;
     return (this.#recording.keys.get(key)?.operations ?? []).some(({ client, clientTime, change, places }) => {
@@ -97,7 +100,7 @@ class StateCheck {
     });
   }
 
-  /** True if the write may be a repeat that left the log because the write it yields to was folded. */
+  /** True if the write may be a duplicate that left the log because the write it yields to was compacted. */
   #mayHaveYielded(place: Place): boolean {
     const { base } = this.#state;
     const { operation } = place;

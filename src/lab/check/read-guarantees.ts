@@ -11,13 +11,13 @@ import type { Findings } from './report.js';
 interface Needs {
   /** The session's last put or delete. */
   own: Operation | null;
-  /** The session's later operations that read the key. All of them count. */
+  /** The session's later read-modify-write operations on the key. All of them are required. */
   changes: Operation[];
   /** True if the session has read the key since, and requires the result of that read instead. */
   isOwnReplaced: boolean;
-  /** The highest place, in total order, that the session has read. */
+  /** The latest write, in total order, that the session has read. */
   found: Place | null;
-  /** The highest such place whose write cannot lose its effect to a write that is ordered before it. */
+  /** The latest such write that cannot lose its effect to a write that is ordered before it. */
   sure: Place | null;
   isFoundReplaced: boolean;
 }
@@ -41,7 +41,7 @@ class SessionCheck {
   readonly #stamps: PossibleStamps;
   readonly #findings: Findings;
   readonly #needs = new Map<string, Needs>();
-  /** The highest accept time at which a value had expired, as far as the client was told. */
+  /** The latest expiry that was reported to the client. */
   #expired = 0;
 
   constructor(client: Client, stamps: PossibleStamps, findings: Findings) {
@@ -87,7 +87,7 @@ class SessionCheck {
     needs.changes = [];
   }
 
-  /** Returns the later, in total order, of two places that were read. */
+  /** Returns the later, in total order, of two writes that were read. */
   #later(before: Place | null, now: Place): Place {
     return before !== null && this.#stamps.isBeforePlace(now, before) ? before : now;
   }
@@ -106,7 +106,7 @@ class SessionCheck {
     }
     if (found === null || !this.#asks('monotonic-reads')) return;
     this.#findings.looked('monotonic-reads');
-    // An operation that reads the key may lose its effect when a write arrives that is ordered before it.
+    // A read-modify-write operation may lose its effect when a write arrives that is ordered before it.
     if (sure !== null && !isChange(sure) && this.#isOlderThanRead(read, sure)) {
       this.#findings.violated('monotonic-reads', () => {
         return `${describeRead(read)}: its client had read ${describePlace(sure)}`;
@@ -122,8 +122,7 @@ class SessionCheck {
   }
 
   /**
-   * Checks that a client which was told of an expired value is later shown no value that had expired by then, under any
-   * key.
+   * Checks that after a client has observed an expiry, it is shown no value that had expired by then, under any key.
    */
   #checkGone(read: ReadStep): void {
     const { found, expires } = read;
@@ -131,7 +130,7 @@ class SessionCheck {
     this.#findings.looked('monotonic-reads');
     if (expires > this.#expired) return;
     this.#findings.violated('monotonic-reads', () => {
-      return `${describeRead(read)}, which expired at ${expires}: its client had been told what expired at ${this.#expired}`;
+      return `${describeRead(read)}, which expired at ${expires}: its client had already observed an expiry at ${this.#expired}`;
     });
   }
 

@@ -28,22 +28,22 @@ import type { Findings } from './report.js';
 import type { State } from './state.js';
 import type { TransactionEvent } from './transactions/events.js';
 
-/** Stands for a clock that the observer could not read. */
+/** The reading of a clock that the observer could not read. */
 const ANY_TIME: Reading = [0, Number.POSITIVE_INFINITY];
 
 const NO_COPIES: readonly Place[] = [];
 
-/** All operations and places on one key. */
+/** All operations and stamped writes on one key. */
 export interface KeyRecord {
   readonly operations: Operation[];
   readonly places: Place[];
-  /** True if an operation on the key reads it, so that its values differ from those that clients sent. */
+  /** True if the key has a read-modify-write operation, so that its values differ from those that clients sent. */
   isChanged: boolean;
 }
 
 /**
- * A history as the checks read it: each operation, stamp and vector once, with the events that name them. Building it
- * finds names and stamps that stand for two things.
+ * A history, indexed for the checks: each operation, stamp and vector once, with the events that refer to them.
+ * Building it detects ids and stamps that two writes share.
  */
 export class Recording {
   readonly header: Header;
@@ -61,18 +61,18 @@ export class Recording {
   reads = 0;
   writes = 0;
   readonly #findings: Findings;
-  /** The operations by client and client time. Only a batch has several with one name. */
+  /** The operations by client and client time. Only the parts of a batch share both. */
   readonly #byName = new Map<Client, Map<number, Operation[]>>();
-  /** For each client, the highest place, in total order, that it has read or written. */
+  /** For each client, the latest write, in total order, that it has read or written. */
   readonly #last = new Map<Client, Place>();
   readonly #lastTimes = new Map<Client, number>();
   readonly #lastEnds = new Map<Client, number>();
   readonly #resubmitted = new Set<Place>();
-  /** Names in logs whose writes have not appeared in the history yet. */
+  /** Pruned log entries whose writes have not appeared in the history yet. */
   readonly #unexplained: LoggedWrite[] = [];
   /**
-   * For each client, the batch or read of several keys that its last event belongs to, null if none, and what the
-   * client knew before it.
+   * For each client, the batch or multi-key read of its last event (null if none), and the latest write that it knew
+   * before that.
    */
   readonly #lastWhole = new Map<Client, { readonly name: string | null; readonly after: Place | null }>();
 
@@ -136,7 +136,7 @@ export class Recording {
       if (clientTime < last) {
         this.#findings.violated(
           'operations',
-          () => `client ${client.id} counted back: its time ${last} was used before ${describeOperation(operation)}`,
+          () => `the client time of ${client.id} decreased: ${last} was used before ${describeOperation(operation)}`,
         );
       }
     } else if (mayBeWritten(event.outcome) && operation.outcome !== 'accepted') operation.outcome = event.outcome;
@@ -188,7 +188,7 @@ export class Recording {
       at,
       origin: this.origins.at(replica, incarnation),
       seen: this.origins.claims(event.seen),
-      // `received` is left out. An abandoned transfer leaves writes that no vector covers, so no check can rely on it.
+      // `received` is omitted. An abandoned transfer leaves writes that no vector covers, so no check can rely on it.
       base,
       stable,
       log,
@@ -205,9 +205,7 @@ export class Recording {
     return logged.replaced === true ? this.#named(logged) : this.#whole(logged);
   }
 
-  /**
-   * Finds the operation for a write of which only the name is left. Its client may have sent it later in the history.
-   */
+  /** Finds the operation of a pruned log entry. Its client's event may come later in the history. */
   #named(logged: LoggedWrite, isLast = false): Place {
     const { stamp, client, clientTime, key } = logged;
     const named = this.#byName.get(this.#client(client))?.get(clientTime) ?? [];
@@ -226,8 +224,8 @@ export class Recording {
   #whole({ stamp, client, clientTime, key, value, resubmitted, part, ...write }: LoggedWrite): Place {
     const { ttl = null, expires = null } = write;
     const isDelete = value === null && (write.change ?? null) === null;
-    // A replica that knows no other member leaves a tombstone for an expired value. It stands for folded writes, as a
-    // total does.
+    // A replica that knows no other member leaves a tombstone for an expired value. Like a total, it replaces compacted
+    // writes.
     const change = isDelete && this.#hadAnEnd(client, clientTime, key) ? 'total' : (write.change ?? null);
     const place = this.#place(stamp, { key, value, change });
     place.expires = expires;
@@ -281,7 +279,7 @@ export class Recording {
     return key;
   }
 
-  /** Returns the operation of that name; null if the name belongs to a different one. */
+  /** Returns the operation with this id; null if the id belongs to a different one. */
   #operation(
     client: Client,
     clientTime: number,
@@ -323,7 +321,7 @@ export class Recording {
     return null;
   }
 
-  /** Returns the place of a write that a client was told of, or that a log has. */
+  /** Records a write that was acknowledged to a client, or that a log contains. */
   #place(stamp: Stamp, { key, value, change }: Pick<Place, 'key' | 'value' | 'change'>): Place {
     const place = this.#at(stamp, key, value);
     if (place.isShown && (change !== null || (place.value === value && place.other === null))) {
@@ -337,8 +335,8 @@ export class Recording {
   }
 
   /**
-   * Returns the place that a read or a store gives for a value. If the operation there reads its key, the value may
-   * differ each time.
+   * Records the write behind a value in a read or a store. For a read-modify-write operation the value may differ each
+   * time.
    */
   #shown(stamp: Stamp, key: string, value: string | null): Place {
     const place = this.#at(stamp, key, value);
@@ -349,7 +347,7 @@ export class Recording {
     return place;
   }
 
-  /** Returns the place of a stamp. `value` is undefined if it is not known. */
+  /** Returns the write with a stamp, creating it if necessary. `value` is undefined if it is not known. */
   #at([time, replica, incarnation]: Stamp, key: string, value: string | null | undefined): Place {
     this.#findings.looked('stamps');
     const origin = this.origins.at(replica, incarnation);
@@ -383,7 +381,7 @@ export class Recording {
   #standsForTwo(there: Place, key: string, value: string | null): void {
     this.#findings.violated('stamps', () => {
       const shown = (of: string, what: string | null) => `${of} = ${quoted(what)}`;
-      return `the stamp ${namePlace(there)} stands for two writes: ${shown(there.key, there.value)}, and ${shown(key, value)}`;
+      return `the stamp ${namePlace(there)} identifies two writes: ${shown(there.key, there.value)}, and ${shown(key, value)}`;
     });
   }
 
@@ -453,7 +451,7 @@ export class Recording {
   }
 }
 
-/** Names the batch, or the read of several keys, that the event belongs to; null if it stands alone. */
+/** Identifies the batch or multi-key read that the event belongs to; null if there is none. */
 function wholeOf(event: WriteEvent | ReadEvent): string | null {
   if (event.type === 'write') return event.part === true ? `write ${event.clientTime} ${event.begin}` : null;
   return event.together === undefined ? null : `read ${event.together}`;

@@ -37,7 +37,7 @@ export interface Violation {
 
 export interface CheckSummary {
   readonly check: CheckName;
-  /** The number of operations, pairs or states that the check looked at. If it is 0 the check has shown nothing. */
+  /** The number of operations, pairs or states that were checked. If it is 0, the check proves nothing. */
   readonly looked: number;
   readonly violations: number;
 }
@@ -51,14 +51,14 @@ export interface CheckReport {
   readonly checks: readonly CheckSummary[];
   /** The first violations of each check, up to `VIOLATIONS_KEPT`. */
   readonly violations: readonly Violation[];
-  /** The clients of which the history does not say what they asked for. No guarantee of a session was checked for them. */
+  /** The clients without a session line. No session guarantee was checked for them. */
   readonly withoutSession: readonly string[];
 }
 
 /** The most violations of one check that a report lists. A broken history may have thousands. */
 export const VIOLATIONS_KEPT = 20;
 
-/** Collects violations, and counts what each check looked at. */
+/** Collects violations, and counts the items that each check has examined. */
 export class Findings {
   readonly #looked = new Map<CheckName, number>();
   readonly #found = new Map<CheckName, number>();

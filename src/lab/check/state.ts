@@ -1,7 +1,7 @@
 import type { Reading } from './history.js';
 import { type Claims, nameOrigin, type Origin, type Place } from './operation.js';
 
-/** Everything that a replica showed in one step. */
+/** The observed state of a replica at one moment. */
 export interface State {
   readonly at: number;
   readonly origin: Origin;
@@ -9,13 +9,13 @@ export interface State {
   readonly base: number;
   readonly stable: number;
   readonly log: readonly Place[];
-  /** The writes in the log of which only the name is left. */
+  /** The pruned writes in the log. */
   readonly names: ReadonlySet<Place>;
-  /** The places of the values of all present keys, in ascending order of the keys. */
+  /** The write that set each present key, sorted by key. */
   readonly store: readonly Place[];
   /** The values of these keys. */
   readonly values: readonly string[];
-  /** The accept times at which the values expire; null if they stay. */
+  /** The accept times at which the values expire; null for never. */
   readonly ends: readonly (number | null)[];
   readonly asOf: Reading;
   readonly final: boolean;

@@ -9,7 +9,7 @@ import { describeState, type State } from './state.js';
 
 /**
  * Checks that the store is the fold of the log (invariant 6): each key with writes in the log shows the last of them
- * that takes effect. A write takes none if a write of the same client, with the same client time or a later one, is
+ * that takes effect. A write has no effect if a write of the same client, with the same or a later client time, is
  * ordered before it within the retry window. A late write in the log may lose to one that was compacted.
  */
 export function checkStore({ states, header, merges, order }: Recording, findings: Findings): void {
@@ -17,8 +17,8 @@ export function checkStore({ states, header, merges, order }: Recording, finding
     const shown = new Map(state.store.map((place) => [place.key, place]));
     const values = new Map(state.store.map(({ key }, at) => [key, state.values[at]]));
     for (const [key, writes] of byKey(state)) {
-      // A write of which only the name is left shows nowhere, and a write that yields to it need not show either.
-      // `checkOracle` checks such keys.
+      // A pruned write is never visible, and a write that yields to it need not be either. `checkOracle` covers such
+      // keys.
       if (writes.some((write) => state.names.has(write))) continue;
       if (writes.some(({ change }) => change !== null)) {
         findings.looked('store');
@@ -39,7 +39,7 @@ export function checkStore({ states, header, merges, order }: Recording, finding
   }
 }
 
-/** Checks the value of a key with operations that read it, if the log holds everything that the value depends on. */
+/** Checks a key with read-modify-write operations, if the log holds everything that its value depends on. */
 function checkFold(
   state: State,
   key: string,
@@ -48,8 +48,8 @@ function checkFold(
   { retryWindow, merges }: { readonly retryWindow: number; readonly merges: Merges },
   findings: Findings,
 ): void {
-  // A total has the name of only one of the writes that it stands for, so nobody can tell which writes yield to it, or
-  // to which it yields. `checkChanges` checks keys whose merges read other keys.
+  // A total has the id of only one of the writes that it replaces, so it is unknown which writes yield to which.
+  // `checkChanges` covers keys whose merges read other keys.
   if (writes.some((write) => write.operation === null || readsOf(write).length > 0) || isUnknown(writes, merges))
     return;
   const taken = effective(writes, retryWindow);
@@ -60,7 +60,7 @@ function checkFold(
   findings.violated('store', () => {
     const comesTo = folded.value === null ? 'nothing' : quoted(folded.value);
     const has = shown === null ? `shows no ${key}` : `shows ${key} = ${quoted(shown)}`;
-    return `${describeState(state)} ${has}, and its log comes to ${comesTo}: ${writes.map(describePlace).join(', ')}`;
+    return `${describeState(state)} ${has}, but its log yields ${comesTo}: ${writes.map(describePlace).join(', ')}`;
   });
 }
 
@@ -99,7 +99,7 @@ function lastEffective(writes: readonly Place[], retryWindow: number): Place[] {
   return possible;
 }
 
-/** True if `later` takes no effect, provided that `earlier` takes effect. */
+/** True if `later` has no effect, provided that `earlier` takes effect. */
 function mayYield(later: Place, earlier: Place, retryWindow: number): boolean {
   const [a, b] = [earlier.operation, later.operation];
   if (a === null || b === null || a.client !== b.client) return false;

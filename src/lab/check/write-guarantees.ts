@@ -28,8 +28,8 @@ interface Need {
 
 /**
  * Checks writes-follow-reads and monotonic-writes (Terry et al., PDIS 1994, under these names), for the sessions that
- * asked for them. A write is ordered after everything that its session had read (written) before. In the set form a
- * replica that claims the write also claims that.
+ * asked for them. A write is ordered after everything that its session had read (written) before. In the set form, a
+ * replica that claims the write also claims those earlier writes.
  */
 export function checkWriteGuarantees(recording: Recording, stamps: PossibleStamps, findings: Findings): void {
   checkGuarantee('writes-follow-reads', recording, stamps, findings);
@@ -122,7 +122,7 @@ function compare(write: Place, last: Place, guarantee: WriteGuarantee, order: Pl
   if (order(last, write) < 0) return;
   findings.violated(guarantee, () => {
     const knew = guarantee === 'monotonic-writes' ? 'written' : 'read';
-    return `${describePlace(write)} does not stand after what its session had ${knew}: ${describePlace(last)}`;
+    return `${describePlace(write)} is not ordered after what its session had ${knew}: ${describePlace(last)}`;
   });
 }
 

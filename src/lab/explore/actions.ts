@@ -9,9 +9,9 @@ export type Action =
   | { readonly kind: 'answer'; readonly asker: number; readonly peer: number }
   /** The asker integrates the answer. */
   | { readonly kind: 'take'; readonly asker: number; readonly peer: number }
-  /** The message in transit is lost, and the asker learns of it. */
+  /** The message in flight is lost, and the asker notices. */
   | { readonly kind: 'cut'; readonly asker: number; readonly peer: number }
-  /** The process ends and restarts with its stored data. */
+  /** The process exits, and restarts with its stored data. */
   | { readonly kind: 'crash'; readonly replica: number }
   | { readonly kind: 'compact'; readonly replica: number }
   /** The client runs the next line of its program at the replica. */

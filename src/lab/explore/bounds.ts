@@ -1,6 +1,9 @@
-/* Bounds of an exhaustive search that the command line names too, without loading the search. */
+/*
+ * The bounds of an exhaustive search. They are separate so that the command line can use them without loading the
+ * search.
+ */
 
-/** Faults that a run may have: a pull that is cut, a crash, a request of a client that is lost or late. */
+/** The faults of a run: an interrupted pull, a crash, and a lost or late client request. */
 export const FAULT_KINDS = ['cut', 'crash', 'lose'] as const;
 export type FaultKind = (typeof FAULT_KINDS)[number];
 

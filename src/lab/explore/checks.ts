@@ -9,9 +9,9 @@ export function checkReplica(facts: Facts, ledger: Ledger, keys: readonly string
 }
 
 /**
- * Checks that the vector covers only stamps that were given, and all of the replica's own. For each write that it
- * covers, the write is in the log or folded, or a later write of the same client on the same key is in the log, ordered
- * after it and covered too. The log holds only writes that were accepted.
+ * Checks that the vector covers only stamps that were assigned, and all of the replica's own. Each write that it covers
+ * is in the log or compacted, or a later write of the same client on the same key is in the log, ordered after it and
+ * covered too. The log holds only writes that were accepted.
  */
 function checkClaims({ origin: self, seen, log, base }: Facts, ledger: Ledger): string | null {
   const highest = new VersionVector();
@@ -44,7 +44,7 @@ function checkClaims({ origin: self, seen, log, base }: Facts, ledger: Ledger): 
 
 /**
  * Checks that each key shows the fold of all writes that the replica claims or holds, as if no write had ever been
- * pruned or folded.
+ * pruned or compacted.
  */
 function checkStore(facts: Facts, ledger: Ledger, keys: readonly string[], yields: boolean): string | null {
   const writes = ledger.filter((write) => isIntegrated(facts, write));
@@ -80,7 +80,7 @@ export function checkAnswer(
   return winner === null || !winner.isDelete || order(winner, floor) < 0 ? `${client} that it is absent` : null;
 }
 
-/** Checks that replicas agree once all have heard from all: equal vectors that cover every write, and equal values. */
+/** Checks convergence after all replicas have synced: equal vectors that cover every write, and equal values. */
 export function checkAgreement(replicas: readonly Facts[], ledger: Ledger, yields: boolean): string | null {
   const [first] = replicas;
   if (first === undefined) return null;
@@ -89,14 +89,14 @@ export function checkAgreement(replicas: readonly Facts[], ledger: Ledger, yield
       return `${first.origin} claims ${first.seen}, and ${other.origin} ${other.seen}`;
   }
   const lost = ledger.find(({ origin, acceptTime }) => !first.seen.covers(origin, acceptTime));
-  if (lost !== undefined) return `nobody claims ${nameStamp(lost)}`;
+  if (lost !== undefined) return `no replica claims ${nameStamp(lost)}`;
   for (const key of first.shown.keys()) {
     const winner = lastEffective(ledger, key, yields);
     const wanted = winner === null || winner.isDelete ? 'nothing' : nameStamp(winner);
     for (const { origin, shown } of replicas) {
       const stamp = shown.get(key) ?? null;
       const got = stamp === null ? 'nothing' : nameStamp(stamp);
-      if (got !== wanted) return `when all have heard from all, ${origin} shows ${got} of ${key}, not ${wanted}`;
+      if (got !== wanted) return `after all replicas have synced, ${origin} shows ${got} of ${key}, not ${wanted}`;
     }
   }
   return null;

@@ -106,7 +106,7 @@ export class ClientStates {
     };
   }
 
-  /** Records that the present write was accepted. */
+  /** Records that the pending write was accepted. */
   wrote(state: number, stamp: AcceptStamp): number {
     const client = this.at(state);
     const key = client.pending?.key ?? '';
@@ -118,7 +118,7 @@ export class ClientStates {
     });
   }
 
-  /** Records the answer to the present read; null: the key is absent. */
+  /** Records the result of the current read; null: the key is absent. */
   found(state: number, stamp: AcceptStamp | null): number {
     const client = this.at(state);
     if (stamp === null) return this.#numberOf({ ...client, at: client.at + 1 });

@@ -64,7 +64,7 @@ export class ClientSteps {
     if (line === null) return null;
     if (line.kind === 'get') {
       const request = clients.at(client).reads.get(line.key);
-      if (request === undefined) throw new RangeError(`nobody reads ${line.key}`);
+      if (request === undefined) throw new RangeError(`no read request for ${line.key}`);
       const { output, next, wrong } = replicas.move(replica, inputs.read(request));
       if (output.kind !== 'value') return null;
       return { client: clients.found(client, output.stamp), ledger, replica: next, wrong, output, late: null };
@@ -76,7 +76,8 @@ export class ClientSteps {
     const { highest, needs } = clients.at(client);
     const { origin, seen } = this.#world.replicas.facts(replica);
     let { wrong } = step;
-    if (stamp.acceptTime <= highest) wrong ??= `${origin} stamped ${stamp.acceptTime} what stands after ${highest}`;
+    if (stamp.acceptTime <= highest)
+      wrong ??= `${origin} stamped ${stamp.acceptTime} on a write that must follow ${highest}`;
     if (!seen.dominates(needs)) wrong ??= `${origin} took a write that needs ${needs}, and claims ${seen}`;
     return { ...step, client: clients.wrote(begun.state, stamp), wrong };
   }

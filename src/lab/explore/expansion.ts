@@ -18,15 +18,14 @@ interface Touched {
 /**
  * Finds all events that can happen next in a world.
  *
- * **Partial-order reduction.** A request depends on its sender alone, and a batch on its sender and the request. So the
- * sending of a message can be delayed until its sender takes another step, or somebody uses that message: any step in
- * between can also happen before it. With `reduce` a run therefore consists of blocks. A block begins with some sends,
- * each by another replica, in the order of the replicas if the sends are independent. Then follows a step that touches,
- * for each message that was sent and not touched since, its sender or the message itself.
+ * **Partial-order reduction.** A request depends on its sender alone, and a batch on its sender and the request. So a
+ * send can be delayed until its sender takes another step, or the message is consumed: any step in between can also
+ * happen before it. With `reduce` a run therefore consists of blocks. A block begins with some sends, each by a
+ * different replica, in the order of the replicas if the sends are independent. Then follows a step that touches, for
+ * each message that was sent and not touched since, its sender or the message itself.
  *
- * Every run can be transformed into such a run. Neighbouring steps that touch no common replica, client or message are
- * swapped, and sends at the end that nobody uses are left out. Each replica and each client goes through the same
- * states in both.
+ * Every run can be transformed into such a run: swap neighbouring steps that touch no common replica, client or
+ * message, and drop the unconsumed sends at the end. Each replica and each client goes through the same states in both.
  */
 export class Expansion {
   readonly #world: World;
@@ -124,7 +123,7 @@ export class Expansion {
     this.#commit(action, touched, changed, move);
   }
 
-  /** Does a step of one replica that touches nothing else. */
+  /** Executes a step that touches only one replica. */
   #own(replica: number, input: number, action: Action): void {
     const touched = { replicas: 1 << replica, pulls: 0 };
     if (!this.#allows(touched)) return;
@@ -133,7 +132,7 @@ export class Expansion {
   }
 
   /**
-   * Restarts a replica. Its own pulls are lost, and replicas that wait for its answer learn of it. Answers that it has
+   * Restarts a replica. Its own pulls are lost, and those that wait for its reply are interrupted. Replies that it has
    * sent may still arrive.
    */
   #crash(replica: number): void {

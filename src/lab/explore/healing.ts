@@ -1,6 +1,6 @@
 import type { World } from './world.js';
 
-/** Has replicas pull from each other, one pull after the other, with no other events. */
+/** Syncs replicas by sequential pulls, with no other events. */
 export class Healing {
   readonly #world: World;
 
@@ -9,7 +9,8 @@ export class Healing {
   }
 
   /**
-   * Has each replica pull from every other one, `rounds` times. Returns the final states of the replicas, or an error.
+   * Makes each replica pull from every other one, `rounds` times. Returns the final states of the replicas, or an
+   * error.
    */
   heal(replicas: readonly number[], rounds: number): readonly number[] | string {
     const states = [...replicas];
@@ -48,5 +49,5 @@ export class Healing {
 }
 
 function failureOf(output: { readonly kind: string; readonly message?: string }): string {
-  return output.message ?? `a pull came to ${output.kind}`;
+  return output.message ?? `a pull ended with ${output.kind}`;
 }

@@ -11,8 +11,8 @@ export interface Accepted extends AcceptStamp {
   readonly key: string;
   readonly isDelete: boolean;
   /**
-   * The writes that every replica that claims this one must claim too: those that the client had read and written, as
-   * far as the checked guarantees require.
+   * The write's dependencies: those that the client had read and written, as far as the checked guarantees require. A
+   * replica that claims the write must claim them too.
    */
   readonly needs: VersionVector;
 }
@@ -55,9 +55,8 @@ export class Ledgers {
 }
 
 /**
- * Returns the write that set a key's value, or the delete that left it absent, if a replica holds exactly `writes`,
- * which are in total order: the last that takes effect. With `yields` a client's write takes none after the same or a
- * later write of that client. Null if there is none.
+ * Returns the last effective put or delete on a key among `writes`, which are in total order; null if there is none.
+ * With `yields`, a client's write has no effect after the same or a later write of that client.
  */
 export function lastEffective(writes: Iterable<Accepted>, key: string, yields: boolean): Accepted | null {
   const highest = new Map<ClientId, number>();

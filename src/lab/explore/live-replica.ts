@@ -42,9 +42,9 @@ export interface ReplicaSetup {
   readonly keys: readonly string[];
   readonly batchWrites: number;
   /**
-   * False: each request is served as if it came from a newer life of its sender. So the detection of copied data
-   * directories (`CopyDetector`, `OwnStamps`) is left out, with the state that it needs. In a world without copies
-   * nothing else changes.
+   * False: each request is served as if it came from a newer run of its sender. That disables the detection of copied
+   * data directories (`CopyDetector`, `OwnStamps`), and the state that it needs. In a world without copies nothing else
+   * changes.
    */
   readonly lives: boolean;
 }
@@ -63,7 +63,7 @@ export type Input =
   | { readonly kind: 'write'; readonly request: WriteRequest<KvOperation> }
   | { readonly kind: 'read'; readonly request: ReadRequest }
   | { readonly kind: 'compact' }
-  /** The process ends and restarts with its stored data. */
+  /** The process exits, and restarts with its stored data. */
   | { readonly kind: 'restart' };
 
 export type Output =
@@ -118,8 +118,8 @@ export class LiveReplica {
   }
 
   /**
-   * Returns a text that identifies the state. Replicas with equal texts answer alike, whatever is done with them.
-   * Without `restarts` that holds only until a restart.
+   * Returns a string that identifies the state. Replicas with equal fingerprints behave identically. Without `restarts`
+   * that holds only until a restart.
    */
   fingerprint(restarts: boolean): string {
     const storage = this.#storage;
@@ -162,7 +162,7 @@ export class LiveReplica {
       case 'take': {
         const outcome = steps.integrate(this.#id(input.peer), input.request, input.batch, NOW);
         if (outcome.kind === 'integrated') return NOTHING;
-        return { kind: 'refused', message: `a batch was not taken: ${canonical(outcome)}` };
+        return { kind: 'refused', message: `a batch was rejected: ${canonical(outcome)}` };
       }
       case 'interrupted':
         steps.interrupted(this.#id(input.peer));

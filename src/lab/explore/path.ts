@@ -17,7 +17,7 @@ export interface PathResult {
   readonly steps: readonly PathStep[];
   /** The error at the end of the path; null if there is none. */
   readonly wrong: string | null;
-  /** Set if the next word is not possible there: the words that are. */
+  /** The possible actions, if the next word of the path is not one of them; otherwise null. */
   readonly possible: readonly string[] | null;
 }
 
@@ -51,6 +51,6 @@ function describe({ origin, seen, log, base }: Facts): string {
   const held = log.map((write) => {
     return `${nameStamp(write)} ${write.operation.kind} ${write.key} of ${write.client}:${write.clientTime}`;
   });
-  const folded = base > 0 ? `, folded up to ${base}` : '';
+  const folded = base > 0 ? `, compacted up to ${base}` : '';
   return `${origin} claims ${seen}${folded}; log: ${held.length === 0 ? 'empty' : held.join(', ')}`;
 }

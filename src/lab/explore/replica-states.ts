@@ -25,9 +25,9 @@ export interface Move {
 }
 
 /**
- * Numbers the states of the replicas, and their steps. A step runs in the production core once for each state and
- * input: a new core is led to the state by the inputs that led there before. A replica's step depends only on its own
- * state and the input. So a world of replicas is a few numbers, and its steps are look-ups.
+ * Numbers the states of the replicas, and memoizes their steps. A step runs in the production core once for each state
+ * and input: a new core reaches the state by replaying the inputs that led there. A step depends only on the replica's
+ * state and the input, so a world is a few numbers, and its steps are table lookups.
  */
 export class ReplicaStates {
   readonly #setup: ReplicaSetup;

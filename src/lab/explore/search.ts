@@ -30,8 +30,8 @@ export interface SearchResult {
   /** The longest of the shortest paths to each state. */
   readonly depth: number;
   /**
-   * The number of states without messages in transit in which every program was done. For each the replicas pulled from
-   * each other, and were then compared.
+   * The number of states with no message in flight and all programs finished. In each, the replicas were synced and
+   * then compared.
    */
   readonly quiescent: number;
   /** The numbers of different states of single replicas, and of steps in the production core. */
@@ -41,7 +41,7 @@ export interface SearchResult {
   readonly violations: readonly Violation[];
 }
 
-/** The rounds of pulls after which replicas must agree. */
+/** The rounds of pulls after which replicas must have converged. */
 const HEAL_ROUNDS = 2;
 
 /** The most results that are cached as correct. Beyond that the cache is cleared. */
@@ -188,7 +188,7 @@ export class Search {
     return world.rest(state[count] as number).clients.every((client) => world.clients.line(client) === null);
   }
 
-  /** Has all replicas pull from each other as often as must be enough, and checks that they agree. */
+  /** Syncs all replicas for `HEAL_ROUNDS`, and checks that they have converged. */
   #heal(state: Uint32Array): string | null {
     this.#quiescent += 1;
     const { world } = this;

@@ -26,11 +26,11 @@ export interface WorldOptions {
   /** The most pulls with a message in transit at a time. */
   readonly pulls: number;
   /**
-   * The most pulls that ask for a stability report, so that writes can be folded. If it is above 0 there is no retry
+   * The most pulls that ask for a stability report, so that writes can be compacted. If it is above 0 there is no retry
    * window.
    */
   readonly reports: number;
-  /** True to have replicas watch the lives of requesters, as they do in production; see `ReplicaSetup`. */
+  /** True to make replicas track the runs of requesters, as in production; see `ReplicaSetup`. */
   readonly lives: boolean;
   /** False: the search tries every order of independent steps. That is much slower, and finds no more. */
   readonly reduce: boolean;
@@ -52,8 +52,8 @@ export interface Node {
   /** For each peer, the number of the message in transit plus 1; 0 if there is none. */
   readonly pulls: readonly number[];
   /**
-   * The pull whose message the replica sent last, plus 1, while the replica has taken no step since and nobody has used
-   * the message; else 0.
+   * The pull whose message the replica sent last, plus 1, while the replica has taken no step since and the message is
+   * unconsumed; else 0.
    */
   readonly fresh: number;
 }
@@ -112,12 +112,12 @@ export class World {
     this.clients = new ClientStates({ programs, keys: this.keys, guarantees, promised });
   }
 
-  /** The number of numbers in a state. */
+  /** The length of a state's row. */
   get width(): number {
     return this.ids.length + 1;
   }
 
-  /** True if a client's write takes no effect after the same or a later write of that client. */
+  /** True if a client's write has no effect after the same or a later write of that client. */
   get yields(): boolean {
     return this.options.reports === 0;
   }
@@ -168,7 +168,7 @@ export class World {
     return number;
   }
 
-  /** True if a replica has just sent a message that nobody has used; see `Expansion`. */
+  /** True if a replica has just sent a message that is still unconsumed; see `Expansion`. */
   isFresh(state: Uint32Array): boolean {
     for (let i = 0; i < this.ids.length; i++) if (this.node(state[i] as number).fresh > 0) return true;
     return false;

@@ -68,7 +68,7 @@ function line(
     else {
       const [left, top] = [round(x(i)), round(y(value))];
       path += `${isDrawing ? 'L' : 'M'}${left} ${top}`;
-      // A long line has few marks, at other places than the other lines.
+      // A long line has few marks, staggered against those of the other lines.
       if (isMarked || i % 12 === (4 * at) % 12) marks += mark(at, left, top);
       isDrawing = true;
     }

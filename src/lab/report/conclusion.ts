@@ -16,7 +16,7 @@ export function conclusionOf(data: ReportData): Conclusion {
   const site = data.outages.find(({ topology }) => topology === 'edge');
   return {
     title: 'What your users notice when the network is bad',
-    lead: site === undefined ? 'No write is lost.' : leadOf(site),
+    lead: site === undefined ? 'Every write reaches every replica.' : leadOf(site),
     advice: [secondLink(data), losses(data), shapes(data)].filter((line) => line !== null),
   };
 }
@@ -31,9 +31,9 @@ function leadOf(site: OutageResult): string {
   const { caughtUpMs } = site.outage;
   const again = caughtUpMs === null ? 'some time' : duration(caughtUpMs);
   return (
-    `People go on working when the only link of their site is down for ${duration(OUTAGE.downMs)}: no write is lost, and all ` +
-    `replicas agree again ${again} after the link is back. Until then ${percent(staleWhileDown(site))} of their reads show a value ` +
-    'that was changed elsewhere meanwhile.'
+    `Users keep working when the only link of their site is down for ${duration(OUTAGE.downMs)}: every write reaches every replica, and the ` +
+    `replicas converge ${again} after the link is back. Until then ${percent(staleWhileDown(site))} of their reads return a value ` +
+    'that has been changed elsewhere.'
   );
 }
 
@@ -41,7 +41,7 @@ function secondLink({ outages }: ReportData): string | null {
   const [chain, ring] = ['chain', 'ring'].map((name) => outages.find(({ topology }) => topology === name));
   if (chain === undefined || ring === undefined) return null;
   return (
-    `Link each site in two ways if that is too much. With another way round, ${percent(staleWhileDown(ring))} of the reads are old during ` +
+    `Give each site a second link if that is too much. With a redundant path, ${percent(staleWhileDown(ring))} of the reads are stale during ` +
     `the same outage; without one, ${percent(staleWhileDown(chain))}.`
   );
 }
@@ -54,7 +54,7 @@ function losses({ loss }: ReportData): string | null {
   if (mesh === undefined || star === undefined) return null;
   const [soon, late] = [mesh, star].map(({ propagation }) => duration(propagation.allMs));
   return (
-    `Link each replica with several others where links lose messages: with ${percent(worst)} lost, a write is everywhere after ${soon} in ` +
+    `On lossy links, link each replica to several others: with ${percent(worst)} loss, a write reaches every replica after ${soon} in ` +
     `${TOPOLOGIES.full.called}, and after ${late} in ${TOPOLOGIES.star.called}.`
   );
 }
@@ -65,5 +65,5 @@ function shapes({ growth }: ReportData): string | null {
     growth.find((it) => it.topology === name && it.replicas === replicas)?.messages ?? Number.NaN;
   const [mesh, star] = [messages('full'), messages('star')].map(formatCount);
   if (replicas < 30 || mesh === undefined || star === undefined) return null;
-  return `Link more than a few dozen replicas through a hub: among ${replicas}, a write takes ${star} messages in ${TOPOLOGIES.star.called}, and ${mesh} if each is linked with each other.`;
+  return `Link more than a few dozen replicas through a hub: among ${replicas}, a write takes ${star} messages in ${TOPOLOGIES.star.called}, and ${mesh} in a full mesh.`;
 }

@@ -9,10 +9,7 @@ export interface ReportOptions {
   readonly seed: number;
   /** The number of replicas in the largest fleet, at least 3. */
   readonly largest: number;
-  /**
-   * Called before each step with the work that is done and the work in total, in milliseconds of a machine that has
-   * nothing else to do.
-   */
+  /** Called before each step with the finished and the total work, in estimated milliseconds on an idle machine. */
   readonly onStep: (doneMs: number, totalMs: number, what: string) => void;
 }
 
@@ -57,7 +54,7 @@ const SIZES: readonly number[] = [3, 10, 30, 100, 300, 1_000];
 /** The largest full mesh. In a larger one too many replicas would notify each other. */
 const FULL_MESH_MAX = 300;
 export const VISITORS: VisitorsSpec = { clients: 52, thinkMs: 4_000, keys: 100, writes: 0.1, roams: 0.02 };
-/** The others lie between these. */
+/** The topologies in the charts. The results of the others lie between theirs. */
 export const COMPARED: readonly TopologyName[] = ['full', 'ring', 'star', 'edge'];
 const WEATHER_MS = MINUTE_MS;
 const WRITES = 5;
@@ -65,12 +62,12 @@ const PATIENCE_MS = 60 * MINUTE_MS;
 
 interface Step {
   readonly what: string;
-  /** How much work it is, in milliseconds of a machine that has nothing else to do. */
+  /** The estimated duration on an idle machine, in milliseconds. */
   readonly workMs: number;
   run(): void;
 }
 
-/** Runs every experiment: a link that is down for an hour, links that get worse, and fleets that grow. */
+/** Runs every experiment: a link outage, degraded links, and growing fleets. */
 export function runExperiments(options: ReportOptions): ReportData {
   const outages: OutageResult[] = [];
   const loss: WeatherResult[] = [];

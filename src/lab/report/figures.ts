@@ -29,13 +29,7 @@ export function sectionsOf(data: ReportData): readonly Section[] {
   return [
     outageSection(data.outages),
     weatherSection('When links lose messages', data.loss, 'messages lost', ({ quality }) => quality.loss, percent),
-    weatherSection(
-      'When links are slow',
-      data.delay,
-      'time of a message, one way',
-      ({ quality }) => quality.minMs,
-      duration,
-    ),
+    weatherSection('When links are slow', data.delay, 'one-way latency', ({ quality }) => quality.minMs, duration),
     growthSection(data.growth),
   ];
 }
@@ -70,21 +64,21 @@ function outageSection(results: readonly OutageResult[]): Section {
   return {
     title: `When a link is down for ${duration(OUTAGE.downMs)}`,
     text: [
-      'Every replica goes on taking reads and writes. A read is old if another write was accepted somewhere that it does not show. A session ' +
-        'that moves to a replica without what it has seen is told so (ERR_DEP), and tries another.',
+      'Every replica keeps accepting reads and writes. A read is stale if it misses a write that some replica has accepted. A session ' +
+        'that moves to a replica which lacks writes that it has seen gets ERR_DEP, and tries another.',
     ],
     charts: [
-      chart('Reads that show an old value', percent, ({ stale }) => stale),
+      chart('Stale reads', percent, ({ stale }) => stale),
       chart(
-        'Age of the oldest 1 % of the reads',
+        'Staleness of reads, 99th percentile',
         (minutes) => `${minutes} min`,
         ({ p99Ms }) => p99Ms / MINUTE_MS,
       ),
-      chart('Operations that had to go elsewhere (ERR_DEP)', percent, ({ missing }) => missing),
-      chart('Sent between replicas in a second', bytes, ({ bytesPerSecond }) => bytesPerSecond),
+      chart('Operations that needed another replica (ERR_DEP)', percent, ({ missing }) => missing),
+      chart('Replication traffic per second', bytes, ({ bytesPerSecond }) => bytesPerSecond),
     ],
     table: {
-      head: ['where', 'minute', 'reads', 'old', 'age of the oldest 1 %', 'ERR_DEP', 'sent in a second'],
+      head: ['where', 'minute', 'reads', 'old', 'staleness, p99', 'ERR_DEP', 'traffic per second'],
       rows: results.flatMap(({ outage }, at) =>
         outage.windows
           .filter((_, i) => i % 5 === 4)
@@ -130,16 +124,14 @@ function weatherSection(
   });
   return {
     title,
-    text: [
-      'It costs time and nothing else: a message that is lost is sent again, and news is told again with the next write.',
-    ],
+    text: ['This costs only time: a lost message is sent again, and the next write repeats the update notice.'],
     charts: [
-      chart('Until a write is on every replica', duration, ({ propagation }) => propagation.allMs, true),
-      chart('Reads that show an old value', percent, ({ stale }) => stale),
-      chart('Sent between replicas for a write', bytes, ({ bytesPerWrite }) => bytesPerWrite),
+      chart('Time until a write is on every replica', duration, ({ propagation }) => propagation.allMs, true),
+      chart('Stale reads', percent, ({ stale }) => stale),
+      chart('Replication traffic per write', bytes, ({ bytesPerWrite }) => bytesPerWrite),
     ],
     table: {
-      head: ['linked as', x, 'everywhere after', 'old reads', 'age of the oldest 1 %', 'ERR_DEP', 'sent for a write'],
+      head: ['topology', x, 'everywhere after', 'stale reads', 'staleness, p99', 'ERR_DEP', 'traffic per write'],
       rows: results.map((result) => [
         TOPOLOGIES[result.topology].called,
         formatX(xOf(result)),
@@ -170,24 +162,24 @@ function growthSection(results: readonly GrowthResult[]): Section {
   return {
     title: 'When there are more replicas',
     text: [
-      'One write, while nothing else happens, on links of 1 to 5 ms. Every message says what its sender holds, an entry for each replica that ' +
+      'A single write in an idle cluster, on links of 1 to 5 ms. Every message carries a version vector with an entry for each replica that ' +
         'ever was a member: retire those that will not return.',
     ],
     charts: [
-      chart('Until a write is on every replica', duration, ({ allMs }) => allMs),
-      chart('Messages for a write', count, ({ messages }) => messages),
-      chart('Sent for a write', bytes, ({ bytes: sent }) => sent),
+      chart('Time until a write is on every replica', duration, ({ allMs }) => allMs),
+      chart('Messages per write', count, ({ messages }) => messages),
+      chart('Traffic per write', bytes, ({ bytes: sent }) => sent),
     ],
     table: {
       head: [
-        'linked as',
+        'topology',
         'replicas',
         'links',
         'half hold it after',
         'all hold it after',
         'messages',
         'sent',
-        'sent by a replica',
+        'sent per replica',
       ],
       rows: results.map((it) => [
         TOPOLOGIES[it.topology].called,

@@ -16,7 +16,7 @@ import type { Links } from './topology.js';
 
 /** The quality of the links between replicas. */
 export interface LinkQuality {
-  /** The time that a message takes one way, drawn anew for each message. */
+  /** The range of the one-way latency, which is drawn for each message. */
   readonly minMs: number;
   readonly maxMs: number;
   /** The chance that a message is lost. */
@@ -45,8 +45,8 @@ export const order = stampOrder(TERMS.tieBreak);
 export type OnClaim = (replica: number, origin: Origin, upTo: number) => void;
 
 /**
- * Many replicas that exchange writes by themselves over the links of a topology: the real driver and core, with storage
- * in memory. All know each other as members.
+ * Many replicas that sync over the links of a topology: the real driver and core, with storage in memory. All know each
+ * other as members.
  */
 export class Fleet {
   readonly scheduler = new Scheduler();
@@ -125,7 +125,7 @@ export function nameOf(replica: number): ReplicaId {
 export class Spread {
   readonly #missing: Set<number>;
   readonly #stamp: AcceptStamp;
-  /** The times at which replicas came to hold the write, ascending. */
+  /** The times at which replicas received the write, ascending. */
   readonly times: number[] = [];
 
   constructor(replicas: number, stamp: AcceptStamp) {

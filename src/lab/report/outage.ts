@@ -17,9 +17,9 @@ export interface OutageSpec {
   readonly windowMs: number;
 }
 
-/** The measurements of a part of the time. */
+/** The measurements of one time window. */
 export interface Window {
-  /** The end of this part, in milliseconds after the link went down; negative before that. */
+  /** The end of the window, in milliseconds after the link went down; negative before that. */
   readonly endMs: number;
   readonly reads: number;
   readonly writes: number;

@@ -5,7 +5,7 @@ import type { Driver } from '../../kv/driver/driver.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { Fleet, type FleetSpec, Spread } from './fleet.js';
 
-/** The spread of writes when nothing else happens. Each write is made once the one before it is everywhere. */
+/** The propagation of writes in an idle cluster. Each write is made once the previous one has reached every replica. */
 export interface Propagation {
   /** Milliseconds until every replica held a write, and until half of them did: the median over the writes. */
   readonly allMs: number;
@@ -16,7 +16,7 @@ export interface Propagation {
    */
   readonly messages: number;
   readonly bytes: number;
-  /** The number of writes that were not everywhere in time. The other figures leave them out. */
+  /** The number of writes that timed out. The other figures exclude them. */
   readonly late: number;
 }
 
@@ -28,7 +28,7 @@ const STEP_MS = 10;
  */
 const AFTERMATH_MESSAGES = 6;
 
-/** Measures the spread of writes. `patienceMs` is the time that a write may take. */
+/** Measures the propagation of writes. `patienceMs` is the timeout for each. */
 export function propagation(spec: FleetSpec, writes: number, patienceMs: number): Propagation {
   const fleet = new Fleet(spec);
   const session = new Session<KvOperation>('writer' as ClientId);
@@ -70,7 +70,7 @@ function put(driver: Driver, session: Session<KvOperation>, key: string): Accept
     if (outcome.ok && outcome.value.kind === 'accepted') stamps.push(outcome.value.stamp);
   });
   const [stamp] = stamps;
-  // With storage in memory a write is answered at once.
+  // With storage in memory a write is acknowledged synchronously.
   if (stamp === undefined) throw new Error('a write was refused');
   session.wrote(key, stamp, true);
   return stamp;

@@ -12,7 +12,7 @@ const RANDOM_DEGREE = 4;
 export const TOPOLOGIES = {
   full: {
     called: 'a full mesh',
-    about: 'each replica with each other one',
+    about: 'each replica with every other',
     links: (n: number): Links => pairs(n, (a, b) => a < b),
   },
   ring: {
@@ -32,11 +32,11 @@ export const TOPOLOGIES = {
   },
   tree: {
     called: 'a tree',
-    about: 'each with two below it',
+    about: 'each with two children',
     links: (n: number): Links => range(1, n).map((i) => [(i - 1) >> 1, i] as const),
   },
   random: {
-    called: 'a random net',
+    called: 'a random graph',
     about: `each with about ${RANDOM_DEGREE} others, drawn at random`,
     links: randomLinks,
   },

@@ -12,7 +12,7 @@ export function percent(part: number): string {
 }
 
 export function duration(ms: number): string {
-  if (Number.isNaN(ms)) return 'not in time';
+  if (Number.isNaN(ms)) return 'timed out';
   if (ms < 1_000) return `${Math.round(ms)} ms`;
   return ms < 2 * MINUTE_MS ? `${Number((ms / 1_000).toFixed(1))} s` : `${Number((ms / MINUTE_MS).toFixed(1))} min`;
 }

@@ -14,7 +14,7 @@ export interface VisitorsSpec {
   readonly keys: number;
   /** The share of operations that write. */
   readonly writes: number;
-  /** The chance that a client changes to another replica before an operation. */
+  /** The chance that a client switches to another replica before an operation. */
   readonly roams: number;
 }
 
@@ -41,7 +41,7 @@ interface Accepted {
   readonly at: number;
 }
 
-/** Clients with sessions of the default guarantees. They read and write a few shared keys, and change replicas. */
+/** Clients with the default session guarantees. They read and write a few shared keys, and switch replicas. */
 export class Visitors {
   /** Collects the observations of the clients. */
   sights = noSights();

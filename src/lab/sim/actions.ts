@@ -6,16 +6,14 @@ import { checkOperation } from '../../kv/machine/kv.js';
 import { isProcedureName } from '../../kv/machine/procedures.js';
 import { chance, choice, flag, orNull, pair, record, text, type UnionOf, union, whole, word } from './script-forms.js';
 
-/*
- * The actions on a simulated world, with the form of each in a script. The help of `barista master` says what each does.
- */
+/* The actions on a simulated world, with their script syntax. The help of `barista master` describes each. */
 
 export const REPLICA = text('REPLICA', checkId);
 export const CLIENT = text('CLIENT', checkId);
 const KEY = text('KEY', checkKey);
 const KEYS = word<readonly string[]>(
   'KEYS',
-  'keys that differ, with commas between',
+  'a comma-separated list of distinct keys',
   (written) => keysIn(written),
   (keys) => keys.join(','),
 );

@@ -26,19 +26,19 @@ interface Transport<Service> {
   forget(channel: Channel<Service>): void;
 }
 
-/** A request in transit or being answered. */
+/** A request that is in flight or being served. */
 interface Request<T> {
   readonly name: string;
   readonly message: unknown;
   readonly call: LineCall;
   readonly line: Line;
-  /** Receives the answer; null for a copy of a request, whose answer is ignored. */
+  /** Receives the reply; null for a duplicate, whose reply is ignored. */
   readonly settle: Done<T> | null;
 }
 
 /**
- * A caller's connection that breaks and is opened again: the counterpart of `ReplicaConnection` in a network with
- * faults. Every call is answered exactly once.
+ * A caller's connection, which reconnects after it breaks: the simulated counterpart of `ReplicaConnection`. Every call
+ * completes exactly once.
  */
 export class Channel<Service> {
   /** The process that calls. */
@@ -46,7 +46,7 @@ export class Channel<Service> {
   readonly to: Host<Service, unknown>;
   readonly #from: AnyHost;
   readonly #network: Transport<Service>;
-  /** The address at which the caller looks for the host. */
+  /** The address that the caller dials. */
   readonly #address: Address;
   readonly #there: Wire;
   readonly #back: Wire;
@@ -74,7 +74,7 @@ export class Channel<Service> {
     return host === this.#from || host === this.to;
   }
 
-  /** Silences the present connection: it carries nothing any more, and neither side is told. */
+  /** Blackholes the current connection: it drops everything, and neither side notices. */
   silence(): void {
     this.#line.isSilent = true;
     this.#drop();
@@ -140,12 +140,13 @@ export class Channel<Service> {
     const from = this.#from;
     if (from.mutedUntil > scheduler.now) return recorder.fault('mute');
     const onPiece = (_bytes: number, isPartial: boolean): void => {
-      // The reports of what has arrived come over the same connection.
+      // Progress reports travel over the same connection.
       if (isPartial && !line.isSilent) line.arriving(this.caller.steadyMs);
     };
     const isSent = this.#network.send(this.#there, this, call.bytes, onPiece, () => this.#arrive(request));
     if (!isSent) return this.#breakLater();
-    // A client that sends a statement again knows of it, and does not take the refusal of one for the end of the other.
+    // SQL is never duplicated: a client that retries knows it, and does not mistake one attempt's rejection for the
+    // other's outcome.
     if (request.name === 'sql') return;
     const copyAfter = this.#network.copyAfter();
     if (copyAfter === null) return;

@@ -181,7 +181,7 @@ class FaultDraw {
     this.#add(at + this.#spell(this.#pick([10_000, 600_000])), { kind: 'clock', replica, skewMs: 0 });
   }
 
-  /** One replica of a run has such a clock: several that agree can compact their wrong stamps. */
+  /** Only one replica of a run gets such a clock: several with the same error could compact their wrong stamps. */
   #clockCorrected(at: number): void {
     if (this.#parts.clock === 'logical') return;
     const replica = this.#wanderer;
@@ -253,7 +253,7 @@ class FaultDraw {
     }
   }
 
-  /** Ends a replica, does something to it in the meantime, and starts it again. */
+  /** Crashes a replica, optionally acts on it while it is down, and restarts it. */
   #down(at: number, replica: string, how: 'kill' | 'power', meanwhile?: Action): void {
     this.#add(at, { kind: 'crash', replica, how });
     if (meanwhile !== undefined) this.#add(at, meanwhile);
@@ -303,7 +303,7 @@ class FaultDraw {
     }
   }
 
-  /** Has a replica join late. At least two are there from the beginning. */
+  /** Makes a replica join late. At least two are there from the beginning. */
   #join(at: number, replica: string): void {
     if (this.#joined.has(replica) || this.#joined.size + 2 >= this.#parts.ids.length) return;
     this.#joined.add(replica);
@@ -323,8 +323,7 @@ class FaultDraw {
   }
 
   /**
-   * Draws how long a request may be held up, in milliseconds, so that a repeat of it still arrives within the retry
-   * window.
+   * Draws how long a request may be delayed, in milliseconds, so that its retry still arrives within the retry window.
    */
   #stall(): number {
     const { clock, retryWindowMs } = this.#parts;

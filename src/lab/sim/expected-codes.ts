@@ -9,7 +9,7 @@ const ALWAYS: readonly ErrorCode[] = [
   'ERR_CLOSED',
   'ERR_NOT_LINKED',
   'ERR_BEHIND',
-  // Peers refuse an incarnation that has ended, until the replica has taken the next.
+  // Peers refuse a retired incarnation until the replica has taken the next.
   'ERR_RETIRED',
   'ERR_IDENTITY',
   'ERR_OVERLOADED',

@@ -2,7 +2,7 @@ import type { Action } from './actions.js';
 import type { Recorder } from './recorder.js';
 import type { SimMachine } from './sim-machine.js';
 
-/** Allows, in milliseconds, for an answer in transit, and for a write until it is stored. */
+/** The allowance for a reply in flight, and for storing a write, in milliseconds. */
 const LATE_MS = 5_000;
 
 /**
@@ -17,7 +17,7 @@ export class ExpiryCheck {
   /** The time at which each value expires. Each value is written only once. */
   readonly #ends = new Map<string, number>();
 
-  /** `driftMs` is null if replicas follow others ahead without limit. Then nothing is checked. */
+  /** `driftMs` is null if replicas accept any clock drift. Then nothing is checked. */
   constructor(recorder: Recorder, driftMs: number | null) {
     this.#recorder = recorder;
     this.#driftMs = driftMs;
@@ -28,7 +28,7 @@ export class ExpiryCheck {
     if (action.kind !== 'putFor' && action.kind !== 'batchFor') return;
     // Several clients write the same samples of merge procedures.
     const isItsOwn = action.value.startsWith(`${action.client}.`);
-    // One whose clock was set back goes on to stamp ahead of it, and others hear of such a write late.
+    // A replica whose clock was set back keeps stamping ahead of it, and its peers accept such a write late.
     const isAhead = machine.replica?.lastOwnAheadMs(machine.wallMs) !== 0;
     if (isItsOwn && !isAhead && this.#isRight(machine)) {
       this.#ends.set(action.value, this.#recorder.now + action.ttlMs);

@@ -4,7 +4,7 @@
  * single ones.
  */
 
-/** How long a client thinks between two operations, on average, unless it is told otherwise. */
+/** A client's default mean think time between two operations. */
 export const THINK_MS = 2_880;
 
 export interface Odds {
@@ -15,13 +15,13 @@ export interface Odds {
 }
 
 export const FAULTS = {
-  /** A spell in which messages are lost, up to one in five. */
+  /** A period of message loss, up to 20 %. */
   loss: { inRun: 0.4, perHour: 10 },
-  /** A spell in which requests arrive twice. */
+  /** A period in which requests arrive twice. */
   duplication: { inRun: 0.4, perHour: 10 },
-  /** A spell in which messages overtake each other. */
+  /** A period in which messages overtake each other. */
   reordering: { inRun: 0.4, perHour: 10 },
-  /** A spell in which messages take up to a second and more. */
+  /** A period in which messages take up to a second and more. */
   delay: { inRun: 0.4, perHour: 10 },
   /** Messages from one host to another wait, and then arrive all at once. */
   clog: { inRun: 0.3, perHour: 20 },
@@ -31,15 +31,15 @@ export const FAULTS = {
   'partition-asymmetric': { inRun: 0.3, perHour: 5 },
   /** Two groups are connected through a single replica. */
   'partition-bridge': { inRun: 0.3, perHour: 4 },
-  /** One side of a connection considers it open, and never hears from the other. */
+  /** One side of a connection considers it open, but receives nothing. */
   'half-open': { inRun: 0.4, perHour: 15 },
-  /** Both directions between two hosts are cut for a moment, which breaks calls in progress. */
+  /** A brief partition between two hosts, which breaks the calls in flight. */
   'connection-break': { inRun: 0.5, perHour: 40 },
-  /** A replica receives requests, and its answers are lost. */
+  /** A replica receives requests, and its replies are lost. */
   mute: { inRun: 0.3, perHour: 6 },
-  /** A process does nothing for a moment. Its messages wait. */
+  /** A process stalls briefly. Its messages queue up. */
   hang: { inRun: 0.3, perHour: 20 },
-  /** A process does nothing for long. */
+  /** A process stalls for a long time. */
   pause: { inRun: 0.3, perHour: 4 },
   /** A process is killed, and started again. */
   crash: { inRun: 0.5, perHour: 12 },
@@ -49,13 +49,13 @@ export const FAULTS = {
   'power-in-call': { inRun: 0.4, perHour: 10 },
   /** A write to the log fails. */
   'fail-append': { inRun: 0.3, perHour: 5 },
-  /** A sync of the log fails. The data that it should have stored may be lost for good. */
+  /** A sync of the log fails. The data that it should have stored may be lost permanently. */
   'fail-sync': { inRun: 0.3, perHour: 5 },
   /** A checkpoint fails. */
   'fail-commit': { inRun: 0.3, perHour: 6 },
   /** A disk is full for a while. */
   'disk-full': { inRun: 0.25, perHour: 4 },
-  /** A disk takes long to answer. */
+  /** A disk has high latency. */
   'disk-slow': { inRun: 0.3, perHour: 5 },
   /** A bit of a file changes while the replica is down. */
   'bit-flip': { inRun: 0.15, perHour: 3 },
@@ -77,11 +77,11 @@ export const FAULTS = {
   join: { inRun: 0.3, perHour: 1 },
   /** A replica is retired, and may return. */
   retire: { inRun: 0.2, perHour: 2 },
-  /** A replica sends false messages to its peers. */
+  /** A replica sends Byzantine messages to its peers. */
   lie: { inRun: 0.15, perHour: 4 },
-  /** The link between two hosts is slow, often for good. The replicas must agree all the same. */
+  /** The link between two hosts is slow, often permanently. The replicas must still converge. */
   'slow-link': { inRun: 0.3, perHour: 4 },
-  /** A connection carries nothing any more, and neither side is told. A new one would work. */
+  /** A connection is blackholed, and neither side notices. A new one would work. */
   'silent-connection': { inRun: 0.3, perHour: 20 },
   /** The machine of a replica or client sleeps, up to an hour. */
   sleep: { inRun: 0.2, perHour: 6 },
@@ -89,17 +89,17 @@ export const FAULTS = {
   'clock-step': { inRun: 0.2, perHour: 3 },
   /** A replica is started without its data directory, and later with it again. */
   'wrong-start': { inRun: 0.15, perHour: 2 },
-  /** A replica's address changes, and its peers are not told. */
+  /** A replica's address changes without notice to its peers. */
   'moved-host': { inRun: 0, perHour: 3 },
-  /** Others cannot connect to a replica, which can connect to them; often for good. */
+  /** A replica can open connections but not accept them, often permanently. */
   'hidden-host': { inRun: 0, perHour: 3 },
   /** Two replicas run under one id. */
   twin: { inRun: 0.1, perHour: 1.5 },
-  /** Two clusters are founded apart, and linked later. */
+  /** Two clusters are initialized separately, and linked later. */
   'founded-apart': { inRun: 0.2, perHour: 2 },
-  /** Some replicas are cut off for longer than the horizon, while their clients go on writing. */
+  /** Some replicas are partitioned for longer than the horizon, while their clients keep writing. */
   'long-absence': { inRun: 0.2, perHour: 3 },
-  /** A replica that is cut off is retired while its clients go on writing, and then returns. */
+  /** A partitioned replica is retired while its clients keep writing, and then returns. */
   'retired-return': { inRun: 0.2, perHour: 3 },
   /** A wall clock is years ahead, and is then corrected. */
   'clock-corrected': { inRun: 0.15, perHour: 2 },

@@ -29,14 +29,14 @@ export interface GenerateOptions {
 
 const HOUR_MS = 3_600_000;
 /**
- * The periods of anti-entropy and of folding, in short and in long runs. In both, new writes are announced at once, and
- * the periods matter only for writes that were missed. With the short periods a long run would spend most of its work
- * on empty pulls.
+ * The periods of anti-entropy and of compaction, in short and in long runs. In both, new writes are announced
+ * immediately, and the periods matter only for missed writes. With the short periods a long run would spend most of its
+ * work on empty pulls.
  */
 const PERIODS = {
   short: { antiEntropyMs: [2_000, 5_000, 10_000, 30_000], compactMs: [2_000, 10_000] },
   long: { antiEntropyMs: [10_000, 20_000, 30_000, 60_000], compactMs: [10_000, 30_000] },
-  /** Beside a group, whose runs are about that. */
+  /** For runs with a group, which focus on the group. */
   beside: [60_000],
 } as const;
 const LONG_MS = HOUR_MS / 2;
@@ -50,7 +50,7 @@ const APART = 0xa9a27;
 const OPERATING = 0x09e2a7;
 const GROUPING = 0x6409;
 const TRANSACTING = 0x50c1;
-/** Beside a group the clients use the store so many times less often, since runs without a group are about that. */
+/** In runs with a group, clients use the store this many times less often. Other runs cover the store. */
 const STORE_PAUSES = 10;
 /** One run in this many keeps its history whole, so that merges can read other keys. */
 const WHOLE_ONE_OF = 6;
@@ -164,7 +164,7 @@ export function generatePlan(seed: number, options: GenerateOptions, samples: re
   };
 }
 
-/** Draws the links: each with each (null), a ring, a star, a chain, or a random tree. */
+/** Draws the links: a full mesh (null), a ring, a star, a chain, or a random tree. */
 function drawLinks(ids: readonly string[], random: Random): [string, string][] | null {
   const [first = '', ...others] = ids;
   const last = ids.at(-1) ?? first;

@@ -2,11 +2,11 @@ import type { Address } from '../../base/address.js';
 import { SimProcess } from './process.js';
 import type { Scheduler } from './scheduler.js';
 
-/** A call that reached a process and is not answered. */
+/** A call that a process has received and not answered yet. */
 export interface Served {
   readonly name: string;
   readonly since: number;
-  /** Tells the caller that the process has ended. */
+  /** Notifies the caller that the process has exited. */
   lost(): void;
 }
 
@@ -36,7 +36,7 @@ export class Host<Service, Connection> {
   process: SimProcess;
   /** False if the machine has no power. Callers then get no answer, not even a refusal. */
   isOn = true;
-  /** True if nobody can connect to the host, as behind a router with address translation. It can connect to others. */
+  /** True if the host accepts no connections, as behind NAT. It can still open them. */
   isHidden = false;
   /** The time until which messages from the host are lost. */
   mutedUntil = 0;
@@ -71,7 +71,7 @@ export class Host<Service, Connection> {
     return this.process;
   }
 
-  /** Has the process answer calls. */
+  /** Makes the process serve calls. */
   serve(service: Service): void {
     this.endpoint = { process: this.process, service, calls: new Set() };
   }
@@ -81,7 +81,7 @@ export class Host<Service, Connection> {
     return this.#network.connect(this, address);
   }
 
-  /** Ends the process at once. With `power` its callers are not told. */
+  /** Kills the process. With `power` its callers are not notified. */
   end(how: 'kill' | 'power' = 'kill'): void {
     this.isOn = how === 'kill';
     const { process, endpoint } = this;

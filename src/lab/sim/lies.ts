@@ -5,10 +5,10 @@ import type { Write } from '../../kv/core/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 
 /*
- * Lies that a peer may tell and that the receiver can detect. The receiver must refuse each, and change nothing.
+ * Byzantine messages that the receiver can detect. It must reject each, and change nothing.
  *
- * Lies that nobody could detect are left out: a peer that invents writes, of its own or of a third replica, or that
- * withholds writes which it claims. Replicas of a cluster trust each other that far (docs/internals/testing/hostile-input.md).
+ * Undetectable ones are omitted: a peer that invents writes, of its own or of a third replica, or that withholds writes
+ * which it claims. Replicas of a cluster trust each other that far (docs/internals/testing/hostile-input.md).
  */
 
 type Batch = PullBatch<KvOperation>;
@@ -16,10 +16,10 @@ type Batch = PullBatch<KvOperation>;
 /** Accept times that no replica reaches. */
 const FAR = 5_000_000_000_000_000;
 
-/** Returns a false batch in place of the given one; null if that cannot be turned into this lie. */
+/** Returns a falsified batch; null if this falsification does not apply to the given one. */
 type Lie = (batch: Batch, request: PullRequest) => Batch | null;
 
-/** Lies in answers to a pull. */
+/** Byzantine replies to a pull. */
 const LIES: Readonly<Record<string, Lie>> = {
   'answers as another replica': (batch) => ({ ...batch, from: originOf('nobody' as ReplicaId, 1) }),
   'claims stamps that the requester never gave': (batch, { from, seen }) => {
@@ -65,7 +65,7 @@ const LIES: Readonly<Record<string, Lie>> = {
   },
 };
 
-/** Lies in pull requests. */
+/** Byzantine pull requests. */
 const REQUEST_LIES: Readonly<Record<string, (request: PullRequest, to: Origin) => PullRequest>> = {
   'asks as one of another cluster': (request) => ({ ...request, terms: { ...request.terms, cluster: 'another' } }),
   'asks with another tie-break': (request) => {
@@ -90,14 +90,14 @@ export interface Told<T> {
   readonly said: T;
 }
 
-/** Draws a lie in place of the batch; null if it does not fit. */
+/** Draws a falsification of the batch; null if it does not apply. */
 export function lieAbout(batch: Batch, request: PullRequest, random: Random): Told<Batch> | null {
   const [what, lie] = pickOf(Object.entries(LIES), random);
   const said = lie(batch, request);
   return said === null ? null : { what, said };
 }
 
-/** Draws a lie in place of the request to the replica with the origin `to`. */
+/** Draws a falsification of a request to the replica with the origin `to`. */
 export function lieInAsking(request: PullRequest, to: Origin, random: Random): Told<PullRequest> {
   const [what, lie] = pickOf(Object.entries(REQUEST_LIES), random);
   return { what, said: lie(request, to) };

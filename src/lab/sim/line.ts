@@ -3,18 +3,18 @@ import { LARGE_REQUEST_BYTES_MIN, SILENT_MS_MIN, SILENT_TIMEOUTS_MAX, TOLD_EVERY
 
 /** A call in progress. */
 export interface LineCall extends Waiting {
-  /** The size of its request; 0 if that goes through at once. */
+  /** The size of its request; 0 if the link has no bandwidth limit. */
   readonly bytes: number;
   /** True if no other call was in progress when it was sent. */
   readonly isAlone: boolean;
 }
 
 /**
- * One TCP connection, as its caller knows it. `ReplicaConnection` has the same rules for how long calls wait, and for
- * when a connection is replaced by a new one. Times are on the caller's clock.
+ * One TCP connection, from the caller's side. It has the timeout and reconnect rules of `ReplicaConnection`. Times are
+ * on the caller's clock.
  */
 export class Line {
-  /** True if nothing goes through it any more, and neither side is told. */
+  /** True if it drops everything, and neither side notices. */
   isSilent = false;
   readonly #patience: Patience;
   readonly #large = { calls: 0, bytes: 0 };
@@ -30,7 +30,7 @@ export class Line {
     if (bytes >= LARGE_REQUEST_BYTES_MIN) this.#countLarge(1, bytes);
   }
 
-  /** Records that a part of a request has arrived. The caller is told of that from time to time. */
+  /** Records that a part of a request has arrived. The caller gets periodic progress reports. */
   arriving(now: number): void {
     if (now < this.#toldAt + TOLD_EVERY_MS) return;
     this.#toldAt = now;
@@ -48,15 +48,12 @@ export class Line {
     else this.#patience.answered(now, sentAt, isAlone);
   }
 
-  /** Returns the time until which the call may wait, as far as is known. */
+  /** Returns the call's current deadline. */
   waitsUntil(call: LineCall): number {
     return this.#patience.waitsUntil(call, this.#large.bytes, true);
   }
 
-  /**
-   * Records that a call has waited too long. Returns true if the connection must be given up with it. `isIdle`: no
-   * other call is in progress.
-   */
+  /** Records a timeout. Returns true if the connection must be closed too. `isIdle`: no other call is in flight. */
   timedOut(now: number, call: LineCall, isIdle: boolean): boolean {
     if (call.bytes >= LARGE_REQUEST_BYTES_MIN) this.#countLarge(-1, -call.bytes);
     this.#timeouts += 1;

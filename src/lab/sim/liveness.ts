@@ -5,7 +5,7 @@ import type { SimMachine } from './sim-machine.js';
 import type { World } from './world.js';
 
 /**
- * The rounds of anti-entropy within which all replicas must agree, after the faults have ended and the operator has
+ * The rounds of anti-entropy within which all replicas must converge, after the faults have ended and the operator has
  * nothing left to do.
  */
 export const ROUNDS_MAX = 60;
@@ -13,10 +13,7 @@ export const ROUNDS_MAX = 60;
 const SLOW_ROUNDS_MAX = 20;
 /** The longest time, in milliseconds, for which an operator may repeatedly find something to do. */
 const OPERATOR_MS_MAX = 3_600_000;
-/**
- * The rounds after which everything that can be folded is folded: stability reports have then gone from one end to the
- * other, twice.
- */
+/** The rounds after which compaction is complete: stability reports have then crossed the cluster twice. */
 const FOLD_ROUNDS = 20;
 /** Milliseconds after which a call that a running process has not answered counts as never answered. */
 const ANSWER_MS_MAX = 60_000;
@@ -29,8 +26,8 @@ const WRITE_BYTES = 60;
 const TICKS_PER_MS = 2_048;
 
 /**
- * Ends all faults, starts everything, and runs until all replicas claim and show the same. Returns the number of rounds
- * that this took; null if it took too many.
+ * Ends all faults, starts every replica, and runs until they converge. Returns the number of rounds; null if it took
+ * too many.
  */
 export function bringTogether(world: World, plan: Plan): number | null {
   const { scheduler, recorder, network } = world;
@@ -44,7 +41,7 @@ export function bringTogether(world: World, plan: Plan): number | null {
   let begun = scheduler.now;
   for (let round = 0; ; ) {
     scheduler.runUntil(scheduler.now + plan.antiEntropyMs, 3_000_000);
-    // The count begins again whenever the operator had to act, since that delay is no fault of the replicas.
+    // The count restarts whenever the operator had to act, since that delay is not the replicas' fault.
     if (world.operatorActedAt > begun || [...world.machines.values()].some(({ isRunning }) => !isRunning)) {
       begun = scheduler.now;
       setClocksRight(world, plan);
@@ -53,7 +50,7 @@ export function bringTogether(world: World, plan: Plan): number | null {
     const wrong = disagreement(world);
     if (wrong === null) {
       for (const client of world.clients.values()) client.probe();
-      // This makes all writes old enough to be folded.
+      // This makes all writes old enough to be compacted.
       for (const machine of world.machines.values()) machine.host.skewMs += 2 * plan.retryWindowMs;
       scheduler.runUntil(scheduler.now + Math.max(ANSWER_MS_MAX, FOLD_ROUNDS * roundMs), 3_000_000);
       judge(world);
@@ -67,7 +64,7 @@ export function bringTogether(world: World, plan: Plan): number | null {
   }
 }
 
-/** Has a machine run the newest version on a disk without faults. */
+/** Makes a machine run the newest version on a healthy disk. */
 function calm(world: World, machine: SimMachine): void {
   const newest = world.newestProtocol;
   machine.mendDisk();
@@ -93,8 +90,7 @@ function setClocksRight(world: World, { clock }: Plan): void {
 }
 
 /**
- * Returns the most rounds until agreement. Over slow links the data needs its time, and longer if some of it is sent
- * repeatedly.
+ * Returns the most rounds until convergence. Slow links add the transfer time, with an allowance for retransmissions.
  */
 function roundsMax(world: World, { antiEntropyMs }: Plan): number {
   if (world.network.slowest === Number.POSITIVE_INFINITY) return ROUNDS_MAX;
@@ -121,7 +117,7 @@ function disagreement(world: World): string | null {
     if (machine.replica.isBehind) return `${machine.id} takes over what it missed`;
     if (machine.replica.copied !== null) return `${machine.id} is refused: ${machine.replica.copied}`;
   }
-  // If linked replicas agree, so do replicas that are connected through others.
+  // If all linked pairs are equal, so are all replicas.
   const pairs = machines.flatMap((a) => world.peersOf(a.id).map((b) => [a, b] as const));
   for (const [a, b] of pairs) {
     const [ours, theirs] = [a.replica?.seen(), b.replica?.seen()];
@@ -160,7 +156,7 @@ function valuesOf({ replica, wallMs }: SimMachine, asOf: number): ReadonlyMap<st
   return values;
 }
 
-/** Checks, after all replicas agree, that every call was answered and that every session is served. */
+/** Checks, after convergence, that every call has completed and that every session is served. */
 function judge({ machines, clients, losers, scheduler, recorder }: World): void {
   for (const { id, host } of machines.values()) {
     for (const { name, since } of host.endpoint?.calls ?? []) {

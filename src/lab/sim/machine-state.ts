@@ -13,7 +13,7 @@ export function stateOf(machine: SimMachine, at: number, final: boolean): StateE
   const asOf = replica.reading(wallMs);
   const store = Array.from(replica.reader.entries(null, wallMs), ({ key, value }) => {
     const reply = replica.read({ key, needs: null }, wallMs);
-    assert(reply.kind === 'found', 'what is there can be read');
+    assert(reply.kind === 'found', 'a listed key can be read');
     const entry = [key, shownOf(value), stampOf(reply.stamp)] as const;
     return reply.expires === undefined ? entry : ([...entry, reply.expires] as const);
   });

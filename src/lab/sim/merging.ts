@@ -13,10 +13,7 @@ export interface MergeSamples {
   readonly reads?: number;
 }
 
-/**
- * The copy of a procedure runs in one of this many calls, so that the two remember different calls if they remember
- * any.
- */
+/** The copy of a procedure runs in one of this many calls, so that any hidden state diverges between the two. */
 const COPY_RUNS_EACH = 3;
 
 /**
@@ -39,7 +36,7 @@ export class DeterminismChecker extends Procedures {
       const first = merge(call);
       const copy = ++this.#runs % COPY_RUNS_EACH === 0 ? this.#copies.get(name) : undefined;
       if (sameBytes(first, merge(call)) && (copy === undefined || sameBytes(first, copy(call)))) return first;
-      throw new BaristaError('ERR_PROCEDURE', `${name} made of the same conflict once this and once that`);
+      throw new BaristaError('ERR_PROCEDURE', `${name} returned different results for the same conflict`);
     };
   }
 }

@@ -11,28 +11,27 @@ import type { Scheduler } from './scheduler.js';
 import { type OnPiece, Wire } from './wire.js';
 
 /*
- * A network with the faults of real ones. TCP promises that frames within a connection are neither lost, repeated nor
- * reordered. But connections break, at any moment and for each side at a different one, and a frame may arrive after
- * later frames of the next connection. So here:
+ * A network with realistic faults. TCP neither loses, repeats nor reorders frames within a connection. But connections
+ * break, at a different moment for each side, and a frame may arrive after later frames of the next connection. So
+ * here:
  *
- * - A lost message ends its call: the caller gets ERR_TIMEOUT, or the whole connection breaks (ERR_CONN for all its
- *   calls in progress).
- * - A request may arrive twice, but for statements of SQL. The copy is served too, and its reply is ignored, as for a
- *   caller that tried again over another connection.
+ * - A lost message fails its call: the caller gets ERR_TIMEOUT, or the whole connection breaks (ERR_CONN for all its
+ *   calls in flight).
+ * - A request may arrive twice, except for SQL statements. The duplicate is served too, and its reply is ignored, as
+ *   for a caller that retried over another connection.
  * - A reordered message arrives up to `LATE_MS_MAX` later than messages that were sent after it.
- * - A reply is matched to its call, and dropped if the caller has given the call up.
- * - The link from one host to another may have a pace: a message takes as long as its bytes need, after earlier
- *   messages.
- * - A connection may go silent: neither side learns that it is dead, while a new one works.
+ * - A reply is matched to its call, and dropped if the caller has abandoned the call.
+ * - A link may have limited bandwidth: a message queues behind earlier ones, and takes time for its bytes.
+ * - A connection may be blackholed: neither side learns that it is dead, while a new one works.
  *
- * This is harsher than TCP only in that it also repeats and delays calls that no caller sends twice by itself. Without
- * faults each message takes a few milliseconds, and those from one host to another keep their order.
+ * This is harsher than TCP only in that it also repeats and delays calls that no caller would retry. Without faults
+ * each message takes a few milliseconds, and those from one host to another keep their order.
  */
 
-/** The slowest link, in bytes per second, over which replicas must still come to agree. */
+/** The slowest link, in bytes per second, over which replicas must still converge. */
 const SLOWEST = 1_000 * SLOWEST_BYTES_PER_MS;
 
-/** The longest delay, in milliseconds, of a reordered message or of a copy. */
+/** The longest delay, in milliseconds, of a reordered or duplicated message. */
 const LATE_MS_MAX = 3_000;
 
 /**
@@ -40,9 +39,9 @@ const LATE_MS_MAX = 3_000;
  * `Service` answers the calls, and `Connection` has their methods for callers.
  */
 export interface CallTable<Service, Connection> {
-  /** The calls that the hash of a run tells apart. */
+  /** The calls that the hash of a run distinguishes. */
   readonly names: readonly string[];
-  /** Has the service answer the call. */
+  /** Dispatches a call to the service. */
   answer(service: Service, call: string, request: unknown, done: Done<never>): void;
   /** Returns a connection whose calls go through the channel. */
   open(channel: Pick<Channel<Service>, 'call' | 'close'>): Connection;
@@ -84,7 +83,7 @@ export class Network<Service, Connection> {
     return this.#numbers.get(call) ?? 0;
   }
 
-  /** Returns the host of that name, which is there from the first time that it is asked for. */
+  /** Returns the host of that name, creating it on first use. */
   host(name: string): Host<Service, Connection> {
     let host = this.#byName.get(name);
     if (host === undefined) {
@@ -101,14 +100,14 @@ export class Network<Service, Connection> {
     return this.#hosts[port - 1];
   }
 
-  /** Gives the host another address. Its connections are lost, and nobody is told. */
+  /** Gives the host another address. Its connections are blackholed. */
   move(host: AnyHost): void {
     this.silence(host);
     this.#moves += 1;
     host.address = { host: `simulated-${this.#moves}`, port: host.number };
   }
 
-  /** Prevents new connections to the host. The present ones to it are lost. */
+  /** Prevents new connections to the host, and blackholes the existing ones. */
   hide(host: AnyHost): void {
     host.isHidden = true;
     for (const channel of this.#channels) if (channel.to === host) channel.silence();
@@ -127,7 +126,7 @@ export class Network<Service, Connection> {
     this.#channels.delete(channel);
   }
 
-  /** Forgets the channels of a process that has ended. */
+  /** Forgets the channels of a process that has exited. */
   forgetCaller(process: SimProcess): void {
     for (const channel of this.#channels) if (channel.caller === process) this.#channels.delete(channel);
   }
@@ -144,22 +143,19 @@ export class Network<Service, Connection> {
     }
   }
 
-  /** The pace of the slowest link, in bytes per second; infinite if no link has one. */
+  /** The bandwidth of the slowest link, in bytes per second; infinite if none is limited. */
   get slowest(): number {
     return Math.min(
       ...Array.from(this.#wires.values(), ({ pace }) => pace?.bytesPerSecond ?? Number.POSITIVE_INFINITY),
     );
   }
 
-  /** Silences the present connections of the host, or only those with `other`. New ones work. */
+  /** Blackholes the host's current connections, or only those with `other`. New ones work. */
   silence(host: AnyHost, other = host): void {
     for (const channel of this.#channels) if (channel.touches(host) && channel.touches(other)) channel.silence();
   }
 
-  /**
-   * Ends all faults of the network except slow links. Links that are too slow for replicas to agree get the least pace
-   * at which they must.
-   */
+  /** Ends all network faults except slow links. Those get at least the bandwidth at which replicas must converge. */
   calm(): void {
     this.conditions = CALM;
     for (const wire of this.#wires.values()) {
@@ -211,7 +207,7 @@ export class Network<Service, Connection> {
     this.scheduler.after(at - now, arrive);
   }
 
-  /** Draws the delay of a copy of the message, in milliseconds; null if there is none. */
+  /** Draws the delay of a duplicate of the message, in milliseconds; null if there is none. */
   copyAfter(): number | null {
     if (!this.#falls(this.conditions.duplication)) return null;
     this.recorder.fault('duplication');

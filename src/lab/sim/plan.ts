@@ -3,8 +3,8 @@ import type { TieBreak } from '../../kv/core/write.js';
 import type { Action } from './actions.js';
 
 /*
- * A run of the simulator, written down: the world, and the actions on it with their times. A plan and its seed
- * determine everything that happens. So a failing run can be shrunk by leaving actions out, and kept as a script.
+ * A complete description of a simulation: the world, and the timed actions on it. A plan and its seed determine
+ * everything that happens, so a failing run can be shrunk by removing actions, and kept as a script.
  */
 
 export interface PlannedAction {
@@ -13,7 +13,7 @@ export interface PlannedAction {
   readonly action: Action;
 }
 
-/** The ways to change the leader of a group (src/group/raft/order.ts), as plans and options name them. */
+/** The leader election protocols (src/group/raft/order.ts), as plans and options name them. */
 export const GROUP_ORDERS = ['raft', 'vr', 'paxos'] as const;
 export type GroupOrder = (typeof GROUP_ORDERS)[number];
 
@@ -30,7 +30,7 @@ export interface Plan {
   /** The replicas that are there from the beginning; others join. */
   readonly replicas: readonly string[];
   readonly clients: readonly PlannedClient[];
-  /** The links between replicas, including replicas that join later; absent: each with each. */
+  /** The links between replicas, including replicas that join later; absent: a full mesh. */
   readonly links?: readonly (readonly [string, string])[];
   readonly tieBreak: TieBreak;
   readonly clock: 'logical' | 'hybrid';
@@ -40,14 +40,15 @@ export interface Plan {
   readonly antiEntropyMs: number;
   readonly compactMs: number;
   readonly maxDriftMs: number | null;
-  /** `small`: what takes thousands of writes in the product happens after a few (small-limits.ts). */
+  /** `small`: behaviour that takes thousands of writes in production happens after a few (small-limits.ts). */
   readonly limits: 'usual' | 'small';
-  /** The way in which the replicas, beside their stores, agree as a group; `none`: they are no group. */
+  /** The leader election protocol of the replicas' group; `none`: they form no group. */
   readonly group: 'none' | GroupOrder;
   /** `on`: the group keeps an SQL database, which clients use. */
   readonly sql: 'off' | 'on';
   /**
-   * Virtual milliseconds during which clients act and faults occur. Then all faults end and the replicas must agree.
+   * Virtual milliseconds during which clients act and faults occur. Then all faults end, and the replicas must
+   * converge.
    */
   readonly durationMs: number;
   /** The actions, sorted by time. */

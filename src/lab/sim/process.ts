@@ -10,8 +10,8 @@ export function wallClockAt(now: number, skewMs: number): number {
 }
 
 /**
- * A process of the simulated world. While it is paused its events wait, in order. After it is killed they are dropped.
- * While its machine sleeps its timers stand still too, and its wall clock goes on.
+ * A process of the simulated world. While it is paused its events queue up. After it is killed they are dropped. While
+ * its machine sleeps its timers stop too, but its wall clock keeps running.
  */
 export class SimProcess implements Clock, Timers {
   /** Milliseconds by which its wall clock is ahead of the world's. */
@@ -67,7 +67,7 @@ export class SimProcess implements Clock, Timers {
     this.#scheduler.after(0, () => this.run(run));
   }
 
-  /** Runs a step in the process: at once, when it resumes, or never. */
+  /** Runs a step in the process: immediately, when it resumes, or never. */
   run(step: () => void): void {
     if (this.#state === 'running') this.#guard(step);
     else if (this.#state === 'paused') this.#backlog.push(step);
@@ -87,7 +87,7 @@ export class SimProcess implements Clock, Timers {
     this.resume();
   }
 
-  /** A monotonic clock, which stands still while the machine sleeps. */
+  /** A monotonic clock, which stops while the machine sleeps. */
   get steadyMs(): number {
     return (this.#asleepSince ?? this.#scheduler.now) - this.#sleptMs;
   }

@@ -10,7 +10,7 @@ export interface OperationCounts {
   missing: number;
   failed: number;
   unknown: number;
-  /** On a group: changes that took effect, changes that cannot be made, reads, and changes that watches were told. */
+  /** On a group: applied changes, rejected changes, reads, and watch events. */
   agreed: number;
   refused: number;
   looked: number;
@@ -22,7 +22,7 @@ const NO_OPERATIONS: Readonly<OperationCounts> = {
   ...{ agreed: 0, refused: 0, looked: 0, told: 0 },
 };
 
-/** The most failures that are kept, since some repeat without end. */
+/** The most failures that are kept, since some repeat endlessly. */
 const FAILURES_MAX = 50;
 
 /** Records a run: its hash, its counts, its history and its failures. */

@@ -11,7 +11,7 @@ import type { Host } from './host.js';
 import type { CallTable, Network } from './network.js';
 
 export interface ReplicaService extends Answering<KvOperation, Uint8Array> {
-  /** Answers the calls about groups; absent: the replica takes part in none. */
+  /** Serves the group calls; absent: the replica has no group. */
   readonly group?: GroupService;
 }
 export type ReplicaHost = Host<ReplicaService, SimConnection>;

@@ -28,11 +28,11 @@ export interface SimReplicaSpec {
   readonly onReincarnate?: (origin: Origin) => void;
   /** Receives log messages; absent: they are dropped. */
   readonly log?: Log;
-  /** The group that the replica takes part in; absent: none. */
+  /** The replica's group; absent: none. */
   readonly group?: SimGroupSpec;
 }
 
-/** Starts a replica on a host: the real driver and core, on virtual time. It ends with the host's process. */
+/** Starts a replica on a host: the real driver and core, on virtual time. It stops with the host's process. */
 export function startReplica(host: ReplicaHost, spec: SimReplicaSpec): Driver {
   const process = host.start();
   const { terms, settings, storage, maxDriftMs, limits = {}, procedures = new Procedures() } = spec;

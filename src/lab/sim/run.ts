@@ -10,7 +10,7 @@ import type { SimDatabases } from './sqlite/sim-databases.js';
 import { settleDatabases } from './sqlite/sql-end.js';
 import { World } from './world.js';
 
-/** The most events between two actions of the plan. More mean that the replicas keep each other busy without end. */
+/** The most events between two actions of the plan. More indicate a livelock. */
 const EVENTS_MAX = 3_000_000;
 /** The number of moments at which the state of replicas is recorded. */
 const OBSERVED_TIMES = 4;
@@ -43,7 +43,9 @@ export interface RunResult {
   readonly codes: ReadonlyMap<string, number>;
   readonly messages: number;
   readonly virtualMs: number;
-  /** The rounds of anti-entropy until all replicas agreed, after the faults had ended; null if they did not in time. */
+  /**
+   * The rounds of anti-entropy until the replicas converged, after the faults had ended; null if they did not in time.
+   */
   readonly rounds: number | null;
   /** The failures that the run recorded; empty if there were none. */
   readonly failures: readonly string[];

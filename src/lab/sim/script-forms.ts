@@ -1,6 +1,6 @@
 import { BaristaError } from '../../base/errors.js';
 
-/** Writes a value as words of a script's line, and reads it back. */
+/** The syntax of a value in a script: writes it as words, and parses it back. */
 export interface Form<T> {
   /** The words, for help: `CLIENT KEY`. */
   readonly usage: string;
@@ -12,7 +12,7 @@ export interface Form<T> {
 /** Makes a syntax error. The message says how to write the words, so the advice only says where to read more. */
 export function syntaxError(message: string): BaristaError {
   return new BaristaError('ERR_SYNTAX', message, {
-    advice: '`barista master --help` has all settings and actions of a simulation.',
+    advice: '`barista master --help` lists all settings and actions of a simulation.',
   });
 }
 
@@ -38,7 +38,7 @@ export class WordReader {
   /** Throws if any words are left. */
   end(): void {
     const word = this.#words[this.#at];
-    if (word !== undefined) throw syntaxError(`${JSON.stringify(word)} is one word too many`);
+    if (word !== undefined) throw syntaxError(`unexpected extra word ${JSON.stringify(word)}`);
   }
 }
 
@@ -103,7 +103,7 @@ export function flag(yes: string, no: string): Form<boolean> {
 
 /** The form of a set of known words with commas between, or `none`. */
 export function subset<const T extends string>(usage: string, choices: readonly T[]): Form<readonly T[]> {
-  const what = `"none", or some of ${choices.join(', ')} with commas between`;
+  const what = `"none", or a comma-separated list of ${choices.join(', ')}`;
   const parse = (written: string): readonly T[] | undefined => {
     if (written === 'none') return [];
     const names = written.split(',');
@@ -171,7 +171,7 @@ export function union<K extends Kinds>(what: string, table: K): Form<UnionOf<K>>
       const form = forms.get(kind);
       if (form !== undefined) return { kind, ...named(usageOf(kind, form), () => form.read(words)) } as UnionOf<K>;
       const known = [...forms.keys()].join(', ');
-      throw syntaxError(`${JSON.stringify(kind)} is no ${what}; there are ${known}`);
+      throw syntaxError(`unknown ${what} ${JSON.stringify(kind)}; choose from ${known}`);
     },
   };
 }

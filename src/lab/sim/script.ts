@@ -28,7 +28,7 @@ import {
  *   check
  */
 
-/** The settings that a plan has only once. */
+/** The scalar settings of a plan. */
 export type Settings = Omit<Plan, 'replicas' | 'clients' | 'links' | 'actions'>;
 
 const SETTINGS: { readonly [S in keyof Settings]: Form<Settings[S]> } = {
@@ -152,7 +152,7 @@ export class PlanScript {
     words.end();
     const last = this.#actions.at(-1)?.at ?? 0;
     if (planned.at < last) {
-      throw syntaxError(`actions stand in the order of their times, and ${last} was before ${at}`);
+      throw syntaxError(`actions must be sorted by time, but ${at} follows ${last}`);
     }
     this.#actions.push(planned);
   }
@@ -161,7 +161,7 @@ export class PlanScript {
   plan(): Plan {
     const plan = { ...this.#plan, actions: this.#actions };
     if (plan.replicas.length === 0) {
-      const advice = 'Name one before: simulate replica REPLICA';
+      const advice = 'Declare one first: simulate replica REPLICA';
       throw new BaristaError('ERR_UNKNOWN_ID', 'the simulation has no replica', { advice });
     }
     const known = namesOf(plan);
@@ -179,7 +179,7 @@ function withSetting(plan: Plan, words: WordReader): Plan {
   const setting = SETTINGS_BY_NAME.get(name);
   if (setting !== undefined) return named(`${name} ${setting.usage}`, () => setting.read(plan, words));
   const known = [...SETTINGS_BY_NAME.keys()].join(', ');
-  throw syntaxError(`${JSON.stringify(name)} is no setting; there are ${known}`);
+  throw syntaxError(`unknown setting ${JSON.stringify(name)}; choose from ${known}`);
 }
 
 function idsOf({ replicas, clients }: Plan): readonly string[] {
@@ -187,13 +187,13 @@ function idsOf({ replicas, clients }: Plan): readonly string[] {
 }
 
 function newId(plan: Plan, id: string): string {
-  if (idsOf(plan).includes(id)) throw new BaristaError('ERR_DUPLICATE_ID', `there is ${id} already`);
+  if (idsOf(plan).includes(id)) throw new BaristaError('ERR_DUPLICATE_ID', `${id} is already declared`);
   return id;
 }
 
 function strangerError(id: string, where = ''): BaristaError {
-  const advice = `Name it before: simulate replica ${id}, or simulate client ${id} GUARANTEES`;
-  return new BaristaError('ERR_UNKNOWN_ID', `${where}the simulation has nobody called ${id}`, { advice });
+  const advice = `Declare it first: simulate replica ${id}, or simulate client ${id} GUARANTEES`;
+  return new BaristaError('ERR_UNKNOWN_ID', `${where}the simulation has no replica or client ${id}`, { advice });
 }
 
 /** Returns the lines that `PlanScript` reads as this plan. */
@@ -220,7 +220,7 @@ function asWord(word: string): string {
   return /^[\w.,:+-]+$/.test(word) ? word : JSON.stringify(word);
 }
 
-/** Returns the settings that a plan has only once, each as its name and its words. */
+/** Returns the scalar settings, each as its name and its words. */
 export function writeSettings(settings: Settings): readonly string[] {
   return Object.entries<Form<unknown>>(SETTINGS).flatMap(([name, form]) => [
     name,

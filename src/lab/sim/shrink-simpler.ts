@@ -38,7 +38,7 @@ export function* simplifications(plan: Plan): Iterable<Simplification> {
   }
 }
 
-/** The length to which values are cut. It is enough to tell them apart. */
+/** The length to which values are truncated. It keeps them distinct. */
 const VALUE_CHARS_MAX = 12;
 
 function shorter(action: Action): Action {

@@ -3,7 +3,7 @@ import type { Plan } from './plan.js';
 import { withoutStrangers } from './plan-names.js';
 import { simplifications } from './shrink-simpler.js';
 
-/** A step is large if it leaves out at least one part in this many. */
+/** A step is large if it removes at least one part in this many. */
 const LARGE = 8;
 /** The number of other seeds with which a large step is tried. */
 const RESEEDED = 3;
@@ -12,14 +12,14 @@ export interface Shrunk {
   readonly plan: Plan;
   /** The number of plans that were tried. */
   readonly runs: number;
-  /** False if it had to stop while more could perhaps be left out. */
+  /** False if the budget ran out while the plan might still shrink. */
   readonly finished: boolean;
 }
 
 /**
- * Finds a small plan that still `fails`, by delta debugging (Zeller and Hildebrandt, TSE 2002): it leaves out
- * everything that the failure does not need, large pieces before small ones. `plan` itself must fail. `mayGoOn` decides
- * before each run whether to continue, given the number of runs so far.
+ * Finds a small plan that still `fails`, by delta debugging (Zeller and Hildebrandt, TSE 2002): it removes everything
+ * that the failure does not need, large chunks before small ones. `plan` itself must fail. `mayGoOn` decides before
+ * each run whether to continue, given the number of runs so far.
  */
 export function shrink(plan: Plan, fails: (plan: Plan) => boolean, mayGoOn: (runs: number) => boolean): Shrunk {
   const search = new Search(plan, fails, mayGoOn);
@@ -64,7 +64,7 @@ class Search {
     }
   }
 
-  /** Leaves out all actions of one kind at once. */
+  /** Removes all actions of one kind at a time. */
   dropKinds(): void {
     for (const kind of new Set(this.best.actions.map(({ action }) => action.kind))) {
       this.#take({ ...this.best, actions: this.best.actions.filter(({ action }) => action.kind !== kind) });
@@ -72,8 +72,8 @@ class Search {
   }
 
   /**
-   * Leaves out members of a list, and everything that names them: all, halves, and so on down to single ones, the last
-   * first.
+   * Removes elements of a list, and everything that refers to them: all, halves, and so on down to single ones, the
+   * last first.
    */
   thin(list: 'clients' | 'replicas' | 'actions'): void {
     const before = this.best[list].length;

@@ -24,7 +24,7 @@ import { SqlClient } from './sqlite/sql-client.js';
 
 /** Milliseconds that the client waits for one replica. */
 const TIMEOUT_MS = 1_000;
-/** The most operations that wait. More are left out, since a person who waits does not go on asking. */
+/** The most queued operations. Further ones are dropped, since a blocked user stops sending requests. */
 const WAITING_MAX = 8;
 
 /** Error codes that a client may get, whatever the faults, besides those that leave a write in doubt. */
@@ -42,12 +42,12 @@ export interface SimClientParts {
   readonly expiries: ExpiryCheck;
   readonly network: ReplicaNetwork;
   readonly machines: () => readonly SimMachine[];
-  /** The parts of the client that asks the group; null if the replicas are none. */
+  /** The dependencies of the group client; null if the run has no group. */
   readonly group: Pick<GroupClientParts, 'observer' | 'random'> | null;
 }
 
 /**
- * A client of the simulated world: the real client, which does one operation after the other. Its answers are recorded.
+ * A client of the simulated world: the real client, which executes one operation at a time. Its results are recorded.
  */
 export class SimClient {
   readonly host: ReplicaHost;
@@ -58,7 +58,7 @@ export class SimClient {
   refusal: string | null = null;
   readonly #parts: SimClientParts;
   readonly #client: Client;
-  /** Asks the group, beside the operations on the store; null if there is no group. */
+  /** Runs the group operations, concurrently with those on the store; null if there is no group. */
   readonly group: GroupClient | null;
   readonly sql: SqlClient | null;
   readonly #calls: MemberCalls | null;
@@ -72,12 +72,12 @@ export class SimClient {
   #answeredBy: SimMachine | null = null;
   #clientTime = 0;
   #isUncertain = false;
-  /** True if the operation was sent again after such an attempt. */
+  /** True if the operation was retried after such an attempt. */
   #isRepeated = false;
   /** The time at which the write in progress was first sent; null if it was not. */
   #sentAt: number | null = null;
   #copiesBefore = 0;
-  /** The number of reads of several keys so far. */
+  /** The number of multi-key reads so far. */
   #together = 0;
 
   constructor(parts: SimClientParts) {
@@ -113,8 +113,8 @@ export class SimClient {
   }
 
   /**
-   * Reads a known key twice, since the first attempt may use a dead connection. These reads come after all waiting
-   * operations, so `refusal` then tells of them.
+   * Reads a known key twice, since the first attempt may use a dead connection. These reads follow all queued
+   * operations, so `refusal` then reflects them.
    */
   probe(): void {
     const [key] = this.keys;
@@ -164,7 +164,7 @@ export class SimClient {
   }
 
   #end(): void {
-    // The next operation begins in another step. Otherwise a client that is refused at once would go on forever.
+    // The next operation starts in a new step. Otherwise a client that is refused synchronously would loop forever.
     this.host.process.soon(() => {
       this.#isBusy = false;
       this.#next();
@@ -196,7 +196,7 @@ export class SimClient {
   }
 
   #noteEnd(action: ClientAction, { outcome, repeated }: WriteEvent): void {
-    // The time to live of a write that was sent again may have begun with an earlier attempt.
+    // The time to live of a retried write may have started with an earlier attempt.
     if (outcome !== 'accepted' || repeated === true || this.#answeredBy === null) return;
     this.#parts.expiries.accepted(action, this.#answeredBy);
   }
@@ -251,7 +251,8 @@ export class SimClient {
   }
 
   /**
-   * True if the network repeated a request of the operation. The copy may be accepted after the original was refused.
+   * True if the network duplicated a request of the operation. The duplicate may be accepted after the original was
+   * refused.
    */
   get #isDoubled(): boolean {
     return this.host.copies > this.#copiesBefore;
@@ -270,7 +271,7 @@ export class SimClient {
   }
 
   /**
-   * Checks that a write which may have been accepted is not sent again after the retry window, when replicas may have
+   * Checks that a write which may have been accepted is not retried after the retry window, when replicas may have
    * forgotten it.
    */
   #checkWindow(): void {

@@ -50,7 +50,7 @@ export interface SimMachineParts {
   readonly maxDriftMs: number | null;
   readonly limits: SimLimits;
   readonly checksum: (bytes: Uint8Array) => number;
-  /** Batches that are lies, each with a description of the lie. */
+  /** The falsified batches, each with a description. */
   readonly lies: WeakMap<object, string>;
   /** Returns the machines to which this one must be linked. */
   readonly peers: () => readonly SimMachine[];
@@ -58,13 +58,13 @@ export interface SimMachineParts {
   readonly links: () => readonly ReplicaHost[];
   /** True if the replica maintains its links itself. */
   readonly keepsLinks: boolean;
-  /** The group in which the replica takes part, beside its store; null: none. */
+  /** The replica's group; null: none. */
   readonly group: Pick<SimGroupSpec, 'order' | 'limits'> | null;
-  /** Makes the SQL databases of a disk; null: the group keeps none. */
+  /** Creates the SQL databases of a disk; null: the group has none. */
   readonly makeDatabases: ((seed: number) => SimDatabases) | null;
-  /** True if the group can do without the data of this machine. */
+  /** True if the group survives the loss of this machine's data. */
   readonly mayLoseGroup: (machine: SimMachine) => boolean;
-  /** Called when the process has ended by itself. */
+  /** Called when the process has exited unexpectedly. */
   readonly onDeath: (machine: SimMachine) => void;
   /** Called when the replica logs an error with this code. */
   readonly onNoticed: (machine: SimMachine, code: string, message: string) => void;
@@ -96,8 +96,8 @@ export interface Claims {
 }
 
 /**
- * A simulated machine with a disk, on which the process of a replica starts and ends. The process runs the real driver,
- * core and storage.
+ * A simulated machine with a disk, on which a replica process starts and stops. The process runs the real driver, core
+ * and storage.
  */
 export class SimMachine {
   readonly id: ReplicaId;
@@ -106,15 +106,15 @@ export class SimMachine {
   /** The highest incarnation that any data of this id ever had. */
   incarnationsUsed = 1;
   /**
-   * True if the data directory is a copy, as its mark shows. It is opened only under a new incarnation. Copies with the
-   * mark of the original, such as of a whole machine, are noticed only by their peers, and only after they have given
-   * stamps. So no client knows of a clone.
+   * True if the data directory is marked as a copy. It is opened only under a new incarnation. Copies with the
+   * original's mark, such as of a whole machine, are detected only by their peers, and only after they have assigned
+   * stamps. So no client connects to a clone.
    */
   isCopied = false;
   /** The protocol version from its next start on. */
   protocol: number;
   liesUntil = 0;
-  /** Its own data, while it runs on other data; else null. */
+  /** Its own data directory, while it runs on another one; else null. */
   #aside: OwnData | null = null;
   /** The copy of the data directory that `keepBackup` made; null if there is none. */
   backup: { readonly disk: SimDisk; readonly groupDisk: SimGroupDisk; readonly incarnation: number } | null = null;
@@ -122,7 +122,7 @@ export class SimMachine {
   readonly #isClone: boolean;
   #isTwin = false;
   #disk: SimDisk;
-  /** The part of the data directory that a member of a group keeps. */
+  /** The group's part of the data directory. */
   #groupDisk: SimGroupDisk;
   /** True if that part is a copy of an earlier state. */
   #isGroupCopied = false;
@@ -137,7 +137,7 @@ export class SimMachine {
   #links: StoredLinks = NO_LINKS;
   #lastLife = 0;
 
-  /** `original` is the machine that it copies at the beginning. */
+  /** `original` is the machine to clone. */
   constructor(parts: SimMachineParts, host: ReplicaHost, original?: SimMachine) {
     this.#parts = parts;
     this.#isClone = original !== undefined;
@@ -151,7 +151,7 @@ export class SimMachine {
     this.#groupDisk = this.#newGroupDisk();
   }
 
-  /** The part that the replica takes in a group; null unless its process runs, and takes part in one. */
+  /** Null unless the process runs and has a group. */
   get group(): ServedGroup | null {
     return this.#life?.group ?? null;
   }
@@ -164,19 +164,19 @@ export class SimMachine {
     return status;
   }
 
-  /** The number under which its disk holds a member; null if it holds none. */
+  /** The member number on its disk; null if there is none. */
   get groupNumber(): number | null {
     const identity = this.#groupDisk.identity();
-    // Dormant data takes no part in the group until the operator replaces its member.
+    // Dormant data stays out of the group until the operator replaces its member.
     return identity === null || identity.dormant !== undefined ? null : identity.number;
   }
 
-  /** True if its part in the group may not be readable, or is a copy that counts for nothing. */
+  /** True if its group data may be unreadable, or is a copy that cannot count towards a quorum. */
   get isGroupDamaged(): boolean {
     return this.#groupDisk.isDamaged || this.#isGroupCopied;
   }
 
-  /** Starts the process again without its part in the group. */
+  /** Restarts the process without its group data. */
   forgetGroup(): void {
     this.end('kill');
     this.#groupDisk = this.#newGroupDisk();
@@ -231,7 +231,7 @@ export class SimMachine {
     return failure;
   }
 
-  /** Ends the process. With `power` the machine also loses all data that it had not stored. */
+  /** Kills the process. With `power` the machine also loses all unsynced data. */
   end(how: 'kill' | 'power'): void {
     this.#life = null;
     this.host.end(how);
@@ -247,7 +247,7 @@ export class SimMachine {
     if (life !== null) this.host.process.run(() => step(life.driver));
   }
 
-  /** The peers that the process is given at each start, with their addresses at the first. */
+  /** The peers that the process is given at each start, with the addresses that they had at the first. */
   get #named(): readonly Peer[] {
     for (const { name, address } of this.#parts.links()) {
       if (!this.#peers.has(name)) this.#peers.set(name, { id: name as ReplicaId, address });
@@ -284,7 +284,7 @@ export class SimMachine {
     return this.#disk;
   }
 
-  /** Lets a fault of its disk take effect. */
+  /** Injects a disk fault. */
   disturbDisk(fault: DiskFault): void {
     this.#disk.do(fault);
     const { directory } = this.#groupDisk;
@@ -296,7 +296,7 @@ export class SimMachine {
     else if (fault.kind === 'fail' && fault.call !== 'commit') directory.failAt(fault.call, fault.nth, fault.lasting);
   }
 
-  /** Ends all faults of its disks, also of its own while it runs on other data. */
+  /** Clears all disk faults, including those of a data directory that is set aside. */
   mendDisk(): void {
     this.#disk.mend();
     this.#groupDisk.heal();
@@ -333,7 +333,7 @@ export class SimMachine {
     return true;
   }
 
-  /** True while it runs on other data than its own. */
+  /** True while it runs on a data directory other than its own. */
   get isAside(): boolean {
     return this.#aside !== null;
   }
@@ -365,7 +365,7 @@ export class SimMachine {
     this.#found();
   }
 
-  /** Makes it another replica that has the same id by mistake. Call it only before the first start. */
+  /** Turns it into a separate replica that has the same id by mistake. Call it only before the first start. */
   becomeTwin(): void {
     this.#isTwin = true;
     this.#found();
@@ -377,7 +377,7 @@ export class SimMachine {
     this.incarnationsUsed = Math.max(this.incarnationsUsed, this.incarnation);
   }
 
-  /** Gives the machine its own data again. Call it only while the process is down. */
+  /** Restores the machine's own data directory. Call it only while the process is down. */
   putBack(): void {
     if (this.#aside === null) return;
     const { disk, groupDisk, incarnation, lastLife, isCopied, links } = this.#aside;
@@ -471,8 +471,7 @@ export class SimMachine {
       settings,
       onShutdown: () => this.end('kill'),
       reincarnate: (done, latest) => {
-        if (this.#isClone)
-          return done(fail(new BaristaError('ERR_STORAGE', 'a clone is not to become another member')));
+        if (this.#isClone) return done(fail(new BaristaError('ERR_STORAGE', 'a clone must not become another member')));
         network.recorder.fault('renew');
         this.incarnationsUsed = Math.max(this.incarnationsUsed, latest);
         this.takeIncarnation();
@@ -495,14 +494,14 @@ export class SimMachine {
     keeper = this.#linkKeeper(driver, process, log);
   }
 
-  /** The disk cannot be read if the machine went down meanwhile. Then it starts again soon. */
+  /** The disk is unreadable if the machine has gone down meanwhile. It then restarts soon. */
   #openGroup(driver: Driver, isCopied: boolean): ServedGroup | null {
     const spec = this.#parts.group;
     if (spec === null) return null;
     const say = ({ code }: LogFields): void => {
       if (typeof code === 'string') this.#parts.network.recorder.code(code);
     };
-    // No fault changes the pages of a database, and a member that mends itself would hide a mistake.
+    // No fault changes the pages of a database, and self-repair would hide a bug.
     const warn = ({ code }: LogFields, message: string): void => {
       if (code === 'ERR_CORRUPT')
         this.#parts.network.recorder.failed(`databases of the group differ: ${this.id}: ${message}`);
@@ -545,8 +544,8 @@ export class SimMachine {
   }
 
   /**
-   * Returns the driver as a service. Answers to reads also carry the replica's claims, and answers to pulls may be
-   * lies.
+   * Returns the driver as a service. Replies to reads also carry the replica's claims, and replies to pulls may be
+   * Byzantine.
    */
   #service(driver: Driver, stalls: StallWatch, keeper: () => LinkKeeper | null): ReplicaService {
     return withAnswers<KvOperation, Uint8Array>(served(driver, stalls, keeper), {
@@ -602,17 +601,17 @@ export class SimMachine {
       const { what, said } = lieInAsking(request, origin, random);
       recorder.fault('lie-in-asking');
       pull(said, timeoutMs, (outcome) => {
-        // If the replica has taken another incarnation in the meantime, it does not know all stamps of the one before.
+        // If the replica has taken another incarnation meanwhile, it does not know all stamps of the previous one.
         const isSame = asked.origin === origin;
         if (outcome.ok && isSame) recorder.failed(`${asked.id} answered ${this.id}, which ${what}`);
-        // The liar drops the answer, which does not concern its real state.
+        // The Byzantine sender drops the reply, which does not match its real state.
         done(fail(new BaristaError('ERR_PROTOCOL', what)));
       });
     };
     return connection;
   }
 
-  /** Checks that the replica refuses false batches and that they change nothing. */
+  /** Checks that the replica rejects falsified batches, and that they change nothing. */
   #watchForLies(replica: Core): void {
     const { lies, network } = this.#parts;
     const { recorder } = network;
@@ -632,7 +631,7 @@ export class SimMachine {
   }
 }
 
-/** Returns the state that a lie could change for longer than the transfer in which it was told. */
+/** Returns the state that a falsified batch could change beyond its own transfer. */
 function stateOf(replica: Core): string {
   return `${replica.seen()} base ${replica.base} writes ${replica.logSize} retired ${replica.membership.retired}`;
 }

@@ -3,8 +3,8 @@ import type { CoreLimits } from '../../kv/core/limits.js';
 import type { Plan } from './plan.js';
 
 /**
- * Limits that a minute of simulation reaches: what happens from the thousandth write on happens from the third. The
- * number of bytes in a message stays as it is.
+ * Limits that a minute of simulation reaches: behaviour that starts at the thousandth write in production starts at the
+ * third. The message size is unchanged.
  */
 const SMALL_CORE: Partial<CoreLimits> = {
   aloneWritesMax: 64,

@@ -9,7 +9,7 @@ import type { Plan } from './plan.js';
 import { type RunPorts, type RunResult, runPlan } from './run.js';
 import { SIM_LIMITS } from './small-limits.js';
 
-/** A promise of Barista that did not hold. */
+/** A violated guarantee. */
 export interface Violation {
   /** The check that found it, or a short name of the failure if the run itself recorded it. */
   readonly check: string;
@@ -26,13 +26,13 @@ export interface Verdict {
   /** A hash over all events and their times. The same plan has the same hash. */
   readonly hash: string;
   readonly virtualMs: number;
-  /** The rounds of anti-entropy until all replicas agreed, after the faults had ended; null if they did not. */
+  /** The rounds of anti-entropy until the replicas converged, after the faults had ended; null if they did not. */
   readonly rounds: number | null;
   /** The operations of clients, counted by outcome. */
   readonly operations: Counts;
   /** The faults that took effect, counted by kind. */
   readonly faults: Counts;
-  /** The number of items that each check looked at. */
+  /** The number of items that each check examined. */
   readonly checked: Counts;
   /** One for each check that found any. */
   readonly violations: readonly Violation[];
@@ -79,8 +79,7 @@ export const judge: Judge = (plan, ports) => {
     onRan?.();
     report = checker.report();
   } catch (thrown) {
-    // The mistake may be Barista's, the simulator's, a check's or a merge procedure's. In any case this plan reproduces
-    // it.
+    // The bug may be in Barista, the simulator, a check or a merge procedure. In any case this plan reproduces it.
     const isMistake = thrown instanceof Error && !(thrown instanceof BaristaError);
     const message = isMistake ? `${thrown.stack}` : messageOf(thrown);
     return { ...CRASHED, violations: [{ check: slugOf(messageOf(thrown)), message, count: 1 }] };

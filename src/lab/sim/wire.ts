@@ -11,7 +11,7 @@ export interface Pace {
   readonly delayMs: number;
 }
 
-/** Called for each piece of a message that has gone through. `isPartial`: more follow. */
+/** Called for each transmitted packet of a message. `isPartial`: more follow. */
 export type OnPiece = (bytes: number, isPartial: boolean) => void;
 
 interface Message {
@@ -32,7 +32,7 @@ export class Wire {
   cloggedUntil = 0;
   /** The time of the last arrival. Messages that keep the order do not arrive earlier. */
   lastArrival = 0;
-  /** The speed; null: messages need no time for their bytes. */
+  /** Null: unlimited bandwidth. */
   pace: Pace | null = null;
   readonly #scheduler: Scheduler;
   /** The connections that have something to send. The first one has its turn. */
@@ -43,7 +43,7 @@ export class Wire {
     this.#scheduler = scheduler;
   }
 
-  /** Holds what arrives back for a while. It then arrives all at once. */
+  /** Delays all arrivals for a while, and then delivers them in a burst. */
   clog(forMs: number): void {
     this.cloggedUntil = Math.max(this.cloggedUntil, this.#scheduler.now + forMs);
   }

@@ -8,7 +8,7 @@ type ClientAction = Exclude<Extract<Action, { readonly client: string }>, GroupA
 export interface WorkloadParts {
   readonly random: Random;
   /**
-   * The random sequence for operations that read their key. It is separate, so that the rest of the run is the same
+   * The random sequence for read-modify-write operations. It is separate, so that the rest of the run is the same
    * without them.
    */
   readonly changing: Random;
@@ -171,8 +171,8 @@ function batched({ kind, client }: ClientAction, name: string, random: Random): 
 }
 
 /**
- * Replaces an action by one on a key with operations that read it. Some of these keys are only counted, some are only
- * appended to, some are sets that only grow, and some get all operations.
+ * Replaces an action with one on a key that has read-modify-write operations. Some of these keys are counters, some are
+ * append-only, some are grow-only sets, and some get all operations.
  */
 function changed(
   { kind, client }: { readonly kind: string; readonly client: string },

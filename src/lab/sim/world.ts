@@ -25,7 +25,7 @@ import type { SimDatabases } from './sqlite/sim-databases.js';
 /** The longest time, in milliseconds, until the operator reacts to a problem. */
 const OPERATOR_MS_MAX = 20_000;
 
-/** Derives the seed of all that concerns a group from that of the plan. */
+/** Derives the group's seed from that of the plan. */
 const GROUPING = 0x960c9;
 
 /** Actions that need the replica's own data directory. */
@@ -42,14 +42,14 @@ export interface WorldPorts {
   readonly makeDatabases?: ((seed: number) => SimDatabases) | undefined;
 }
 
-/** The machines, clients and network of a plan, and the operator who looks after them. */
+/** The machines, clients and network of a plan, and their simulated operator. */
 export class World {
   readonly scheduler = new Scheduler();
   readonly recorder: Recorder;
   readonly network: ReplicaNetwork;
   readonly machines = new Map<string, SimMachine>();
   readonly clients = new Map<string, SimClient>();
-  /** The ids of replicas, and the origins, that lost data which they may have held alone. */
+  /** The replica ids and origins that lost data of which they may have held the only copy. */
   readonly losers = new Set<string>();
   /** The time at which the operator last reacted to a problem. */
   operatorActedAt = 0;
@@ -65,9 +65,9 @@ export class World {
   /** Machines whose replica was fenced as a copy. The operator is about to restart them. */
   readonly #condemned = new Set<SimMachine>();
   readonly #doubles = new Set<SimMachine>();
-  /** The links that a later action of the plan makes. */
+  /** The links that a later action of the plan creates. */
   readonly #unmade: Set<string>;
-  /** The operator of the group; null if the replicas are none. */
+  /** The operator of the group; null if the run has no group. */
   readonly group: GroupOperator | null;
   readonly #groupObserver: GroupObserver;
   readonly #groupSpec: SimMachineParts['group'];
@@ -110,7 +110,7 @@ export class World {
     for (const client of this.clients.values()) client.relink();
   }
 
-  /** Does an action of the plan. Skips it if it is not possible at the moment. */
+  /** Executes an action of the plan, or skips it if it is currently impossible. */
   do(action: Action): void {
     if ('client' in action) {
       this.clients.get(action.client)?.do(action);
@@ -173,7 +173,7 @@ export class World {
     this.#life(machine, 'lost');
   }
 
-  /** Ends the clones and twins. */
+  /** Kills the clones and twins. */
   endDoubles(): void {
     for (const double of this.#doubles) double.end('kill');
     this.#doubles.clear();
@@ -446,7 +446,7 @@ export class World {
     });
   }
 
-  /** Has the operator handle a process that could not be started. */
+  /** Schedules the operator's response to a failed start. */
   #seeTo(machine: SimMachine, failure: BaristaError): void {
     this.recorder.code(failure.code);
     if (failure.code === 'ERR_COPIED') {

@@ -5,27 +5,27 @@ import { GroupModel, nodeName } from './model.js';
 import { findOrder } from './search.js';
 import { ALL_KEYS, placeOf, take, takeUnanswered, touched } from './step.js';
 
-/** How many ways are tried in which changes without an answer could explain one that does not fit. */
+/** The most combinations of unacknowledged changes that are tried to explain an unexpected result. */
 const TRIES_MAX = 2_000;
-/** The most operations for which all places of changes without an answer are tried. */
+/** The longest history for which every position of the unacknowledged changes is tried. */
 const SEARCHED_MAX = 2_000;
-/** How many operations before a wrong one are told. */
+/** The number of earlier operations that a violation lists. */
 const TOLD_MAX = 4;
 
-/** A change without an answer: it may take effect at any index after `after`, or at none. */
+/** An unacknowledged change. It may take effect at any index after `after`, or never. */
 interface Floating {
   readonly event: GroupChangeEvent;
   readonly after: number;
 }
 
-/** True if the change may have effects at several nodes. */
+/** True if the change may affect several nodes. */
 function isWhole({ event: { parts } }: Floating): boolean {
   return parts.length > 1 || parts.some(({ numbered }) => numbered === true);
 }
 
 /**
- * Checks a history whose answers carry their index in the log. It replays the operations in that order, and compares it
- * with real time: an operation that began after another one had ended stands behind it.
+ * Checks a history whose results carry their log index. It replays the operations in that order, and checks it against
+ * real time: an operation that began after another had ended must be ordered after it.
  */
 export function checkByIndex(events: readonly GroupHistoryEvent[], findings: Findings): void {
   const placed = events.filter(({ index }) => index !== undefined);
@@ -35,7 +35,7 @@ export function checkByIndex(events: readonly GroupHistoryEvent[], findings: Fin
   new Replay(placed, floating, findings).run();
 }
 
-/** Compares the order with real time. Returns the changes without an answer. */
+/** Checks the log order against real time. Returns the unacknowledged changes. */
 function checkTimes(
   events: readonly GroupHistoryEvent[],
   placed: readonly GroupHistoryEvent[],
@@ -62,26 +62,26 @@ function checkTimes(
   return floating;
 }
 
-/** False for reads that may be answered from an older state. */
+/** False for reads that may be stale. */
 function mustBeNew(event: GroupHistoryEvent): boolean {
   return event.type === 'groupChange' || event.at === 'current';
 }
 
-/** Carries out operations in their order, and compares the answers. */
+/** Replays the operations on the model in log order, and compares the results. */
 class Replay {
   readonly #placed: readonly GroupHistoryEvent[];
   readonly #findings: Findings;
   readonly #model = new GroupModel();
-  /** By the names that they touch. */
+  /** The unacknowledged changes, by the nodes that they touch. */
   readonly #floating = new Map<string, Set<Floating>>();
-  /** By name, the last change of the node, and by change the one before it. */
+  /** The last change of each node, and the predecessor of each change. */
   readonly #lastChange = new Map<string, GroupChangeEvent>();
   readonly #changeBefore = new Map<GroupChangeEvent, GroupChangeEvent>();
   readonly #unanswered: readonly Floating[];
-  /** The names of nodes on which one of several changes without an answer was taken to have had an effect. */
+  /** The nodes for which the replay has guessed which of several unacknowledged changes took effect. */
   readonly #guessed = new Set<string>();
   #triesLeft = 0;
-  /** The operations of the present index so far, and the model before them. No change can stand between them. */
+  /** The operations at the current index so far, and the model's mark before them. No change can come between them. */
   #together: GroupHistoryEvent[] = [];
   #markBefore = 0;
 
@@ -123,7 +123,7 @@ class Replay {
     this.#lastChange.set(name, event);
   }
 
-  /** Looks for changes without an answer that took effect before the operation, and explain its answer. */
+  /** Searches for unacknowledged changes that explain the operation's result by taking effect before it. */
   #explain(event: GroupHistoryEvent): boolean {
     if (this.#floating.size === 0) return false;
     this.#triesLeft = TRIES_MAX;
@@ -162,7 +162,7 @@ class Replay {
     return isTaken;
   }
 
-  /** The changes without an answer on which the answer may depend, also by way of each other. */
+  /** The unacknowledged changes on which the result may depend, directly or transitively. */
   #related(event: GroupHistoryEvent): readonly Floating[] {
     const found = new Set<Floating>();
     const names = new Set(touched(event));
@@ -178,9 +178,9 @@ class Replay {
   }
 
   /**
-   * Where several changes without an answer would explain what was seen, this replay takes one of them. One part of a
-   * change may have been replaced before anybody saw it. So all ways are tried before such a history is called
-   * wrong. If they are too many, the operation counts as one that was not looked at.
+   * If several unacknowledged changes explain a result, the replay picks one, and a part of a change may have been
+   * overwritten unobserved. So a full search runs before such a history is rejected. If that is too large, the
+   * operation counts as unchecked.
    */
   #isPossible(at: number): boolean {
     const event = this.#placed[at] as GroupHistoryEvent;
@@ -201,13 +201,13 @@ class Replay {
       let last = name === undefined ? undefined : this.#lastChange.get(name);
       for (; last !== undefined && before.length < TOLD_MAX; last = this.#changeBefore.get(last)) before.push(last);
       const history = before.map(describeEvent).join('; ');
-      const earlier = before.length === 0 ? '' : `. By the log these came before it, the last one first: ${history}`;
+      const earlier = before.length === 0 ? '' : `. These precede it in the log, latest first: ${history}`;
       return `${describeEvent(event)}, where ${expectedOf(this.#model, event)} was expected${earlier}`;
     });
     this.#adopt(event);
   }
 
-  /** Goes on from what was answered, so that one fault is told once. */
+  /** Continues from the observed result, so that one fault is reported once. */
   #adopt(event: GroupHistoryEvent): void {
     const { space } = event;
     const set = (path: string, value: string | undefined, version: number): void => {

@@ -6,13 +6,13 @@ import { GroupModel } from './model.js';
 import { findOrder } from './search.js';
 import { take, touched } from './step.js';
 
-/** How many operations of a longest order are told. */
+/** The number of operations of the longest linearization that a violation lists. */
 const TOLD_MAX = 5;
 
 /**
- * Checks that a group answered as if each operation took effect at one moment between its begin and its end. With the
- * indexes of all answers that takes time for each operation once. Without them an order is searched, which only small
- * histories allow: operations for which that takes too long are not counted as looked at.
+ * Checks that a group's history is linearizable. If all results carry a log index, that takes one pass. Otherwise it
+ * searches for a linearization, which is feasible only for small histories: operations whose search is abandoned count
+ * as unchecked.
  */
 export function checkGroup(events: readonly GroupHistoryEvent[], findings: Findings): void {
   const counted = events.filter(({ outcome }) => outcome !== 'failed');
@@ -26,7 +26,7 @@ export function checkGroup(events: readonly GroupHistoryEvent[], findings: Findi
   }
 }
 
-/** Divides operations into groups that have no node in common, since the answers of one do not depend on the others. */
+/** Partitions the operations into independent sets that share no node. */
 function apart(events: readonly GroupHistoryEvent[]): readonly (readonly GroupHistoryEvent[])[] {
   // A list of keys depends on all keys.
   const hasList = events.some((event) => event.type === 'groupRead' && event.below !== undefined);
@@ -53,7 +53,7 @@ function apart(events: readonly GroupHistoryEvent[]): readonly (readonly GroupHi
   return [...parts.values()];
 }
 
-/** Tells the longest order, and an operation that had to follow and cannot. */
+/** Describes the longest linearization, and an operation that must follow it but cannot. */
 function describeDeadEnd(events: readonly GroupHistoryEvent[], order: readonly GroupHistoryEvent[]): string {
   const model = new GroupModel();
   for (const event of order) take(model, event);
@@ -63,5 +63,5 @@ function describeDeadEnd(events: readonly GroupHistoryEvent[], order: readonly G
   const expected = `${describeEvent(next)}, where ${expectedOf(model, next)} was expected`;
   if (order.length === 0) return expected;
   const before = order.slice(-TOLD_MAX).map(describeEvent).join('; ');
-  return `${expected}. No order explains all answers. The longest one ends with this: ${before}`;
+  return `${expected}. No order explains all results. The longest one ends with: ${before}`;
 }

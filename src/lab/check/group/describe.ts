@@ -2,7 +2,7 @@ import { quoted } from '../describe.js';
 import type { GroupChangeEvent, GroupHistoryEvent, GroupPart, GroupReadEvent } from './events.js';
 import { type GroupModel, nodeName } from './model.js';
 
-/** Says what was asked, by whom, when, and what the answer was. */
+/** Describes an operation: the request, the client, the times and the result. */
 export function describeEvent(event: GroupHistoryEvent): string {
   const { client, begin, end, index } = event;
   const asked = event.type === 'groupRead' ? describeRead(event) : event.parts.map(describePart).join(', ');
@@ -50,7 +50,7 @@ function shown({ outcome, value, version, below }: GroupReadEvent): string {
   return below === undefined ? node.trim() : `${node.trim()}, and below it ${listed(below)}`;
 }
 
-/** The most names of a list that a message has. */
+/** The most names that a message lists. */
 const LISTED_MAX = 10;
 
 function listed(names: readonly string[]): string {
@@ -59,7 +59,7 @@ function listed(names: readonly string[]): string {
   return `${[...names].sort().slice(0, LISTED_MAX).join(' ')}${more > 0 ? ` and ${more} more` : ''}`;
 }
 
-/** Says how a list differs from the one that was expected; nothing if it does not. */
+/** Describes how a list differs from the expected one; empty if it does not. */
 function differenceOf(there: readonly string[], told: readonly string[]): string {
   const lacking = there.filter((name) => !told.includes(name));
   const strange = told.filter((name) => !there.includes(name));
@@ -71,7 +71,7 @@ function differenceOf(there: readonly string[], told: readonly string[]): string
   return difference === '' ? '' : ` (the answer ${difference})`;
 }
 
-/** Says what the answer should have been. The model is as it was before the operation. */
+/** Describes the expected result. The model must be in the state before the operation. */
 export function expectedOf(model: GroupModel, event: GroupHistoryEvent): string {
   if (event.type === 'groupRead') {
     const { space, path, below } = event;

@@ -1,27 +1,27 @@
 import type { GroupChangeEvent, GroupPart, GroupReadEvent, GroupSpace } from './events.js';
 
-/** A node as the model has it. Equal nodes may be different objects. */
+/** A node of the model. Equal nodes may be different objects. */
 export interface ModelNode {
   readonly value: string;
   readonly version: number;
-  /** The client whose session the node ends with; null if it stays. */
+  /** The client whose session owns an ephemeral node; null for a permanent one. */
   readonly owner: string | null;
   /** The number of that session among those of the client: the first is 1. */
   readonly session: number;
-  /** How many numbered nodes were created below. */
+  /** The number of sequential children created so far. */
   readonly numbered: number;
 }
 
-/** The answer that the model gives to a change. */
+/** The model's result for a change. */
 export type ModelAnswer = Pick<GroupChangeEvent, 'nodes' | 'fault'>;
 
-/** A session of a client. It may end at any time without anybody being told. */
+/** A client's session. It may expire unobserved at any time. */
 interface ModelSession {
   readonly number: number;
   readonly isOpen: boolean;
 }
 
-/** The result of one part. `why` says why it cannot be made, and `version` is then that of the node in the way. */
+/** The result of one part. If it fails, `why` is the reason, and `version` that of the conflicting node. */
 interface Made {
   readonly path?: string;
   readonly version: number;
@@ -32,27 +32,24 @@ const ROOT: ModelNode = { value: '', version: 1, owner: null, session: 0, number
 const NONE: ModelSession = { number: 0, isOpen: false };
 const DIGITS = 10;
 
-/** Names a node in both spaces together. */
+/** A node name that is unique across both spaces. */
 export function nodeName(space: GroupSpace, path: string): string {
   return space === 'tree' ? path : `k${path}`;
 }
 
-/** The name of the node above one of the tree. */
+/** The parent of a tree node. */
 export function above(name: string): string {
   return name.slice(0, Math.max(1, name.lastIndexOf('/')));
 }
 
-/**
- * The tree and the keys of a group as its documentation has them, without a log, a network or a disk. All that it does
- * can be taken back.
- */
+/** A sequential model of a group's tree and keys, as documented. Every change can be rolled back. */
 export class GroupModel {
   readonly #nodes = new Map<string, ModelNode>([['/', ROOT]]);
   readonly #below = new Map<string, Set<string>>();
   readonly #sessions = new Map<string, ModelSession>();
-  /** By client, the nodes that end with its session. */
+  /** The ephemeral nodes of each client. */
   readonly #owned = new Map<string, Set<string>>();
-  /** The names of all keys, ascending; null if they must be sorted anew. */
+  /** The sorted names of all keys; null if they must be sorted again. */
   #keys: readonly string[] | null = [];
   #undo: (() => void)[] = [];
 
@@ -64,7 +61,7 @@ export class GroupModel {
     return this.#sessions.get(client)?.isOpen === true;
   }
 
-  /** The names right below a node of the tree, or the keys that begin with a text, in no particular order. */
+  /** The children of a tree node, or the keys with a prefix, in no particular order. */
   below(space: GroupSpace, path: string): readonly string[] {
     if (space === 'tree') return [...(this.#below.get(path) ?? [])];
     const keys = this.#sortedKeys();
@@ -87,7 +84,7 @@ export class GroupModel {
     return this.#keys;
   }
 
-  /** Where `takeBack` returns to. */
+  /** A savepoint for `takeBack`. */
   get mark(): number {
     return this.#undo.length;
   }
@@ -96,12 +93,12 @@ export class GroupModel {
     while (this.#undo.length > mark) this.#undo.pop()?.();
   }
 
-  /** Forgets how to take back anything so far. */
+  /** Discards the undo log. */
   settle(): void {
     this.#undo = [];
   }
 
-  /** Makes a change as a whole, or refuses it. */
+  /** Applies a change atomically, or rejects it. */
   change({ client, space, parts }: Pick<GroupChangeEvent, 'client' | 'space' | 'parts'>): ModelAnswer {
     const mark = this.mark;
     const nodes: [string, number][] = [];
@@ -121,7 +118,7 @@ export class GroupModel {
     return this.#sessions.get(client)?.number ?? 0;
   }
 
-  /** Ends the sessions of a client up to this number, and their nodes. */
+  /** Closes a client's sessions up to this number, and removes their nodes. */
   end(client: string, upTo = this.sessionOf(client)): void {
     const session = this.#sessions.get(client) ?? NONE;
     if (session.isOpen && session.number <= upTo) this.#setSession(client, { ...session, isOpen: false });
@@ -222,7 +219,7 @@ export class GroupModel {
   }
 }
 
-/** True if a read shows what the model has. Fields that the event lacks say nothing. */
+/** True if a read matches the model. Fields that the event lacks are not compared. */
 export function isShown(model: GroupModel, read: GroupReadEvent): boolean {
   const { space, path, outcome, value, version, below } = read;
   const node = model.node(nodeName(space, path));
@@ -234,7 +231,7 @@ export function isShown(model: GroupModel, read: GroupReadEvent): boolean {
   return there.size === below.length && below.every((name) => there.has(name));
 }
 
-/** True if the group gave the answer that the model gives. */
+/** True if the group's result matches the model's. */
 export function isAnswer({ nodes, fault }: ModelAnswer, event: GroupChangeEvent): boolean {
   if (event.outcome === 'refused') {
     const [why, at, version] = event.fault ?? [];

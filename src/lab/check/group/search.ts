@@ -2,25 +2,24 @@ import type { GroupHistoryEvent } from './events.js';
 import { GroupModel } from './model.js';
 import { placeOf, takeAfterEnds, takePlainly, takeUnanswered } from './step.js';
 
-/** How many steps a search takes before it gives up. */
+/** The step limit of a search. */
 const STEPS_MAX = 200_000;
 
 export interface SearchOptions {
-  /** True to place operations only in the order of their indexes. */
+  /** True to linearize operations only in the order of their log indexes. */
   readonly inOrderOfIndex?: boolean;
   readonly stepsMax?: number;
 }
 
 export type SearchResult =
   | { readonly kind: 'found'; readonly order: readonly GroupHistoryEvent[] }
-  /** `order` is the longest one that explains its answers. No other operation fits behind it. */
+  /** `order` is the longest valid prefix. No other operation can follow it. */
   | { readonly kind: 'none'; readonly order: readonly GroupHistoryEvent[] }
   | { readonly kind: 'undecided' };
 
 /**
- * Looks for an order of the operations that explains all answers, and in which each operation stands between its begin
- * and its end: Wing and Gong, _Testing and Verifying Concurrent Objects_ (1993), with a memory of the states that led
- * nowhere (Lowe, _Testing for Linearizability_, 2017).
+ * Searches for a linearization of the operations: Wing and Gong, _Testing and Verifying Concurrent Objects_ (1993),
+ * with memoization of dead ends (Lowe, _Testing for Linearizability_, 2017).
  */
 export function findOrder(events: readonly GroupHistoryEvent[], options: SearchOptions = {}): SearchResult {
   return new Search(events, options).run();
@@ -28,12 +27,12 @@ export function findOrder(events: readonly GroupHistoryEvent[], options: SearchO
 
 interface Item {
   readonly event: GroupHistoryEvent;
-  /** Reads that may be old have no begin. */
+  /** Minus infinity for a read that may be stale. */
   readonly begin: number;
-  /** A change without an answer has no end, and need not take effect. */
+  /** Infinity for an unacknowledged change, which need not take effect. */
   readonly end: number;
   readonly isOptional: boolean;
-  /** Its place in the order of indexes; null if that does not count. */
+  /** Its position in log order; null if that is not enforced. */
   readonly rank: number | null;
   isDone: boolean;
 }
@@ -46,7 +45,7 @@ class Search {
   #longest: readonly GroupHistoryEvent[] = [];
   #stepsLeft: number;
   #rank = 0;
-  /** By rank, the index. */
+  /** The log index of each rank. */
   readonly #indexes: readonly number[];
 
   constructor(events: readonly GroupHistoryEvent[], { inOrderOfIndex = false, stepsMax = STEPS_MAX }: SearchOptions) {
@@ -76,7 +75,7 @@ class Search {
     return this.#stepsLeft < 0 ? { kind: 'undecided' } : { kind: 'none', order: this.#longest };
   }
 
-  /** Places one more operation, and all after it. Returns false if there is no way. */
+  /** Linearizes the remaining operations. Returns false if that is impossible. */
   #goOn(): boolean {
     if (this.#items.every((item) => item.isDone || item.isOptional)) return true;
     if (this.#order.length > this.#longest.length) this.#longest = [...this.#order];
@@ -92,7 +91,7 @@ class Search {
       const hasEffect = this.#model.mark > mark || (item.rank !== null && this.#hasRoom);
       if (this.#place(item)) return true;
       this.#model.takeBack(mark);
-      // The same operations could follow with this one placed before them.
+      // An operation without effect can always go first, so no other choice can succeed.
       if (isPlain && !hasEffect) return false;
     }
     return false;
@@ -113,12 +112,12 @@ class Search {
     return false;
   }
 
-  /** False if the next operation has the index of the last one: then nothing stands between them. */
+  /** False if the next operation has the same index as the last one, so that nothing can come between them. */
   get #hasRoom(): boolean {
     return this.#indexes[this.#rank] !== (this.#indexes[this.#rank - 1] ?? 0);
   }
 
-  /** The operations that may be next: none that is not placed ended before they began. */
+  /** The candidates for the next position: no pending operation ended before they began. */
   #next(): readonly Item[] {
     const next: Item[] = [];
     const hasRoom = this.#hasRoom;

@@ -1,23 +1,23 @@
 import type { GroupChangeEvent, GroupHistoryEvent } from './events.js';
 import { above, type GroupModel, isAnswer, isShown, nodeName } from './model.js';
 
-/** The place of an operation in the order that its index gives it: a read stands behind the change of that index. */
+/** The sort key of an operation in log order. A read follows the change with the same index. */
 export function placeOf({ type, index = 0 }: GroupHistoryEvent): number {
   return 2 * index + (type === 'groupRead' ? 1 : 0);
 }
 
 /**
- * Lets an operation take effect in the model if its answer is the one that the model gives. Else it returns false, and
- * the model is as it was. Sessions may have ended before, without anybody being told.
+ * Applies an operation to the model if its result matches the model's. Otherwise it returns false, and leaves the model
+ * unchanged. Sessions may expire first.
  */
 export function take(model: GroupModel, event: GroupHistoryEvent): boolean {
   return takePlainly(model, event) || takeAfterEnds(model, event);
 }
 
-/** The same while no session ends. */
+/** The same, without expiring any session. */
 export function takePlainly(model: GroupModel, event: GroupHistoryEvent): boolean {
   if (event.type === 'groupRead') return isShown(model, event);
-  // The limit on bytes depends on all that a group holds.
+  // The byte limit depends on all data of the group, which the model may not know.
   if (event.fault?.[0] === 'full') return true;
   const { mark } = model;
   const answer = model.change(event);
@@ -26,10 +26,10 @@ export function takePlainly(model: GroupModel, event: GroupHistoryEvent): boolea
   return false;
 }
 
-/** The most sessions whose ends are tried together to explain the answer to a change. */
+/** The most sessions that are expired in combination to explain a change's result. */
 const ENDED_MAX = 3;
 
-/** The same after as few sessions as possible have ended. */
+/** The same, after expiring as few sessions as possible. */
 export function takeAfterEnds(model: GroupModel, event: GroupHistoryEvent): boolean {
   const sessions = sessionsIn(model, event);
   // A read shows which nodes are gone.
@@ -40,7 +40,7 @@ export function takeAfterEnds(model: GroupModel, event: GroupHistoryEvent): bool
   return sessions.length > ENDED_MAX && takeAfter(model, event, sessions, sessions.length);
 }
 
-/** Tries it after `count` of the sessions have ended. */
+/** Tries every way to expire `count` of the sessions first. */
 function takeAfter(model: GroupModel, event: GroupHistoryEvent, sessions: readonly Session[], count: number): boolean {
   if (count === 0) return takePlainly(model, event);
   for (let at = 0; at + count <= sessions.length; at++) {
@@ -53,16 +53,16 @@ function takeAfter(model: GroupModel, event: GroupHistoryEvent, sessions: readon
   return false;
 }
 
-/** Lets a change without an answer take effect. False if it has none just here. */
+/** Applies an unacknowledged change. Returns false if it has no effect in this state. */
 export function takeUnanswered(model: GroupModel, event: GroupChangeEvent): boolean {
   const { mark } = model;
   return model.change(event).nodes !== undefined && model.mark > mark;
 }
 
-/** A session: the client, and which of its sessions it is. */
+/** A client, and the number of one of its sessions. */
 type Session = readonly [client: string, number: number];
 
-/** The sessions that may have ended, as far as that could explain the answer. With one end all before it of a client. */
+/** The sessions whose expiry could explain the result. Expiring one expires the client's earlier ones too. */
 function sessionsIn(model: GroupModel, event: GroupHistoryEvent): readonly Session[] {
   const sessions = new Map<string, number>();
   const ask = (name: string): void => {
@@ -83,7 +83,7 @@ function sessionsIn(model: GroupModel, event: GroupHistoryEvent): readonly Sessi
     if (path === undefined) continue;
     ask(nodeName(event.space, path));
     if (event.space === 'tree') ask(above(path));
-    // A node with others below it cannot be removed.
+    // A node with children cannot be removed.
     if (kind === 'remove') askBelow(path, new Set());
   }
   const own = [event.client, model.sessionOf(event.client)] as const;
@@ -91,12 +91,12 @@ function sessionsIn(model: GroupModel, event: GroupHistoryEvent): readonly Sessi
   return model.hasSession(event.client) && !isOwnNamed ? [...sessions, own] : [...sessions];
 }
 
-/** The names of the nodes on which an answer depends, or that a change may change. */
+/** The nodes that an operation reads or may change. */
 export function touched(event: GroupHistoryEvent): readonly string[] {
   const paths = event.type === 'groupRead' ? [event.path] : event.parts.map(({ path }) => path);
   const names = new Set<string>();
   for (const path of paths) {
-    // A change of a session concerns all that it owns.
+    // Opening or closing a session affects all its nodes.
     if (path === undefined) names.add(SESSIONS);
     else {
       const name = nodeName(event.space, path);
@@ -109,7 +109,7 @@ export function touched(event: GroupHistoryEvent): readonly string[] {
   return [...names];
 }
 
-/** Stands for the sessions of all clients. */
+/** A pseudo-node for the sessions of all clients. */
 const SESSIONS = '*sessions';
-/** Stands for every key, as a list of keys depends on all. */
+/** A pseudo-node for all keys, on which a list of keys depends. */
 export const ALL_KEYS = '*keys';

@@ -4,9 +4,8 @@ import { Graph } from './graph.js';
 import { Lists } from './lists.js';
 
 /**
- * Checks that transactions took effect one after the other, each between its begin and its end. Lists show the order of
- * their changes (Kingsbury and Alvaro, _Elle_, 2020), so no order needs to be searched: there is one unless the
- * transactions that must come before each other form a cycle.
+ * Checks strict serializability. Lists reveal the order of their appends (Kingsbury and Alvaro, _Elle_, 2020), so no
+ * search is needed: a serial order exists unless the dependency graph has a cycle.
  */
 export function checkTransactions(events: readonly TransactionEvent[], findings: Findings): void {
   if (events.length === 0) return;
@@ -38,11 +37,13 @@ export function checkTransactions(events: readonly TransactionEvent[], findings:
 
 type Put = (before: TransactionEvent | undefined, after: TransactionEvent | undefined) => void;
 
-/** A change comes behind the one before it, and a read between the changes that it shows and those that it does not. */
+/**
+ * An append follows the previous one, and a read falls between the appends that it shows and those that it does not.
+ */
 function orderByLists({ orders, writers, reads }: Lists, counted: readonly TransactionEvent[], put: Put): void {
   const writerAt = (list: string, place: number): TransactionEvent | undefined =>
     writers.get(orders.get(list)?.[place] ?? '');
-  /** By list, the changes that no read has shown. They come behind all reads. */
+  /** By list, the appends that no read has shown. They follow all reads. */
   const unseen = new Map<string, TransactionEvent[]>();
   for (const event of counted) {
     for (const step of event.steps) {
@@ -59,7 +60,7 @@ function orderByLists({ orders, writers, reads }: Lists, counted: readonly Trans
   }
 }
 
-/** Each comes behind all that ended before it began. A read that may be old comes only behind the changes of its client. */
+/** Each transaction follows all that ended before it began. A stale read follows only its own client's writes. */
 function orderByTime(
   events: readonly TransactionEvent[],
   graph: Graph,
@@ -84,7 +85,7 @@ function orderByTime(
   }
 }
 
-/** Changes come in the order of their indexes, and a read comes behind all changes up to its own. */
+/** Writes are ordered by log index, and a read follows all writes up to its index. */
 function orderByIndex(
   events: readonly TransactionEvent[],
   graph: Graph,
@@ -96,7 +97,7 @@ function orderByIndex(
   let [before, after, last] = [graph.node(), graph.node(), -1];
   for (const event of placed) {
     const [node, place] = [nodes.get(event) as number, placeOf(event)];
-    // The changes of one index have no order among them.
+    // Writes with the same index are unordered.
     if (place !== last && isChange(event)) {
       before = after;
       after = graph.node();

@@ -1,4 +1,4 @@
-/** A directed graph whose nodes are numbers, given out one by one. */
+/** A directed graph with consecutively numbered nodes. */
 export class Graph {
   readonly #after: number[][] = [];
 
@@ -15,14 +15,14 @@ export class Graph {
     const left = this.#withoutBeginnings();
     const before = new Map<number, number>();
     for (const node of left) for (const next of this.#after[node] ?? []) if (left.has(next)) before.set(next, node);
-    // Every node that is left has one before it, so the way back ends in a cycle.
+    // Every remaining node has a predecessor, so walking backwards ends in a cycle.
     let [at] = left;
     if (at === undefined) return null;
     for (const passed = new Set<number>(); !passed.has(at); at = before.get(at) as number) passed.add(at);
     return this.#wayBackTo(at);
   }
 
-  /** The nodes that are in a cycle, or behind one. */
+  /** The nodes that are in a cycle, or reachable from one. */
   #withoutBeginnings(): Set<number> {
     const counts = new Uint32Array(this.#after.length);
     for (const nexts of this.#after) for (const next of nexts) counts[next] = (counts[next] ?? 0) + 1;
@@ -38,7 +38,7 @@ export class Graph {
     return left;
   }
 
-  /** The shortest way from a node of a cycle to itself. */
+  /** The shortest path from a node of a cycle to itself. */
   #wayBackTo(start: number): readonly number[] {
     const from = new Map<number, number>();
     const waiting = [start];

@@ -38,9 +38,9 @@ export class Lists {
       const wrong = known.has(item)
         ? `has ${item} twice`
         : writer === undefined
-          ? `has ${item}, which nobody appended`
+          ? `has ${item}, which no transaction appended`
           : writer.outcome === 'failed'
-            ? `has ${item}, and client ${writer.client} was told that this has no effect`
+            ? `has ${item}, though the transaction of client ${writer.client} failed`
             : null;
       if (wrong !== null) this.#findings.violated('serializable', () => `list ${list} ${wrong}`);
       known.add(item);
@@ -62,7 +62,7 @@ export class Lists {
     const isOwn =
       count >= 0 && items.every((item, i) => (i < count ? this.writers.get(item) !== reader : item === own[i - count]));
     if (!isOwn) {
-      const told = `client ${reader.client} saw ${items.join(', ') || 'nothing'} in list ${list}, which its transaction had appended ${own.join(', ') || 'nothing'} to`;
+      const told = `client ${reader.client} saw ${items.join(', ') || 'nothing'} in list ${list}, after its transaction had appended ${own.join(', ') || 'nothing'}`;
       this.#findings.violated('serializable', () => told);
       return;
     }

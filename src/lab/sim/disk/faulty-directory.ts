@@ -6,17 +6,14 @@ import type { LogDirectory, LogFile } from '../../../disk/log-directory.js';
 export type DirectoryCall = 'list' | 'read' | 'open' | 'truncate' | 'remove' | 'append' | 'sync';
 
 export interface FaultyDirectoryOptions {
-  /**
-   * The size of a sector, which the disk writes whole or not at all. The default is small, so that small files have
-   * many.
-   */
+  /** The size of a sector, which the disk writes atomically. The default is small, so that small files have many. */
   readonly sectorBytes?: number;
   /**
-   * When appends and syncs answer: before they return, when `answerNext` is called, or when the given function calls
+   * When appends and syncs complete: synchronously, when `answerNext` is called, or when the given function calls
    * `answer`.
    */
   readonly answers?: 'at once' | 'when told' | ((call: 'append' | 'sync', answer: () => void) => void);
-  /** Called in the same call in which the machine goes down. */
+  /** Called synchronously when the machine goes down. */
   readonly onDown?: () => void;
 }
 
@@ -26,23 +23,23 @@ export class PowerLoss extends Error {
 }
 
 /**
- * A directory in memory whose machine can lose power, be killed, fail and fill up. The same seed gives the same faults.
- * It keeps the system's cache, which readers see, apart from the disk, sector by sector:
+ * An in-memory directory that simulates power loss, kills, I/O errors and a full disk. The same seed gives the same
+ * faults. It models the page cache, which readers see, separately from the disk, sector by sector:
  *
  * - An append goes to the cache. Its sectors are dirty, and the file's new length is not stored yet.
- * - A sync that succeeds has stored the sectors that were dirty when it was called, and the length at that moment.
+ * - A successful sync stores the sectors that were dirty when it was called, and the length at that moment.
  * - `crash` stores any of the dirty sectors, and any length from the stored one to the cached one. The cache then shows
- *   what is on the disk. A sector that was never stored reads as zeros. So unsynced bytes come back short, torn
+ *   the disk's content. A sector that was never stored reads as zeros. So unsynced bytes come back short, torn
  *   anywhere, filled with zeros, or with sectors missing in any pattern. Synced bytes always come back.
- * - `kill` ends the process but not the machine. The cache stays, except for a part of an append in progress.
- * - A failed append leaves a part of its bytes. A failed sync forgets that some sectors are dirty, so the cache goes on
+ * - `kill` stops the process but not the machine. The cache stays, except for a part of an append in progress.
+ * - A failed append leaves a part of its bytes. A failed sync marks some dirty sectors as clean, so the cache keeps
  *   showing bytes that no later sync stores.
- * - `open` and `truncate` are durable when they return. `truncate` also stores everything that it leaves of the file,
- *   even sectors that a failed sync forgot. A crash may undo a removal until a later `open`.
+ * - `open` and `truncate` are durable when they return. `truncate` also stores the rest of the file, even sectors that
+ *   a failed sync dropped. A crash may undo a removal until a later `open`.
  *
- * After `crash` or `kill` the directory belongs to the next process. Files that were open must not be used, and calls
- * that were not answered never are. If the machine goes down in the middle of a call (`crashAt`), the caller still runs
- * to the end of its turn, as code does. `isDown` is then true, and messages that the caller sends do not count.
+ * After `crash` or `kill` the directory belongs to the next process. Files that were open must not be used, and pending
+ * calls never complete. If the machine goes down in the middle of a call (`crashAt`), the caller still runs to the end
+ * of its turn. `isDown` is then true, and messages that the caller sends do not count.
  */
 export class FaultyDirectory implements LogDirectory {
   /** The number of calls so far on the directory and its files, without `close`. */
@@ -58,7 +55,7 @@ export class FaultyDirectory implements LogDirectory {
   readonly #answers: 'at once' | 'when told' | ((call: 'append' | 'sync', answer: () => void) => void);
   readonly #onDown: () => void;
   readonly #files = new Map<string, StoredFile>();
-  /** Removed files that a crash may bring back. */
+  /** Removed files that a crash may restore. */
   readonly #removed = new Map<string, StoredFile>();
   #waiting: (() => void)[] = [];
   /** The append in progress. A part of its bytes may be lost when the process is killed. */
@@ -81,7 +78,7 @@ export class FaultyDirectory implements LogDirectory {
     return this.#isDown;
   }
 
-  /** The number of appends and syncs that have not answered. */
+  /** The number of pending appends and syncs. */
   get unanswered(): number {
     return this.#waiting.length;
   }
@@ -96,13 +93,13 @@ export class FaultyDirectory implements LogDirectory {
     this.#faults.push({ call, nth, lasting, code });
   }
 
-  /** Ends all failures, and the limit on space. */
+  /** Clears all failures, and the space limit. */
   heal(): void {
     this.#faults = [];
     this.capacityBytes = Number.POSITIVE_INFINITY;
   }
 
-  /** Lets the oldest waiting append or sync answer. Returns false if none waits. */
+  /** Completes the oldest pending append or sync. Returns false if there is none. */
   answerNext(): boolean {
     const answer = this.#waiting.shift();
     answer?.();
@@ -124,7 +121,7 @@ export class FaultyDirectory implements LogDirectory {
     this.#removed.clear();
   }
 
-  /** Ends the process, as kill -9 does. */
+  /** Simulates kill -9. */
   kill(): void {
     this.#endProcess();
   }
@@ -203,7 +200,7 @@ export class FaultyDirectory implements LogDirectory {
   truncate(name: string, length: number): void {
     const cut = (): void => {
       const file = this.#existing(name);
-      assert(length <= file.length, `${name} has ${file.length} bytes, and cannot be cut to ${length}`);
+      assert(length <= file.length, `${name} has ${file.length} bytes, and cannot be truncated to ${length}`);
       file.forgetAfter(length);
       file.storeAll();
     };
@@ -228,7 +225,7 @@ export class FaultyDirectory implements LogDirectory {
 
   /** Appends to a file, for `OpenFile`. */
   append(file: StoredFile, life: number, bytes: Uint8Array, done: Done<void>): void {
-    assert(this.#life === life, 'append to a file that a process of old had open');
+    assert(this.#life === life, 'append to a file that an earlier process opened');
     const length = file.length;
     const part = (): void => file.append(bytes.subarray(0, this.#random.below(bytes.length + 1)));
     let outcome = this.#called('append', part);
@@ -246,7 +243,7 @@ export class FaultyDirectory implements LogDirectory {
 
   /** Syncs a file, for `OpenFile`. */
   sync(file: StoredFile, life: number, done: Done<void>): void {
-    assert(this.#life === life, 'sync of a file that a process of old had open');
+    assert(this.#life === life, 'sync of a file that an earlier process opened');
     const stored = file.prepareSync();
     const outcome = this.#called('sync', () => {
       if (this.#isDown && this.#random.below(2) === 0) stored();
@@ -258,7 +255,7 @@ export class FaultyDirectory implements LogDirectory {
     });
   }
 
-  /** Makes a call and returns its outcome; null if the machine is down, so that the call is never answered. */
+  /** Makes a call and returns its outcome; null if the machine is down, so that the call never completes. */
   #called(call: DirectoryCall, inPart: () => void): Outcome<void> | null {
     try {
       this.#call(call, inPart, inPart);
@@ -350,7 +347,7 @@ class OpenFile implements LogFile {
   }
 }
 
-/** A file, in the system's cache and on the disk. */
+/** A file, in the page cache and on the disk. */
 class StoredFile {
   readonly #sectorBytes: number;
   #cache = new Uint8Array(256);

@@ -6,14 +6,17 @@ import { afterTime, compareRunPositions, type RunPosition } from '../../../kv/co
 import { SortedKeys } from '../../../kv/storage/sorted-keys.js';
 import type { RunWrites, Table, TableChanges } from '../../../kv/storage/table.js';
 
-/** A table in memory. Its commits are atomic, as the port requires. They end at once, or when a test ends them. */
+/**
+ * A table in memory. Its commits are atomic, as the port requires. They complete immediately, or when a test releases
+ * them.
+ */
 export class MemoryTable implements Table {
   readonly #entries = new Map<string, Uint8Array>();
   readonly #sortedKeys = new SortedKeys(this.#entries);
-  /** The writes of each place, by accept time and key. */
+  /** The writes of each origin ordinal, by accept time and key. */
   readonly #runs = new Map<number, SortedMap<RunPosition, string>>();
   #meta: Uint8Array | undefined;
-  /** Ends a commit in progress, if commits are held. */
+  /** Each function completes one held commit. */
   readonly held: (() => void)[] = [];
   holdCommits = false;
   /** Called for each commit that is held. */
@@ -81,7 +84,7 @@ export class MemoryTable implements Table {
     this.onHeld();
   }
 
-  /** Drops the commits that have not ended, as a crash does. */
+  /** Drops the pending commits, as a crash does. */
   crash(): void {
     this.held.length = 0;
   }

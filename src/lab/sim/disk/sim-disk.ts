@@ -22,7 +22,7 @@ export interface SimDiskParts {
   readonly limits: Partial<StorageLimits>;
   /** Called for each fault that took effect. */
   readonly onFault: (kind: string) => void;
-  /** Called in the same call in which power is lost. */
+  /** Called synchronously when power is lost. */
   readonly onDown: () => void;
 }
 
@@ -32,13 +32,13 @@ export class SimDisk {
   readonly #random: Random;
   readonly #directory: FaultyDirectory;
   readonly #table: MemoryTable;
-  /** True if the disk answers before a call returns. */
+  /** True if disk calls complete synchronously. */
   readonly #isQuick: boolean;
   readonly #limits: Partial<StorageLimits>;
   readonly #logOptions: { readonly sectorBytes: number; readonly segmentBytesMax: number };
   #process: SimProcess | null = null;
   #slowMs = 0;
-  /** The number of syncs that have not answered. */
+  /** The number of pending syncs. */
   #syncing = 0;
   /** Says which commits fail; null: none. */
   #commitFault: { nth: number; readonly lasting: boolean } | null = null;
@@ -83,7 +83,7 @@ export class SimDisk {
     return this.#syncing > 0;
   }
 
-  /** Opens the storage for a process. The disk's answers run as steps of that process. */
+  /** Opens the storage for a process. The disk's callbacks run as steps of that process. */
   open(process: SimProcess): DurableStorage<KvOperation> {
     this.#process = process;
     const { checksum } = this.#parts;
@@ -98,7 +98,7 @@ export class SimDisk {
     });
   }
 
-  /** Ends the use of the disk: the process has ended, or the machine has lost power. */
+  /** Releases the disk after the process has exited, or the machine has lost power. */
   end(how: 'kill' | 'power'): void {
     this.#process = null;
     this.#syncing = 0;
@@ -108,7 +108,7 @@ export class SimDisk {
     else this.#directory.crash();
   }
 
-  /** Copies the present content to another disk. */
+  /** Copies the current content to another disk. */
   copy(seed: number): SimDisk {
     return new SimDisk({ ...this.#parts, seed }, { directory: this.#directory, table: this.#table });
   }
@@ -134,7 +134,7 @@ export class SimDisk {
    * damaged, or nothing can be kept.
    */
   repair(): boolean {
-    // Faults that were planned for the ended process do not concern the repair.
+    // Faults that were planned for the exited process must not hit the repair.
     this.#directory.kill();
     const stored = {
       directory: this.#directory,
@@ -157,7 +157,7 @@ export class SimDisk {
     return true;
   }
 
-  /** Has an append or a sync answer when the disk is ready. */
+  /** Completes an append or a sync after the disk's latency. */
   answer(call: 'append' | 'sync', answer: () => void): void {
     if (this.#slowMs > 0) this.#parts.onFault('slow');
     else if (this.#isQuick || call === 'append') return answer();

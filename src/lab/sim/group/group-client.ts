@@ -10,16 +10,16 @@ import type { ReplicaHost } from '../replica-calls.js';
 import type { MemberCalls } from './member-calls.js';
 import type { GroupObserver } from './observer.js';
 
-/** The time limit of a call, and that of a change that is abandoned early, in milliseconds. */
+/** The timeout of a call, and that of a change that is abandoned early, in milliseconds. */
 const TIMEOUT_MS = 20_000;
 const SHORT_TIMEOUT_MS = 2_000;
 /** Milliseconds between two calls. */
 const PAUSE_MS = 100;
-/** One of so many changes is abandoned after the short time limit. Its outcome is then unknown. */
+/** One in this many changes is abandoned after the short timeout. Its outcome is then unknown. */
 const GIVEN_UP_ONE_OF = 40;
-/** The most operations that wait. More are left out. */
+/** The most queued operations. Further ones are dropped. */
 const WAITING_MAX = 8;
-/** A watch that hears nothing asks again after so many milliseconds. */
+/** The long-poll timeout of a watch, in milliseconds. */
 const WATCH_MS = 30_000;
 
 export interface GroupClientParts {
@@ -30,15 +30,15 @@ export interface GroupClientParts {
 }
 
 /**
- * A client of the group: it does one operation after the other, and sends a change under its client time until a member
- * has answered. It keeps its session, and follows changes. All that it is told is recorded.
+ * A client of the group. It executes one operation at a time, and retries a change under the same client time until it
+ * is acknowledged. It also keeps its session alive, and watches for changes. Every result is recorded.
  */
 export class GroupClient {
   readonly #parts: GroupClientParts;
   readonly #waiting: Exclude<GroupAction, { readonly kind: 'watchTree' }>[] = [];
   #isBusy = false;
   #clientTime = 0;
-  /** The id that the group knows. The client of a session that ended is gone: it comes back under another one. */
+  /** The client id in the group. After its session has closed, the client continues under a new id. */
   #id: string;
   #sessions = 0;
   #session: { timeoutMs: number; keptAt: number } | null = null;
@@ -71,7 +71,7 @@ export class GroupClient {
       case 'treeList':
         return this.#read('tree', action.path, action.mode, true);
       case 'openSession':
-        // The new time-out may hold before the answer comes.
+        // The new timeout may apply before the reply arrives.
         if (this.#session !== null) {
           this.#session.timeoutMs = Math.min(this.#session.timeoutMs, action.timeoutMs);
         }
@@ -94,7 +94,7 @@ export class GroupClient {
     });
   }
 
-  /** Has the group carry out a command. Unless it is abandoned, the call is repeated until it succeeds, which checks liveness. */
+  /** Proposes a command. Unless it is abandoned, it is retried until it succeeds, which checks liveness. */
   #agree(parts: readonly GroupPart[], action: AgreeRequest['action']): void {
     const { host, calls, observer, random } = this.#parts;
     this.#clientTime += 1;
@@ -141,7 +141,10 @@ export class GroupClient {
     this.#id = `${this.#parts.host.name}/${this.#sessions}`;
   }
 
-  /** Keeps the session until it ends. It may end only after a whole time-out in which nobody was told of the client. */
+  /**
+   * Sends heartbeats until the session closes. It may expire only after a full timeout without an acknowledged
+   * heartbeat.
+   */
   #begin(timeoutMs: number, openedAt: number): void {
     const { host, calls, observer } = this.#parts;
     const isFirst = this.#session === null;
@@ -167,7 +170,7 @@ export class GroupClient {
     host.process.after(Math.ceil(timeoutMs / 3), keep);
   }
 
-  /** Follows the changes of a node and all below it, from the present place on. */
+  /** Watches a node and its descendants, from the index `from`, or from now if that is null. */
   #watch(path: string, from: number | null): void {
     const { host, calls, observer } = this.#parts;
     const again = (after: number | null): void => {

@@ -3,11 +3,11 @@ import type { Node } from '../../../group/machine/nodes.js';
 import type { SimMachine } from '../sim-machine.js';
 import type { World } from '../world.js';
 
-/** Milliseconds, in election time-outs, within which a group must have answered everybody once all faults are over. */
+/** The milliseconds within which a group must have served all clients after the faults have ended. */
 const SETTLED_MS_MAX = 600_000;
 const LOOK_MS = 1_000;
 
-/** Runs until the group has answered all clients, has the members that it should have, and all of these hold the same. */
+/** Runs until the group has served all clients, has the intended members, and all of those have the same state. */
 export function settleGroup({ group, clients, machines, scheduler, recorder }: World): void {
   // A plan that was shrunk may have no group.
   if (group === null || !group.isWanted) return;
@@ -38,7 +38,7 @@ export function settleGroup({ group, clients, machines, scheduler, recorder }: W
   }
 }
 
-/** Names a node that two members have otherwise; null if there is none. */
+/** Describes a node that differs between two members; null if there is none. */
 function differenceOf(a: SimMachine, b: SimMachine): string | null {
   const [ours, theirs] = [contentOf(a), contentOf(b)];
   const path = [...ours.keys(), ...theirs.keys()].find((each) => ours.get(each) !== theirs.get(each));

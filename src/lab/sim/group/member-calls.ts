@@ -47,7 +47,7 @@ export class MemberCalls {
     this.#random = random;
   }
 
-  /** Calls the group. After a failure, `isUnknown` is true if the request may have taken effect or may yet. */
+  /** Calls the group. After a failure, `isUnknown` is true if the request may have taken effect, or may still. */
   ask<Name extends GroupCallName>(
     name: Name,
     request: Omit<GroupCalls[Name][0], 'budgetMs'>,

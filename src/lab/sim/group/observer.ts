@@ -12,15 +12,15 @@ const EXPECTED: ReadonlySet<string> = new Set([
   'ERR_CLOSED',
   'ERR_NO_MAJORITY',
   'ERR_OVERLOADED',
-  // The replica is no member just then, or a witness.
+  // The replica is currently not a member, or is a witness.
   'ERR_GROUP',
-  // Another transaction was open, or this one has ended, or nobody can tell.
+  // Another transaction was open, this one has ended, or the outcome is unknown.
   'ERR_SQL_BUSY',
   'ERR_TRANSACTION',
   'ERR_OUTCOME',
 ]);
 
-/** Records what clients of a group asked and were told. */
+/** Records the requests and results of a group's clients. */
 export class GroupObserver {
   readonly #recorder: Recorder;
   readonly #watches = new WatchJudge();
@@ -30,7 +30,7 @@ export class GroupObserver {
     this.#recorder = recorder;
   }
 
-  /** The time, later with each look. So two operations of one millisecond are in the order in which they came. */
+  /** A strictly increasing time, so that operations within one millisecond keep their order. */
   get now(): number {
     this.#last = Math.max(this.#recorder.now, this.#last + 2 ** -16);
     return this.#last;
@@ -56,7 +56,7 @@ export class GroupObserver {
     this.#record(event);
   }
 
-  /** Records that an answer contradicts itself. */
+  /** Records an inconsistent result. */
   wrong(what: string): void {
     this.#recorder.failed(what);
   }
@@ -66,12 +66,12 @@ export class GroupObserver {
     this.#recorder.history(event);
   }
 
-  /** Records that an operation was never begun, since too many waited. */
+  /** Records that an operation was dropped because the queue was full. */
   leftOut(): void {
     this.#recorder.fault('operation-left-out');
   }
 
-  /** Records an answer that is none. */
+  /** Records an error reply. An unexpected code is a failure. */
   failed(client: string, { code, message }: BaristaError): void {
     this.#recorder.code(code);
     if (!EXPECTED.has(code)) this.#recorder.failed(`the group told client ${client} ${code}: ${message}`);
@@ -91,7 +91,7 @@ export class GroupObserver {
     if (wrong !== null) this.#recorder.failed(wrong);
   }
 
-  /** Checks what can be known only when everybody was answered. */
+  /** Runs the checks that need all results. */
   end(): void {
     const missed = this.#watches.missed();
     if (missed !== null) this.#recorder.failed(missed);

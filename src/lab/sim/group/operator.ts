@@ -7,10 +7,10 @@ import type { Scheduler } from '../scheduler.js';
 import type { SimMachine } from '../sim-machine.js';
 import { GROUP_NAME } from '../sim-machine.js';
 
-/** Milliseconds between two looks at the group. */
+/** The polling interval in milliseconds. */
 const LOOK_MS = 2_000;
 
-/** Draws the limits of all members. Small ones let a member meet what else takes many changes. */
+/** Draws the limits of all members. Small ones trigger behaviour that otherwise takes many changes. */
 export function drawLimits(random: Random): GroupLimits {
   const pick = (values: readonly number[]): number => pickOf(values, random);
   const electionMs = pick([2_000, 10_000, 20_000]);
@@ -32,20 +32,20 @@ export interface GroupOperatorParts {
 }
 
 /**
- * Does what an operator does with `barista group`: founds the group once, adds and removes members, replaces those that
- * have lost their data, and hands the leadership over. It looks every now and then, and makes one change at a time.
+ * Simulates an operator with `barista group`: initializes the group, adds and removes members, replaces those that have
+ * lost their data, and transfers leadership. It polls the group, and makes one change at a time.
  */
 export class GroupOperator {
   readonly #parts: GroupOperatorParts;
-  /** The part that each replica is to take; a replica that is not here takes none. */
+  /** The intended role of each replica that should be a member. */
   readonly #wanted = new Map<string, 'voter' | 'witness'>();
   #numbers = 0;
-  /** The first members; null until the group was founded. */
+  /** The initial members; null until the group is initialized. */
   #founders: readonly GroupMember[] | null = null;
-  /** True once the group had a leader. From then on a member without its part has lost it, and is replaced. */
+  /** True once the group has had a leader. From then on a member without group data has lost it, and is replaced. */
   #hasLed = false;
   #leader: string | null = null;
-  /** Where the log has the last change of members. */
+  /** The log index of the last membership change. */
   #changedAt = 0;
 
   constructor(parts: GroupOperatorParts) {
@@ -59,19 +59,19 @@ export class GroupOperator {
     if (this.#founders !== null) this.#parts.recorder.fault('member-change');
   }
 
-  /** True if some replica is to have data. */
+  /** True if at least one voter is intended. */
   get isWanted(): boolean {
     return [...this.#wanted.values()].includes('voter');
   }
 
-  /** Has a member lead, as soon as the group has a leader to ask. */
+  /** Transfers leadership to a member, once the group has a leader to ask. */
   wantLeader(replica: string): void {
     this.#leader = replica;
   }
 
   /**
-   * The member that leads, as the leader itself sees it; null if none does. A machine that sleeps answers no operator, and
-   * what a deposed leader says is no ground to change anything: some member has applied more.
+   * The leader and its status; null if there is none. A sleeping machine is unreachable, and a leader that has applied
+   * less than another member is ignored as deposed.
    */
   get state(): { readonly leader: SimMachine; readonly status: GroupStatus } | null {
     const answers = this.#parts.machines().flatMap((machine) => {
@@ -85,8 +85,8 @@ export class GroupOperator {
   }
 
   /**
-   * True if a member may lose its data: the group then still has a majority of disks. An operator cannot choose, but a
-   * group that has lost a majority promises nothing.
+   * True if a quorum of disks survives the loss of this member's data. A group that has lost its quorum promises
+   * nothing.
    */
   mayLose(machine: SimMachine): boolean {
     const { state } = this;
@@ -100,7 +100,7 @@ export class GroupOperator {
     return whole.length > counted.length / 2;
   }
 
-  /** True if the members are those that were wanted, each with its part. */
+  /** True if the membership and the roles are as intended. */
   get isDone(): boolean {
     const members = this.state?.status.members;
     return (
@@ -124,7 +124,7 @@ export class GroupOperator {
     this.#hasLed = true;
     const { leader, status } = state;
     const { members, applied, last = applied } = status;
-    // The change may be lost with its leader, and a member that was to leave may still be needed.
+    // The last change may be lost with its leader, and a removed member may still be needed.
     if (applied < Math.min(this.#changedAt, last)) return;
     const next = this.#nextMembers(status);
     if (next !== null) {
@@ -142,7 +142,7 @@ export class GroupOperator {
     leader.ask(() => leader.group?.handOver(heir.number, () => undefined));
   }
 
-  /** Founds the group once all its first members run. */
+  /** Initializes the group once all its initial members run. */
   #found(): void {
     const machines = this.#parts.machines().filter(({ id }) => this.#wanted.has(id));
     if (machines.length === 0 || machines.some(({ group }) => group === null)) return;
@@ -151,7 +151,7 @@ export class GroupOperator {
     this.#foundAgain(members);
   }
 
-  /** Founds the group where that has failed before, as when the disk was full. Replicas that have a part in it keep that. */
+  /** Retries the initialization where it has failed, as on a full disk. Initialized replicas are left alone. */
   #foundAgain(members: readonly GroupMember[]): void {
     for (const { replica, number } of members) {
       const machine = this.#parts.machines().find(({ id }) => id === replica);
@@ -170,13 +170,13 @@ export class GroupOperator {
     if (group !== null) machine.ask(() => group.found(request, () => undefined));
   }
 
-  /** The members after the next change; null if there is nothing to change. */
+  /** The membership after the next change; null if there is nothing to change. */
   #nextMembers({ members, progress, applied }: GroupStatus): readonly GroupMember[] | null {
     const machines = new Map(this.#parts.machines().map((machine) => [machine.id as string, machine]));
     for (const { replica, number, part } of members) {
       const machine = machines.get(replica);
       const wanted = this.#wanted.get(replica);
-      // One that runs on other data for a while is not replaced.
+      // A replica that temporarily runs on another data directory is not replaced.
       const isLost =
         machine?.isAside === false &&
         machine.isRunning &&
@@ -185,7 +185,7 @@ export class GroupOperator {
       if (isLost || isOther || wanted === undefined) {
         const others = members.filter((member) => member.number !== number);
         if (others.some((other) => other.part === 'voter')) return others;
-        // The last one with data leaves once there is another.
+        // The last voter leaves only once there is another.
         continue;
       }
       const held = progress.find((member) => member.number === number)?.index ?? 0;
@@ -196,7 +196,7 @@ export class GroupOperator {
       const machine = machines.get(replica);
       if (members.some((member) => member.replica === replica) || machine?.group == null || machine.isAside) continue;
       if (machine.groupNumber !== null) {
-        // It was a member before, and has promised things under its old number.
+        // It was a member before, and its votes and entries belong to its old number.
         const { group } = machine;
         if (machine.isGroupDamaged) machine.forgetGroup();
         else machine.ask(() => group.leave(GROUP_NAME, () => undefined));

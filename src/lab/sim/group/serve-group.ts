@@ -22,8 +22,8 @@ export interface SimGroupSpec {
 }
 
 /**
- * Has the process of a host take part in a group: the real member, on virtual time. Call `open` before the host serves
- * it. The member ends with the process.
+ * Runs a real group member in a host's process, on virtual time. Call `open` before the host serves it. The member
+ * stops with the process.
  */
 export function serveGroup(host: ReplicaHost, spec: SimGroupSpec): ServedGroup {
   const { process } = host;

@@ -12,10 +12,10 @@ const MEMBER_FILE = 'member';
 /** The bytes that the log may still take on a disk that is full for databases. */
 const LAST_BYTES = 20_000;
 
-/** Keeps the part that a replica takes in a group on a simulated disk. */
+/** Stores a replica's group data on a simulated disk. */
 export class SimGroupDisk implements GroupDisk {
   readonly directory: FaultyDirectory;
-  /** The SQL databases beside the log; null if the member keeps none. */
+  /** The SQL databases beside the log; null if the member stores none. */
   readonly databases: SimDatabases | null;
   readonly #checksum: Checksum;
   readonly #options: WriteAheadLogOptions;
@@ -33,7 +33,7 @@ export class SimGroupDisk implements GroupDisk {
     this.#options = options;
   }
 
-  /** True if a bit has flipped since the last beginning. */
+  /** True if a bit has flipped since the log was created. */
   get isDamaged(): boolean {
     return this.#isDamaged;
   }
@@ -54,14 +54,14 @@ export class SimGroupDisk implements GroupDisk {
     if (identity !== null) this.#write({ dormant: 'copy', ...identity });
   }
 
-  /** Leaves room for a few more entries of the log at most. Databases write more, so they have none. */
+  /** Leaves room for at most a few more log entries, and none for the databases. */
   fill(): void {
     const { databases, directory } = this;
     directory.capacityBytes = directory.usedBytes + (databases === null ? 0 : LAST_BYTES);
     if (databases !== null) databases.isFull = true;
   }
 
-  /** Ends all failures, and makes room. */
+  /** Clears all failures, and frees space. */
   heal(): void {
     this.directory.heal();
     if (this.databases !== null) this.databases.isFull = false;
@@ -108,13 +108,13 @@ export class SimGroupDisk implements GroupDisk {
     done(succeed(undefined));
   }
 
-  /** Removes the log, since nobody looks for it. */
+  /** The simulation never reads a log that was set aside, so it is removed. */
   setAside(): void {
     this.remove();
   }
 
   remove(): void {
-    // As on a real disk: without its name a log that is removed in part is none.
+    // As on a real disk, the identity goes first, so that a partly removed log counts as absent.
     this.directory.remove(MEMBER_FILE);
     this.directory.open('removing').close();
     for (const name of this.directory.names()) this.directory.remove(name);

@@ -6,17 +6,17 @@ import { encodeMessages } from '../../../group/raft/message-codec.js';
 import type { Order } from '../../../group/raft/order.js';
 
 /*
- * Every run of a group of three members, up to a number of events: messages in any order, lost or never, time-outs,
- * commands, and crashes, also in the middle of a step. A member is what it was told, in that order, so a state of the
- * world is one history for each member. Events at different members are in no order, and lead to the same state.
+ * Model-checks a group of three members, up to a number of events: reordered and lost messages, timeouts, proposals,
+ * and crashes, also in the middle of a step. A member's state is determined by its inputs, so a state of the world is
+ * one input history for each member. Events at different members commute.
  *
- * A message that was sent may arrive at any later time, once, or never. So nothing needs to be removed from a network.
+ * A message that was sent may arrive once at any later time, or never. So no message is ever removed from the network.
  */
 
 /** An event at a member. */
 type Input =
   | { readonly kind: 'time-out' | 'propose' | 'crash' }
-  /** With `isCut` the member loses its power before it has written anything, and comes back. */
+  /** With `isCut` the member loses power before it has written anything, and restarts. */
   | { readonly kind: 'message'; readonly mail: Mail; readonly isCut: boolean };
 
 interface Mail {
@@ -26,13 +26,13 @@ interface Mail {
   readonly message: Message;
 }
 
-/** The records of a member that are on its disk. */
+/** A member's durable state. */
 interface Records {
   readonly state: MemberState;
   readonly entries: readonly Entry[];
 }
 
-/** All that happened to one member so far. */
+/** The history of one member. */
 interface Life {
   readonly number: number;
   readonly self: MemberNumber;
@@ -42,16 +42,16 @@ interface Life {
   readonly records: Records;
   readonly sent: readonly Mail[];
   readonly received: ReadonlySet<Mail>;
-  /** By index, the entries that it has given to its machine, also before a crash. */
+  /** The entries that it has applied, by index, including those before a crash. */
   readonly agreed: readonly Agreed[];
-  /** True once an entry of its log has given way to a later leader's. */
+  /** True once a later leader has overwritten an entry of its log. */
   readonly hasLostEntry: boolean;
   /** The epoch that it leads; null if it follows. */
   readonly leads: number | null;
   readonly used: Used;
 }
 
-/** An entry, and the epoch in which a member heard that it is agreed on. */
+/** An entry, and the epoch in which a member learned that it is committed. */
 interface Agreed {
   readonly entry: string;
   readonly epoch: number;
@@ -66,15 +66,15 @@ export interface SmallWorldStart extends MemberState {
 
 export interface SmallWorldOptions {
   readonly order: Order;
-  /** How many of each kind of event a run has at most. */
+  /** The limit on each kind of event in a run. */
   readonly most: Used;
-  /** The records with which each member begins; absent: nothing. */
+  /** The initial state of each member; absent: empty. */
   readonly starts?: readonly SmallWorldStart[];
   readonly eventsMax: number;
   readonly statesMax: number;
 }
 
-/** An event of a run, and the members after it: who leads, and the epochs of the entries in each log. */
+/** An event of a run, and the members after it: the leader, and the epochs of the entries in each log. */
 export interface SmallWorldStep {
   readonly event: string;
   readonly members: readonly string[];
@@ -83,17 +83,17 @@ export interface SmallWorldStep {
 export interface SmallWorldResult {
   readonly states: number;
   readonly transitions: number;
-  /** The most events in a run of which all were seen. */
+  /** The length up to which all runs were explored. */
   readonly depth: number;
   /** True if no state was left within `eventsMax`. */
   readonly complete: boolean;
-  /** How many states have a leader, and how many an agreed command. */
+  /** The numbers of states with a leader, and with a committed command. */
   readonly led: number;
   readonly agreed: number;
   /** How many states have a member that has lost an entry to a later leader, and a shortest run to one; null if none has. */
   readonly replaced: number;
   readonly replacing: readonly SmallWorldStep[] | null;
-  /** The first thing that is wrong, with the events that lead to it. */
+  /** The first violation, with the events that lead to it. */
   readonly violation: { readonly what: string; readonly path: readonly string[] } | null;
 }
 
@@ -104,7 +104,7 @@ const NOTHING: SmallWorldStart = { log: [], epoch: 0, supports: null };
 const NO_CHANCE: Random = { below: () => 0 };
 /** A message carries one entry. */
 const LIMITS: MemberLimits = { ...MEMBER_LIMITS, messageBytes: 0 };
-/** So much time goes by in a time-out that every member stands whose turn it is. */
+/** A timeout advances the clock so far that every eligible member campaigns. */
 const LONG_MS = 100 * MEMBER_LIMITS.electionMs;
 
 type World = readonly [Life, Life, Life];
@@ -115,7 +115,7 @@ interface Found {
   readonly event: string;
 }
 
-/** Goes through all runs of a small group, the shortest first. */
+/** Explores all runs of a small group, breadth first. */
 export function exploreGroup(options: SmallWorldOptions): SmallWorldResult {
   const lives = new Lives(options);
   const first: Found = { world: lives.first(), parent: null, event: '' };
@@ -173,7 +173,7 @@ function describeMember({ self, leads, records }: Life): string {
   return `${self}${leads === null ? '' : ' leads'} [${records.entries.map(({ epoch }) => epoch).join(' ')}]`;
 }
 
-/** Says what no run may have: two leaders of an epoch, two entries that were agreed on for one place, a leader without one. */
+/** Checks Raft's Election Safety, State Machine Safety and Leader Completeness. Returns the violation, or null. */
 function wrongIn(world: World): string | null {
   for (const a of world) {
     for (const b of world) {
@@ -184,7 +184,7 @@ function wrongIn(world: World): string | null {
         if (other !== entry) return `${a.self} applies ${entry} as entry ${i + 1}, and ${b.self} applies ${other}`;
         const held = b.records.entries[i];
         if (b.leads === null || b.leads <= epoch || (held !== undefined && nameOf(held) === entry)) continue;
-        return `${b.self} leads epoch ${b.leads} without entry ${i + 1}, ${entry}, which was agreed on in epoch ${epoch}`;
+        return `${b.self} leads epoch ${b.leads} without entry ${i + 1}, ${entry}, which was committed in epoch ${epoch}`;
       }
     }
   }
@@ -196,7 +196,7 @@ function nameOf({ epoch, command }: Entry): string {
   return `${epoch} ${command === null ? '' : `${command.join()}!`}`;
 }
 
-/** Steps members. The same input after the same history gives the same life. */
+/** Steps members, and memoizes the result of each input after each history. */
 class Lives {
   readonly #options: SmallWorldOptions;
   readonly #next = new Map<string, Life | null>();
@@ -242,7 +242,7 @@ class Lives {
     }
   }
 
-  /** Returns the life after one more input; null if that changes nothing. */
+  /** Returns the history after one more input; null if that changes nothing. */
   #step(life: Life, input: Input): Life | null {
     const name = `${life.number} ${input.kind} ${input.kind === 'message' ? `${input.mail.number} ${input.isCut}` : ''}`;
     let next = this.#next.get(name);
@@ -265,7 +265,7 @@ class Lives {
     const used = { ...life.used };
     if (input.kind !== 'message') used[input.kind] += 1;
     else if (input.isCut) used.crash += 1;
-    // A message that leaves a member as it was, for all that anybody can tell, and is not answered, is as one that is lost.
+    // A message with no observable effect and no response is equivalent to a lost one.
     const isSame = records === life.records && agreed.length === life.agreed.length && !isNew && !isRestart;
     if (isSame && input.kind === 'message' && ['tail', 'fetch'].includes(input.mail.message.kind)) return null;
     return {
@@ -284,7 +284,7 @@ class Lives {
     };
   }
 
-  /** The same message is one, whenever it is sent. */
+  /** Identical messages are interned. */
   #mailOf(from: MemberNumber, { to, message }: Envelope): Mail {
     const key = `${from} ${to} ${encodeMessages([message]).join()}`;
     const mail = this.#mail.get(key) ?? { number: this.#mail.size, from, to, message };
@@ -293,7 +293,7 @@ class Lives {
   }
 }
 
-/** Runs a member from its last start on, and does the duties of its caller. */
+/** Replays a member from its last start, and performs the duties of its caller. */
 class Player {
   readonly member: Member;
   readonly sent: Envelope[] = [];
@@ -317,7 +317,7 @@ class Player {
       member.propose(new Uint8Array([100 + member.epoch]));
     } else if (input.kind === 'message') {
       const { from, message } = input.mail;
-      // Nobody has heard the leader for a while when others stand.
+      // By the time of a vote request, the leader has timed out.
       if (message.kind === 'ask') this.#now += LONG_MS;
       member.receive(from, message, this.#now);
     }
@@ -340,7 +340,7 @@ class Player {
   }
 
   #apply(entry: Entry): void {
-    // A member that starts again applies its log again.
+    // A restarted member applies its log again.
     const known = this.agreed[entry.index - 1];
     const agreed = [...this.agreed];
     agreed[entry.index - 1] = { entry: nameOf(entry), epoch: known?.epoch ?? this.member.epoch };

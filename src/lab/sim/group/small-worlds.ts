@@ -2,7 +2,7 @@ import { MULTI_PAXOS, type Order, RAFT, VIEWSTAMPED } from '../../../group/raft/
 import type { GroupOrder } from '../plan.js';
 import type { SmallWorldOptions, SmallWorldStart } from './small-world.js';
 
-/** The elections as a search takes them: without the trial, which changes nothing, and would double the events. */
+/** The election policies for the search. Pre-vote is off: it changes no state, and would double the events. */
 export const SEARCHED_ORDERS: Readonly<Record<GroupOrder, Order>> = {
   raft: { ...RAFT, hasTrial: false },
   vr: { ...VIEWSTAMPED, hasTrial: false },
@@ -18,10 +18,10 @@ const start = (log: readonly number[], epoch: number, supports: number | null): 
   return { log, epoch, supports };
 };
 
-/** Small groups, each with as many events as it takes to see the bugs that are planted for it. */
+/** Small groups, each with enough events to expose the bugs that are planted for it. */
 export const SMALL_WORLDS: readonly NamedWorld[] = [
-  { name: 'two members stand', most: most(2, 0, 0), eventsMax: 9 },
-  { name: 'two members stand, and one loses its power', most: most(2, 0, 1), eventsMax: 8 },
+  { name: 'two members campaign', most: most(2, 0, 0), eventsMax: 9 },
+  { name: 'two members campaign, and one loses power', most: most(2, 0, 1), eventsMax: 8 },
   { name: 'a leader gets a command', most: most(1, 1, 0), eventsMax: 10 },
   {
     name: 'one has an entry that a later leader replaces at another (Figure 8 of the Raft paper)',
@@ -30,7 +30,7 @@ export const SMALL_WORLDS: readonly NamedWorld[] = [
     starts: [start([1, 2], 3, null), start([1], 3, 3), start([1, 3], 4, 3)],
   },
   {
-    name: 'two logs part at their last entry',
+    name: 'two logs diverge at their last entry',
     most: most(2, 0, 0),
     eventsMax: 9,
     starts: [start([1, 1], 1, 1), start([1, 2], 2, 2), start([1], 2, 2)],

@@ -1,7 +1,7 @@
 import type { Events, ToldEvent } from '../../../group/host/events.js';
 import type { GroupChangeEvent } from '../../check/group/events.js';
 
-/** One answer to a watch, about the places in the log after `after`, up to `upTo`. */
+/** One reply to a watch, for the log indexes after `after`, up to `upTo`. */
 interface Look {
   readonly client: string;
   readonly path: string;
@@ -10,17 +10,17 @@ interface Look {
   readonly told: readonly ToldEvent[];
 }
 
-/** Checks that watches of the tree are told of each change once, in order, wherever they go on. */
+/** Checks that watches of the tree receive each change once, in order, also when they move between members. */
 export class WatchJudge {
   readonly #looks: Look[] = [];
-  /** By place in the log, the paths that a client was told it had changed there, with their versions. */
+  /** By log index, the paths and versions of each acknowledged change. */
   readonly #changes = new Map<number, GroupChangeEvent['nodes']>();
 
   changed({ space, index, outcome, nodes }: GroupChangeEvent): void {
     if (space === 'tree' && outcome === 'changed' && index !== undefined) this.#changes.set(index, nodes);
   }
 
-  /** Returns what is wrong by itself; null if nothing is. */
+  /** Records a reply, and returns the violation if it is inconsistent in itself; otherwise null. */
   told(client: string, path: string, after: number, events: Events): string | null {
     if (events.upTo < after) return `the watch of ${path} by ${client} goes back from ${after} to ${events.upTo}`;
     if (events.kind === 'missed') return null;
@@ -35,7 +35,7 @@ export class WatchJudge {
     return null;
   }
 
-  /** Returns the first change that a watch was not told of; null if there is none. */
+  /** Describes the first change that a watch missed; null if there is none. */
   missed(): string | null {
     const indices = [...this.#changes.keys()].sort((a, b) => a - b);
     for (const { client, path, after, upTo, told } of this.#looks) {

@@ -11,7 +11,7 @@ export interface GroupWorkloadParts {
   readonly durationMs: number;
   /** Milliseconds that a client waits between two operations, on average. */
   readonly thinkMs: number;
-  /** True if members change, and hand the leadership over. */
+  /** True if the run has membership changes and leadership transfers. */
   readonly isRestless: boolean;
 }
 
@@ -20,7 +20,7 @@ const CHANGES_PER_HOUR = 12;
 const TREE = ['/a', '/b', '/a/x', '/a/y', '/b/x', '/q', '/q'];
 const SESSION_MS = [5_000, 20_000, 60_000];
 
-/** Draws what clients ask of a group, and how its members change. */
+/** Draws the clients' requests to a group, and its membership changes. */
 export function drawGroupWorkload(parts: GroupWorkloadParts): readonly PlannedAction[] {
   const actions: PlannedAction[] = [...drawMembers(parts)];
   const { random, clients, durationMs, thinkMs } = parts;
@@ -64,7 +64,7 @@ function drawChange(client: string, value: string, random: Random): GroupAction 
   return { kind: 'treeCreate', client, path: how === 'lasting' ? path : '/q/n', how, value };
 }
 
-/** Draws the founders, and what an operator changes. At least two members that hold data stay. */
+/** Draws the initial members, and the operator's changes. At least two voters remain. */
 function* drawMembers({ random, founders, ids, durationMs, isRestless }: GroupWorkloadParts): Iterable<PlannedAction> {
   const size = pickOf([3, 3, founders.length], random);
   const members = new Map<string, 'voter' | 'witness'>();

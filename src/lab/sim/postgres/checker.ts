@@ -1,7 +1,7 @@
 import type { Lsn } from '../../../group/postgres/failover/timeline.js';
 import type { Database, WalRecord } from './wal.js';
 
-/** Judges a failover history by what clients were promised. */
+/** Checks a failover history against the commits that clients have observed. */
 export class FailoverChecker {
   /** The first violation; null if there is none. */
   violation: string | null = null;

@@ -16,7 +16,7 @@ interface GroupEnvironment extends Environment<Machine> {
 export class Process {
   readonly server: ModelServer;
   readonly agent: Agent;
-  /** The index up to which it has applied the group's log, and the member that it takes for the leader. */
+  /** The last index that it has applied, and the member that it believes to be the leader. */
   applied: number;
   leader: number | null = null;
   readonly #world: GroupEnvironment;
@@ -41,7 +41,7 @@ export class Process {
     this.#tick();
   }
 
-  /** Runs `run` later, unless the process has ended by then. A suspended process runs it when it continues. */
+  /** Runs `run` later, unless the process has exited by then. A suspended process runs it when it resumes. */
   after(ms: number, run: () => void): void {
     const machine = this.#machine;
     this.#world.after(ms, () => {

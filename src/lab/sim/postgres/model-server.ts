@@ -90,7 +90,7 @@ export class ModelServer implements Server {
     return this.#running?.role === 'primary' && !this.#running.isHung;
   }
 
-  /** Ends the server. After `isFinal` nothing that its agent still does reaches the disk. */
+  /** Stops the server. After `isFinal`, nothing that its agent still does reaches the disk. */
   crash(isFinal: boolean): void {
     this.#running = null;
     this.#isDead ||= isFinal;

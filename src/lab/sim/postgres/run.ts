@@ -5,7 +5,7 @@ import { Machine } from './machine.js';
 import { SEGMENT_RECORDS } from './wal.js';
 import { FailoverWorld } from './world.js';
 
-/** The virtual milliseconds with faults, and those within which a majority must serve afterwards. */
+/** The virtual milliseconds with faults, and those within which a quorum must serve afterwards. */
 const FAULTS_MS = 30_000;
 const RECOVERY_MS = 180_000;
 const MACHINES_MAX = 7;
@@ -46,7 +46,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   'restart in place': (_, { process }) => process?.agent.restart(() => undefined),
   'recycled WAL': (_, { data }) => data?.recycle(SEGMENT_RECORDS),
   'lost data directory': (world, machine, ms) => {
-    // The promise holds while a majority of the disks does.
+    // Durability is promised only while a quorum of the disks survives.
     if (world.group.committed.voters.length < 3 || !isWhole(world)) return;
     world.crashFor(machine, ms, 'loses its data');
     Object.assign(machine, { data: null, standing: null });
@@ -102,7 +102,7 @@ export function playFailovers(seed: number, onTrace?: (line: string) => void): F
   return { violation: checker.violation, epochs, acknowledgements: checker.promises, crashSteps: world.crashSteps };
 }
 
-/** Ends the faults. A majority must then acknowledge commits, and afterwards every member must catch up. */
+/** Ends the faults. A quorum must then acknowledge commits, and afterwards every member must catch up. */
 function recover(world: FailoverWorld): void {
   const { group, checker, machines } = world;
   world.hasFaults = false;
@@ -135,7 +135,7 @@ function recover(world: FailoverWorld): void {
   });
 }
 
-/** Draws members that stay down. The others are a majority, of the group and of the voters that have a database. */
+/** Draws members that stay down. The others are a quorum, of the group and of the voters that have a database. */
 function absentees(world: FailoverWorld): readonly Machine[] {
   const { record, voters } = world.group.committed;
   if (record === null || !record.established || !isSettled(world)) return [];

@@ -6,9 +6,9 @@ import type { GroupDatabases } from '../../../group/host/ports.js';
 export interface SimDatabases {
   /** True while the disk has no room for them. */
   isFull: boolean;
-  /** Opens them for a process of the machine, which has just begun. */
+  /** Opens them for a newly started process. */
   open(clock: Clock, timers: Timers, log: Log): GroupDatabases;
-  /** Ends their processes. With `power` the machine also loses all that was not flushed. */
+  /** Kills their processes. With `power` the machine also loses all unflushed data. */
   end(how: 'kill' | 'power'): void;
   /** Returns databases with the same content, for another disk. */
   copy(): SimDatabases;

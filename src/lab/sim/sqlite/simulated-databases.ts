@@ -29,22 +29,22 @@ import { SimulatedProcess } from './simulated-process.js';
 const DATA = 'data.db';
 const SECTOR_BYTES = 512;
 const LOG = 'data.db-wal';
-/** Files that go with a process. */
+/** Files that do not outlive a process. */
 const OF_PROCESS = /-(?:shm|lock)$/;
 const PART_BYTES = [600, 5_000, 256 * 1024];
 const LOG_FRAMES = [5, 50, 16 * 1024];
 const FLUSH_MS = 200;
 
-/** The database file as the disk has it. All else is in the cache of the machine. */
+/** The durable content of a database file. Everything else is in the page cache. */
 interface Stored {
-  /** The number of the file for which this holds; null if SQLite is about to make it. */
+  /** The file's inode; null if SQLite has yet to create it. */
   readonly file: number | null;
   readonly bytes: Buffer;
 }
 
 /**
- * The SQL databases of a simulated machine: the real code of a member, SQLite and real files, on virtual time. When the
- * machine loses its power, its database files lose any of the sectors that were not flushed.
+ * The SQL databases of a simulated machine: the real member code, SQLite and real files, on virtual time. On a power
+ * loss the database files lose any subset of their unflushed sectors.
  */
 export class SimulatedDatabases {
   readonly #root: string;
@@ -59,7 +59,7 @@ export class SimulatedDatabases {
   /** True while the disk has no room for them. */
   isFull = false;
 
-  /** Keeps all in the folder `root`, which it makes. */
+  /** Creates the folder `root`, and stores everything in it. */
   constructor(root: string, seed: number) {
     this.#root = root;
     this.#random = seededRandom(seed);
@@ -71,7 +71,7 @@ export class SimulatedDatabases {
     return join(this.#root, 'sql');
   }
 
-  /** Opens them for a process of the machine, which has just begun. */
+  /** Opens them for a newly started process. */
   open(clock: Clock, timers: Timers, log: Log): GroupDatabases {
     return new MemberDatabases(this.#folder, false, log, {
       clock,
@@ -99,7 +99,7 @@ export class SimulatedDatabases {
     });
   }
 
-  /** Ends all processes of the machine. With `power` it also loses all that was not flushed. */
+  /** Kills all database processes. With `power` the machine also loses all unflushed data. */
   end(how: 'kill' | 'power'): void {
     for (const process of [...this.#processes]) process.end();
     if (how === 'power') for (const name of readdirSync(this.#folder)) this.#leave(join(this.#folder, name), 'power');
@@ -135,7 +135,7 @@ export class SimulatedDatabases {
     });
   }
 
-  /** Notes what the disk has of a database whose process begins. A file that replaced another was flushed before. */
+  /** Records the durable content of a database whose process starts. A file that replaced another was flushed first. */
   #begin(folder: string): void {
     this.#settle(folder);
     const file = join(folder, DATA);
@@ -143,7 +143,10 @@ export class SimulatedDatabases {
     else if (this.#stored.get(folder)?.file !== statSync(file).ino) this.#stored.set(folder, storedIn(file));
   }
 
-  /** Puts the files of a database behind a link, so that its next process gets others than SQLite has open. */
+  /**
+   * Moves a database's files behind a symbolic link, so that its next process gets different files than SQLite has
+   * open.
+   */
   #settle(folder: string): void {
     if (lstatSync(folder).isSymbolicLink()) return;
     const place = this.#newPlace();
@@ -156,9 +159,9 @@ export class SimulatedDatabases {
     return join(this.#root, `${this.#folders}`);
   }
 
-  /** Gives a database other files, as its process or its machine leaves them. SQLite may go on with the old ones. */
+  /** Replaces a database's files with their state after a kill or a power loss. SQLite may keep using the old ones. */
   #leave(folder: string, how: 'kill' | 'power'): void {
-    // The disk of the machine may have been taken away.
+    // The machine's disk may have been removed.
     if (!existsSync(folder)) return;
     this.#settle(folder);
     const [before, place] = [realpathSync(folder), this.#newPlace()];
@@ -166,7 +169,7 @@ export class SimulatedDatabases {
     for (const name of readdirSync(before)) {
       if (!OF_PROCESS.test(name) && name !== DATA && name !== LOG) renameSync(join(before, name), join(place, name));
     }
-    // SQLite's log was never flushed, so a part of it may be left.
+    // The WAL was never flushed, so only a prefix may survive.
     const log = join(before, LOG);
     if (existsSync(log)) copyFileSync(log, join(place, LOG));
     if (existsSync(log) && how === 'power') truncateSync(join(place, LOG), this.#random.below(statSync(log).size + 1));
@@ -175,7 +178,7 @@ export class SimulatedDatabases {
       const cached = storedIn(file);
       const known = this.#stored.get(folder) ?? cached;
       const stored = known.file === null || known.file === cached.file ? known.bytes : cached.bytes;
-      // A process that ends while it writes has written some of the pages.
+      // A process that is killed during a checkpoint has written only some of the pages.
       const isTorn = how === 'power' || this.#flushing.has(folder);
       const left = isTorn
         ? this.#some(stored, cached.bytes, how === 'power' ? SECTOR_BYTES : PAGE_BYTES)
@@ -190,7 +193,7 @@ export class SimulatedDatabases {
     rmSync(before, { recursive: true });
   }
 
-  /** Returns a file with each unit as one of the two has it. */
+  /** Mixes two versions of a file at random, `unit` bytes at a time. */
   #some(stored: Buffer, cached: Buffer, unit: number): Buffer {
     const lengths = [stored.length, cached.length];
     const left = Buffer.alloc(lengths[this.#random.below(2)] as number);
@@ -206,7 +209,7 @@ function storedIn(file: string): Stored {
   return { file: statSync(file).ino, bytes: readFileSync(file) };
 }
 
-/** In memory, if the system has a folder there: the databases are flushed often. */
+/** A RAM disk, used if it exists, because the databases are flushed often. */
 const MEMORY = '/dev/shm';
 
 /** Calls `run` with a function that makes the databases of a disk. They are removed when it returns. */

@@ -18,7 +18,7 @@ import {
 import { carryOut, openedReport } from '../../../group/sqlite/process/orders.js';
 import { type ProcessEvents, type RunningDatabase, reportsTo } from '../../../group/sqlite/process/process-handle.js';
 
-/** The milliseconds that the work of a simulated process takes at most, and those of one time in `SLOW_ONE_OF`. */
+/** The longest duration of a step in milliseconds: usually, and once in `SLOW_ONE_OF` times. */
 const WORK_MS = 10;
 const SLOW_MS = 3_000;
 const SLOW_ONE_OF = 200;
@@ -34,11 +34,11 @@ export interface SimulatedProcessParts {
   readonly options: DatabaseOptions;
   /** True while the disk has no room. */
   readonly isFull: () => boolean;
-  /** Called when the process is to end, while its files are still open. SQLite changes them when they are closed. */
+  /** Called before the process closes its files, which makes SQLite change them. */
   readonly onClosing: () => void;
 }
 
-/** The process of a database, played within this one: the real SQLite and the real files, on virtual time. */
+/** A database process, simulated in this one: real SQLite and real files, on virtual time. */
 export class SimulatedProcess implements RunningDatabase {
   readonly #parts: SimulatedProcessParts;
   readonly #take: (data: Buffer) => void;
@@ -46,7 +46,7 @@ export class SimulatedProcess implements RunningDatabase {
   #open: Database | DatabaseReader | null = null;
   #waiting: Order[] = [];
   #isOver = false;
-  /** Reports, and the end, that are on their way to the member. */
+  /** The reports, and the exit notification, in flight to the member. */
   #steps: (() => void)[] = [];
 
   constructor(parts: SimulatedProcessParts) {
@@ -69,7 +69,7 @@ export class SimulatedProcess implements RunningDatabase {
     this.#tell(() => this.#parts.events.onEnd('SIGKILL'));
   }
 
-  /** Ends the process without telling. */
+  /** Stops the process without notifying the member. */
   end(): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -80,7 +80,7 @@ export class SimulatedProcess implements RunningDatabase {
 
   #begin(): void {
     const { path, part, options } = this.#parts;
-    // The folder is another one after each end, and SQLite must not find the files of the next process.
+    // The link's target changes after each exit, and SQLite must not find the files of the next process.
     const real = path === ABSENT_PATH ? path : join(realpathSync(dirname(path)), basename(path));
     if (part === 'reader') {
       this.#open = new DatabaseReader(real);
@@ -103,7 +103,7 @@ export class SimulatedProcess implements RunningDatabase {
     else for (const order of orders) if (order.kind === 'run') this.#report((open as DatabaseReader).carryOut(order));
   }
 
-  /** Does what happens on a full disk: SQLite refuses a statement, and whatever else is to be written ends the process. */
+  /** Simulates a full disk: SQLite rejects a statement, and any other write makes the process exit. */
   #refuse(orders: readonly Order[], { state }: Database): void {
     if (orders.every(({ kind }) => kind === 'run') && this.#parts.random.below(2) === 0) {
       return this.#report({ done: orders.map(({ id }) => ({ id, answer: FULL })), changes: [], ...state });
@@ -120,11 +120,11 @@ export class SimulatedProcess implements RunningDatabase {
     });
   }
 
-  /** Has something arrive at the member after all that was told before. */
+  /** Delivers an event to the member after all earlier ones. */
   #tell(step: () => void): void {
     this.#steps.push(step);
     this.#parts.timers.after(this.#parts.random.below(WORK_MS), () => {
-      // Each of these timers lets the oldest one arrive, so that they keep their order.
+      // Each timer delivers the oldest event, which keeps them in order.
       this.#steps.shift()?.();
     });
   }
@@ -138,7 +138,7 @@ export class SimulatedProcess implements RunningDatabase {
         work();
       } catch (thrown) {
         if (this.#parts.part === 'writer') throw thrown;
-        // The writer has ended, and with it the files. The process of a reader ends by that, and so does its read.
+        // The writer has exited, and its files are gone. That makes a reader exit, and its read fail.
         this.end();
         this.#tell(() => this.#parts.events.onEnd('status 1'));
       }

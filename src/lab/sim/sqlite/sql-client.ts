@@ -9,9 +9,9 @@ import type { MemberCalls } from '../group/member-calls.js';
 import type { GroupObserver } from '../group/observer.js';
 import type { ReplicaHost } from '../replica-calls.js';
 
-/** The time limits of calls, in milliseconds. Each call draws one. */
+/** The timeouts of calls, in milliseconds. Each call draws one. */
 const TIMEOUTS_MS = [60_000, 8_000];
-/** The most operations that wait. More are left out. */
+/** The most queued operations. Further ones are dropped. */
 const WAITING_MAX = 4;
 
 export const DATABASE = 'lists';
@@ -24,7 +24,7 @@ const SETUP =
 export const SEE = 'select name, items, sum from lists order by name';
 const ADD = `insert into lists values (?, ?, ?, ?) on conflict(name) do update
   set items = items || ' ' || excluded.items, sum = sum + excluded.sum, pad = excluded.pad returning name, items, sum`;
-/** Statements that append an item, or do nothing if the list is not as they need it. */
+/** Statements that append an item, or do nothing if their precondition fails. */
 const ADDING = {
   always: ADD,
   new: 'insert into lists values (?, ?, ?, ?) returning name, items, sum',
@@ -50,15 +50,15 @@ export interface SqlClientParts {
 type Ask = Pick<SqlRequest, 'kind'> &
   Partial<Pick<SqlRequest, 'text' | 'at'>> & { readonly values?: readonly SqlValue[] };
 
-/** The name of a client as the group knows it, and its last request. */
+/** A client id in the group, and its last client time. */
 interface Caller {
   readonly id: string;
   time: number;
 }
 
 /**
- * A client of an SQL database: it carries out one transaction after the other, as the client of the library does, and
- * sends each request again until it is answered. All that it is told is recorded.
+ * A client of an SQL database. It executes one transaction at a time, and retries requests as the library does. Every
+ * result is recorded.
  */
 export class SqlClient {
   readonly #parts: SqlClientParts;
@@ -68,7 +68,7 @@ export class SqlClient {
   #callers = 0;
   #caller: Caller;
   #items = 0;
-  /** The index of the last answer. */
+  /** The log index of the last result. */
   #seen = 0;
   /** The id of the leader, according to the last reply that named one. */
   #leader: string | null = null;
@@ -160,7 +160,7 @@ export class SqlClient {
     });
   }
 
-  /** Moves one from a list to another, and looks at all, in one transaction. */
+  /** Transfers one unit between two lists, and reads all lists, in one transaction. */
   #move({ list, other, how, pauseMs }: Extract<SqlAction, { kind: 'sqlMove' }>): void {
     const { host } = this.#parts;
     const told = this.#recorder('current');
@@ -225,7 +225,7 @@ export class SqlClient {
     });
   }
 
-  /** Sends a request with the library's retry policy. `isUnknown`: it may have taken effect, or may yet. */
+  /** Sends a request with the library's retry policy. `isUnknown`: it may have taken effect, or may still. */
   #ask(
     { kind, text = '', at = 'current', values = [] }: Ask,
     done: (outcome: Outcome<Omit<SqlReply, 'answer'> & { readonly answer: SqlAnswer }>, isUnknown: boolean) => void,

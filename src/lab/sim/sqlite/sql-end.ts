@@ -5,26 +5,26 @@ import type { SimMachine } from '../sim-machine.js';
 import type { World } from '../world.js';
 import { DATABASE, SEE } from './sql-client.js';
 
-/** Milliseconds within which a database must have answered everybody once all faults are over. */
+/** The milliseconds within which a database must have served all clients after the faults have ended. */
 const SETTLED_MS_MAX = 600_000;
 const LOOK_MS = 1_000;
 /**
- * Milliseconds for an answer. A member that lacks a part first takes a copy, and waits 10 minutes for each other member whose
- * connection has gone silent.
+ * The timeout of a request in milliseconds. A lagging member first copies the database, and waits 10 minutes for each
+ * peer whose connection is blackholed.
  */
 const BUDGET_MS = 3_000_000;
 
-/** Runs until all clients of the database are answered, then checks that every member has the same, and that it is whole. */
+/** Runs until all SQL clients are served, then checks that the members' databases are identical and intact. */
 export function settleDatabases(world: World): void {
   const { group, clients, machines, scheduler, recorder } = world;
-  // A plan may give no replica a part in the group. Then nobody has a database.
+  // A plan may have no voters, and then no database.
   if (group === null || !group.isWanted) return;
   const until = scheduler.now + SETTLED_MS_MAX;
   const waiting = (): string | undefined => [...clients].find(([, { sql }]) => sql?.isIdle === false)?.[0];
   while (waiting() !== undefined && scheduler.now < until) scheduler.runUntil(scheduler.now + LOOK_MS);
   const client = waiting();
   if (client !== undefined) return recorder.failed(`the database never answered client ${client}`);
-  // One more transaction of each client shows what all lists have in the end.
+  // A last transaction of each client reveals the final content of all lists.
   for (const [id, { sql }] of clients) sql?.do({ kind: 'sqlSee', client: id, mode: 'current' });
   while (waiting() !== undefined && scheduler.now < until) scheduler.runUntil(scheduler.now + LOOK_MS);
   const members = (group.state?.status.members ?? []).filter(({ part }) => part === 'voter');
@@ -52,7 +52,7 @@ export function settleDatabases(world: World): void {
   }
 }
 
-/** Asks a member itself, without a network. Returns null if it refuses, or gives no answer. */
+/** Calls a member directly, without the network. Returns null on an error or a timeout. */
 function ask(
   { scheduler }: World,
   machine: SimMachine,

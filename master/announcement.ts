@@ -20,7 +20,7 @@ export type Announcement =
   | { readonly event: 'failed'; readonly code: string; readonly message: string; readonly advice: string | null }
   /** The line is none of the above. */
   | { readonly event: 'nonsense'; readonly text: string }
-  /** The process ended, or closed its standard output, without a line. */
+  /** The process exited, or closed its standard output, without printing a line. */
   | { readonly event: 'silence' };
 
 const LINE_LENGTH_MAX = 16 * 1024;

@@ -3,7 +3,7 @@ import { BaristaError } from '../src/base/errors.js';
 /** The size of the range. From 6262 it is 6262 to 6280, which cleanup-ports.sh searches. */
 const PORTS_MAX = 19;
 
-/** Gives out ports for a run with a base port: the lowest from the base upward that no replica of the run has. */
+/** Allocates ports for a run with a base port: the lowest one that no replica of the run is using. */
 export class BasePorts {
   readonly #base: number;
   readonly #taken = new Set<number>();

@@ -1,6 +1,6 @@
 /**
- * Returns the environment for a replica that this process starts, without this process's own `BARISTA_` settings. Node
- * would parse the extra certificates at each start, which takes nearly as long as all else, and replicas use none.
+ * Returns the environment for a child replica, without this process's `BARISTA_` settings. It also drops
+ * NODE_EXTRA_CA_CERTS: replicas do not use it, and parsing it nearly doubles the startup time.
  */
 export function childEnvironment(): NodeJS.ProcessEnv {
   const { NODE_EXTRA_CA_CERTS: _, ...rest } = process.env;

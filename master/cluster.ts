@@ -11,7 +11,7 @@ import type { TlsOptions } from '../src/net/tls/options.js';
 import type { ScriptedGroup } from './scripted-group.js';
 import type { Simulation } from './simulation.js';
 
-/** The result of a client's read. `ERR_CONN`: no linked replica answered. */
+/** The result of a client's read. `ERR_CONN`: no linked replica responded. */
 export type GetResult =
   | { readonly kind: 'found'; readonly value: Uint8Array }
   | { readonly kind: 'ERR_KEY' }
@@ -21,17 +21,17 @@ export type GetResult =
 export type GroupOfScript = Pick<ScriptedGroup, keyof ScriptedGroup>;
 
 /**
- * A cluster that a script controls. There is one implementation, over two worlds: real processes that speak Thrift, and
- * one process on virtual time. If a call rejects with a BaristaError, such as for an unknown id, it has changed
- * nothing.
+ * A cluster that a script controls. There is one implementation, over two worlds: real processes that communicate by
+ * Thrift, and one process on virtual time. A call that rejects with a BaristaError, such as for an unknown id, has
+ * changed nothing.
  *
  * Each call checks its ids, and registers the id of a join, before it returns its promise. So several joins may be
- * started before the first is awaited, and then overlap.
+ * started without awaiting them, and then overlap.
  */
 export interface Cluster {
   /** Starts a replica and links it both ways with every live replica. */
   joinServer(id: string): Promise<void>;
-  /** Kills a replica at once (SIGKILL), and resolves when it is gone. The id may join again, as a new incarnation. */
+  /** Kills a replica with SIGKILL, and resolves when it has exited. The id may join again, as a new incarnation. */
   killServer(id: string): Promise<void>;
   /**
    * Restarts a killed replica with its store and incarnation, and links it with every live replica. Possible only if
@@ -40,19 +40,18 @@ export interface Cluster {
   restartServer(id: string): Promise<void>;
   /** Starts a client linked to one replica. */
   joinClient(id: string, server: string): Promise<void>;
-  /** Cuts the link between two replicas, or a client and a replica. Symmetric, idempotent. */
+  /** Disconnects two replicas, or a client and a replica. Symmetric and idempotent. */
   breakConnection(a: string, b: string): Promise<void>;
   createConnection(a: string, b: string): Promise<void>;
-  /** Resolves when all replicas in each connected part of the network hold the same writes. */
+  /** Resolves when all replicas in each network partition have the same writes. */
   stabilize(): Promise<void>;
   /**
-   * Does the same, and then folds into the base store of every replica the writes that all members hold and no client
-   * may send again.
+   * Stabilizes, then compacts into each replica's snapshot the writes that all members have and no client can retry.
    */
   compact(): Promise<void>;
   /**
-   * Removes a server from the members, so that no replica waits for it any more. If it still runs it continues
-   * under its next incarnation.
+   * Removes a server from the membership, so that no replica waits for it. If it is still running, it continues as a
+   * new incarnation.
    */
   retireServer(id: string): Promise<void>;
   /** Writes one key. Resolves with the reason if the operation was accepted and has no effect, else with undefined. */
@@ -64,13 +63,13 @@ export interface Cluster {
   batch(client: string, parts: readonly BatchPart<KvOperation>[]): Promise<readonly string[] | undefined>;
   get(client: string, key: string): Promise<GetResult>;
   /**
-   * Begins a `write` before earlier calls have ended, as does `getAhead` for `get`. Returns false, and does nothing, if
-   * the result could differ from that of calls one after the other. The calls may end in another order than they began
-   * in.
+   * Pipelines a `write`: starts it before earlier calls have completed. `getAhead` does the same for `get`. Returns
+   * false, and does nothing, if the result could differ from sequential execution. Pipelined calls may complete out of
+   * order.
    */
   writeAhead(client: string, key: string, operation: KvOperation, done: Done<void>): boolean;
   getAhead(client: string, key: string, done: Done<GetResult>): boolean;
-  /** Waits until `begin` calls `done`, as it does when a call that was begun ahead has ended. */
+  /** Waits until `begin` calls `done`, which it does when a pipelined call completes. */
   waitFor(begin: (done: Done<void>) => void): Promise<void>;
   /** Yields the replica's store, ascending by key. */
   store(server: string): AsyncIterable<{ readonly key: string; readonly value: Uint8Array }>;
@@ -79,20 +78,20 @@ export interface Cluster {
   clock(server: string): Promise<VersionVector>;
   /** Resolves with the members that the replica knows. */
   members(server: string): Promise<readonly Origin[]>;
-  /** Hangs a replica (SIGSTOP). */
+  /** Suspends a replica (SIGSTOP). */
   pause(server: string): Promise<void>;
   resume(server: string): Promise<void>;
   sleep(ms: number): Promise<void>;
-  /** The group that a script founds of its servers, with the tree and the keys that they agree on. */
+  /** The Raft group that a script initializes from its servers, with its tree and keys. */
   readonly group: GroupOfScript;
   /**
-   * Returns the simulation that a script plans and runs, apart from the replicas of the cluster. Throws if time is not
+   * Returns the simulation that a script plans and runs, separately from the cluster's replicas. Throws if time is not
    * virtual.
    */
   simulation(): Simulation;
   /** Returns the ids that have joined and were not killed, for completion and hints. */
   ids(): { readonly servers: readonly string[]; readonly clients: readonly string[] };
-  /** Ends every replica. Idempotent; afterwards no process of the cluster is left. */
+  /** Stops every replica, and leaves no process behind. Idempotent. */
   close(): Promise<void>;
 }
 
@@ -100,7 +99,7 @@ export interface Cluster {
 export interface ClusterOptions {
   readonly tieBreak: 'higher' | 'lower';
   readonly clock: 'logical' | 'hybrid';
-  /** Milliseconds within which an operation that a client sends again takes effect once. */
+  /** Milliseconds within which a retried operation is applied only once. */
   readonly retryWindowMs: number;
   /** `whole`: merges may read other keys, and no write is pruned. */
   readonly history: 'pruned' | 'whole';
@@ -115,15 +114,12 @@ export interface ClusterOptions {
   readonly timeoutMs: number;
   /** The port of the first replica; the others get the next ones. Null: the system picks the ports. */
   readonly basePort: number | null;
-  /**
-   * The directory for the data of replicas, with a folder for each run; null: data is in memory and ends with the
-   * process.
-   */
+  /** The data directory, with a subdirectory for each run; null keeps data in memory. */
   readonly dataDir: string | null;
   /** Modules that export merge procedures for the replicas. */
   readonly procedureFiles?: readonly string[];
-  /** A folder with the certificates of the replicas; absent or null: they speak plain text. */
+  /** The directory with the replicas' certificates; absent or null for no TLS. */
   readonly tls?: TlsOptions | null;
-  /** Returns the judge of a simulation; absent: simulations have no SQL databases. */
+  /** Returns the checker of a simulation. Without it, simulations have no SQL databases. */
   readonly judgeFor?: (plan: Plan) => Promise<Judge>;
 }

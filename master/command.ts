@@ -4,9 +4,8 @@ import type { Cluster } from './cluster.js';
 /** Receives results, line by line. */
 export interface Output {
   print(line: string): void;
-  /** Returns undefined, or if the reader is slow a promise to wait for before more is printed. */
+  /** If the reader is slow, returns a promise to await before printing more; otherwise undefined. */
   drained(): Promise<void> | undefined;
-  /** Shows everything that was printed so far. */
   flush(): void;
 }
 
@@ -17,12 +16,12 @@ export interface Parameter {
 }
 
 /**
- * `failed`: the command printed a result that counts as a failure. `ends`: the script ends here. `remarks`: the command
- * ran, but perhaps not as its user meant.
+ * `failed`: the command printed a result that counts as a failure. `ends`: the script stops here. `remarks`: the
+ * command ran, but perhaps not as intended.
  */
 export type Ended = 'ran' | 'failed' | 'ends' | { readonly remarks: readonly string[] | undefined };
 
-/** Finishes a command that was begun ahead, when its turn has come. Prints the result, and returns what `run` would. */
+/** Finishes a pipelined command, in script order. Prints the result, and returns what `run` would. */
 export type Finish = (output: Output) => Ended;
 
 export interface Command {
@@ -39,15 +38,15 @@ export interface Command {
   /** Describes what the command prints; null if it prints nothing. */
   readonly prints: string | null;
   /**
-   * `overlaps`: the runner does not wait for the command until the next one that does not overlap. `long`: the command
-   * may take any time, so the runner first shows everything that was printed.
+   * `overlaps`: the runner waits for the command only before the next one that does not overlap. `long`: the command
+   * may take arbitrarily long, so the runner flushes its output first.
    */
   readonly pace: 'overlaps' | 'quick' | 'long';
   /** Runs the command. `args` has a word for each of `parameters`, and may have more if the last one repeats. */
   run(cluster: Cluster, args: readonly string[], output: Output): Promise<Ended>;
   /**
-   * Begins the command before earlier ones have ended, and calls `ended` with a function that finishes it. Returns
-   * false, and does nothing, if the command must go through `run`. Absent: it always must.
+   * Pipelines the command: starts it before earlier ones have completed, and calls `ended` with a function that
+   * finishes it. Returns false, and does nothing, if the command must go through `run`. If absent, it always must.
    */
   readonly begin?: Begin<readonly string[]>;
 }

@@ -257,7 +257,7 @@ export const COMMANDS: readonly Command[] = [
   }),
 ];
 
-/** Commands as the command line and other shells call them. */
+/** The names that the command line and other shells use for these commands. */
 const NAMED_ELSEWHERE: ReadonlyMap<string, string> = new Map([
   ['set', 'put'],
   ['write', 'put'],
@@ -265,7 +265,7 @@ const NAMED_ELSEWHERE: ReadonlyMap<string, string> = new Map([
   ['read', 'get'],
 ]);
 
-/** The beginnings of comments in other languages. */
+/** The comment markers of other languages. */
 const FOREIGN_COMMENT = /^(\/[/*]|--|;|%)/;
 
 /** Earlier names of commands. They still work, but help and completion omit them. */

@@ -1,16 +1,14 @@
 import type { Cluster } from './cluster.js';
 import { COMMANDS, findCommand } from './commands.js';
 
-/** Words that the prompt understands beside the commands of a script. */
+/** Words that the prompt accepts in addition to script commands. */
 export const PROMPT_WORDS: readonly string[] = ['help', 'exit', 'quit'];
 
-/**
- * Returns the possible words at the end of the line, and the part that is typed already, as node:readline expects them.
- */
+/** Returns the completions of the last word and its typed prefix, as node:readline expects them. */
 export function complete(line: string, ids: ReturnType<Cluster['ids']>): [string[], string] {
   const words = line.trimStart().split(/\s+/);
   const typed = words.at(-1) ?? '';
-  // A space follows each word, so that the next can be typed at once.
+  // Append a space, so that the next word can be typed straight away.
   const hits = candidates(words, ids).map((word) => `${word} `);
   return [hits.filter((hit) => hit.startsWith(typed)), typed];
 }

@@ -29,7 +29,7 @@ export function formatChange({ version, path }: ToldEvent): string {
   return `${version} ${printable(path)}`;
 }
 
-/** Says that an accepted operation has no effect, and why. */
+/** Explains why an accepted operation had no effect. */
 export function describeMisfit(key: string, why: string): string {
   return `no effect on ${quoted(key)}: ${printable(why)}`;
 }

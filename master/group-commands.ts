@@ -12,7 +12,7 @@ const VERSION: Parameter = { name: 'VERSION', ids: 'none' };
 
 const encoder = new TextEncoder();
 
-/** The commands for a group of servers that agree on a tree, and on keys, before a change counts. */
+/** The script commands for a Raft group and its tree and keys. */
 export const GROUP_COMMANDS: readonly Command[] = [
   define({
     name: 'initGroup',

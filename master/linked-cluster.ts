@@ -20,18 +20,18 @@ import { stabilizePart } from './stabilize.js';
 import { Topology } from './topology.js';
 import type { ClientLine, ReplicaHandle, World } from './world.js';
 
-/** Milliseconds that the master waits for a replica to carry out an order. */
+/** Milliseconds that the master waits for a replica to execute an admin request. */
 const ADMIN_TIMEOUT_MS = 10_000;
 /**
- * Milliseconds after which a replica answers an order to pull, finished or not. The master then repeats the order, so
- * it notices a replica that hangs.
+ * Milliseconds after which a replica replies to a pull request, finished or not. The master then repeats the request,
+ * and so detects a hung replica.
  */
 const PULL_BUDGET_MS = 1_000;
 const PULL_TIMEOUT_MS = 5_000;
-/** The longest value that is written ahead. Many larger ones together would take too much memory. */
+/** The largest value that is pipelined. Many larger ones in flight would use too much memory. */
 const AHEAD_BYTES_MAX = 16 * 1024;
 /**
- * After one sweep all replicas hold the same writes, after two all know that they do, and in the third they fold them.
+ * After one sweep all replicas have the same writes, after two they all know it, and in the third they compact them.
  */
 const COMPACT_SWEEPS = 3;
 
@@ -40,26 +40,26 @@ interface Server {
   /** The incarnation; null once the server was retired, since it may have taken its next one. */
   incarnation: number | null;
   readonly handle: ReplicaHandle;
-  /** The connection over which all clients begin calls ahead. Null until one does. */
+  /** The shared connection for the pipelined calls of all clients. Null until first used. */
   ordered: ClientLine | null;
   /** The address; null until the server listens. */
   address: Address | null;
   paused: boolean;
-  /** The error with which the server ended by itself; null if it did not. */
+  /** The error with which the server exited unexpectedly; null if it did not. */
   death: BaristaError | null;
 }
 
 interface LinkedClient {
   readonly client: Client;
   /**
-   * The same session over the ordered connection to the only replica that the client is linked with. Null if there is
-   * no such replica, or it may lack writes that the session needs.
+   * The same session, over the ordered connection to the client's only linked replica. Null if there is no such
+   * replica, or if it may be missing writes that the session needs.
    */
   ahead: Client | null;
   readonly lines: Map<ReplicaId, ClientLine>;
 }
 
-/** A cluster over a world. It keeps the links, and sends the requests of the master and the clients to replicas. */
+/** A cluster over a world. It tracks the links, and sends the requests of the master and the clients to replicas. */
 export class LinkedCluster implements Cluster {
   readonly #world: World;
   readonly #guarantees: readonly Guarantee[];
@@ -70,7 +70,7 @@ export class LinkedCluster implements Cluster {
   readonly #clients = new Map<string, LinkedClient>();
   /** The highest known incarnation of each id. */
   readonly #incarnations = new Map<string, number>();
-  /** The incarnation under which each id was started last. */
+  /** The incarnation under which each id last joined. */
   readonly #founded = new Map<string, number>();
   /** The ids that were retired after they last joined. */
   readonly #retired = new Set<string>();
@@ -203,7 +203,7 @@ export class LinkedCluster implements Cluster {
   ): Promise<readonly string[] | undefined> {
     const { client, lines } = this.#client(clientId);
     const isLinked = lines.size > 0;
-    // Each operation has a client time, also one that reaches nobody.
+    // Every operation consumes a client time, even one that reaches no replica.
     const reply = await this.#world
       .answer<WriteReply>((done) => ask(client, done))
       .catch((thrown: unknown) => {
@@ -245,7 +245,7 @@ export class LinkedCluster implements Cluster {
     return this.#world.answer(begin);
   }
 
-  /** Returns the client that may begin calls ahead; null if there is none. */
+  /** Returns the client to use for pipelined calls; null if calls cannot be pipelined. */
   #ahead(clientId: string): Client | null {
     const linked = this.#clients.get(clientId);
     if (linked === undefined || linked.ahead === null) return null;
@@ -254,8 +254,8 @@ export class LinkedCluster implements Cluster {
   }
 
   /**
-   * Finds out which clients may begin calls ahead: clients that are linked with one replica, which holds all writes
-   * that their sessions need. That replica answers every request of the session, so no answer depends on earlier ones.
+   * Enables pipelining for each client that is linked with exactly one replica, if that replica has all writes that its
+   * session needs. That replica can serve every request of the session, so no reply depends on earlier ones.
    */
   async #findAhead(clients: Iterable<LinkedClient>): Promise<void> {
     const due = [...clients].filter(({ ahead }) => ahead === null);
@@ -315,8 +315,8 @@ export class LinkedCluster implements Cluster {
   }
 
   /**
-   * Resolves when the replica has answered the requests that reached it while it was paused, and knows the links that
-   * have changed.
+   * Resolves when the replica has served the requests that arrived while it was paused, and has been sent the link
+   * changes.
    */
   async resume(id: string): Promise<void> {
     const server = this.#server(id);
@@ -361,7 +361,7 @@ export class LinkedCluster implements Cluster {
   }
 
   /**
-   * Checks the id, and has `join` register it, before anything is awaited. So joins may overlap. A join that fails
+   * Checks the id, and lets `join` register it, before the first await, so that joins may overlap. A failed join
    * releases the id.
    */
   async #joining(id: string, join: () => Promise<void>): Promise<void> {
@@ -407,7 +407,7 @@ export class LinkedCluster implements Cluster {
     await Promise.all(others.flatMap((other) => [this.#syncLink(server, other), this.#syncLink(other, server)]));
   }
 
-  /** Tells a replica whether it is linked with another. A paused replica is told when it resumes. */
+  /** Notifies a replica of whether it is linked with another. A paused replica is notified when it resumes. */
   async #syncLink(server: Server, other: Server): Promise<void> {
     const { address } = other;
     if (server.paused || server.address === null || address === null || server.death !== null) return;
@@ -438,8 +438,8 @@ export class LinkedCluster implements Cluster {
   }
 
   /**
-   * Has the replicas of each connected part exchange writes until all hold the same. Returns the first error; null if
-   * there was none.
+   * Makes the replicas of each partition exchange writes until they have the same ones. Returns the first error, or
+   * null.
    */
   async #sweep(compact: boolean): Promise<Error | null> {
     const awake = this.#liveServers().filter((server) => !server.paused);
@@ -448,7 +448,7 @@ export class LinkedCluster implements Cluster {
       const pullFrom = (replica: string, neighbours: readonly string[]): Promise<StabilizeReply> =>
         this.#pullFrom(replica, neighbours, compact);
       const [alone] = part.ids;
-      // A replica without neighbours has nothing to pull, but may have writes to fold.
+      // A replica without neighbours has nothing to pull, but may have writes to compact.
       if (compact && alone !== undefined && part.ids.length === 1) await pullFrom(alone, []);
       await stabilizePart(part, pullFrom);
     });
@@ -469,11 +469,11 @@ export class LinkedCluster implements Cluster {
     }
   }
 
-  /** Returns the present incarnation of a server, since a replica takes the next one by itself after it was retired. */
+  /** Queries a server's current incarnation, since a retired replica takes the next one automatically. */
   async #incarnationOf(server: Server): Promise<number> {
     const founded = this.#founded.get(server.id) ?? 0;
     const { admin } = server.handle;
-    // A server that cannot be asked has a later incarnation only if it was retired.
+    // A server that cannot be queried has a later incarnation only if it was retired.
     if (server.paused || server.address === null) return founded + (this.#retired.has(server.id) ? 1 : 0);
     try {
       return incarnationOf((await this.#world.answer<Status>((done) => admin.status(PULL_BUDGET_MS, done))).origin);
@@ -501,7 +501,7 @@ export class LinkedCluster implements Cluster {
     return server;
   }
 
-  /** Makes the error for an id that is unknown, or of the other kind, with advice on what to do. */
+  /** Builds the error, with advice, for an id that is unknown or of the wrong kind. */
   #stranger(kind: 'server' | 'client', id: string, absence = 'there is no'): BaristaError {
     const isOther = kind === 'server' ? this.#clients.has(id) : this.#servers.has(id);
     const wasKilled = kind === 'server' && this.#founded.has(id);

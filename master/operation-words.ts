@@ -13,12 +13,12 @@ type Merge = Extract<KvOperation, { kind: 'merge' }>;
 export interface OperationForm {
   /** The words of the operation. If the last one is VALUE or MEMBER it takes the rest of the line. */
   readonly usage: string;
-  /** The help of the command that writes this operation alone. */
+  /** The help text of the standalone command for this operation. */
   readonly help: string;
   readonly of: (...carried: readonly string[]) => KvOperation;
 }
 
-/** All operations. Each can be a part of a batch. With a client before its key it is a command that writes it alone. */
+/** All operations. Each can be part of a batch, or a standalone command with a client before its key. */
 export const OPERATION_FORMS: readonly OperationForm[] = [
   {
     usage: 'put KEY VALUE',
@@ -78,10 +78,10 @@ export const OPERATION_FORMS: readonly OperationForm[] = [
   },
 ];
 
-/** Older names of some operations. They still work, and no help lists them. */
+/** Older names of some operations. They still work, but help omits them. */
 const OLD_NAMES = { addToSet: 'setAdd', removeFromSet: 'setRemove' } as const;
 
-/** Maps names to things, with older names too. */
+/** Indexes items by name, including their older names. */
 export function byNames<T>(things: readonly T[], nameOf: (thing: T) => string): ReadonlyMap<string, T> {
   const entries = things.map((thing): [string, T] => [nameOf(thing), thing]);
   const old = entries.flatMap(([name, thing]): [string, T][] =>

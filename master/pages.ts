@@ -7,8 +7,7 @@ const PAGE_ITEMS_MAX = 10_000;
 type Entries = StoreReply<Uint8Array>['entries'];
 
 /**
- * Yields the store of a replica in pages, ascending by key. It requests each page when the one before has been
- * processed.
+ * Yields a replica's store in pages, sorted by key. Each page is requested only after the previous one was consumed.
  */
 export async function* storePages(
   ask: (request: StoreRequest) => Promise<StoreReply<Uint8Array>>,

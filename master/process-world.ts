@@ -12,7 +12,7 @@ import { ReplicaProcess } from './replica-process.js';
 import { Run } from './run.js';
 import type { Admin, ClientLine, ReplicaHandle, World } from './world.js';
 
-/** Runs replicas as real processes on this machine that speak Thrift over loopback. */
+/** Runs replicas as local processes that communicate by Thrift over loopback. */
 export class ProcessWorld implements World {
   readonly #options: ClusterOptions;
   readonly #run: Run;
@@ -67,7 +67,7 @@ export class ProcessWorld implements World {
     });
     this.#processes.add(replica);
     void replica.exited.then(() => this.#processes.delete(replica));
-    // The master speaks to a replica with the replica's own certificate.
+    // The master authenticates to a replica with that replica's own certificate.
     return new ProcessHandle(id, replica, secureDialer(tls && optionsOfReplica(tls, id)));
   }
 

@@ -17,7 +17,7 @@ export interface PromptOptions {
   readonly terminal: boolean;
   readonly output: Output;
   readonly report: (error: BaristaError) => void;
-  /** Receives remarks on a line that ran without the effect it may have been meant to have. */
+  /** Receives remarks on a line that ran, but perhaps without the intended effect. */
   readonly remark?: (text: string) => void;
   /** The lines that were typed before, oldest first. */
   readonly history: readonly string[];
@@ -25,7 +25,7 @@ export interface PromptOptions {
   readonly remember: (line: string) => void;
 }
 
-/** The most lines of history that are kept. */
+/** The maximum number of history lines. */
 export const HISTORY_MAX = 1000;
 
 const PROMPT = 'barista> ';
@@ -34,7 +34,7 @@ const WELCOME =
   'Barista script prompt. Tab completes commands; the arrow keys browse the history.\nType "help" for ' +
   'commands, and "exit" or Ctrl-D to exit.\n';
 
-/** Runs typed lines one by one until the user leaves. */
+/** Runs typed lines one by one until the user exits. */
 export async function runPrompt(options: PromptOptions): Promise<void> {
   const { cluster, screen, output, report } = options;
   const runner = new Runner(
@@ -97,7 +97,7 @@ const HELP =
   'are separated by white space. Quote an argument that contains spaces:\n"..." is a JSON string, and ' +
   "'...' is literal.\n";
 
-/** Splits a line into words. Returns none for a blank line, and for a wrong one, which it reports. */
+/** Splits a line into words. Returns none for a blank line or an invalid one, which it reports. */
 function wordsOf(line: string, report: PromptOptions['report']): readonly string[] {
   try {
     const words = lexLine(line, restAt);

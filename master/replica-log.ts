@@ -1,15 +1,15 @@
 import type { Writable } from 'node:stream';
 
-/** The longest line, in characters. Longer lines are cut. */
+/** Longer lines are truncated to this many characters. */
 const LINE_LENGTH_MAX = 4_096;
 const LAST_LINES_MAX = 20;
-/** The most bytes that may wait to be written. Beyond that lines are dropped. */
+/** Lines are dropped while more than this many bytes are waiting to be written. */
 const BACKLOG_MAX = 1024 * 1024;
 
 /**
- * Forwards a replica's log line by line, with the replica's id before each, and remembers the last lines in case the
- * replica dies. Its memory is bounded, whatever the replica writes. It never makes the replica wait: if the reader is
- * too slow, lines are dropped and counted.
+ * Forwards a replica's log line by line, prefixed with its id, and keeps the last lines in case the replica dies.
+ * Memory use is bounded whatever the replica writes. It never blocks the replica: if the reader is too slow, lines are
+ * dropped and counted.
  */
 export class ReplicaLog {
   readonly #prefix: string;
@@ -38,7 +38,7 @@ export class ReplicaLog {
     this.#extend(text.slice(start));
   }
 
-  /** Forwards a last line without a line end. */
+  /** Forwards an unterminated last line. */
   end(): void {
     if (this.#rest !== '') this.#finishLine();
     this.#reportDropped();

@@ -12,14 +12,14 @@ import { ReplicaLog } from './replica-log.js';
 import { wordsOf } from './replica-words.js';
 import type { Run } from './run.js';
 
-/** Milliseconds within which a replica must say that it listens. A machine may start fifty at once. */
+/** Milliseconds within which a replica must report that it is listening. A machine may start fifty concurrently. */
 const START_LIMIT_MS = 30_000;
 
 /** Milliseconds within which a process must stop after SIGSTOP. It may be in the middle of a slow disk access. */
 const STOP_LIMIT_MS = 10_000;
 
 /**
- * Milliseconds that a process which reported a failure gets to end by itself, so that its last log lines and its status
+ * Milliseconds that a process may take to exit after reporting a failure, so that its last log lines and exit status
  * can be reported.
  */
 const FAILED_EXIT_LIMIT_MS = 1_000;
@@ -28,8 +28,8 @@ const FAILED_EXIT_LIMIT_MS = 1_000;
 declare const IS_BUNDLED: true | undefined;
 
 /**
- * Returns the path of the program of a replica. It is in the folder of this code if that is bundled, else in the build
- * beside it, or under dist/ when tests run the source.
+ * Returns the path of the replica program: beside this code if it is bundled, otherwise in the same build, or under
+ * dist/ when tests run the source.
  */
 function programOf({ dataDir, procedureFiles = [] }: ReplicaSpec): string {
   const built = import.meta.url.endsWith('.ts') ? '../dist/src/cli/replica.js' : '../src/cli/replica.js';
@@ -53,9 +53,9 @@ export interface ReplicaSpec {
   readonly antiEntropyMs: number | null;
   /** Modules that export merge procedures; absent: none. */
   readonly procedureFiles?: readonly string[];
-  /** A folder with the certificates of replicas; absent or null: plain text. */
+  /** The directory with the replicas' certificates; absent or null for no TLS. */
   readonly tls?: TlsOptions | null;
-  /** Called once with ERR_DIED if the replica ends after it has listened, unless `kill` ended it. */
+  /** Called once with ERR_DIED if the replica exits after it started listening, unless `kill` caused that. */
   readonly onUnexpectedExit?: (error: BaristaError) => void;
   /** Receives the replica's log; standard error by default. */
   readonly log?: Writable;
@@ -67,26 +67,26 @@ export interface ReplicaSpec {
 interface ReplicaExit {
   readonly code: number | null;
   readonly signal: string | null;
-  /** True if `kill` ended it. */
+  /** True if `kill` caused the exit. */
   readonly expected: boolean;
-  /** `ended by SIGSEGV`, `ended with status 1`, or why it could not be started. */
+  /** Such as `was terminated by SIGSEGV` or `exited with status 1`, or why it could not be started. */
   readonly reason: string;
 }
 
 /**
- * Runs a replica as a process of its own. The replica ends with the master: standard input is its lifeline
- * (src/server/lifeline.ts). If it hangs and cannot notice, the run's watchdog kills it.
+ * Runs a replica as a child process. The replica exits with the master, because its standard input is its lifeline
+ * (src/server/lifeline.ts). If it is hung and cannot notice, the run's watchdog kills it.
  */
 export class ReplicaProcess {
   readonly id: string;
   /** Undefined if the system could not start the process at all. */
   readonly pid: number | undefined;
   /**
-   * Resolves with the address on which the replica listens. Rejects with ERR_PORT_IN_USE or ERR_START if the replica
-   * could not start, ended, was killed, or did not report within the limit. The process is gone by then.
+   * Resolves with the replica's listening address. Rejects with ERR_PORT_IN_USE or ERR_START if the replica failed to
+   * start, exited, was killed, or did not report in time. The process has exited by then.
    */
   readonly ready: Promise<Address>;
-  /** Resolves when the process is gone and its log is read to the end. Never rejects. */
+  /** Resolves when the process has exited and its log is fully read. Never rejects. */
   readonly exited: Promise<ReplicaExit>;
   readonly #spec: ReplicaSpec;
   readonly #port: number;
@@ -112,20 +112,20 @@ export class ReplicaProcess {
   }
 
   /**
-   * Starts a replica and returns at once. Throws ERR_PORT_IN_USE if the run has no port left. Then nothing was started.
+   * Starts a replica without waiting for it. Throws ERR_PORT_IN_USE, with nothing started, if the run has no port left.
    */
   static start(spec: ReplicaSpec): ReplicaProcess {
     return new ReplicaProcess(spec);
   }
 
-  /** Kills the replica at once, paused or not, and resolves when it is gone. Idempotent. */
+  /** Kills the replica, paused or not, and resolves when it has exited. Idempotent. */
   async kill(): Promise<void> {
-    // `kill` returns false if the process has ended by itself.
+    // `kill` returns false if the process has already exited.
     if (this.#process.kill('SIGKILL')) this.#killed = true;
     await this.exited;
   }
 
-  /** Stops the process, and resolves when it has really stopped. Idempotent. */
+  /** Sends SIGSTOP, and resolves when the process has actually stopped. Idempotent. */
   async pause(): Promise<void> {
     if (this.pid === undefined || this.#exit !== null) throw this.#endedError();
     await this.#spec.run.secure(this.pid);
@@ -171,7 +171,7 @@ export class ReplicaProcess {
     throw await this.#startError(said, limitMs);
   }
 
-  /** Makes the error of a failed start. Ends the process first, so that nothing of it is left. */
+  /** Builds the error for a failed start. Kills the process first, so that nothing is left running. */
   async #startError(said: Announcement | null, limitMs: number): Promise<BaristaError> {
     const wasKilled = this.#killed;
     if (said?.event === 'failed' || said?.event === 'silence') {
@@ -192,7 +192,7 @@ export class ReplicaProcess {
     return new BaristaError('ERR_START', `${failure}: ${describeStart(said, limitMs) ?? reason}${this.#lastWords()}`);
   }
 
-  /** Makes the error for calls on a process that has ended, or is about to. */
+  /** Builds the error for calls on a process that has exited, or is about to. */
   #endedError(): BaristaError {
     if (this.#killed) return new BaristaError('ERR_CLOSED', `replica ${this.id} was killed`);
     const reason = this.#exit?.reason ?? 'is shutting down';
@@ -214,12 +214,12 @@ function spawnReplica(spec: ReplicaSpec, port: number): ChildProcessWithoutNullS
     child.on('error', () => undefined);
     throw new BaristaError('ERR_START', `replica ${spec.id} did not start: too many open files`);
   }
-  // A replica that has ended no longer needs its lifeline.
+  // A replica that has exited no longer needs its lifeline.
   child.stdin.on('error', () => undefined);
   return child;
 }
 
-/** Resolves when a process is gone and its output was read. Never rejects. */
+/** Resolves when a process has exited and its output was read. Never rejects. */
 function endOf(child: ChildProcessWithoutNullStreams): Promise<Omit<ReplicaExit, 'expected'>> {
   return new Promise((resolve) => {
     child.on('error', ({ message }) => {
@@ -231,7 +231,7 @@ function endOf(child: ChildProcessWithoutNullStreams): Promise<Omit<ReplicaExit,
   });
 }
 
-/** Says why a start failed, from the replica's announcement; undefined if that does not tell. */
+/** Explains a failed start from the replica's announcement; undefined if it gives no reason. */
 function describeStart(said: Announcement | null, limitMs: number): string | undefined {
   if (said === null) return `it did not report its address within ${limitMs} ms`;
   if (said.event === 'nonsense') return `it printed ${JSON.stringify(said.text)} instead of its address`;
@@ -239,8 +239,8 @@ function describeStart(said: Announcement | null, limitMs: number): string | und
 }
 
 /**
- * True if a signal has stopped the process. Only Linux tells that without starting another process. Elsewhere this
- * assumes it.
+ * True if a signal has stopped the process. Only Linux reveals that without spawning another process, so elsewhere it
+ * is assumed.
  */
 function isStopped(pid: number): boolean {
   if (process.platform !== 'linux') return true;

@@ -1,8 +1,8 @@
 import type { TlsOptions } from '../src/net/tls/options.js';
 
 /*
- * A master configures a replica through the arguments of `barista server`, so that another program, or an earlier
- * version, can take its place.
+ * The master configures a replica through the arguments of `barista server`, so that another program or an earlier
+ * version can be substituted.
  */
 
 /** The settings that a master gives a replica. All others have the defaults of `barista server`. */
@@ -22,7 +22,7 @@ export interface ReplicaWords {
   /** Null: in memory. */
   readonly dataDir: string | null;
   readonly procedureFiles: readonly string[];
-  /** A folder with the certificates of the replicas; null: they speak plain text. */
+  /** The directory with the replicas' certificates; null for no TLS. */
   readonly tls: TlsOptions | null;
   readonly runId: string;
 }

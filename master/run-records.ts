@@ -14,21 +14,21 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 /**
- * Names a run: the master's process id, a dash, and 12 random hexadecimal digits. Every replica of the run has this
- * name on its command line. If the parent of such a process is not the master that the name gives, the master is gone:
- * the kernel gives a process another parent only when its own has ended.
+ * Returns a run id: the master's pid, a dash, and 12 random hexadecimal digits. Every replica of the run has it on its
+ * command line. If such a process's parent is not that pid, the master has exited, because the kernel reparents a
+ * process only then.
  */
 export function newRunId(): string {
   return `${process.pid}-${randomBytes(6).toString('hex')}`;
 }
 
 /**
- * The record of a run on disk, by which cleanup-ports.sh can prove which processes are Barista's. It is a file with the
- * name of the run in `barista-runs-UID/`, under XDG_RUNTIME_DIR or the system's directory for temporary files. Its
- * lines are `replica PID PORT ID` and `exited PID`.
+ * A run's record on disk, with which cleanup-ports.sh can prove which processes are Barista's. It is a file named after
+ * the run, in `barista-runs-UID/` under XDG_RUNTIME_DIR or the system's temporary directory. Its lines are `replica PID
+ * PORT ID` and `exited PID`.
  *
- * If two lines have the same PID the later one holds. PORT is 0 until the replica has told it. ID takes the rest of the
- * line, since it may have spaces (but no control characters). The file is removed when the run ends.
+ * If two lines have the same PID, the later one wins. PORT is 0 until the replica has reported it. ID is the rest of
+ * the line, since it may contain spaces (but no control characters). The file is removed when the run ends.
  *
  * A run that cannot write a record continues without one.
  */
@@ -72,7 +72,7 @@ export class RunRecord {
     try {
       writeSync(this.#descriptor, line);
     } catch {
-      // A full disk must not end a run. The record stays as it is.
+      // A full disk must not abort a run. The record is left as it is.
       this.#close();
     }
   }

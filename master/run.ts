@@ -5,7 +5,7 @@ import { Watchdog } from './watchdog.js';
 interface RunOptions {
   /** The first port to use; null: the system picks the ports. */
   readonly basePort: number | null;
-  /** Receives problems in spite of which the run continues. */
+  /** Receives warnings about problems that do not stop the run. */
   readonly warn: (message: string) => void;
 }
 
@@ -48,7 +48,7 @@ export class Run {
     this.#record.replica(pid, port, id);
   }
 
-  /** Resolves when the watchdog has been told of this process. Await it before you pause the process. */
+  /** Resolves when this process is registered with the watchdog. Await it before pausing the process. */
   secure(pid: number): Promise<void> {
     return this.#watchdog.watch(pid);
   }
@@ -58,7 +58,7 @@ export class Run {
     this.#record.exited(pid);
   }
 
-  /** Ends the watchdog and removes the record. The replicas must have been killed before. */
+  /** Stops the watchdog and removes the record. The replicas must be killed first. */
   async close(): Promise<void> {
     await this.#watchdog.close();
     this.#record.remove();

@@ -12,24 +12,27 @@ export type ExitStatus = 0 | 1 | 2;
 /** Called once for each line that could not be run, in the order of the lines. */
 export type Report = (line: number, error: BaristaError) => void;
 
-// The most joins at a time. Each may start a process, and too many would starve each other.
+// The maximum number of concurrent joins. Each may start a process, and too many would starve each other.
 const JOINS_IN_FLIGHT_MAX = 32;
 
-/** The most commands that are begun ahead of the results shown. That is enough to keep five replicas busy. */
+/**
+ * The maximum number of pipelined commands whose results are not printed yet. This is enough to keep five replicas
+ * busy.
+ */
 const AHEAD_MAX = 1_024;
 
-/** A command that was begun ahead; `finish` is null until it has ended. */
+/** A pipelined command; `finish` is null until it has completed. */
 interface Ahead {
   readonly number: number;
   finish: Finish | null;
 }
 
-/** Called for each line that ran, but perhaps not as it was meant. */
+/** Called for each line that ran, but perhaps not as intended. */
 type Remark = (line: number, text: string) => void;
 
 /**
- * Runs lines against a cluster, as if each finished before the next begins. In fact joins overlap, and reads and writes
- * are begun ahead. Results and errors are shown in the order of the lines.
+ * Runs lines against a cluster as if they were sequential, although joins overlap and reads and writes are pipelined.
+ * Results and errors are printed in line order.
  */
 export class Runner {
   readonly #cluster: Cluster;
@@ -37,14 +40,14 @@ export class Runner {
   readonly #report: Report;
   readonly #remark: Remark;
   #status: ExitStatus = 0;
-  /** Resolves when each join since the last `settle` has ended, and its failure was reported. */
+  /** Resolves when every join since the last `settle` has completed, and any failure was reported. */
   #joins: Promise<void> = Promise.resolve();
   #joining = 0;
-  /** The commands that were begun ahead, in the order of the lines. */
+  /** The pipelined commands, in line order. */
   #ahead: Ahead[] = [];
-  /** The number of these commands whose results were shown. */
+  /** The number of these commands whose results were printed. */
   #shown = 0;
-  /** `done` is called when at most `left` results remain to be shown. */
+  /** `done` is called when at most `left` results remain to be printed. */
   #waiting: { readonly left: number; readonly done: () => void } | null = null;
 
   constructor(cluster: Cluster, output: Output, report: Report, remark: Remark = () => undefined) {
@@ -60,9 +63,8 @@ export class Runner {
   }
 
   /**
-   * Runs one line; false if the script ends with it. Errors of the line or the cluster are reported, and the script may
-   * continue. It rejects only for a fault of its own. Commands that were begun ahead may still be in progress when it
-   * returns.
+   * Runs one line; false if it ends the script. Errors of the line or the cluster are reported, and the script may
+   * continue. Rejects only for an internal error. Pipelined commands may still be in flight when it returns.
    */
   run(number: number, text: string): boolean | Promise<boolean> {
     let command: Command;
@@ -114,7 +116,7 @@ export class Runner {
     return true;
   }
 
-  /** Waits for the commands that were begun ahead; undefined if there are none. */
+  /** Waits for the pipelined commands; undefined if there are none. */
   caughtUp(): Promise<boolean> | undefined {
     return this.#left > 0 ? this.#untilLeft(0) : undefined;
   }
@@ -140,14 +142,14 @@ export class Runner {
       });
       if (isBegun === true) return true;
     } catch (thrown) {
-      // The command has wrong words. `run` refuses it when its turn has come.
+      // The command has invalid arguments. `run` reports that in line order.
       if (!(thrown instanceof BaristaError)) throw thrown;
     }
     this.#ahead.pop();
     return false;
   }
 
-  /** Shows the results of commands that have ended, up to the first that has not. */
+  /** Prints the results of completed commands, up to the first that is still in flight. */
   #show(): void {
     for (let next = this.#ahead[this.#shown]; next !== undefined; next = this.#ahead[this.#shown]) {
       if (next.finish === null) break;
@@ -182,7 +184,7 @@ export class Runner {
 
   #start(number: number, command: Command, args: readonly string[]): void {
     this.#joining++;
-    // A failure is caught at once, and reported in the order of the lines.
+    // A failure is caught immediately, but reported in line order.
     const failure = command.run(this.#cluster, args, this.#output).then(
       () => null,
       (thrown: unknown) => ({ thrown }),

@@ -11,18 +11,18 @@ import { type NodeChange, pathError } from '../src/group/machine/nodes.js';
 import { isBehind, type Position } from '../src/group/raft/entry.js';
 import type { Admin, ClientLine, GroupLine, World } from './world.js';
 
-/** Milliseconds that a group may take until the members in reach of each other agree on who leads. */
+/** Milliseconds that connected members may take to converge on a leader. */
 const SETTLE_MS = 30_000;
-/** Milliseconds between two looks. */
+/** Milliseconds between polls. */
 const LOOK_MS = 25;
-/** Milliseconds that a member may take to say how it is. */
+/** Milliseconds that a member may take to report its state. */
 const STATE_MS = 2_000;
 /**
- * Milliseconds that a request may take at servers that have no leader, which refuse it and only try until then, and at
- * a paused one, which cannot answer. It is sent again what it did not take, once it goes on.
+ * The timeout for a request that cannot succeed: at a server without a leader, which retries until then and rejects it,
+ * or at a paused one. A paused server is sent its unanswered requests again when it resumes.
  */
 const REFUSED_MS = 200;
-/** The place from which a member tells all changes. */
+/** The cursor from which a member reports all changes. */
 const FIRST = 0;
 
 /** A server that runs and is not paused. */
@@ -32,11 +32,11 @@ export interface AwakeServer {
   readonly address: { readonly host: string; readonly port: number };
 }
 
-/** The cluster that a group stands on. */
+/** The cluster that a group runs on. */
 export interface GroupGround {
-  /** Returns the servers that can answer, ascending by id. */
+  /** Returns the servers that can respond, sorted by id. */
   awake(): readonly AwakeServer[];
-  /** Returns one of them. Throws if it cannot answer. */
+  /** Throws if the server cannot respond. */
   server(id: string): AwakeServer;
   /** Returns the connections of a client, by server. Throws if there is no such client. */
   linesOf(client: string): ReadonlyMap<string, ClientLine>;
@@ -45,13 +45,13 @@ export interface GroupGround {
   isLinked(a: string, b: string): boolean;
 }
 
-/** A node of the tree, or a key, as a server has it. */
+/** A tree node or key, as stored at a server. */
 export interface HeldNode {
   readonly path: string;
   readonly value: Uint8Array;
 }
 
-/** The result of a client's read in a group. `ERR_CONN`: no linked server answered. */
+/** The result of a client's read in a group. `ERR_CONN`: no linked server responded. */
 export type NodeResult =
   | { readonly kind: 'found'; readonly value: Uint8Array }
   | { readonly kind: 'ERR_KEY' }
@@ -59,8 +59,9 @@ export type NodeResult =
   | { readonly kind: 'ERR_CONN' };
 
 /**
- * The group of a script. Elections go by chance, and the output of a script must not. So before each command the group
- * settles: the leader stays while a majority is linked with it, and else the first member leads that has one.
+ * The group of a script. Elections are random, but a script's output must be deterministic. So the group settles before
+ * each command: the leader stays while it is linked with a majority, and otherwise the best-connected member that is
+ * takes over, the first on a tie.
  */
 export class ScriptedGroup {
   readonly #world: World;
@@ -69,7 +70,7 @@ export class ScriptedGroup {
   /** In the order in which the script named them. */
   #members: readonly string[] = [];
   #leader: string | null = null;
-  /** Changes that a server has not answered, with the connection to it. */
+  /** Changes that a server has not acknowledged, with the connection to it. */
   #late: { readonly admin: Admin; readonly command: AgreeRequest }[] = [];
   /** By client, the client time of its last command. */
   readonly #times = new Map<string, number>();
@@ -80,7 +81,7 @@ export class ScriptedGroup {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Founds the group. The first server leads it. */
+  /** Initializes the group, with the first server as its leader. */
   async found(ids: readonly string[]): Promise<void> {
     if (new Set(ids).size < ids.length) {
       const advice = 'List each server once: initGroup a b c';
@@ -108,19 +109,19 @@ export class ScriptedGroup {
     await this.#settle();
   }
 
-  /** Waits until the members hold all that they can, so that a server which is lost next has what it would have. */
+  /** Waits until replication has caught up, so that the data of a server that is lost next is deterministic. */
   async rest(): Promise<void> {
     if (this.#members.length > 0) await this.#settle();
   }
 
-  /** Returns the id of the server that leads, as this one has heard; null if it has heard of none. */
+  /** Returns the leader's id as known to this server; null if it knows none. */
   async leader(id: string): Promise<string | null> {
     this.#ground.server(id);
     const states = await this.#settle();
     return leaderIn(states.get(id) ?? this.#noMember(id));
   }
 
-  /** Returns what a server holds, parents before the nodes below them. */
+  /** Returns a server's nodes, parents first. */
   async held(id: string, space: Space): Promise<readonly HeldNode[]> {
     const server = await this.#settleWith(id);
     const read = (path: string): Promise<NodeReply> =>
@@ -136,7 +137,7 @@ export class ScriptedGroup {
     return nodes;
   }
 
-  /** Returns the changes that a server knows to be agreed, in their order. */
+  /** Returns the changes that a server knows to be committed, in order. */
   async agreed(id: string): Promise<readonly ToldEvent[]> {
     const server = await this.#settleWith(id);
     const changesOf = async (space: Space): Promise<readonly ToldEvent[]> => {
@@ -156,7 +157,7 @@ export class ScriptedGroup {
     return changes.sort((a, b) => a.index - b.index);
   }
 
-  /** Makes a change for a client. Resolves with the reason if it cannot be made, else with null. */
+  /** Makes a change for a client. Resolves with the reason if it is rejected, or with null. */
   async change(client: string, space: Space, change: NodeChange): Promise<string | null> {
     checkPath(space, change.path);
     const { lines, budgetMs } = await this.#settleFor(client);
@@ -187,7 +188,7 @@ export class ScriptedGroup {
     }
   }
 
-  /** Waits until the members in reach of each other agree on who leads, and hold the same. Returns their states. */
+  /** Waits until connected members know the same leader and have the same data. Returns their states. */
   async #settle(): Promise<ReadonlyMap<string, GroupStatus>> {
     if (this.#members.length === 0) {
       const advice = 'Initialize one first: initGroup SERVER ...';
@@ -214,8 +215,8 @@ export class ScriptedGroup {
   }
 
   /**
-   * Waits for the changes that servers took while they hung, which they make once they go on. Sent again, each counts
-   * once. Returns false if there is none.
+   * Waits for the changes that servers received while paused, which they execute when they resume. Resending one is
+   * idempotent. Returns false if there are none.
    */
   async #hearLate(servers: readonly AwakeServer[]): Promise<boolean> {
     const due = this.#late.filter(({ admin }) => servers.some((server) => server.admin === admin));
@@ -227,12 +228,13 @@ export class ScriptedGroup {
     return due.length > 0;
   }
 
-  /** Returns the member that is to lead, as things are: null if none has a majority. */
+  /** Returns the member that should be the leader given the current links; null if none has a quorum. */
   #rightLeader(states: ReadonlyMap<string, GroupStatus>): string | null {
     const present = [...states.keys()];
     const reachOf = (id: string): number => present.filter((other) => this.#isHeardBy(other, id)).length;
     const able = this.#members.filter((id) => present.includes(id) && reachOf(id) > this.#members.length / 2);
-    // A member is elected only by others that do not hold more. While links are cut here and there, that may be nobody.
+    // A member gets votes only from members whose logs are no longer than its own. With partial partitions, no member
+    // may be electable.
     const electorsOf = (id: string): number =>
       present.filter(
         (other) => this.#isHeardBy(other, id) && !isBehind(endOf(states.get(id)), endOf(states.get(other))),
@@ -248,7 +250,7 @@ export class ScriptedGroup {
     return a === b || this.#ground.isLinked(a, b);
   }
 
-  /** Returns true if all that hear the leader hold what it has agreed on. */
+  /** True if every member linked with the leader has applied its commit index. */
   async #isTaken(
     servers: readonly AwakeServer[],
     states: ReadonlyMap<string, GroupStatus>,
@@ -261,7 +263,7 @@ export class ScriptedGroup {
     return [...states].every(([id, { applied }]) => !isHeard(id) || applied >= agreed);
   }
 
-  /** Has the present leader hand over to `to`: by way of a third member, if the two are not linked. */
+  /** Transfers leadership to `to`, through a third member if the leader is not linked with it. */
   async #handOver(
     servers: readonly AwakeServer[],
     states: ReadonlyMap<string, GroupStatus>,
@@ -287,7 +289,7 @@ export class ScriptedGroup {
     return new Map(
       members.flatMap(({ id }, i) => {
         const state = answers[i] ?? null;
-        // A server that came back empty is no member.
+        // A server that restarted without its data is not a member.
         return state === null || state.id === null ? [] : [[id, state] as const];
       }),
     );
@@ -357,13 +359,13 @@ export class ScriptedGroup {
   }
 }
 
-/** Makes the error for a request of a client that has no link. */
+/** Builds the error for a request from a client that has no link. */
 export function unlinked(client: string): BaristaError {
   const advice = `Nothing was done. Link it with a running server: createConnection ${client} SERVER`;
   return new BaristaError('ERR_CONN', `client ${client} is not linked with any server`, { advice });
 }
 
-/** Throws for a text that is no path. A server says so, too, but its advice stays there. */
+/** Throws for an invalid path. A server rejects it too, but its advice is not sent over the wire. */
 function checkPath(space: Space, path: string): void {
   const wrong = space === 'tree' ? pathError(path) : null;
   if (wrong !== null) throw wrong;

@@ -20,10 +20,10 @@ import type { ReplicaHandle, World } from './world.js';
 
 const checksum = (bytes: Uint8Array): number => crc32(bytes);
 
-/** The state that a replica has again after a restart. */
+/** The state that survives a replica's restart. */
 interface Kept {
   readonly storage: MemoryStorage<KvOperation>;
-  /** The disk that holds its part in a group. */
+  /** The disk with its group data. */
   readonly disk: SimGroupDisk;
   readonly origin: Origin;
 }
@@ -34,7 +34,7 @@ export class SimulatedWorld implements World {
   readonly simulation: Simulation;
   readonly #spec: Omit<SimReplicaSpec, keyof Kept>;
   readonly #scheduler = new Scheduler();
-  /** Decides when members of a group stand for its leadership. */
+  /** Randomizes the election timeouts of group members. */
   readonly #random: Random;
   readonly #network: ReplicaNetwork;
   /** The state of each replica, by the origin under which it was first started. */

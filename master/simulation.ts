@@ -22,7 +22,7 @@ export class Simulation {
     this.#script.add(at, action);
   }
 
-  /** Runs the simulation to its end. The next line begins another one, whatever the result. */
+  /** Runs the simulation to its end. The next line starts a new one, whatever the result. */
   check(): Promise<Verdict> {
     const script = this.#script;
     this.#script = new PlanScript();

@@ -4,8 +4,8 @@ import type { VersionVector } from '../src/kv/core/version-vector.js';
 import type { Topology } from './topology.js';
 
 /**
- * Has a replica pull from neighbours until none has more writes for it. Rejects if the replica itself cannot be
- * reached.
+ * Makes a replica pull from its neighbours until none has more writes for it. Rejects if the replica itself is
+ * unreachable.
  */
 export type PullFrom = (replica: string, neighbours: readonly string[]) => Promise<StabilizeReply>;
 
@@ -15,10 +15,10 @@ interface Failure {
 }
 
 /**
- * Has the replicas of a connected part of the network exchange writes until all have equal vectors, and so equal
- * writes. If all answer one sweep is enough. The next sweep leaves out links that failed, so that a replica that hangs
- * does not keep the others apart. All failures are reported at the end. A replica that learns that it was retired
- * takes a new incarnation, and is asked again. One that refuses with ERR_BEHIND first pulls from its neighbours.
+ * Makes the replicas of one network partition exchange writes until their vectors, and so their writes, are equal. If
+ * all respond, one sweep is enough. Later sweeps omit failed links, so that a hung replica does not block the others.
+ * Failures are reported at the end. A replica that learns that it was retired takes a new incarnation, and is asked
+ * again. One that rejects a pull with ERR_BEHIND first pulls from its neighbours.
  */
 export async function stabilizePart(part: Topology, pullFrom: PullFrom): Promise<void> {
   const failures: Failure[] = [];
@@ -37,7 +37,7 @@ export async function stabilizePart(part: Topology, pullFrom: PullFrom): Promise
   throw BaristaError.of(first.code, `${first.message}${others}`);
 }
 
-/** Does one sweep of a part, and returns the parts that need another. */
+/** Sweeps a partition once, and returns the partitions that need another sweep. */
 async function sweepOnce(
   part: Topology,
   pullFrom: PullFrom,
@@ -57,7 +57,7 @@ async function sweepOnce(
         const { outcomes, seen } = await pullFrom(replica, neighbours);
         vectors.set(replica, seen);
         if (outcomes.some(({ error }) => error?.code === 'ERR_RETIRED') && !renewed.has(replica)) {
-          // Its pulls from others ended with its incarnation.
+          // The change of incarnation aborted its other pulls.
           renewed.add(replica);
           cut = true;
           return;
@@ -90,7 +90,10 @@ async function sweepOnce(
   return others.every((vector) => vector !== undefined && first?.equals(vector) === true) ? [] : [part];
 }
 
-/** Has a replica pull from its neighbours: first it may only learn that it was retired, and as its next incarnation it takes all. */
+/**
+ * Makes a replica pull from its neighbours. The first pull may only reveal that it was retired; its next incarnation
+ * then fetches everything.
+ */
 async function catchUp(replica: string, neighbours: readonly string[], pullFrom: PullFrom): Promise<void> {
   const { outcomes } = await pullFrom(replica, neighbours);
   if (outcomes.some(({ error }) => error?.code === 'ERR_RETIRED')) await pullFrom(replica, neighbours);

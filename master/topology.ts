@@ -3,7 +3,7 @@ import { compareIds } from '../src/base/ids.js';
 /** One round of a sweep: each replica pulls from the given neighbours, all at the same time. */
 export type Round = ReadonlyMap<string, readonly string[]>;
 
-/** Knows which replicas and clients are linked. A link is symmetric. */
+/** Tracks which replicas and clients are linked. Links are symmetric. */
 export class Topology {
   readonly #neighbours = new Map<string, Set<string>>();
 
@@ -32,7 +32,7 @@ export class Topology {
     this.#neighbours.delete(id);
   }
 
-  /** Returns the connected parts of the network that consists of `ids` alone. */
+  /** Returns the connected components of the network restricted to `ids`. */
   parts(ids: readonly string[]): readonly Topology[] {
     const among = new Set(ids);
     const left = new Set(ids);
@@ -60,10 +60,10 @@ export class Topology {
   }
 
   /**
-   * Returns rounds after which every replica of a connected topology holds every write that any of them held before.
-   * The writes go up a spanning tree to the root, and down again. This takes twice the depth of the tree in rounds, and
-   * at most two orders to pull for each replica, whatever the topology. The root is in the middle of a longest path, so
-   * a chain of 50 takes 50 rounds.
+   * Returns rounds after which every replica of a connected topology has every write that any of them had. Writes
+   * travel up a spanning tree to the root and back down. This takes twice the tree's depth in rounds, and at most two
+   * pull requests per replica, whatever the topology. The root is the middle of a longest path, so a chain of 50 takes
+   * 50 rounds.
    */
   sweep(): readonly Round[] {
     const [first] = this.ids;

@@ -3,12 +3,12 @@ import { once } from 'node:events';
 import type { Writable } from 'node:stream';
 
 /**
- * The watchdog is a shell that takes about 1 MB, starts in milliseconds, and waits on a pipe from the master. The
- * master tells it which processes are replicas (`+PID`, `-PID`). However the master ends, the pipe ends with it. Then
- * the watchdog kills the replicas that are still listed, removes the run's record and exits. It first checks the
- * command line of each process, since another program may have got the pid.
+ * The watchdog is a shell that takes about 1 MB, starts in milliseconds, and reads a pipe from the master. The master
+ * sends it the pids of its replicas (`+PID`, `-PID`). However the master exits, the pipe closes. The watchdog then
+ * kills the replicas that are still listed, removes the run's record and exits. It checks each command line first,
+ * since the pid may have been reused.
  *
- * It ignores a line that the master did not finish. Slim systems have no `ps`, macOS has no /proc.
+ * It ignores an unterminated line. Minimal systems have no `ps`, and macOS has no /proc.
  */
 const SCRIPT = `
 trap '' HUP INT TERM QUIT
@@ -25,13 +25,13 @@ done
 if [ -n "$record" ]; then rm -f -- "$record"; fi
 `;
 
-/** Limits how often a watchdog is replaced as soon as it ends, for systems that end every shell at once. */
+/** Limits immediate restarts of the watchdog, for systems on which every shell exits right away. */
 const MAX_REPLACEMENTS = 100;
 
 /**
- * Ensures that no replica outlives the master. A running replica ends by its lifeline. A replica that is paused or
- * hangs cannot notice that the master is gone, so the watchdog kills it. If somebody kills the watchdog, a new one
- * replaces it and gets the whole list.
+ * Ensures that no replica outlives the master. A running replica exits when its lifeline closes. A paused or hung one
+ * cannot notice that, so the watchdog kills it. If the watchdog itself is killed, a new one is started with the whole
+ * list.
  */
 export class Watchdog {
   readonly #runId: string;
@@ -41,14 +41,13 @@ export class Watchdog {
   #replacements = 0;
   #isClosed = false;
 
-  /** Starts the watchdog. */
   constructor(runId: string, recordPath: string | null) {
     this.#runId = runId;
     this.#recordPath = recordPath;
     this.#shell = this.#start();
   }
 
-  /** Resolves when the watchdog has been told to kill this process if the master ends. Idempotent. */
+  /** Resolves when this process is registered, to be killed if the master exits. Idempotent. */
   async watch(pid: number): Promise<void> {
     this.#pids.add(pid);
     const shell = this.#shell;
@@ -60,7 +59,7 @@ export class Watchdog {
     void tell(this.#shell, [`-${pid}`]);
   }
 
-  /** Ends the watchdog, which kills the processes that it still watches. Resolves when it is gone. */
+  /** Stops the watchdog, which kills the processes that are still registered. Resolves when it has exited. */
   async close(): Promise<void> {
     this.#isClosed = true;
     const { process, stdin } = this.#shell;
@@ -72,9 +71,9 @@ export class Watchdog {
 
   #start(): Shell {
     const shell = startShell(this.#runId, this.#recordPath);
-    // A shell that is ending still takes lines, so a write that succeeds does not show that it runs.
+    // An exiting shell still accepts lines, so a successful write does not prove that it is running.
     shell.process.once('exit', () => {
-      // Where no shell can be started now, the next `watch` tries again.
+      // If no shell can be started now, the next `watch` tries again.
       if (++this.#replacements <= MAX_REPLACEMENTS) this.#replace(shell).catch(() => undefined);
     });
     return shell;

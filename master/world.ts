@@ -7,14 +7,14 @@ import type { AdminConnection, ClientConnection } from '../src/kv/core/ports.js'
 import type { KvOperation } from '../src/kv/machine/kv.js';
 import type { Simulation } from './simulation.js';
 
-/** Carries the calls about groups. */
+/** Carries group calls. */
 export interface GroupLine {
   call(name: GroupCallName, request: unknown, timeoutMs: number, done: Done<never>): void;
 }
 
 export type Admin = AdminConnection<KvOperation, Uint8Array> & GroupLine;
 
-/** A client's own connection to one replica. `status` answers after everything sent before it on this connection. */
+/** A client's own connection to one replica. `status` replies after everything sent earlier on this connection. */
 export type ClientLine = ClientConnection<KvOperation, Uint8Array> & Pick<Admin, 'status' | 'call'>;
 
 /** A replica that runs in a world. */
@@ -31,20 +31,20 @@ export interface ReplicaHandle {
   kill(): Promise<void>;
 }
 
-/** Runs replicas: as real processes that speak Thrift, or in one process on virtual time. */
+/** Runs replicas: as real processes that communicate by Thrift, or in one process on virtual time. */
 export interface World {
-  /** True if an incarnation has its data again when it is restarted. */
+  /** True if a replica's data survives a restart. */
   readonly keepsData: boolean;
   /** The simulation; null if time is not virtual. */
   readonly simulation: Simulation | null;
   /**
-   * Starts a replica and returns at once, so that several can start at the same time. Calls `onDeath` if the replica
-   * ends without being killed.
+   * Starts a replica without waiting, so that several can start concurrently. Calls `onDeath` if it exits without being
+   * killed.
    */
   startReplica(id: ReplicaId, incarnation: number, onDeath: (error: BaristaError) => void): ReplicaHandle;
-  /** Waits for a call to answer; rejects with its error. */
+  /** Waits for a call to complete; rejects with its error. */
   answer<T>(call: (done: Done<T>) => void): Promise<T>;
   sleep(ms: number): Promise<void>;
-  /** Ends everything that it runs. Idempotent. */
+  /** Stops all replicas. Idempotent. */
   close(): Promise<void>;
 }

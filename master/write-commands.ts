@@ -6,7 +6,7 @@ import { OPERATION_FORMS, type OperationForm, partFrom, restAt, wordsOf } from '
 
 const OPERATION: Parameter = { name: 'OPERATION', ids: 'none' };
 
-/** The commands by which clients write. */
+/** The script commands with which clients write. */
 export const WRITE_COMMANDS: readonly Command[] = [
   ...OPERATION_FORMS.map(writingAlone),
   define({

@@ -2,7 +2,7 @@ import { createReadStream } from 'node:fs';
 import { endWhenOutputFails } from './failure.js';
 import { type Actions, runProgram, type Screen } from './program.js';
 
-/** The terminal, or what stands for it. */
+/** The process's standard output and standard error. */
 export const screen: Screen = {
   out: (text) => {
     // A reader of the help, such as `head`, may have closed the pipe.
@@ -12,7 +12,7 @@ export const screen: Screen = {
   error: (text) => void process.stderr.write(text),
 };
 
-/** The commands as processes run them. */
+/** The real implementations of the commands, each loaded on demand. */
 export const actions: Actions = {
   async master(request) {
     const { runMaster } = await import('./lab/run-master.js');

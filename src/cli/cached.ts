@@ -4,19 +4,18 @@ import { pathToFileURL } from 'node:url';
 import { Script } from 'node:vm';
 
 /*
- * Runs a bundled program from its code cache, so that V8 need not compile it at each start. scripts/bundle.mjs puts
- * this beside each program `NAME-code.cjs` as `NAME.cjs`, and makes the caches. Each begins with the version of Node.js that
- * made it: another one with the same V8 would take it, and crash.
+ * Runs a bundled program from its code cache, so that V8 need not compile it at each start. scripts/bundle.mjs copies
+ * this file beside each program `NAME-code.cjs` as `NAME.cjs`, and builds the caches. A cache starts with the Node.js
+ * version that built it, because another version with the same V8 would accept it and crash.
  */
 
 const VERSION_BYTES = 16;
 
 const program: string = __filename.replace(/\.cjs$/, '-code');
 
-/** The file with the cache. */
 export const cachePath = `${program}.cache`;
 
-/** Holds the code, and then the cache: most of the time to read a file goes into memory that is new. */
+/** Reused for the code and then the cache: most of the time to read a file is spent on fresh memory. */
 let memory = Buffer.alloc(0);
 
 export const script: Script = new Script(read(`${program}.cjs`).toString('latin1'), {
@@ -26,7 +25,7 @@ export const script: Script = new Script(read(`${program}.cjs`).toString('latin1
 
 memory = Buffer.alloc(0);
 
-/** Imports for the program, since code from a cache cannot. */
+/** Imports on behalf of the program, since cached code cannot use `import()`. */
 const load = (specifier: string): Promise<unknown> => import(specifier);
 
 /** The module of the program. */
@@ -43,7 +42,7 @@ function cached(): { readonly cachedData?: Buffer } {
   }
 }
 
-/** Reads a file. Its bytes last until the next one is read. */
+/** Reads a file. The buffer is valid until the next read. */
 function read(path: string): Buffer {
   const file = openSync(path, 'r');
   const { size } = fstatSync(file);

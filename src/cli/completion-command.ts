@@ -4,8 +4,8 @@ import { type Candidate, candidatesFor } from './completion.js';
 type Shell = 'bash' | 'zsh' | 'fish';
 
 /*
- * The shell scripts ask the command for completions: `barista complete SHELL -- WORD...`. Status 1 says that a file
- * name fits. So the scripts know every command and option of the installed version.
+ * The shell scripts get completions from `barista complete SHELL -- WORD...`, so they know every command and option of
+ * the installed version. Exit status 1 requests file name completion.
  */
 
 const SCRIPTS: Readonly<Record<Shell, string>> = {

@@ -1,6 +1,6 @@
 import type { Argument, Command, Option } from 'commander';
 
-/** A word that fits at the cursor. */
+/** A possible completion. */
 export interface Candidate {
   readonly word: string;
   readonly help: string;
@@ -10,8 +10,7 @@ export interface Candidate {
 const FILES = /\b(file|dir|script)\b/i;
 
 /**
- * Finds the words that can replace the last one, from the definitions of the program. Returns `files` if a file name
- * fits.
+ * Finds the completions of the last word from the program's definitions. Returns `files` if a file name is expected.
  */
 export function candidatesFor(program: Command, typed: readonly string[]): readonly Candidate[] | 'files' {
   // Bash splits --clock=hybrid into three words.
@@ -48,7 +47,7 @@ function optionNamed(command: Command, word: string | undefined): Option | null 
   return command.options.find((option) => option.long === word && option.required) ?? null;
 }
 
-/** Returns the words that the parser of an option or an argument takes; none if it takes any. */
+/** Returns the choices that an option's or argument's parser accepts; empty if it accepts any word. */
 function choicesOf({ parseArg }: { readonly parseArg?: unknown }): readonly Candidate[] {
   const { choices = [] } = (parseArg ?? {}) as { readonly choices?: readonly string[] };
   return choices.map((word) => ({ word, help: '' }));

@@ -2,8 +2,8 @@ import type { Command } from 'commander';
 import { BaristaError } from '../base/errors.js';
 
 /**
- * Refuses options that have no effect on what a command was told to do. `owners` has the deeds for which an option
- * counts, by its name in the program.
+ * Rejects options that do not apply to a subcommand. `owners` lists, by attribute name, the subcommands to which an
+ * option applies.
  */
 export function refuseIdleOptions<Deed extends string>(
   command: Command,

@@ -3,10 +3,10 @@ import { fileError } from '../base/file-error.js';
 import { printable } from '../base/printable.js';
 import { printableLines } from './printable-lines.js';
 
-/** The exit status of a tool that SIGPIPE ended, since nobody reads its results. */
+/** The exit status of a process that SIGPIPE terminated. */
 export const PIPE_CLOSED_STATUS = 141;
 
-/** Ends the process when standard output takes no more: without a word if its reader has enough, else with the reason. */
+/** Exits when standard output fails: silently for a broken pipe, otherwise with the reason. */
 export function endWhenOutputFails(): void {
   process.stdout.once('error', (error) => {
     if ('code' in error && error.code === 'EPIPE') process.exit(PIPE_CLOSED_STATUS);
@@ -27,7 +27,7 @@ export function furtherAdvised(error: BaristaError, advice: string): BaristaErro
   return BaristaError.of(error.code, error.message, { cause: error, advice: `${error.advice}\n  ${advice}` });
 }
 
-/** Formats a failure: the place, the code and what happened, and on the next line what to do about it. */
+/** Formats a failure: the location, code and message, with the advice on the next line. */
 export function describeFailure(where: string, { code, message, advice }: Failure): string {
   return `${printable(where)}${code}: ${printable(message)}\n  ${printableLines(advice)}\n`;
 }

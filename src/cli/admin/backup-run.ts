@@ -53,7 +53,7 @@ export async function verifyLines(
   return [`verified ${path}`, `from ${from}`, `cluster ${cluster}`, `entries ${entries}`, ...contentLines(contents)];
 }
 
-/** Makes a data directory from a backup. Returns the lines to print. */
+/** Restores a backup to a data directory. Returns the lines to print. */
 export async function restoreLines(
   { path, dataDir, id, isStoreOnly, reading }: RestoreDataTask,
   tls: TlsOptions | null,
@@ -139,7 +139,7 @@ export async function handleRestoreData(request: ClientRequest, task: RestoreDat
   return 0;
 }
 
-/** A backup. `path` is the file to write, or a folder; `keep` is the number of backups that stay there, null: all. */
+/** `path` is the file to write, or a directory. `keep` is the number of backups to retain there; null retains all. */
 export type BackupTask = {
   readonly kind: 'backup';
   readonly path: string;
@@ -148,19 +148,19 @@ export type BackupTask = {
   readonly writing: BundleWritingWords;
 };
 
-/** Checks a backup, and connects to no replica. */
+/** Verifies a backup, without connecting to a replica. */
 export type VerifyBackupTask = {
   readonly kind: 'verify-backup';
   readonly path: string;
   readonly reading: BundleReadingWords;
 };
 
-/** Makes a data directory of a backup, and speaks to no replica. */
+/** Restores a backup to a data directory, without connecting to a replica. */
 export type RestoreDataTask = {
   readonly kind: 'restore-data';
   readonly path: string;
   readonly dataDir: string;
-  /** The id of the replica; null: that of the one which made the backup. */
+  /** The replica's id; null for the id in the backup. */
   readonly id: string | null;
   readonly isStoreOnly: boolean;
   readonly reading: BundleReadingWords;

@@ -6,7 +6,7 @@ import { count, RepeatedOption } from '../option-values.js';
 import { type TlsWords, tlsOf } from '../tls-options.js';
 import type { BundleReadingWords, BundleWritingWords } from './bundle-run.js';
 
-/** The default time limit. A part may have 1 MiB, and wait for a disk. */
+/** The default timeout. A part may be 1 MiB, and may wait for a disk. */
 const TIMEOUT: readonly [number, string] = [30_000, '30s'];
 
 const SIGN_HELP =
@@ -14,7 +14,7 @@ const SIGN_HELP =
 
 export const SIGNED_CA_HELP = 'with --signed-by: the CA certificate (default: --tls-ca)';
 
-/** Returns the option that demands a signature. */
+/** Returns the option that requires a signature. */
 export function signedByOption(): Option {
   return new RepeatedOption(
     '--signed-by <NAME>',

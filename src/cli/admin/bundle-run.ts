@@ -50,12 +50,12 @@ export async function takeBundle(
   return [`from ${head.from}`, `entries ${end.entries}`, ...signedLines(signer)];
 }
 
-/** Says who signed a bundle, if a signature was demanded. */
+/** Returns the line that names the signer, if a signature was required. */
 export function signedLines(signer: SignerName | null): readonly string[] {
   return signer === null ? [] : [`signed-by ${printable(wordOfSigner(signer))}`];
 }
 
-/** Reads the passphrase and the signer of a bundle that is to be written. */
+/** Loads the passphrase and the signer for writing a bundle. */
 export function writingOf({
   encrypt,
   sign,
@@ -64,7 +64,7 @@ export function writingOf({
   return { passphrase: passphraseIn(encrypt), signer };
 }
 
-/** Reads the passphrase of a bundle, and who must have signed it. `tls` has the authority of the command, if it has one. */
+/** Loads the passphrase and the required signature for reading a bundle. The CA defaults to that of `tls`. */
 export function readingOf({ decrypt, signedBy, signedCa }: BundleReadingWords, tls: TlsOptions | null): BundleReading {
   const passphrase = passphraseIn(decrypt);
   if (signedBy === undefined) {
@@ -94,18 +94,18 @@ async function vectorIn(since: string | null, passphrase: string | null): Promis
   return (await promised<Bundle>((done) => inspectBundleIn(since, done, { passphrase }))).end.seen;
 }
 
-/** The options of a command that writes a bundle: files with a passphrase, and with the certificate of the signer. */
+/** The options of a command that writes a bundle: the files with the passphrase and the signer's certificate. */
 export interface BundleWritingWords {
   readonly encrypt?: string;
   readonly sign?: string;
 }
 
-/** The options of a command that reads one. */
+/** The options of a command that reads a bundle. */
 export interface BundleReadingWords {
   readonly decrypt?: string;
-  /** The holders of certificates whose signature is taken; `any` stands for all of the cluster. */
+  /** The accepted signers; `any` accepts every replica and user of the cluster. */
   readonly signedBy?: readonly string[];
-  /** The file of the authority that issued them. */
+  /** The certificate file of the signers' CA. */
   readonly signedCa?: string;
 }
 

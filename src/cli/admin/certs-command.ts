@@ -5,7 +5,7 @@ import { count, id, oneOf } from '../option-values.js';
 
 export interface CertsRequest {
   readonly folder: string;
-  /** The cluster of a new authority; null: the certificates are added to the authority that is there. */
+  /** The cluster of a new CA; null to issue certificates from the existing CA. */
   readonly cluster: string | null;
   readonly members: readonly Member[];
   readonly days: number;
@@ -88,7 +88,7 @@ function misplaced(message: string): BaristaError {
   return new BaristaError('ERR_OPTION', message);
 }
 
-/** Parses names with commas between. */
+/** Parses a comma-separated list of names. */
 function names(text: string): readonly string[] {
   const all = text.split(',').map((word) => id(word.trim()));
   const twice = all.find((name, at) => all.indexOf(name) !== at);

@@ -5,7 +5,7 @@ import { fileNameOf } from '../../net/tls/folder.js';
 import { barista } from '../../server/greeting.js';
 import type { CertsRequest } from './certs-command.js';
 
-/** Makes certificates. Returns the text that says what to type next. */
+/** Creates certificates. Returns the output, including the next steps. */
 export function makeCertificates({ folder, cluster, members, days }: CertsRequest): string {
   const pathOf = ({ kind, name }: Member): string => word(join(folder, `${fileNameOf(kind, name)}.crt`));
   for (const { kind, name } of members) if (kind === 'user') refuseReservedName(name);
@@ -39,7 +39,7 @@ export function makeCertificates({ folder, cluster, members, days }: CertsReques
   ].join('\n');
 }
 
-/** Quotes a word for the shell if it needs that. */
+/** Quotes a word for the shell if necessary. */
 function word(text: string): string {
   return /^[\w./:=@%+-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

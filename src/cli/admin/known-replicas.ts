@@ -4,7 +4,7 @@ import { printable } from '../../base/printable.js';
 import type { Status } from '../../kv/core/messages/admin.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
 
-/** Says that a replica knows nothing of an id; null if it knows the id, as a member, by a link, or of old. */
+/** Returns a warning if the replica does not know the id as a member, a link or a retired replica; otherwise null. */
 export async function strangerNote(replica: ReplicaConnection, timeoutMs: number, id: string): Promise<string | null> {
   const { origin, seen, links, retired } = await promised<Status>((done) => replica.status(timeoutMs, done));
   const known = new Set([

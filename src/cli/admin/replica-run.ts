@@ -14,7 +14,7 @@ import { withConnection, withReplica } from '../kv/connections.js';
 import type { Peer } from '../option-values.js';
 import { printFailure, showLines } from '../standard-streams.js';
 
-/** Milliseconds that a replica takes at most to find out how a new link works. */
+/** The maximum milliseconds that a replica takes to probe a new link. */
 const LINKING_MS = 2_000;
 
 /**
@@ -43,7 +43,7 @@ export async function handleCompact(request: ClientRequest): Promise<number> {
   return status;
 }
 
-/** Prints the status of each replica. Reports replicas that cannot be reached, and prints the others all the same. */
+/** Prints the status of each replica. Reports unreachable replicas, and still prints the others. */
 async function showEachStatus(request: ClientRequest, json: boolean): Promise<number> {
   const { at, timeoutMs } = request;
   const secure = secureDialer(request.tls);

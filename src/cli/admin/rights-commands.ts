@@ -64,7 +64,7 @@ Examples:
 
 const collected = (text: string, before: readonly string[] = []): readonly string[] => [...before, text];
 
-/** Adds the commands for the rights of users and replicas. */
+/** Adds the commands that manage the permissions of users and replicas. */
 export function addRightsCommands(program: Command, run: Run): void {
   const user = addCommand(program, 'user', 'first')
     .summary('grant and revoke user permissions')
@@ -89,7 +89,7 @@ export function addRightsCommands(program: Command, run: Run): void {
     .option('--json', 'for list: print JSON')
     .addHelpText('after', USER_HELP)
     .allowExcessArguments()
-    // The descriptions say already that an option without a prefix stands for all keys.
+    // The descriptions already say that an option without a prefix covers all keys.
     .configureHelp({
       ...HELP_LAYOUT,
       optionDescription: (option) => new Help().optionDescription(option).replace(' (preset: "")', ''),

@@ -76,7 +76,7 @@ function asJson({ record: { kind, name, grants, expires, note }, isTrusted }: St
   return JSON.stringify({ kind, name, ...grants, expires, note, ...(isTrusted ? {} : { trusted: false }) });
 }
 
-/** Warns that limits do not restrict a member within its group. A replica that cannot answer gives no warning. */
+/** Warns that limits do not restrict a member within its group. There is no warning if the replica does not respond. */
 export async function warnOfMembership(replica: ReplicaConnection, timeoutMs: number, task: LimitTask): Promise<void> {
   if (task.prefixes.includes('')) return;
   const state = await promised<GroupStatus>((done) => replica.call('groupState', undefined, timeoutMs, done)).catch(
@@ -102,7 +102,7 @@ export async function handleLimit(request: ClientRequest, task: LimitTask): Prom
   const { timeoutMs } = request;
   const { strangerNote } = await import('../admin/known-replicas.js');
   let note: string | null = null;
-  // Replicas tell each other their status, and tell it to users with rights; the authority has none.
+  // Only replicas and users with permissions may read a status. The CA itself has no permissions.
   await withAny({ ...request, tls: credentialsOf(task, request.tls, 'replica') }, async (replica) => {
     note = await strangerNote(replica, timeoutMs, task.replica).catch((thrown) => {
       // The holder of the CA key must be able to change limits even if this name was revoked.
@@ -115,7 +115,7 @@ export async function handleLimit(request: ClientRequest, task: LimitTask): Prom
   return withAny({ ...request, tls }, (replica) => limitReplica(replica, timeoutMs, task, tls, note, tell));
 }
 
-/** The rights that a command names. The empty prefix is that of all keys. */
+/** The permissions given on the command line. The empty prefix covers all keys. */
 export interface GrantWords {
   readonly read?: readonly string[] | undefined;
   readonly write?: readonly string[] | undefined;
@@ -127,15 +127,15 @@ export interface GrantWords {
   readonly writeTree?: readonly string[] | undefined;
 }
 
-/** A change of rights, which the authority signs. */
+/** A permission change, which the CA signs. */
 interface Signed {
-  /** The folder with the key of the authority. */
+  /** The directory with the CA key. */
   readonly authority: string;
   readonly note: string | null;
 }
 
 export type UserTask =
-  /** A list of the rights of one name, or of all (null). With `authority`, the command shows a certificate of its own. */
+  /** Lists the permissions of one name, or of all (null). With `authority`, the command issues itself a certificate. */
   | {
       readonly kind: 'user';
       readonly deed: 'list';
@@ -149,9 +149,9 @@ export type UserTask =
       readonly kind: 'user';
       readonly deed: 'add' | 'change';
       readonly name: string;
-      /** Null: the rights stay. */
+      /** Null leaves the permissions unchanged. */
       readonly grants: GrantWords | null;
-      /** For how many milliseconds the rights hold; null: until they are changed. */
+      /** The validity period in milliseconds; null for no expiry. */
       readonly forMs: number | null;
       readonly newToken: boolean;
     } & Signed);

@@ -2,12 +2,12 @@ import { closeSync, openSync, readSync } from 'node:fs';
 import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
 
-/** The most bytes of a secret, with the end of its line. */
+/** The maximum size of a secret, including its line ending. */
 const SECRET_BYTES_MAX = 4_096;
 
 /**
- * Reads a secret, the first line of a file; `-` is standard input. So it stands neither in the list of processes nor in
- * the history of the shell. `what` names it in messages, which never have it.
+ * Reads a secret from the first line of a file; `-` is standard input. This keeps it out of the process list and the
+ * shell history. `what` names it in messages, which never quote it.
  */
 export function secretIn(path: string, what: string): string {
   const bytes = Buffer.alloc(SECRET_BYTES_MAX + 1);

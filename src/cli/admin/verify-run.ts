@@ -17,7 +17,7 @@ const EQUAL = 0;
 const DIFFERENT = 1;
 const UNKNOWN = 2;
 
-/** Compares the replicas that a request names, and those that they are linked with. Returns the exit status. */
+/** Compares the given replicas and those linked with them. Returns the exit status. */
 export async function verify(
   request: ClientRequest,
   { json, patienceMs }: { readonly json: boolean; readonly patienceMs: number },

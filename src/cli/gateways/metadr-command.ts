@@ -18,7 +18,7 @@ Examples:
   barista metadr localhost:4004
   barista metadr localhost:4004 setup.tst`;
 
-/** Adds metaDR's shell. It takes any number of words, since it has a usage line of its own. */
+/** Adds metaDR's shell. It accepts any number of arguments, since it prints its own usage line. */
 export function addMetadrCommand(program: Command, run: (words: readonly string[]) => Promise<void>): void {
   program
     .command('metadr')
@@ -30,7 +30,7 @@ export function addMetadrCommand(program: Command, run: (words: readonly string[
     .action((words: readonly string[]) => run(words));
 }
 
-/** The run of one of metaDR's servers. */
+/** The arguments of `barista metadr-server`. */
 export interface MetadrServerRequest {
   /** The path of its configuration file; null if none was named. */
   readonly path: string | null;
@@ -67,7 +67,7 @@ export function addMetadrServerCommand(program: Command, run: (request: MetadrSe
     );
 }
 
-/** Throws if a replica cannot answer metaDR's clients as it is started. */
+/** Throws if the replica's options do not allow serving metaDR clients. */
 export function checkMetadr(hasGroup: boolean, tls: TlsOptions | null): void {
   if (!hasGroup) {
     const advice = 'Add --group: metaDR clients use the tree of a group.';

@@ -19,18 +19,18 @@ import type { MetadrServerRequest } from './metadr-command.js';
 const CONFIG_BYTES_MAX = 256 * 1024;
 
 const GROUP = 'metadr';
-/** The pause between two looks at the other replicas. */
+/** Milliseconds between polls of the other replicas. */
 const LOOK_MS = 100;
 /** How long a call to a replica may take, in milliseconds. */
 const CALL_MS = 5_000;
-/** How long a replica waits for more than a majority of the others before it answers clients. */
+/** Milliseconds that a replica waits for the remaining replicas, once a majority is up, before it serves clients. */
 const GATHER_MS = 3_000;
-/** How long a client waits for a group that begins, in milliseconds. */
+/** Milliseconds that a client waits for the group to start. */
 const BEGIN_MS = 10_000;
 
 /**
- * Runs a server from one of metaDR's configuration files: a replica on its ReplicationPort, and metaDR's clients on its
- * ClientPort. `start` runs `barista` with other words. Returns the exit status.
+ * Runs a server from a metaDR configuration file: a replica on its ReplicationPort, and the metaDR gateway on its
+ * ClientPort. `start` runs `barista` with the given arguments. Returns the exit status.
  */
 export async function runMetadrServer(
   { path, host, dataDir }: MetadrServerRequest,
@@ -61,15 +61,15 @@ export async function runMetadrServer(
 }
 
 /**
- * Brings the replicas of the configuration together. Replica 0 begins the group once a majority of them is there, and so
- * leads first. From then on the leader adds every replica that comes, and replaces one that has lost its data. If so many
- * have lost it that no majority can return, the best of the others goes on alone.
+ * Manages the membership of the configured replicas. Replica 0 initializes the group once a majority is up, and so is
+ * the first leader. From then on the leader adds each replica that starts, and replaces any that has lost its data. If
+ * so many have lost it that a quorum cannot return, the most up-to-date survivor is rescued.
  */
 class Members {
   readonly #config: MetadrConfig;
   readonly #replicas: readonly ReplicaConnection[];
   readonly #begun = performance.now();
-  /** True once so many replicas take part that clients can be answered. */
+  /** True once enough replicas have joined to serve clients. */
   #isReady = false;
 
   constructor(config: MetadrConfig) {
@@ -77,7 +77,7 @@ class Members {
     this.#replicas = config.endPoints.map((address) => new ReplicaConnection({ address }));
   }
 
-  /** The tree of the group, whose first callers wait until it has begun. */
+  /** The group's tree. Early callers wait until the group has started. */
   tree(): Tree {
     const ask =
       <Name extends GroupCallName>(name: Name) =>
@@ -107,7 +107,7 @@ class Members {
         await this.#look();
         last = '';
       } catch (thrown) {
-        // The next look tries again.
+        // The next poll tries again.
         const why = messageOf(thrown);
         if (why !== last) tell(`the group is waiting: ${why}`);
         last = why;
@@ -136,7 +136,7 @@ class Members {
         const present = states.filter((state) => state !== null);
         const isEnough = hasWaited && !isRecovering && present.length > endPoints.length / 2;
         const isNew = present.every(({ id }) => id === null);
-        // One that is away may have a group already.
+        // An unreachable replica may already be in a group.
         if (!isNew || !(isEnough || present.length === endPoints.length)) return;
         // metaDR uses Viewstamped Replication. A replica of version 1 supports only Raft.
         await work.found(present.every(({ version = 1 }) => version > 1) ? 'vr' : 'raft');
@@ -149,7 +149,7 @@ class Members {
       }
       for (const [n, address] of endPoints.entries()) {
         const other = states[n]?.id ?? null;
-        // Its group can have no majority, since this one has.
+        // Its group cannot have a quorum, since this one does.
         if (this.#isReady && other !== null && other !== own.id) {
           await askGroup(this.#replicas[n] as ReplicaConnection, 'leave', other, CALL_MS);
         }
@@ -166,8 +166,8 @@ class Members {
 }
 
 /**
- * Returns true if so many voters have lost their data that no majority can return, and none of the others holds more than
- * this one. A voter that does not answer may still have its data.
+ * True if so many voters have lost their data that a quorum cannot return, and no survivor is more up to date than this
+ * one. A voter that does not respond may still have its data.
  */
 function isLastHolder(own: GroupStatus, states: readonly (GroupStatus | null)[]): boolean {
   const voters = own.members.filter(({ part }) => part === 'voter');
@@ -183,7 +183,7 @@ function isBefore(a: GroupStatus, b: GroupStatus): boolean {
   return (a.number ?? 0) < (b.number ?? 0);
 }
 
-/** Returns what a replica says of the group; null if it cannot be reached. */
+/** Returns a replica's group state; null if it is unreachable. */
 async function stateOf(replica: ReplicaConnection): Promise<GroupStatus | null> {
   try {
     return await askGroup(replica, 'groupState', undefined, CALL_MS);

@@ -24,7 +24,7 @@ Examples:
   barista resqlite -server=localhost:50051
   barista resqlite -server=localhost:50051 -batch=chinook.txt -interactive=true`;
 
-/** Adds ReSqlite's prompt. It takes any words, since its flags have forms of their own. */
+/** Adds ReSqlite's prompt. It accepts any arguments, since its flags have their own syntax. */
 export function addResqliteCommand(program: Command, run: (words: readonly string[]) => Promise<void>): void {
   program
     .command('resqlite')
@@ -37,7 +37,7 @@ export function addResqliteCommand(program: Command, run: (words: readonly strin
     .action((words: readonly string[]) => run(words));
 }
 
-/** Throws if a replica cannot answer ReSqlite's clients as it is started. */
+/** Throws if the replica's options do not allow serving ReSqlite clients. */
 export function checkResqlite(hasSql: boolean, tls: TlsOptions | null): void {
   if (!hasSql) {
     const advice = 'Add --group and --sql: ReSqlite clients use a database of a group.';

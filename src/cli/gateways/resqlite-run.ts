@@ -10,16 +10,16 @@ import { forStandardOutput } from '../terminal-output.js';
 
 const FILE_BYTES_MAX = 256 * 1024 * 1024;
 
-/** Runs ReSqlite's prompt at the standard streams. Returns the exit status. */
+/** Runs ReSqlite's prompt on the standard streams. Returns the exit status. */
 export async function runResqlite(words: readonly string[]): Promise<number> {
   const { stdin, stdout, stderr } = process;
   endWhenOutputFails();
   const out = (text: string): Promise<void> =>
     new Promise((resolve) => {
-      // A terminal gets no control characters that stand in the rows.
+      // Control characters in rows must not reach a terminal.
       stdout.write(forStandardOutput(text), () => resolve());
     });
-  // Nothing of a line that was begun is carried out, and the server hears that nobody waits any longer.
+  // Exiting discards a partly typed line, and closes the connection so that the server stops waiting.
   const interrupt = (): void => process.exit(0);
   const open = (): LineInput => {
     process.once('SIGINT', interrupt);
@@ -31,7 +31,7 @@ export async function runResqlite(words: readonly string[]): Promise<number> {
     const terminal: TerminalInput = new TerminalInput({ input: stdin, output: stdout, onInterrupt });
     return terminal;
   };
-  // A terminal is read from the first prompt on. Before it, Ctrl-C ends a file as it ends any program.
+  // The terminal is opened at the first prompt. Until then, Ctrl-C interrupts a batch file with the default handler.
   let lines = null as LineInput | null;
   try {
     return await runShell(words, {
@@ -49,7 +49,7 @@ export async function runResqlite(words: readonly string[]): Promise<number> {
   }
 }
 
-/** Reads a file as text. The message of an error is that of Go: `open FILE: no such file or directory`. */
+/** Reads a text file. Errors are worded as in Go: `open FILE: no such file or directory`. */
 async function read(path: string): Promise<string> {
   try {
     const text = await readUtf8(path, FILE_BYTES_MAX);

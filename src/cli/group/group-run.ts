@@ -6,7 +6,7 @@ import { singleAddress } from '../option-values.js';
 import { showLines } from '../standard-streams.js';
 import { groupStatusJson, groupStatusLines } from './group-status.js';
 
-/** Carries out a command for groups. Returns the lines to print. */
+/** Executes `barista group`. Returns the lines to print. */
 export async function groupLines(request: ClientRequest, task: GroupTask): Promise<readonly string[]> {
   const work = new GroupWork(request);
   try {
@@ -42,14 +42,14 @@ export async function handleGroup(request: ClientRequest, task: GroupTask): Prom
   return 0;
 }
 
-/** Founds a group of the replicas, shows it, or changes its members: `member` is an address to add, or an id. */
+/** Initializes a group, shows its status, or changes its members. `member` is an address to add, or an id. */
 export type GroupTask = {
   readonly kind: 'group';
   readonly deed: 'init' | 'status' | 'add' | 'remove' | 'replace' | 'move-leader' | 'rescue';
   readonly member: string | null;
   readonly by: Address | null;
   readonly part: 'voter' | 'witness';
-  /** True if a rescue is to be done, and not only described. */
+  /** True to perform a rescue instead of only describing it. */
   readonly isSure: boolean;
   readonly json: boolean;
 };

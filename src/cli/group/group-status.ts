@@ -5,33 +5,33 @@ import { DORMANT_ADVICE, type GroupMember, type GroupStatus } from '../../group/
 import { isBehind } from '../../group/raft/entry.js';
 import { describePostgres, postgresJson, postgresNotices } from '../postgres/postgres-status.js';
 
-/** A flush that takes this many milliseconds is slow: after twice as many a leader resigns. */
+/** A flush that takes this many milliseconds is reported as slow. */
 const SLOW_FLUSH_MS = 250;
-/** A member that is this many entries behind is worth a word, if it does not catch up. */
+/** A member that lags by this many entries is reported. */
 const FAR_BEHIND = 1_000;
 /** A member whose last message reached the leader within this many milliseconds is alive. */
 const ALIVE_MS = 200;
-/** After this many milliseconds without a message the leader has lost a member. */
+/** After this many milliseconds without a message, the leader has lost contact with a member. */
 const LOST_MS = 2_000;
 
 interface MemberReport extends GroupMember {
   readonly isLeader: boolean;
-  /** The index up to which it holds the log; null if nobody knows. */
+  /** Its match index; null if unknown. */
   readonly holds: number | null;
   readonly behind: number | null;
-  /** The milliseconds since the leader heard it; null if that is not known. */
+  /** Milliseconds since the leader's last contact with it; null if unknown. */
   readonly silentMs: number | null;
   readonly trouble: Trouble | null;
   /** The SQL databases that it has yet to copy. */
   readonly copying: readonly string[];
 }
 
-/** `lost`: the replica runs, and is not this member. */
+/** `lost`: the replica is running, but no longer has this member's data. */
 type Trouble = 'no answer' | 'lost' | 'disk fails' | 'copying' | 'disk is slow' | 'far behind';
 
 interface GroupSummary {
   readonly members: readonly MemberReport[];
-  /** The members that must return before the group takes changes; none if it does. */
+  /** The members that must return before the group accepts writes; empty if it does. */
   readonly waitsFor: readonly string[];
   readonly notices: readonly string[];
 }
@@ -161,7 +161,7 @@ function noticeOfLeader(
   return [`the group has no quorum and rejects writes: it is waiting for ${waitsFor.join(', ')}.${rescue}`];
 }
 
-/** Reports a member that runs, but with an address or an order that keeps it out of the group. */
+/** Reports a running member whose address, version or election policy keeps it out of the group. */
 function noticesOfConfiguration(
   { state, answers, elsewhere }: GroupReport,
   { number, replica, address, silentMs }: MemberReport,
@@ -183,7 +183,7 @@ function noticesOfConfiguration(
   return notices;
 }
 
-/** Says what to do about a member. Only a leader can replace it. */
+/** Returns advice for an unhealthy member. Replacing it requires a leader. */
 function noticeOf(
   { replica, address, part, isLeader, trouble, behind, silentMs, copying }: MemberReport,
   hasLeader: boolean,

@@ -8,8 +8,8 @@ import { GracefulShutdown } from '../server/graceful-shutdown.js';
 import type { TreeTask } from './tree-task.js';
 
 /**
- * Creates a node that is there as long as this command runs, or the command that it runs. Returns the exit status.
- * Rejects if the node cannot be created, or if the group has ended the session.
+ * Holds an ephemeral node until this command, or its child command, exits. Returns the exit status. Rejects if the node
+ * cannot be created, or if the session expires.
  */
 export async function holdNode(
   request: ClientRequest,
@@ -22,7 +22,7 @@ export async function holdNode(
   await using session = await client.group.session({ timeoutMs });
   let job: Job | null = null;
   const end = async (): Promise<void> => {
-    // The command needs the node, so it ends first.
+    // The child command relies on the node, so stop it first.
     job?.stop();
     await job?.ended;
     await session.close();
@@ -45,12 +45,15 @@ export async function holdNode(
   return status;
 }
 
-/** A command that a shell runs. */
+/** A shell command. */
 export class Job {
   /** Resolves with the exit status. */
   readonly ended: Promise<number>;
   readonly #pid: number | undefined;
-  /** False at a terminal, which lets only its own group of processes read, and tells all of them of Ctrl-C. */
+  /**
+   * Whether the job gets its own process group. Not at a terminal, which lets only its foreground group read, and sends
+   * Ctrl-C to that whole group.
+   */
   readonly #hasGroup = process.stdin.isTTY !== true;
   #isStopped = false;
 
@@ -73,14 +76,14 @@ export class Job {
     });
   }
 
-  /** Ends the command, with all that it has started. */
+  /** Terminates the command and its children. */
   stop(): void {
     this.#isStopped = true;
     if (this.#pid === undefined) return;
     try {
       process.kill(this.#hasGroup ? -this.#pid : this.#pid, 'SIGTERM');
     } catch {
-      // It has ended.
+      // It has already exited.
     }
   }
 }

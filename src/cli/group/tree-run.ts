@@ -6,7 +6,7 @@ import { libraryClient } from '../kv/library-client.js';
 import { show, showNodes, valueFrom } from '../standard-streams.js';
 import type { TreeTask } from './tree-task.js';
 
-/** Carries out a command for the tree of a group. Yields lines to print, or a value. */
+/** Executes `barista tree`. Yields lines to print, or a value. */
 export async function* treeOutput(
   request: ClientRequest,
   task: TreeTask,

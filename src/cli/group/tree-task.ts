@@ -7,13 +7,13 @@ export interface TreeTask {
   readonly path: string;
   readonly value: ValueOrigin | null;
   readonly isNumbered: boolean;
-  /** True for a node that is there while the command runs. */
+  /** True for a node that exists only while the command runs. */
   readonly isEphemeral: boolean;
-  /** A command for the shell, during which the node is there; null: none. */
+  /** A shell command to run while the node is held; null for none. */
   readonly whileRuns: string | null;
   /** The version that the node must have; null: any. */
   readonly version: number | null;
-  /** True to read what the replica that is asked has. */
+  /** True to read the contacted replica's local copy. */
   readonly isHere: boolean;
   readonly json: boolean;
 }

@@ -17,10 +17,7 @@ interface Options extends TlsWords {
 
 export type Run = (request: ClientRequest) => Promise<void>;
 
-/**
- * The replicas that a command speaks to: the first of several that can serve it, the nearest of them, each, or the only
- * one.
- */
+/** Which replicas a command uses: the first available one, the nearest, each of them, or exactly one. */
 type Audience = 'first' | 'nearest' | 'each' | 'one';
 
 const AT_HELP: Readonly<Record<Audience, string>> = {
@@ -80,7 +77,7 @@ export function addCommand(
     );
 }
 
-/** Adds a command that writes, with options for how far the write must have spread before the command ends. */
+/** Adds a command that writes, with the options that wait for replication. */
 export function addWriteCommand(program: Command, name: string, audience: Audience = 'first'): Command {
   return addCommand(program, name, audience)
     .addOption(
@@ -96,7 +93,7 @@ export function addWriteCommand(program: Command, name: string, audience: Audien
     );
 }
 
-/** Adds the token of `--token-file` or BARISTA_TOKEN, unless a certificate says who calls. */
+/** Adds the token from `--token-file`, or from BARISTA_TOKEN unless a client certificate was given. */
 async function withToken(tls: TlsOptions | null, { tokenFile, tlsCert }: Options): Promise<ClientTlsOptions | null> {
   if (tokenFile !== undefined) {
     if (tls === null) {
@@ -123,7 +120,7 @@ export function onAction<Words extends readonly unknown[] = readonly string[]>(
   command.action(() => runAt(command, audience, run, taskOf));
 }
 
-/** Runs a command that speaks to replicas. */
+/** Runs a command that connects to replicas. */
 export async function runAt<Words extends readonly unknown[] = readonly string[]>(
   command: Command,
   audience: Audience,

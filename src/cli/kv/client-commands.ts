@@ -54,7 +54,7 @@ OPERATION is one of:
   setAdd KEY:MEMBER       setRemove KEY:MEMBER
 `;
 
-/** Adds the commands that speak to running replicas. */
+/** Adds the commands that connect to running replicas. */
 export function addClientCommands(program: Command, run: Run): void {
   addDataCommands(program, run);
   addStoreCommands(program, run);
@@ -81,7 +81,7 @@ function expectationOf(
   return typeof expects === 'string' ? { kind: 'value', text: expects } : null;
 }
 
-/** Adds the commands that change the present value. */
+/** Adds the commands that modify the current value. */
 function addChangeCommands(program: Command, run: Run): void {
   const increment = addWriteCommand(program, 'increment')
     .summary('add to a number')

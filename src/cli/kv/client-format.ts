@@ -9,9 +9,7 @@ import { exactFields } from '../../formats/entry-json.js';
 import type { Progress, Status } from '../../kv/core/messages/admin.js';
 import { printableLines } from '../printable-lines.js';
 
-/**
- * Formats the output of commands that speak to replicas. `barista status --help` documents the two forms of a status.
- */
+/** Formats the output of client commands. `barista status --help` documents both status formats. */
 
 /** Formats a status with one fact per line, its name first, so that grep and awk find it. */
 export function formatStatus(status: Status): readonly string[] {
@@ -110,7 +108,7 @@ export function linkNote({ origin, links }: Status, peer: ReplicaId): string | n
   }
 }
 
-/** Formats the present value of the key of a change. */
+/** Formats the current value of a changed key. */
 export function formatChange({ key, value }: Change<Uint8Array>): string {
   return formatGet(key, value === undefined ? { kind: 'ERR_KEY' } : { kind: 'found', value });
 }
@@ -160,7 +158,7 @@ export function formatAddress({ host, port }: Address): string {
   return `${host.includes(':') ? `[${host}]` : printable(host)}:${port}`;
 }
 
-/** Formats a value for a person: with its lines and tabs, but without control characters that affect the terminal. */
+/** Formats a value for a terminal: keeps newlines and tabs, and escapes other control characters. */
 export function formatForTerminal(value: Uint8Array): string {
   if (!isUtf8(value)) return formatValue(value);
   return printableLines(Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString('utf8'));

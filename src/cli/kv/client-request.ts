@@ -5,11 +5,6 @@ import type { ClientTlsOptions } from '../../net/tls/options.js';
 /** The source of a value. Standard input can have any bytes. */
 export type ValueOrigin = { readonly kind: 'word'; readonly text: string } | { readonly kind: 'standard-input' };
 
-/**
- * An export. `since` is a bundle or a vector; null: no write is left out. With a passphrase the bundle is encrypted;
- * null: it is not.
- */
-
 /** The task of a client command, with the fields that the advice for its failures uses. */
 export interface ClientTask {
   readonly kind: string;
@@ -28,15 +23,15 @@ export function handledBy<Task extends Omit<ClientTask, 'execute'>>(
   return { ...task, execute: async (request) => (await load())(request, task) };
 }
 
-/** The request of a command that speaks to running replicas. */
+/** The request of a command that connects to running replicas. */
 export interface ClientRequest {
-  /** The addresses, in the order in which to try them: at least one, unless the task speaks to no replica. */
+  /** The addresses, in the order in which to try them. Empty only if the task needs no replica. */
   readonly at: readonly Address[];
-  /** Milliseconds that one answer may take. */
+  /** The timeout for one response, in milliseconds. */
   readonly timeoutMs: number;
-  /** The certificates, or a token, for replicas that speak TLS; null: plain text. */
+  /** The certificates or token for TLS; null for no TLS. */
   readonly tls: ClientTlsOptions | null;
-  /** Says how far a write must have spread before the command ends; null: it must be accepted. */
+  /** The replication to wait for before exiting; null to wait only until the write is accepted. */
   readonly goal: WriteGoal | null;
   readonly task: ClientTask;
 }

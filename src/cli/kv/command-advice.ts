@@ -5,8 +5,8 @@ import { mayBeAccepted } from '../../base/retry/failures.js';
 import type { ClientRequest, ClientTask } from './client-request.js';
 
 /*
- * Advice on failures for the user of a particular command. The error catalogue has the advice that holds wherever a
- * code occurs: for programs, scripts, peers and clients in other languages.
+ * Command-specific advice on failures. The error catalogue has the general advice, which also applies to programs,
+ * scripts, peers and clients in other languages.
  */
 
 type Kind = ClientTask['kind'];
@@ -24,7 +24,7 @@ const WRITES: readonly Kind[] = [
   'dismiss',
 ];
 
-/** Commands that may be repeated without harm. */
+/** Idempotent commands. */
 const ORDERS: readonly Kind[] = ['link', 'unlink', 'retire', 'compact', 'import', 'backup'];
 
 const NO_MEMBER =
@@ -112,13 +112,13 @@ const OF_COMMANDS: Readonly<Record<string, Readonly<Partial<Record<ErrorCode, st
   repair: { ERR_LOCKED: 'Stop the replica first: a directory that is in use cannot be checked.' },
 };
 
-/** Adds advice to the failure of a command that speaks to no replica. */
+/** Adds advice to the failure of a local command. */
 export function advisedAt(command: string, error: BaristaError): BaristaError {
   const advice = OF_COMMANDS[command]?.[error.code];
   return advice === undefined ? error : error.advised(advice);
 }
 
-/** Adds advice to the failure of a command that speaks to replicas. */
+/** Adds advice to the failure of a command that connects to replicas. */
 export function advisedFor({ task, at }: ClientRequest, error: BaristaError): BaristaError {
   const advice = OF_COMMANDS[task.kind]?.[error.code] ?? (mayBeAccepted(error.code) ? doubt(task, at, error) : null);
   return advice === null ? error : error.advised(advice);
@@ -126,7 +126,7 @@ export function advisedFor({ task, at }: ClientRequest, error: BaristaError): Ba
 
 function doubt(task: ClientTask, at: ClientRequest['at'], error: BaristaError): string {
   const [address] = at;
-  // A command may speak to other replicas than those of --at.
+  // A command may also connect to replicas other than those of --at.
   if (at.length === 1 && address !== undefined && isUnsent(error) && DialError.isFor(error, address)) {
     const isHere = ['127.0.0.1', '::1', 'localhost'].includes(address.host);
     const start = isHere

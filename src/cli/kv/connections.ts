@@ -19,7 +19,7 @@ export async function withReplica(
   return 0;
 }
 
-/** Has the first replica that can be reached do the work. */
+/** Runs `work` at the first reachable replica. */
 export async function withAny(
   request: ClientRequest,
   work: (replica: ReplicaConnection) => Promise<void>,
@@ -28,7 +28,7 @@ export async function withAny(
   let step = failover.round(request.at, UNTIMED);
   while (step.kind === 'send') {
     const outcome = await withReplica({ ...request, at: [step.to] }, work).then(succeed, (thrown) => {
-      // Work that a replica has refused may be partly done, and is not repeated elsewhere.
+      // Work that a replica rejected may be partly done, so it is not retried elsewhere.
       if (thrown instanceof BaristaError && isUnreachable(thrown.code)) return fail<number>(thrown);
       throw thrown;
     });

@@ -23,9 +23,9 @@ interface Dumped {
   readonly bytes: number;
   /** The cursor from which the scan continues. */
   readonly cursor: string;
-  /** The token of the session that read, so that a replica can tell whether it holds everything that was read. */
+  /** The reading session's token, with which a replica can check that it has everything that was read. */
   readonly token: string;
-  /** The options that determine the file. A command with other options begins again. */
+  /** The options that determine the file's content. A command with other options starts over. */
   readonly form: string;
 }
 
@@ -51,7 +51,7 @@ export async function* dumpText(request: ClientRequest, task: DumpTask): AsyncGe
   return undefined;
 }
 
-/** Writes the store to a file, which gets its name when it is complete. Returns the lines to print. */
+/** Dumps the store to a temporary file, and renames it when it is complete. Returns the lines to print. */
 export async function dumpTo(path: string, request: ClientRequest, task: DumpTask): Promise<readonly string[]> {
   const target = targetOf(path);
   const unfinished = `${target}.part`;
@@ -66,9 +66,9 @@ export async function dumpTo(path: string, request: ClientRequest, task: DumpTas
   }
   const session = earlier?.session ?? client.session({ codec: binary, timeoutMs: callMs(request) });
   const scan = earlier?.scan ?? (await beginScan(session, rangeOf(task)));
-  // The old progress does not apply to a file that begins again.
+  // The saved progress does not apply when starting over.
   if (earlier === null) progress.forget();
-  // The place after the last chunk that was written completely.
+  // The position after the last completely written chunk.
   let place: Pick<Dumped, 'entries' | 'bytes' | 'cursor'> = earlier === null || kept === null ? BEGINNING : kept;
   file.cutTo(place.bytes);
   const dumped = (): Dumped => {
@@ -88,7 +88,7 @@ export async function dumpTo(path: string, request: ClientRequest, task: DumpTas
   const [begunMs, begunAt] = [performance.now(), place.entries];
   try {
     if (earlier === null && task.after === null) {
-      // Excel takes a CSV file without a byte-order mark for one in the encoding of the system.
+      // Without a byte-order mark, Excel reads a CSV file in the system's encoding.
       if (task.format === 'csv') file.write('\ufeff');
       file.write(headerText(task));
     }
@@ -129,8 +129,8 @@ function isDumped(read: unknown): read is Dumped {
 }
 
 /**
- * Returns the session and the scan with which an interrupted dump continues. Null if the replica lacks something that
- * the dump has read, or is of another cluster.
+ * Returns the session and scan that resume an interrupted dump. Null if the replica is missing writes that the dump has
+ * read, or belongs to another cluster.
  */
 async function goingOn(
   client: Client,
@@ -175,6 +175,6 @@ export type DumpTask = {
   /** The file to write; null: standard output. */
   readonly path: string | null;
   readonly prefix: string;
-  /** Limits the dump to keys after this one; null: it begins with the first. */
+  /** Limits the dump to keys after this one; null starts at the first. */
   readonly after: string | null;
 } & WrittenForm;

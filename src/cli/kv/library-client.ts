@@ -8,16 +8,10 @@ import { secureDialer } from '../../net/secure-dialer.js';
 import { ReplicaConnection } from '../../rpc/client.js';
 import type { ClientRequest } from './client-request.js';
 
-/**
- * The time limit of a call, as a multiple of the time that a replica may be silent. A call retries, and large answers
- * take their time.
- */
+/** The timeout of a call, as a multiple of the attempt timeout. It allows for retries and large responses. */
 const CALL_FACTOR = 5;
 
-/**
- * Opens a client of the library for the replicas that a command names. Rejects as soon as it is clear that none of them
- * answers.
- */
+/** Connects a library client to a command's replicas. Rejects as soon as all of them have failed. */
 export async function libraryClient({ at, timeoutMs, tls }: ClientRequest): Promise<Client> {
   const secure = secureDialer(tls);
   const replicas = at.map((address) => new ReplicaConnection({ address, secure }));
@@ -26,7 +20,7 @@ export async function libraryClient({ at, timeoutMs, tls }: ClientRequest): Prom
   } catch (thrown) {
     throw (thrown as AggregateError).errors.at(-1);
   } finally {
-    // A replica that is silent would keep the process waiting behind the results.
+    // A pending request to an unresponsive replica would keep the process alive after the results.
     for (const replica of replicas) replica.close();
   }
   return connect({
@@ -37,12 +31,12 @@ export async function libraryClient({ at, timeoutMs, tls }: ClientRequest): Prom
   });
 }
 
-/** Returns the time limit for a call of such a client, in milliseconds. */
+/** Returns the call timeout of such a client, in milliseconds. */
 export function callMs({ timeoutMs }: Pick<ClientRequest, 'timeoutMs'>): number {
   return Math.min(CALL_FACTOR * timeoutMs, TIMEOUT_MS_MAX);
 }
 
-/** Begins a scan. A new session needs no writes, so the answer is never `missing`. */
+/** Starts a scan. A new session has no dependencies, so the result is never `missing`. */
 export async function beginScan<V>(session: Session<V>, options: ScanOptions): Promise<Scan<V>> {
   const scan = await session.scan(options);
   if (scan.kind === 'scan') return scan;

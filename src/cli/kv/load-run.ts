@@ -18,7 +18,7 @@ import { TerminalLine } from '../terminal-line.js';
 import type { ClientRequest } from './client-request.js';
 import { callMs, libraryClient } from './library-client.js';
 
-/** A place in a file, after an entry. */
+/** A position in a file, after an entry. */
 interface Place {
   readonly entries: number;
   /** The checksum of these entries, which identifies the file even if its rest was corrected. */
@@ -29,15 +29,15 @@ interface Place {
 
 /** The progress of a load. */
 interface Loaded extends Place {
-  /** The token of the session that wrote, so that a replica can tell whether it holds everything that was written. */
+  /** The writing session's token, with which a replica can check that it has everything that was written. */
   readonly token: string;
 }
 
 const BEGINNING: Place = { entries: 0, checksum: 0, line: 0 };
 
 /**
- * Writes the entries of a file to the store. Returns the lines to print. Rejects with an error that says how much is
- * written, and how to continue.
+ * Loads the entries of a file into the store. Returns the lines to print. An error reports how much was loaded, and how
+ * to resume.
  */
 export async function load(request: ClientRequest, task: LoadTask): Promise<readonly string[]> {
   const isFile = task.path !== null && checkFile(task.path);
@@ -79,7 +79,10 @@ function isLoaded(read: unknown): read is Loaded {
   return [entries, checksum, line].every(Number.isSafeInteger) && typeof token === 'string';
 }
 
-/** Returns the session of an earlier load. Null if the replica lacks some of its writes, or is of another cluster. */
+/**
+ * Resumes the session of an earlier load. Null if the replica is missing some of its writes, or belongs to another
+ * cluster.
+ */
 async function sessionOf(
   client: Client,
   request: ClientRequest,
@@ -172,7 +175,7 @@ async function loadFrom(
     }
     await writer.end();
   } catch (thrown) {
-    // The entries before an invalid line are written all the same.
+    // The entries before an invalid line are still written.
     await writer.end().catch(() => undefined);
     throw thrown instanceof BaristaError ? furtherAdvised(named(thrown, task), kept()) : thrown;
   } finally {
@@ -183,7 +186,7 @@ async function loadFrom(
   return [`entries ${place.entries}`, ...(expired === 0 ? [] : [`expired ${expired}`])];
 }
 
-/** Puts the name of the file before the line in an error. */
+/** Prefixes the line number in an error with the file name. */
 function named(error: BaristaError, { path }: LoadTask): BaristaError {
   if (error.reason !== 'invalid-line') return error;
   return error.told(`${path ?? 'standard input'}, ${error.message}`);

@@ -5,7 +5,7 @@ import { count, oneOf } from '../option-values.js';
 import { addCommand, onAction, PRINTING_HELP, type Run } from './client-command.js';
 import { handledBy } from './client-request.js';
 
-/** Adds the commands for many keys at a time. */
+/** Adds the commands that list many keys. */
 export function addStoreCommands(program: Command, run: Run): void {
   const keys = addCommand(program, 'keys', 'nearest')
     .alias('ls')
@@ -56,10 +56,10 @@ Examples:
   );
 }
 
-/** The default time limit. A value may have 1 MiB, and wait for a disk. */
+/** The default timeout. A value may be 1 MiB, and may wait for a disk. */
 const TIMEOUT: readonly [number, string] = [30_000, '30s'];
 
-/** Describes the form of entries in a file, for the help of dump and load. */
+/** The file formats, for the help of dump and load. */
 const FORMS = `
 JSON lines, one object per line:
   {"key": "table-4", "value": "two espressos"}

@@ -11,12 +11,12 @@ export const COLUMNS = { vector: 1, attestations: 4, origins: 0 } as const;
 
 export type TableKind = keyof typeof COLUMNS;
 
-/** An immutable table. The order of its rows has no meaning, but is the same at both ends of a connection. */
+/** An immutable table. Its row order is arbitrary, but the same at both ends of a connection. */
 export interface OriginTable {
   readonly kind: TableKind;
   /** The origin of each row. No origin occurs twice. */
   readonly origins: readonly Origin[];
-  /** Whole numbers from 0 to 2^53 - 1, row by row. */
+  /** Integers from 0 to 2^53 - 1, row by row. */
   readonly cells: Float64Array;
 }
 
@@ -125,12 +125,12 @@ export function readDelta(bytes: ByteReader, base: OriginTable): OriginTable {
   }
   const additions = bytes.number();
   if (base.origins.length - removed.length + additions > ORIGINS_MAX) {
-    throw malformed(`a delta makes a table of more than ${ORIGINS_MAX} rows`);
+    throw malformed(`a delta grows the table beyond ${ORIGINS_MAX} rows`);
   }
   const added = Array.from({ length: additions }, () => readOrigin(bytes));
   const table = reshape(base, removed, added);
   if (additions > 0 && new Set(table.origins).size < table.origins.length) {
-    throw malformed('a delta adds an origin that the table has already');
+    throw malformed('a delta adds a duplicate origin');
   }
   const columns = COLUMNS[table.kind];
   const cells = table.cells.slice();
@@ -143,7 +143,7 @@ export function readDelta(bytes: ByteReader, base: OriginTable): OriginTable {
     }
     for (const [at, sign] of changes) {
       const cell = (cells[at] as number) + sign * bytes.number();
-      if (!isCell(cell)) throw malformed('a delta makes a number outside 0 to 2^53 - 1');
+      if (!isCell(cell)) throw malformed('a delta produces a number outside 0 to 2^53 - 1');
       cells[at] = cell;
     }
   }

@@ -11,10 +11,10 @@ import type { Credentials } from './tls/credentials.js';
 import type { ClientTlsOptions } from './tls/options.js';
 import { checkServer } from './tls/trust.js';
 
-/** The number of servers whose sessions are kept. */
+/** The maximum number of servers whose TLS sessions are cached. */
 const SESSIONS_MAX = 1024;
 
-/** The codes of OpenSSL for data that is no TLS. */
+/** OpenSSL's error codes for data that is not TLS. */
 const NOT_TLS: ReadonlySet<string> = new Set([
   'ERR_SSL_WRONG_VERSION_NUMBER',
   'ERR_SSL_PACKET_LENGTH_TOO_LONG',
@@ -22,27 +22,27 @@ const NOT_TLS: ReadonlySet<string> = new Set([
   'EPROTO',
 ]);
 
-/** A session that can be resumed, and the certificate that the server showed when it began. */
+/** A resumable session, and the certificate that the server presented when it was established. */
 interface Session {
   readonly ticket: Buffer;
   readonly certificate: X509Certificate;
 }
 
-/** A connection from its beginning to the end of its handshake. */
+/** A connection whose handshake has not finished. */
 interface Begun {
   readonly credentials: Credentials;
   /** The certificate of the session that it offers to resume. */
   readonly resumed: X509Certificate | undefined;
 }
 
-/** Secures connections to servers with TLS 1.3, and checks that a replica of the authority is there. */
+/** Opens TLS 1.3 connections, and verifies that the server is a replica certified by a trusted CA. */
 export class SecureDialer {
-  /** The token that says who calls; undefined: the certificate does. */
+  /** The token that authenticates the caller; undefined if the certificate does. */
   readonly token: string | undefined;
   readonly #files: CredentialFiles;
-  /** The sessions to resume, by server. They spare a slow link the certificates. */
+  /** Resumable sessions by server. Resumption saves a slow link the certificate exchange. */
   readonly #sessions = new Map<string, Session>();
-  /** The certificates that the sessions were made with. */
+  /** The credentials that the cached sessions were established with. */
   #credentials: Credentials;
   readonly #certified: CertifiedConnections;
   readonly #begun = new WeakMap<TLSSocket, Begun>();
@@ -54,7 +54,7 @@ export class SecureDialer {
     this.#credentials = files.current();
   }
 
-  /** Begins a connection to a server, at one of the addresses of its host. */
+  /** Starts connecting to one of the addresses of a server's host. */
   connect(to: ConnectionOptions, address: Address): TLSSocket {
     const credentials = this.#files.current();
     if (credentials !== this.#credentials) this.#sessions.clear();
@@ -63,9 +63,9 @@ export class SecureDialer {
     const socket = connect({
       ...to,
       secureContext: credentials.context,
-      // `handshake` checks the certificate, to say what is wrong with it. Nothing is sent before.
+      // `handshake` verifies the certificate, to give a precise error. Nothing is sent before that.
       rejectUnauthorized: false,
-      // Certificates name replicas and not hosts, whose addresses may change.
+      // Certificates name replicas, not hosts, whose addresses may change.
       checkServerIdentity: () => undefined,
       ...(session === undefined ? {} : { session: session.ticket }),
     });
@@ -73,10 +73,7 @@ export class SecureDialer {
     return socket;
   }
 
-  /**
-   * Waits for the handshake of a connected socket, and checks that a replica is there, with the id `expects` unless that
-   * is null. Answers once.
-   */
+  /** Waits for the handshake, and verifies that the server is a replica, with the id `expects` unless that is null. */
   handshake(socket: TLSSocket, address: Address, expects: string | null, done: Done<TLSSocket>): void {
     const { credentials, resumed } = this.#begun.get(socket) as Begun;
     const begun = performance.now();
@@ -95,7 +92,7 @@ export class SecureDialer {
         checkServer(socket, certificate, credentials, expects, Date.now());
       } catch (thrown) {
         if (!(thrown instanceof BaristaError)) throw thrown;
-        return end(thrown.told(`no connection to ${nameAddress(address)}: ${thrown.message}`));
+        return end(thrown.told(`cannot connect to ${nameAddress(address)}: ${thrown.message}`));
       }
       socket.off('error', onError).off('close', onClose);
       this.#certified.add(socket, certificate as X509Certificate, credentials);
@@ -112,7 +109,7 @@ export class SecureDialer {
   }
 }
 
-/** Returns the dialer for these certificates; undefined for none. Throws ERR_OPTION if they are wrong. */
+/** Returns a dialer for these options; undefined without TLS. Throws ERR_OPTION if they are invalid. */
 export function secureDialer(tls: ClientTlsOptions | null | undefined): SecureDialer | undefined {
   if (tls == null) return undefined;
   const { token, ...files } = tls;
@@ -124,15 +121,15 @@ function handshakeError(address: Address, cause: Error | null): BaristaError {
   const code = systemCodeOf(cause);
   const reason = cause === null ? '' : messageOf(cause);
   if (/protocol.version|unsupported.protocol/i.test(`${code} ${reason}`)) {
-    return new BaristaError('ERR_TLS', `${where} speaks an older TLS than 1.3`, {
+    return new BaristaError('ERR_TLS', `${where} does not support TLS 1.3`, {
       cause,
       advice: 'Upgrade that server.',
     });
   }
   if (NOT_TLS.has(code)) {
-    const advice = 'Leave out --tls-ca and --tls-cert (the option tls), or start that server with certificates.';
-    return new BaristaError('ERR_TLS', `${where} does not speak TLS`, { cause, advice });
+    const advice = 'Omit --tls-ca and --tls-cert (library: tls), or start that server with certificates.';
+    return new BaristaError('ERR_TLS', `${where} does not use TLS`, { cause, advice });
   }
-  const message = `the connection to ${where} was lost before it was secure${cause === null ? '' : `: ${reason}`}`;
+  const message = `the connection to ${where} was lost during the TLS handshake${cause === null ? '' : `: ${reason}`}`;
   return new BaristaError('ERR_CONN', message, { cause });
 }

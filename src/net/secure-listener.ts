@@ -15,31 +15,31 @@ import { principalOf } from './tls/trust.js';
 /** The first byte of a TLS connection: the type of a handshake record. */
 const HANDSHAKE = 0x16;
 
-/** A connection whose handshake is over. */
+/** A connection whose handshake has finished. */
 export interface Admitted {
   readonly socket: Socket;
   readonly principal: Principal;
-  /** The answer to its first call, after which the connection ends; null if it is served. */
+  /** The error to return for its first call before closing it; null if it is served. */
   readonly refusal: BaristaError | null;
 }
 
-/** A connection from its arrival to the end of its handshake. */
+/** A connection whose handshake has not finished. */
 export interface Arrival extends TableEntry {
   close(): void;
 }
 
 export interface SecureListenerParts {
-  /** The certificates of the cluster; null: clients show none, and `identity` is given. */
+  /** The cluster's certificates. If null, no client certificate is requested, and `identity` is required. */
   readonly files: CredentialFiles | null;
-  /** The certificate and key to show, in PEM; absent: those of `files`. */
+  /** The certificate and key to present, in PEM; absent: those of `files`. */
   readonly identity?: { current(): { readonly cert: string; readonly key: string } };
   /** The application protocols that it accepts (ALPN); absent: it negotiates none. */
   readonly protocols?: readonly string[];
   /** How long a handshake may take. */
   readonly handshakeMsMax: number;
-  /** Receives messages about other parties, which may repeat. */
+  /** Receives messages about peers, which may repeat. */
   readonly log: Log;
-  /** Called once for each arrival: with null if the connection ended before it was admitted. */
+  /** Called once for each connection; with null if it closed before it was admitted. */
   readonly onSettled: (arrival: Arrival, admitted: Admitted | null) => void;
 }
 
@@ -50,8 +50,8 @@ interface Handshake {
 }
 
 /**
- * Takes connections through the handshake of TLS 1.3 and finds out who is there. A client that speaks plain Thrift, or
- * whose certificate is refused, is admitted too, but only to hear the reason in the answer to its first call.
+ * Performs TLS 1.3 handshakes and authenticates clients. A plaintext client, or one whose certificate is rejected, is
+ * admitted too, but only to receive the error in reply to its first call.
  */
 export class SecureListener {
   readonly #parts: SecureListenerParts;
@@ -59,7 +59,7 @@ export class SecureListener {
   #credentials: Credentials | undefined;
   readonly #certified: CertifiedConnections | null;
   #identity: object | undefined;
-  /** The arrivals in a handshake, by the addresses of their connection. */
+  /** The handshakes in progress, by socket addresses. */
   readonly #arrivals = new Map<string, Handshake>();
 
   constructor(parts: SecureListenerParts) {
@@ -120,7 +120,7 @@ export class SecureListener {
     if (credentials !== this.#credentials || identity !== this.#identity) {
       this.#credentials = credentials;
       this.#identity = identity;
-      // With the context the keys of tickets change, so that nobody resumes a session of the certificates before.
+      // A new context has new ticket keys, so sessions established with the old certificates cannot be resumed.
       this.#server.setSecureContext(this.#options());
     }
     handshake.credentials = credentials;
@@ -151,23 +151,23 @@ export class SecureListener {
   }
 }
 
-/** Identifies a connection of this process, in its plain and its secure form. */
+/** Identifies a connection; the same for the TCP socket and its TLS wrapper. */
 function nameOf(socket: Socket): string {
   return `${socket.remoteAddress} ${socket.remotePort} ${socket.localAddress}`;
 }
 
 function plainRefusal({ localAddress: host = '', localPort: port = 0 }: Socket): BaristaError {
   const where = nameAddress({ host, port });
-  const message = `${where} speaks TLS: name --tls-ca FILE, and --tls-cert if you have a certificate (the option tls)`;
+  const message = `${where} requires TLS: specify --tls-ca FILE, and --tls-cert if you have a certificate (library: tls)`;
   return new BaristaError('ERR_TLS', message);
 }
 
 function failureOf(error: Error): string {
   if (/UNSUPPORTED_PROTOCOL|VERSION_TOO_LOW/.test(systemCodeOf(error))) {
-    return 'a client was refused: it speaks an older TLS than 1.3';
+    return 'rejected a client: it does not support TLS 1.3';
   }
   if (systemCodeOf(error) === 'ECONNRESET') {
-    return 'a client ended its TLS handshake: it may not accept the certificate of this server';
+    return "a client aborted its TLS handshake: it may not trust this server's certificate";
   }
-  return `a client was refused: its TLS handshake failed: ${messageOf(error)}`;
+  return `rejected a client: the TLS handshake failed: ${messageOf(error)}`;
 }

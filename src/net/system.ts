@@ -2,7 +2,7 @@ import type { Clock, Timers } from '../base/time.js';
 
 export const systemClock: Clock = { now: () => Date.now() };
 
-/** Monotonic milliseconds, which setting the clock does not change. They stand still while the machine sleeps. */
+/** Monotonic milliseconds, unaffected by clock changes. They do not advance while the machine is suspended. */
 export const steadyMs = (): number => performance.now();
 
 export const systemTimers: Timers = {
@@ -10,6 +10,6 @@ export const systemTimers: Timers = {
     const timer = setTimeout(run, delayMs);
     return () => clearTimeout(timer);
   },
-  // Runs after the frames of this read, and after the continuations of the callers that were just answered.
+  // Runs after the frames of the current read, and after the continuations of the calls that just completed.
   soon: (run) => process.nextTick(run),
 };

@@ -7,8 +7,8 @@ import { LIST_SIZE_MAX, SKIP_DEPTH_MAX } from './limits.js';
 import type { OriginTable } from './origin-table.js';
 
 /*
- * Thrift's binary protocol, as doc/specs/thrift-binary-protocol.md of Apache Thrift has it: its numbers, the header of a
- * message, and the reader and the writer of values.
+ * Thrift's binary protocol, as specified in Apache Thrift's doc/specs/thrift-binary-protocol.md: constants, the message
+ * header, and a reader and writer of values.
  */
 
 export const MessageType = { call: 1, reply: 2, exception: 3, oneway: 4 } as const;
@@ -17,16 +17,15 @@ export const MessageType = { call: 1, reply: 2, exception: 3, oneway: 4 } as con
 export const VERSION_1 = 0x8001;
 
 /**
- * A flag in the third byte of a message's first word, which Thrift leaves unused and its libraries ignore. In a call it
- * says that the caller wants to be told how much of its frame has arrived. In a reply it says that the server reports
- * that.
+ * A flag in the third byte of a message's first word, which Thrift leaves unused and its libraries ignore. In a call,
+ * it requests progress reports while the frame arrives. In a reply, it says that the server supports them.
  */
 export const TELLS_ARRIVAL = 1;
 
-/** Another flag of a call over TLS: an answer came so quickly that the server can send records of full size. */
+/** A flag of a call over TLS: the link has proved fast, so the server can send full-size records. */
 export const IS_QUICK = 2;
 
-/** Another flag of a call: the caller can read replies with `HAS_DELTAS`. */
+/** A flag of a call: the caller can read replies with `HAS_DELTAS`. */
 export const ACCEPTS_DELTAS = 4;
 
 /** A flag of a call or a reply: the frame ends with a trailer of deltas (deltas.ts). */
@@ -40,7 +39,7 @@ export const ExceptionType = {
   protocolError: 7,
 } as const;
 
-/** A limit above the length of every method's name. */
+/** An upper bound on the length of a method name. */
 const NAME_BYTES_MAX = 256;
 
 /** The beginning of every message: its type, the method, and the sequence id that pairs a reply with its call. */
@@ -52,20 +51,20 @@ export class MessageHeader {
   #nameAt = 0;
   #nameLength = 0;
 
-  /** Reads the next header into this object, which is reused so that a message needs no object of its own. */
+  /** Reads the next header into this object, which is reused to avoid an allocation per message. */
   read(reader: BinaryReader): void {
     const word = reader.i32();
-    if (word >>> 16 !== VERSION_1) throw malformed('it does not begin with the version of the binary protocol');
+    if (word >>> 16 !== VERSION_1) throw malformed('missing binary protocol version');
     this.type = word & 0xff;
     this.flags = (word >>> 8) & 0xff;
     this.#nameLength = reader.length();
-    if (this.#nameLength > NAME_BYTES_MAX) throw malformed(`a method name of ${this.#nameLength} bytes`);
+    if (this.#nameLength > NAME_BYTES_MAX) throw malformed(`method name too long: ${this.#nameLength} bytes`);
     this.#nameAt = reader.position;
     reader.pass(this.#nameLength);
     this.sequenceId = reader.i32();
   }
 
-  /** Compares the name as bytes. It is nearly always a known one, and needs no string. */
+  /** Compares the name as bytes, to avoid creating a string. */
   isNamed(reader: BinaryReader, name: Uint8Array): boolean {
     return name.length === this.#nameLength && reader.isAt(this.#nameAt, name);
   }
@@ -115,7 +114,7 @@ export class BinaryReader {
   #at = 0;
   #end = 0;
 
-  /** Continues with `bytes` from `start` to `end`. */
+  /** Points the reader at a new range of bytes. */
   reset(bytes: Buffer, start: number, end: number): void {
     this.#bytes = bytes;
     this.#at = start;
@@ -166,7 +165,7 @@ export class BinaryReader {
   length(): number {
     const length = this.i32();
     if (length < 0 || length > this.#end - this.#at) {
-      throw malformed(`a length of ${length} bytes where ${this.#end - this.#at} are left`);
+      throw malformed(`invalid length ${length} with ${this.#end - this.#at} bytes left`);
     }
     return length;
   }
@@ -203,7 +202,7 @@ export class BinaryReader {
 
   /** Removes the last `length` bytes from the frame, and returns them without copying them. */
   takeLast(length: number): Buffer {
-    if (length > this.remaining) throw malformed(`a trailer of ${length} bytes where ${this.remaining} are left`);
+    if (length > this.remaining) throw malformed(`invalid trailer length ${length} with ${this.remaining} bytes left`);
     this.#end -= length;
     return this.viewAt(this.#end, length);
   }
@@ -236,24 +235,26 @@ export class BinaryReader {
     return this.#bytes.subarray(position, position + length);
   }
 
-  /** Returns bytes as text for messages to people. Bytes that are not UTF-8 are replaced. */
+  /** Decodes bytes for an error or log message, replacing invalid UTF-8. */
   textAt(position: number, length: number): string {
     return this.#bytes.toString('utf8', position, position + length);
   }
 
-  /** Begins a list of `elementType` and returns the number of its elements, for which the frame has enough bytes. */
+  /**
+   * Reads the header of a list of `elementType`, and returns its size after checking it against the remaining bytes.
+   */
   list(elementType: number, sizeMax = LIST_SIZE_MAX): number {
     const type = this.byte();
     const size = this.i32();
     // An empty list may have any element type; some writers leave it at 0.
     if (size === 0) return 0;
     if (type !== elementType) throw malformed(`a list of wire type ${type}, expected ${elementType}`);
-    if (size > sizeMax) throw malformed(`a list of ${size} elements, at most ${sizeMax} are allowed`);
+    if (size > sizeMax) throw malformed(`list too long: ${size} elements (limit ${sizeMax})`);
     this.#checkSize(size, bytesMinOf(type));
     return size;
   }
 
-  /** Skips a value that this version does not know. Takes no memory, and time in proportion to its length. */
+  /** Skips an unknown value, in linear time and without allocating. */
   skip(type: number, depth = 0): void {
     if (depth > SKIP_DEPTH_MAX) throw malformed(`nested deeper than ${SKIP_DEPTH_MAX}`);
     switch (type) {
@@ -312,12 +313,12 @@ export class BinaryReader {
 
   #checkSize(size: number, elementBytesMin: number): void {
     if (size < 0 || size * Math.max(elementBytesMin, 1) > this.remaining) {
-      throw malformed(`${size} elements where ${this.remaining} bytes are left`);
+      throw malformed(`invalid size ${size} with ${this.remaining} bytes left`);
     }
   }
 
   #isAscii(at: number, end: number): boolean {
-    // Long texts are left to the runtime, which checks many bytes at a time.
+    // Long strings are left to the runtime, which checks many bytes at a time.
     if (end - at > 4 * SHORT_BYTES) return false;
     for (let i = at; i < end; i++) if ((this.#bytes[i] as number) > 0x7f) return false;
     return true;
@@ -326,24 +327,24 @@ export class BinaryReader {
 
 const CAPACITY_MIN = 4 * 1024;
 
-/** The size in bytes up to which a buffer is kept for the next messages. */
+/** The maximum size of a buffer that is reused for later messages. */
 const CAPACITY_KEPT_MAX = 64 * 1024;
 
-/** The length from which the runtime measures a text faster than a loop does. */
+/** The length above which the runtime measures a string faster than a loop does. */
 const LONG_TEXT = 1_000;
 
-/** The length of a text in UTF-8, or -1 if it has none. */
+/** The length of a string in UTF-8, or -1 if it has a lone surrogate. */
 function lengthOf(text: string): number {
   if (text.length <= LONG_TEXT) return utf8Length(text);
   return isWellFormed(text) ? Buffer.byteLength(text) : -1;
 }
 
 /**
- * Writes messages as frames, one after the other, into a reused buffer. A message that cannot be encoded is removed
- * whole, so that it affects no other.
+ * Writes consecutive framed messages into a reused buffer. A message that cannot be encoded is removed entirely, so
+ * that it affects no other.
  */
 export class BinaryWriter {
-  /** True if the next messages should contain compressed data where that pays. */
+  /** True if the next messages should be compressed where worthwhile. */
   deflates = false;
   /** Collects the tables for the trailer of the current message; null if the message must have none. */
   tables: OriginTable[] | null = null;
@@ -437,14 +438,14 @@ export class BinaryWriter {
   }
 
   list(elementType: number, size: number, sizeMax = LIST_SIZE_MAX): void {
-    if (size > sizeMax) throw malformed(`a list of ${size} elements, at most ${sizeMax} are allowed`);
+    if (size > sizeMax) throw malformed(`list too long: ${size} elements (limit ${sizeMax})`);
     this.byte(elementType);
     this.i32(size);
   }
 
   /** `bytes` is the length of the text in UTF-8. */
   text(text: string, bytes = lengthOf(text)): void {
-    if (bytes < 0) throw malformed('a lone surrogate, which has no UTF-8 form');
+    if (bytes < 0) throw malformed('a lone surrogate cannot be encoded as UTF-8');
     this.i32(bytes);
     this.#reserve(bytes);
     if (bytes !== text.length) this.#bytes.write(text, this.#at, bytes, 'utf8');
@@ -478,7 +479,7 @@ export class BinaryWriter {
 
   #grow(needed: number): void {
     if (needed - this.#frameStart - 4 > this.#frameBytesMax) throw this.#tooLarge();
-    // A large value is followed by a few more fields.
+    // Leave headroom for the fields that follow a large value.
     const larger = Buffer.allocUnsafeSlow(Math.max(needed + CAPACITY_MIN, this.#bytes.length * 2));
     this.#bytes.copy(larger, 0, 0, this.#at);
     this.#bytes = larger;
@@ -493,7 +494,7 @@ export class BinaryWriter {
   }
 
   #tooLarge(): BaristaError {
-    const message = `the message exceeds a frame of ${this.#frameBytesMax} bytes`;
-    return new BaristaError('ERR_FRAME_TOO_LARGE', message, { advice: 'Send, or ask for, less at a time.' });
+    const message = `the message exceeds the frame limit of ${this.#frameBytesMax} bytes`;
+    return new BaristaError('ERR_FRAME_TOO_LARGE', message, { advice: 'Send or request less data at a time.' });
   }
 }

@@ -1,13 +1,13 @@
 import type { Log, LogFields } from '../base/log.js';
 
-/** How long a message that was logged is not repeated. */
+/** How long a repeated message is suppressed. */
 const REPEATED_AFTER_MS = 3_600_000;
 /** The number of messages that are remembered. */
 const MESSAGES_MAX = 1_000;
 
 /**
- * Returns a log that passes on the same message about the same peer once an hour. So a client that tries again every
- * second does not fill the log.
+ * Returns a log that emits the same message about the same peer at most once an hour, so that a retrying client cannot
+ * flood it.
  */
 export function seldom(log: Log): Log {
   const logged = new Map<string, number>();

@@ -1,23 +1,22 @@
-/** How long connections with much to do may keep the event loop from the others in one round, in milliseconds. */
+/** The time slice that busy connections share in each iteration of the event loop. */
 const TURN_MS = 1;
-/** How long these connections wait at most while clients connect, in milliseconds. */
+/** The maximum time for which busy connections are paused while clients connect. */
 const PAUSE_MS_MAX = 20;
 
 /**
- * Divides the event loop among connections, so that clients that ask for much do not delay those that ask for little.
- * Each connection may serve a few calls whenever some arrive. A connection with more to do must ask: together these get
- * a little time in each round of the event loop, one after the other.
+ * Shares the event loop fairly, so that heavy clients do not delay light ones. Every connection may serve a few calls
+ * as they arrive. Connections with more work share a short time slice in each iteration, round-robin.
  *
- * Node accepts one connection in each round. So the rounds stay short while clients connect: thousands may do so at
- * once when a network is back.
+ * Node accepts one connection per iteration. So iterations are kept short while clients connect: thousands may
+ * reconnect at once when a network recovers.
  */
 export class Turns {
   readonly #waiting = new Set<() => void>();
-  /** When the present turn ends, on the clock of `performance.now()`; null if no connection has asked for one. */
+  /** When the current time slice ends, from `performance.now()`; null if no connection has requested one. */
   #endsAt: number | null = null;
   #accepted = false;
 
-  /** True if a connection that has served its few calls may go on. */
+  /** True if a connection that has served its first few calls may continue. */
   mayGoOn(): boolean {
     const now = performance.now();
     if (this.#endsAt === null) {
@@ -27,12 +26,12 @@ export class Turns {
     return now < this.#endsAt;
   }
 
-  /** True if further connections wait. */
+  /** True if other connections are waiting. */
   get isShared(): boolean {
     return this.#waiting.size > 0;
   }
 
-  /** Has `goOn` called in one of the next rounds. It may ask again. */
+  /** Schedules the callback for a later iteration. */
   wait(goOn: () => void): void {
     this.#waiting.add(goOn);
   }

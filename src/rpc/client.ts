@@ -27,7 +27,6 @@ import { applicationException } from './failure-codec.js';
 import { type Method, methodOf } from './services.js';
 
 const NO_NAME = new Uint8Array();
-/** How long a server may take to answer a token. */
 const AUTHENTICATION_MS = 30_000;
 
 export interface ReplicaConnectionOptions {
@@ -40,18 +39,17 @@ export interface ReplicaConnectionOptions {
   readonly expects?: string | undefined;
   /** As in `DialOptions`. */
   readonly isBudgeted?: boolean | undefined;
-  /** The limits; limits.ts explains them and has their defaults. */
+  /** Overrides for the defaults in limits.ts. */
   readonly frameBytesMax?: number;
   readonly callsInFlightMax?: number;
   readonly stallMsMax?: number;
 }
 
 /**
- * The connection of a peer, client or operator to a replica: one TCP connection, made at the first call, and again at
- * the next call after it was lost. Any number of calls share it. Each call answers once, and never before its method
- * returns. The `timeoutMs` of a call limits the silence, not the time that a large message takes (`Patience`). A
- * connection that went silent is replaced by a new one. A call that was sent and lost may have taken effect, so a write
- * must be retried under the same client time.
+ * A connection from a peer, client or operator to a replica. It connects at the first call, reconnects at the next call
+ * after a loss, and multiplexes any number of calls. Each call completes exactly once, and asynchronously. A call's
+ * `timeoutMs` limits inactivity, not the transfer time of a large message (`Patience`). An inactive connection is
+ * replaced. A call that was sent and lost may have taken effect, so a write must be retried with the same client time.
  */
 export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
   readonly #address: Address;
@@ -69,16 +67,13 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
   #idsWrapped = false;
   #silentTimeouts = 0;
   #patience: Patience;
-  /**
-   * The number of bytes of the current request that the server reported as arrived, and the number of sent bytes that
-   * it has not reported.
-   */
+  /** The bytes of the current request that the server has reported as received, and the sent bytes not yet reported. */
   readonly #arrival = { told: 0, untold: 0 };
-  /** The number of bytes that were sent and received over all its sockets. */
+  /** The bytes sent and received, summed over reconnects. */
   readonly traffic = { sent: 0, received: 0 };
-  /** True if the server reports the arrival of large requests. */
+  /** True if the server sends progress reports for large requests. */
   #isTold = false;
-  /** The number and the size of the large requests that are not answered. */
+  /** The number and total size of the large requests in flight. */
   readonly #large = { calls: 0, bytes: 0 };
 
   constructor(options: ReplicaConnectionOptions) {
@@ -103,17 +98,17 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
   }
 
   call(name: CallName | GroupCallName, request: unknown, timeoutMs: number, done: Done<never>): void {
-    // A call with a budget may wait at the replica for something to happen.
+    // A call with a budget is a long poll: the replica may hold it until an event occurs.
     const isHeld = ((request as { readonly budgetMs?: number } | undefined)?.budgetMs ?? 0) > 0;
     let error: BaristaError | null;
     if (this.#closed) error = this.#closedError();
     else if (this.#pending.size >= this.#callsInFlightMax) error = this.#overloaded('calls');
     else error = this.#send(methodOf(name, request), request, timeoutMs, isHeld, done as Done<unknown>);
-    // The answer comes after this method has returned, so that a caller that tries again at once does not recurse.
+    // Fail asynchronously, so that a caller that retries immediately does not recurse.
     if (error !== null) process.nextTick(done, fail(error));
   }
 
-  /** Sends a call. If it cannot be sent, returns the error, and nothing of the call stays. */
+  /** Sends a call. On failure, returns the error and leaves no state behind. */
   #send(
     method: Method<unknown, unknown>,
     request: unknown,
@@ -176,14 +171,14 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
     return socket;
   }
 
-  /** Says who calls, before the first call. The calls after it need not wait for the answer. */
+  /** Sends the token before the first call. Later calls are pipelined behind it. */
   #authenticate(token: string): void {
     this.#send(methodOf('authenticate', undefined), { token }, AUTHENTICATION_MS, false, (outcome) => {
       if (!outcome.ok && outcome.error.code === 'ERR_DENIED') this.#drop(outcome.error);
     });
   }
 
-  /** Ends the socket, if there is one, and answers every call in flight with `error`. */
+  /** Closes the socket, if any, and fails every call in flight with `error`. */
   #drop(error: BaristaError): void {
     this.#socket?.destroy();
     this.#socket = null;
@@ -200,38 +195,35 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
       // Later deltas build on these, even if the call has timed out.
       if ((header.flags & HAS_DELTAS) !== 0) this.#socket?.deltas.read(reader);
       if (header.type === MessageType.oneway) {
-        if (!header.isNamed(reader, NO_NAME)) throw malformed('a oneway message with a name');
+        if (!header.isNamed(reader, NO_NAME)) throw malformed('unexpected named oneway message');
         return this.#arriving(header.sequenceId);
       }
       call = this.#pending.take(header.sequenceId);
       if (call !== undefined) this.#learn(call);
-      if (call === undefined && this.#wasIssued(header.sequenceId)) return; // It came after its call timed out.
+      if (call === undefined && this.#wasIssued(header.sequenceId)) return; // Its call has timed out.
       if (header.type === MessageType.exception) outcome = fail(applicationException.read(reader));
-      else if (header.type !== MessageType.reply) throw malformed(`a message of type ${header.type}`);
-      else if (call === undefined) throw malformed(`the reply to call ${header.sequenceId}, which was not made`);
-      else if (!header.isNamed(reader, call.method.replyName)) throw malformed('the reply to another method');
+      else if (header.type !== MessageType.reply) throw malformed(`unexpected message type ${header.type}`);
+      else if (call === undefined) throw malformed(`reply to unknown call ${header.sequenceId}`);
+      else if (!header.isNamed(reader, call.method.replyName)) throw malformed('reply for a different method');
       else {
         outcome = call.method.result.read(reader);
         if (reader.remaining > 0) throw malformed(`${reader.remaining} bytes after the end of the reply`);
       }
     } catch (thrown) {
       if (!(thrown instanceof FieldError)) throw thrown;
-      const error = thrown.toBaristaError(`reply of ${this.#name}`, 'ERR_PROTOCOL');
+      const error = thrown.toBaristaError(`reply from ${this.#name}`, 'ERR_PROTOCOL');
       this.#drop(error);
       call?.done(fail(error));
       return;
     }
-    // Before it ends the connection, the replica says why.
+    // The replica sends the reason before it closes the connection.
     if (!outcome.ok && (call === undefined || (header.type === MessageType.exception && isFinal(outcome.error)))) {
       this.#drop(outcome.error);
     }
     call?.done(outcome);
   }
 
-  /**
-   * Handles the server's report of how many bytes of a request have arrived. Reports beyond the bytes that were sent
-   * are ignored.
-   */
+  /** Handles the server's progress report for a request. Reports beyond the bytes sent are ignored. */
   #arriving(told: number): void {
     const { told: before, untold } = this.#arrival;
     const bytes = Math.min(told > before ? told - before : told, untold);
@@ -251,7 +243,7 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
     return sequenceId > 0 && (this.#idsWrapped || sequenceId <= this.#sequenceId);
   }
 
-  /** Learns from an answer about the connection: its delay, and whether the server reports arrivals. */
+  /** Updates the connection's round-trip time, and whether the server reports progress. */
   #learn(call: PendingCall): void {
     this.#isTold = (this.#header.flags & TELLS_ARRIVAL) !== 0;
     if (call.bytes >= LARGE_REQUEST_BYTES_MIN) this.#countLarge(-1, -call.bytes);
@@ -275,18 +267,18 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
     const silentMs = Math.max(...calls.map((call) => this.#patience.silentMs(now, call)));
     const isLost = silentMs >= SILENT_MS_MIN;
     if (isLost || this.#isUseless()) {
-      const message = `the connection to ${this.#name} was given up: nothing was heard for ${Math.round(silentMs)} ms`;
+      const message = `closed the connection to ${this.#name}: no data received for ${Math.round(silentMs)} ms`;
       this.#drop(new BaristaError('ERR_CONN', message));
     }
     for (const call of calls) {
-      const message = `${this.#name} did not answer ${call.method.name} within ${call.timeoutMs} ms`;
+      const message = `${this.#name} did not respond to ${call.method.name} within ${call.timeoutMs} ms`;
       call.done(fail(new BaristaError('ERR_TIMEOUT', message)));
     }
   }
 
   /**
-   * True if the connection carries no call, and either was never made or has timed out too often. So even calls with
-   * short timeouts replace a silent connection in the end.
+   * True if the connection has no calls, and was never established or has timed out too often. So even calls with short
+   * timeouts eventually replace a dead connection.
    */
   #isUseless(): boolean {
     if (this.#socket === null || this.#pending.size > 0) return false;
@@ -294,7 +286,7 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
   }
 
   #overloaded(what: 'calls' | 'bytes'): BaristaError {
-    const message = `too many ${what} wait for ${this.#name}`;
+    const message = `too many ${what} are queued for ${this.#name}`;
     return new BaristaError('ERR_OVERLOADED', message);
   }
 
@@ -303,7 +295,7 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
   }
 }
 
-/** True for an exception after which the replica cannot find the beginning of the next message. */
+/** True for an exception after which the replica has lost the message boundaries. */
 function isFinal({ code }: BaristaError): boolean {
   return code === 'ERR_PROTOCOL' || code === 'ERR_FRAME_TOO_LARGE' || code === 'ERR_TLS';
 }
@@ -324,7 +316,7 @@ interface ClientSocketEvents {
   onLost(error: BaristaError): void;
 }
 
-/** A TCP connection to a server, from the attempt to connect to its end. It sends and receives frames. */
+/** One TCP connection to a server, from dial to close. It sends and receives frames. */
 class ClientSocket {
   readonly #address: Address;
   readonly #events: ClientSocketEvents;
@@ -386,10 +378,10 @@ class ClientSocket {
     return this.#socket !== null;
   }
 
-  /** Sends the data of the writer, together with everything that is written in this turn of the event loop. */
+  /** Sends the writer's data, together with everything written in this turn of the event loop. */
   flushSoon(): void {
     if (!this.isConnected || this.#flushScheduled) return;
-    // A receiver of frames may answer them with new calls. These are sent after the last frame.
+    // Frame handlers may issue new calls, which are sent after the last frame.
     if (this.outbound.writer.length > BATCH_BYTES_MAX) this.outbound.flush();
     if (this.#receiving) return;
     this.#flushScheduled = true;
@@ -441,26 +433,25 @@ class ClientSocket {
   }
 }
 
-/** A call that waits for its reply. Its times are on the clock of `performance.now()`. */
+/** A call in flight. Its times are from `performance.now()`. */
 interface PendingCall {
   readonly method: Method<unknown, unknown>;
   readonly done: Done<unknown>;
-  /** How long the connection may be silent before the call is given up. */
+  /** The inactivity timeout. */
   readonly timeoutMs: number;
-  /** True if the replica may hold the answer back. */
+  /** True for a long poll, whose reply the replica may delay. */
   readonly isHeld: boolean;
-  /** True if only held calls were under way. */
+  /** True if only long polls were in flight when it was sent. */
   readonly isAlone: boolean;
   readonly bytes: number;
   readonly sentAt: number;
-  /** When to check whether the call has waited too long. */
+  /** When to check whether the call has timed out. */
   deadline: number;
 }
 
 /**
- * The calls in flight on one connection, by sequence id. One timer serves them all. It is set to the earliest deadline
- * and not changed when calls are answered, so calls that are answered in time never touch it. At its deadline a call is
- * given up, unless it may wait longer by then.
+ * The calls in flight on one connection, by sequence id. They share one timer, which is set to the earliest deadline
+ * and not touched when calls complete. At its deadline a call times out, unless the deadline has been extended.
  */
 class PendingCalls {
   readonly #calls = new RingMap<PendingCall>();
@@ -468,7 +459,7 @@ class PendingCalls {
   readonly #onTimeouts: (calls: readonly PendingCall[]) => void;
   #timer: NodeJS.Timeout | null = null;
   #timerAt = Number.POSITIVE_INFINITY;
-  /** The number of calls whose answers the replica may hold back. They do not delay other calls. */
+  /** The number of long polls. They do not delay other calls. */
   held = 0;
 
   constructor(waitsUntil: (call: PendingCall) => number, onTimeouts: (calls: readonly PendingCall[]) => void) {
@@ -504,8 +495,8 @@ class PendingCalls {
     this.#disarm();
     this.#timerAt = deadline;
     const delayMs = Math.min(Math.ceil(deadline - performance.now()), 0x7fff_ffff);
-    // The timer does not keep the process alive, since the socket does while a call waits. After a pause of the
-    // process, answers that arrived meanwhile are read before any call is given up.
+    // The timer need not keep the process alive: the socket does. `setImmediate` ensures that replies that arrived
+    // while the process was paused are read before any call times out.
     this.#timer = setTimeout(() => setImmediate(() => this.#expire()), Math.max(delayMs, 1)).unref();
   }
 

@@ -72,7 +72,7 @@ export function list<T>(element: Codec<T>, sizeMax?: number): Codec<readonly T[]
   };
 }
 
-/** An enum of barista.thrift. `members` maps each of our words to its name and number there. */
+/** An enum of barista.thrift. `members` maps each of our values to its Thrift name and number. */
 export function enumeration<T extends string>(
   name: string,
   members: Readonly<Record<T, readonly [name: string, value: number]>>,
@@ -113,8 +113,8 @@ interface Field<T> {
 }
 
 /**
- * Describes a struct field by field, in the order of barista.thrift: the encoding of each field, and its place in our
- * type. `build` makes our value from the fields directly, without an object in between.
+ * Describes a struct field by field, in the order of barista.thrift: each field's codec, and its getter on our type.
+ * `build` constructs our value directly from the fields, without an intermediate object.
  */
 export function structOf<T>(name: string): StructBuilder<T, []> {
   return new StructBuilder(name, []);
@@ -218,7 +218,7 @@ class StructBuilder<T, Values extends readonly unknown[]> {
 function struct<T>(name: string, fields: readonly Field<T>[], make: (...values: readonly unknown[]) => T): Codec<T> {
   const count = fields.length;
   const unset: readonly unknown[] = fields.map(() => null);
-  assert(count < 32, `${name} has more fields than there are bits`);
+  assert(count < 32, `${name} has more than 31 fields`);
   const indexOf = indexById(fields);
   const requiredBits = fields.reduce((bits, field, index) => (field.required ? bits | (1 << index) : bits), 0);
 
@@ -307,10 +307,10 @@ function union<T>(name: string, arms: readonly Arm<T>[]): Codec<T> {
 
   const read = (reader: BinaryReader): T => {
     const type = reader.byte();
-    if (type === STOP) throw malformed(`a ${name} with no field set`);
+    if (type === STOP) throw malformed(`${name} has no field set`);
     const id = reader.i16();
     const arm = arms[indexOf(id)];
-    if (arm === undefined) throw malformed(`field ${id} of ${name} is not known here`);
+    if (arm === undefined) throw malformed(`unknown field ${id} in ${name}`);
     let value: T;
     try {
       checkField(type, arm.codec.wireType, false);
@@ -318,7 +318,7 @@ function union<T>(name: string, arms: readonly Arm<T>[]): Codec<T> {
     } catch (thrown) {
       throw located(thrown, `.${arm.name}`);
     }
-    if (reader.byte() !== STOP) throw malformed(`a ${name} with more than one field set`);
+    if (reader.byte() !== STOP) throw malformed(`${name} has more than one field set`);
     return value;
   };
 
@@ -344,12 +344,12 @@ function shapeOf(field: Pick<Field<never>, 'id' | 'name' | 'required'> & { codec
   return { id: field.id, name: field.name, required: field.required, shape: field.codec.shape };
 }
 
-/** The step of a path to a field; empty beyond the last field. */
+/** The path segment for a field; empty if there is none. */
 function stepTo(field: { readonly name: string } | undefined): string {
   return field === undefined ? '' : `.${field.name}`;
 }
 
-/** Finds the position of the field with this id; it is beyond the end if there is none. */
+/** Returns a function that finds a field's index by id, or the array length if there is none. */
 function indexById(fields: readonly { readonly id: number }[]): (id: number) => number {
   return (id) => {
     let index = 0;
@@ -360,7 +360,7 @@ function indexById(fields: readonly { readonly id: number }[]): (id: number) => 
 
 function checkField(type: number, expected: number, seen: boolean): void {
   if (type !== expected) throw malformed(`wire type ${type}, expected ${expected}`);
-  if (seen) throw malformed('the field stands here twice');
+  if (seen) throw malformed('duplicate field');
 }
 
 const KEPT_MAX = 8;
@@ -372,9 +372,8 @@ interface Kept<T> {
 }
 
 /**
- * Caches the encoding of values that recur often, such as the ids of writers. A value that arrived recently is not
- * decoded again, and one that was sent recently is not encoded again. Values must be comparable with `===`, and the
- * encoding of a value must show its own end.
+ * Caches the encoding of frequently recurring values, such as writer ids, in both directions. Values must be comparable
+ * with `===`, and their encoding must be self-delimiting.
  */
 export function recurring<T>(inner: Codec<T>): Codec<T> {
   const received = new Recent<T>();

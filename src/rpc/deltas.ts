@@ -23,10 +23,10 @@ const EMPTY_SLOTS: readonly OriginTable[] = SLOT_KINDS.map(emptyTable);
 const NONE = 1;
 const DEFLATE = 2;
 
-/** The size of the end of a trailer: the length of its deltas, and their compression. */
+/** The size of a trailer's footer: the length of its deltas, and their compression. */
 const FOOTER_BYTES = 5;
 
-/** The estimated size of a delta up to which no better base is searched. */
+/** A delta of at most this estimated size ends the search for a better base. */
 const SMALL_DELTA_BYTES = 64;
 
 /** The memory of an origin in a table, without its characters. */
@@ -58,7 +58,7 @@ export class Deltas {
     return this.#sent !== null;
   }
 
-  /** An estimate of the memory whose size the other end controls. */
+  /** An estimate of the memory whose size the peer controls. */
   get heldBytes(): number {
     return this.#heldBytes;
   }
@@ -90,7 +90,7 @@ export class Deltas {
    * trailer is invalid.
    */
   read(reader: BinaryReader): void {
-    if (!this.isActive && this.#side === 'server') throw malformed('deltas before the server has sent any');
+    if (!this.isActive && this.#side === 'server') throw malformed('received deltas before the server sent any');
     const footer = reader.takeLast(FOOTER_BYTES);
     const compression = footer[4];
     if (compression !== NONE && compression !== DEFLATE) throw malformed(`${compression} is not a Compression`);
@@ -101,7 +101,7 @@ export class Deltas {
       reader.tables = tables;
       reader.tableRows = tables.reduce((rows, { origins }) => rows + origins.length, 0);
     } catch (thrown) {
-      throw thrown instanceof RangeError ? malformed(`the deltas contain ${thrown.message}`) : thrown;
+      throw thrown instanceof RangeError ? malformed(`invalid deltas: ${thrown.message}`) : thrown;
     }
     this.#setReceived(slots);
     this.#sent ??= slots;
@@ -162,7 +162,7 @@ function smallestDelta(
 function decodeTables(bytes: ByteReader, slots: OriginTable[]): OriginTable[] {
   const count = bytes.number();
   if (count < 1 || count > DELTA_TABLES_MAX) {
-    throw malformed(`deltas of ${count} tables, where 1 to ${DELTA_TABLES_MAX} are allowed`);
+    throw malformed(`invalid number of delta tables: ${count} (allowed: 1 to ${DELTA_TABLES_MAX})`);
   }
   const tables: OriginTable[] = [];
   while (tables.length < count) {

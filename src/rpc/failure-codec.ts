@@ -17,12 +17,12 @@ export const failure: Codec<BaristaError> = structOf<BaristaError>('Failure')
   .build((code, message, advice, reason) =>
     isErrorCode(code)
       ? BaristaError.of(code, message, { reason: reasonOf(code, message, reason) })
-      : new BaristaError('ERR_PROTOCOL', `a failure this version does not know, ${code}: ${message} ${advice}`),
+      : new BaristaError('ERR_PROTOCOL', `unknown error code ${code}: ${message} ${advice}`),
   );
 
 /**
- * Decodes the reason. Servers of release 0.1.0 send none, so two of their fixed messages stand in for it. Text that a
- * user controls, such as that of ERR_SQL, never does.
+ * Decodes the reason. Servers of release 0.1.0 send none, so it is inferred from two of their fixed messages, but never
+ * from text that a user controls, such as that of ERR_SQL.
  */
 function reasonOf(code: ErrorCode, text: string, reason: string | null): ErrorReason | undefined {
   if (reason !== null) return isErrorReason(reason) ? reason : undefined;
@@ -32,8 +32,8 @@ function reasonOf(code: ErrorCode, text: string, reason: string | null): ErrorRe
 }
 
 /**
- * Encodes Thrift's own exception, for errors that occur before a method is found. Its message begins with our code, so
- * that our client can restore the server's error. A server of another make sends only the type.
+ * Encodes Thrift's own exception, for errors that occur before dispatch. Its message begins with our code, so that our
+ * client can restore the server's error. Other Thrift servers send only the type.
  */
 export const applicationException: Codec<BaristaError> = structOf<BaristaError>('TApplicationException')
   .optional(1, 'message', message, (error) => `${error.code}: ${error.message}`)

@@ -12,14 +12,14 @@ import { type Codec, list, mapped, recurring, structOf } from './codec.js';
 import { tabular } from './table-codec.js';
 
 /*
- * The scalars of barista.thrift with their limits. Every value is checked here, both when it arrives and when it is
- * sent, so no other module need check an id, a key, a value or a time again.
+ * The scalars of barista.thrift with their limits. Every value is validated here, on receipt and on sending, so no
+ * other module needs to check an id, key, value or time again.
  */
 
 interface TextRules {
   readonly bytesMin: number;
   readonly bytesMax: number;
-  /** The code of the error for a text that breaks the rules. */
+  /** The error code for an invalid string. */
   readonly code: ErrorCode;
   readonly controlCharacters: boolean;
 }
@@ -27,11 +27,11 @@ interface TextRules {
 function textOf({ bytesMin, bytesMax, code, controlCharacters }: TextRules): Codec<string> {
   const checkLength = (bytes: number): void => {
     if (bytes < bytesMin || bytes > bytesMax) {
-      throw new FieldError(code, `${bytes} bytes, where ${bytesMin} to ${bytesMax} are allowed`);
+      throw new FieldError(code, `invalid length: ${bytes} bytes (allowed: ${bytesMin} to ${bytesMax})`);
     }
   };
   const checkCharacters = (text: string): void => {
-    if (!controlCharacters && hasControlCharacter(text)) throw new FieldError(code, 'it holds a control character');
+    if (!controlCharacters && hasControlCharacter(text)) throw new FieldError(code, 'contains a control character');
   };
   return {
     shape: { kind: 'string' },
@@ -40,14 +40,15 @@ function textOf({ bytesMin, bytesMax, code, controlCharacters }: TextRules): Cod
       const length = reader.length();
       checkLength(length);
       const text = reader.text(length);
-      if (text === null) throw new FieldError(code, 'it is not UTF-8');
-      if (code === 'ERR_INVALID_KEY' && text.startsWith(ARCHIVE_KEYS)) throw new FieldError(code, 'it is reserved');
+      if (text === null) throw new FieldError(code, 'not valid UTF-8');
+      if (code === 'ERR_INVALID_KEY' && text.startsWith(ARCHIVE_KEYS))
+        throw new FieldError(code, 'the key is reserved');
       checkCharacters(text);
       return text;
     },
     write: (writer, text) => {
       const length = utf8Length(text);
-      if (length < 0) throw new FieldError(code, 'it holds a lone surrogate, which has no UTF-8 form');
+      if (length < 0) throw new FieldError(code, 'contains a lone surrogate, which cannot be encoded as UTF-8');
       checkLength(length);
       checkCharacters(text);
       writer.text(text, length);
@@ -74,7 +75,7 @@ export const key: Codec<string> = textOf({
   controlCharacters: true,
 });
 
-/** A key, or nothing where all keys are meant. */
+/** A key prefix; empty for all keys. */
 export const keyPrefix: Codec<string> = textOf({
   bytesMin: 0,
   bytesMax: DEFAULT_LIMITS.keyBytesMax,
@@ -98,7 +99,7 @@ export const procedureName: Codec<string> = textOf({
   controlCharacters: false,
 });
 
-/** The token of a user. No message repeats it. */
+/** A user's token. Error messages never include it. */
 export const token: Codec<string> = textOf({
   bytesMin: 1,
   bytesMax: 512,
@@ -122,7 +123,9 @@ export const peerName: Codec<string> = textOf({
   controlCharacters: false,
 });
 
-/** A text for people. One of ours that is too long or not well-formed is cut and repaired instead of refused. */
+/**
+ * A human-readable message. When sending, one that is too long or ill-formed is truncated and repaired, not rejected.
+ */
 export const message: Codec<string> = mapped(
   textOf({ bytesMin: 0, bytesMax: 64 * 1024, code: 'ERR_PROTOCOL', controlCharacters: true }),
   (text) => text,
@@ -143,7 +146,7 @@ export const errorCode: Codec<ErrorCode> = mapped(
   (code) => code,
 );
 
-/** Bytes without a limit of their own: a frame has one. */
+/** Bytes limited only by the frame size. */
 export const bytes: Codec<Uint8Array> = {
   shape: { kind: 'binary' },
   wireType: WireType.string,
@@ -167,14 +170,14 @@ export const value: Codec<Uint8Array> = {
 
 function checkValueLength(bytes: number): void {
   if (bytes > DEFAULT_LIMITS.valueBytesMax) {
-    throw new FieldError('ERR_INVALID_VALUE', `${bytes} bytes, where ${DEFAULT_LIMITS.valueBytesMax} are allowed`);
+    throw new FieldError('ERR_INVALID_VALUE', `too long: ${bytes} bytes (limit ${DEFAULT_LIMITS.valueBytesMax})`);
   }
 }
 
 function timeFrom(min: number): Codec<number> {
   const check = (time: number): number => {
     if (!Number.isSafeInteger(time) || time < min) {
-      throw new FieldError('ERR_INVALID_TIME', `not a whole number from ${min} to 2^53 - 1`);
+      throw new FieldError('ERR_INVALID_TIME', `not an integer from ${min} to 2^53 - 1`);
     }
     return time;
   };
@@ -189,7 +192,7 @@ function timeFrom(min: number): Codec<number> {
 export const time: Codec<number> = timeFrom(0);
 export const incarnation: Codec<number> = timeFrom(1);
 
-/** A whole number within 2^53 - 1. */
+/** A safe integer. */
 export const integer: Codec<number> = {
   shape: { kind: 'i64' },
   wireType: WireType.i64,
@@ -199,13 +202,13 @@ export const integer: Codec<number> = {
 
 function checkInteger(number: number): number {
   if (Number.isSafeInteger(number)) return number;
-  throw new FieldError('ERR_INVALID_VALUE', 'not a whole number within 2^53 - 1');
+  throw new FieldError('ERR_INVALID_VALUE', 'not a safe integer');
 }
 
 function i32From(min: number, max = 0x7fff_ffff): Codec<number> {
   const check = (number: number): number => {
     if (!Number.isInteger(number) || number < min || number > max) {
-      throw malformed(`${number} is not a whole number from ${min} to ${max}`);
+      throw malformed(`${number} is not an integer from ${min} to ${max}`);
     }
     return number;
   };
@@ -225,7 +228,7 @@ export const hops: Codec<number> = i32From(1, 16);
 export const exceptionType: Codec<number> = i32From(-0x8000_0000);
 export const milliseconds: Codec<number> = i32From(0);
 export const count: Codec<number> = i32From(0);
-/** The number of elements that a reply may have. A number above the limit of lists means that limit. */
+/** The maximum number of elements in a reply, clamped to the list size limit. */
 export const elementsMax: Codec<number> = mapped(
   i32From(1),
   (count) => Math.min(count, LIST_SIZE_MAX),
@@ -253,7 +256,7 @@ const wholeVector: Codec<VersionVector> = mapped(
   list(vectorEntry),
   (entries) => {
     const vector = new VersionVector(entries);
-    if (vector.size !== entries.length) throw malformed('an origin stands in the vector twice');
+    if (vector.size !== entries.length) throw malformed('duplicate origin in the vector');
     return vector;
   },
   (vector) => [...vector.entries()],

@@ -36,22 +36,16 @@ import { Deltas } from './deltas.js';
 import { applicationException } from './failure-codec.js';
 import { METHODS, type Method, type ReplyForm } from './services.js';
 
-/**
- * The head of the message that tells a client how much of its frame has arrived. Its sequence id holds the number of
- * bytes.
- */
+/** The header of a progress report on a partial frame. Its sequence id carries the number of bytes received. */
 const ARRIVAL_HEAD = messageHead(MessageType.oneway, new Uint8Array(), TELLS_ARRIVAL);
 
-/** The error for calls that waited too long. It is one for all, since making an error takes longer than the call. */
-const OVERLOADED = new BaristaError(
-  'ERR_OVERLOADED',
-  'the replica has more to do than it can, and the call waited long',
-);
+/** Shared by all calls that were queued too long, since creating an error costs more than the call. */
+const OVERLOADED = new BaristaError('ERR_OVERLOADED', 'the replica is overloaded: the call was queued for too long');
 
-/** The size of the pieces in which Node reads from a socket. A shorter piece is the last that has come. */
+/** The size of Node's socket reads. A shorter chunk means that the socket is drained. */
 const READ_BYTES = 64 * 1024;
 
-/** The number of calls that a connection serves before it asks whether others wait. */
+/** The number of calls that a connection serves before checking whether others are waiting. */
 const TURN_CALLS = 16;
 
 interface ConnectionSettings {
@@ -60,22 +54,21 @@ interface ConnectionSettings {
   /** Shares the event loop among the connections. */
   readonly turns: Turns;
   readonly methods: readonly ServedMethod[];
-  /** Called when a part of a call arrives that is too large to arrive at once. */
+  /** Called on progress of a call that is too large to arrive at once. */
   readonly onArriving: () => void;
   readonly frameBytesMax: number;
   readonly stallMsMax: number;
   readonly waitMsMax: number;
   readonly compressReplies: CompressReplies;
   readonly log: Log;
-  /** Logs refused clients, which may return every second. */
+  /** A throttled log for rejected clients, which may retry every second. */
   readonly refusals: Log;
 }
 
 /**
- * The connection of one client to a server. It passes calls to the service, and sends replies in the order in which
- * they are given, those of one turn of the event loop together. One client can take only a limited part of the server:
- * the server stops reading while the client has too many open calls or unread replies, and disconnects a client that
- * stalls.
+ * The server side of one client's connection. It dispatches calls to the service, and sends replies in completion
+ * order, batched per turn of the event loop. It applies backpressure: it stops reading while the client has too many
+ * calls in flight or unread replies, and disconnects a client that stalls.
  */
 export class ServerConnection implements Replier, TableEntry {
   readonly #socket: Socket;
@@ -92,25 +85,25 @@ export class ServerConnection implements Replier, TableEntry {
   #rowsOpen = 0;
   readonly #deltas = new Deltas('server');
   #acceptsDeltas = false;
-  /** The size of the replies sent since the connection last asked whether it may go on, if they are large. */
+  /** The size of the large replies sent since the connection last asked for a turn. */
   #repliedBytes = 0;
   #working = false;
   #workScheduled = false;
   #paused = false;
   /** True while calls have arrived that must wait for their turn. */
   #awaitsTurn = false;
-  /** True after a turn that did not suffice, until nothing is left to do. The connection then serves only in turns. */
+  /** True from an exhausted time slice until no work is left. Meanwhile the connection is served only in turns. */
   #isBusy = false;
   readonly #backlog = new Backlog();
-  /** When the data came that is being served; null if it did not wait. */
+  /** The arrival time of the current requests; null if they were not queued. */
   #cameAt: number | null = null;
-  /** Calls that came up to this time are refused. */
+  /** Calls that arrived up to this time are shed. */
   #refusedUpTo = Number.NEGATIVE_INFINITY;
-  /** When data was last read while the connection has much to do. Data that is read next has come since. */
+  /** The time of the last read while the connection is busy. The next chunk arrived after it. */
   #readAt = 0;
-  /** True if all data that had come was read while the connection waits for its turn. More is read with the next turn. */
+  /** True if the socket was drained while the connection waits for its turn. Reading resumes with the next turn. */
   #isRead = false;
-  /** True while the client itself keeps its calls waiting: it has too many open, or does not read its answers. */
+  /** True while the client causes its own delay: it has too many calls in flight, or does not read its replies. */
   #isHeldByClient = false;
   readonly #takeTurn = (): void => {
     this.#awaitsTurn = false;
@@ -118,13 +111,13 @@ export class ServerConnection implements Replier, TableEntry {
     this.#judgeWait();
     this.#work();
   };
-  /** True once a last message was sent. Everything that still arrives is dropped. */
+  /** True once the final message was sent. Further input is discarded. */
   #ended = false;
-  /** True if the client wants to be told how much of its frame has arrived. */
+  /** True if the client requested progress reports. */
   #tellsArrival = false;
   readonly #stall: StallTimer;
 
-  /** `refusal` is the answer to the first call, after which the connection ends; null: the client is served. */
+  /** If `refusal` is not null, it is the reply to the first call, after which the connection closes. */
   constructor(socket: Socket, principal: Principal, settings: ConnectionSettings, refusal: BaristaError | null = null) {
     this.#socket = socket;
     this.principal = principal;
@@ -143,7 +136,7 @@ export class ServerConnection implements Replier, TableEntry {
       isStalled: () => {
         settings.log.warn(
           { stallMsMax: settings.stallMsMax },
-          `closed a connection whose other end neither sent the rest of a message nor read its answers for ${settings.stallMsMax} ms`,
+          `closed a stalled connection: the peer neither completed a message nor read its replies for ${settings.stallMsMax} ms`,
         );
         socket.destroy();
       },
@@ -156,7 +149,7 @@ export class ServerConnection implements Replier, TableEntry {
       this.#work();
     });
     socket.on('drain', () => this.#work());
-    // If the client resets the connection, only this connection ends; 'close' follows.
+    // A reset by the client affects only this connection; 'close' follows.
     socket.on('error', () => undefined);
     socket.on('close', () => {
       this.#ended = true;
@@ -165,7 +158,7 @@ export class ServerConnection implements Replier, TableEntry {
     });
   }
 
-  /** Sends the answers given so far and ends the connection. */
+  /** Sends the pending replies and closes the connection. */
   close(): void {
     this.#outbound.finish();
     if (this.#socket.writableLength > 0) this.#end();
@@ -203,7 +196,7 @@ export class ServerConnection implements Replier, TableEntry {
     this.#settings.log.warn({ ...fields, code: toBaristaError(thrown).code }, message);
   }
 
-  /** Writes a reply. If that fails, returns the error, and nothing of the reply stays. */
+  /** Writes a reply. On failure, discards the partial reply and returns the error. */
   #tryReply<Reply>(form: ReplyForm<Reply>, call: ServedCall, outcome: Outcome<Reply>): BaristaError | null {
     const { writer } = this.#outbound;
     writer.deflates = this.#compresses && call.inflates;
@@ -219,12 +212,12 @@ export class ServerConnection implements Replier, TableEntry {
       writer.abandon();
       const error =
         thrown instanceof FieldError ? thrown.toBaristaError('result', 'ERR_INTERNAL') : toBaristaError(thrown);
-      if (error.code === 'ERR_INTERNAL') this.blame('a reply could not be encoded', error);
+      if (error.code === 'ERR_INTERNAL') this.blame('cannot encode a reply', error);
       return error;
     }
   }
 
-  /** A server that is short of memory starts deltas on no further connection. */
+  /** Under memory pressure, no further connection starts using deltas. */
   #sendsDeltas(): boolean {
     return this.#acceptsDeltas && (this.#deltas.isActive || !this.#settings.table.isHalfFull);
   }
@@ -239,7 +232,7 @@ export class ServerConnection implements Replier, TableEntry {
     });
   }
 
-  /** Serves the calls that have arrived, as far as the limits allow, and sends the answers. */
+  /** Serves the received calls as far as the limits allow, and sends the replies. */
   #work(): void {
     if (this.#working || this.#ended) return;
     this.#working = true;
@@ -276,7 +269,7 @@ export class ServerConnection implements Replier, TableEntry {
     return true;
   }
 
-  /** Keeps data that comes while others are served, so that it is known for how long it waits. */
+  /** Queues data that arrives while others are served, with its arrival time. */
   #keep(chunk: Buffer): void {
     this.#backlog.push(chunk, this.#readAt);
     this.#readAt = performance.now();
@@ -286,8 +279,8 @@ export class ServerConnection implements Replier, TableEntry {
   }
 
   /**
-   * Refuses all that waits if the oldest of it has waited too long, so that what comes next is served in time. A client
-   * that keeps nobody waiting but itself is served to the end.
+   * Sheds all queued calls if the oldest has waited too long, so that new ones are served in time. A client that delays
+   * only itself is never shed.
    */
   #judgeWait(): void {
     if (!this.#settings.turns.isShared) return this.#restartWait();
@@ -295,7 +288,7 @@ export class ServerConnection implements Replier, TableEntry {
     if (this.#cameAt !== null && now - this.#cameAt > this.#settings.waitMsMax) this.#refusedUpTo = now;
   }
 
-  /** Counts waits from now on, because until now the client itself kept its calls waiting. */
+  /** Resets the queueing time, because so far the client caused its own delay. */
   #restartWait(): void {
     const now = performance.now();
     if (this.#cameAt !== null) this.#cameAt = now;
@@ -303,12 +296,12 @@ export class ServerConnection implements Replier, TableEntry {
     this.#backlog.restart(now);
   }
 
-  /** The error for the next call, which has waited too long; null if it is served. */
+  /** The error for the next call if it is shed; otherwise null. */
   get overload(): BaristaError | null {
     return this.#cameAt !== null && this.#cameAt <= this.#refusedUpTo ? OVERLOADED : null;
   }
 
-  /** Has the connection wait if others are to be served first. */
+  /** Yields to other connections if the time slice is used up. */
   #askForTurn(): void {
     this.#repliedBytes = 0;
     if (this.#settings.turns.mayGoOn()) return;
@@ -374,13 +367,13 @@ export class ServerConnection implements Replier, TableEntry {
     // Later deltas build on these, even if the call is refused.
     if ((header.flags & HAS_DELTAS) !== 0) this.#deltas.read(reader);
     if (header.type === MessageType.oneway) {
-      // No method is one-way, and a one-way message must not be answered, not even with an error.
+      // No method is one-way, and a one-way message must get no reply, not even an error.
       const method = header.nameIn(reader);
-      this.#settings.log.warn({ method }, `dropped a one-way call of ${method}: every method has an answer`);
+      this.#settings.log.warn({ method }, `dropped a one-way call to ${method}: no method is one-way`);
       return;
     }
     if (header.type !== MessageType.call) {
-      const message = `a message of type ${header.type} where calls are expected`;
+      const message = `unexpected message type ${header.type}, expected a call`;
       return this.#refuse(new BaristaError('ERR_PROTOCOL', message), true);
     }
     if (this.#refusal !== null) return this.#refuse(this.#refusal, true);
@@ -391,11 +384,11 @@ export class ServerConnection implements Replier, TableEntry {
       method.serve(reader, header.sequenceId, this);
       return;
     }
-    const error = new BaristaError('ERR_UNKNOWN_METHOD', `there is no method "${header.nameIn(reader)}"`);
+    const error = new BaristaError('ERR_UNKNOWN_METHOD', `unknown method "${header.nameIn(reader)}"`);
     this.#writeException(header.methodIn(reader), header.sequenceId, error);
   }
 
-  /** True if the frame that could not be taken begins with a header, which this reads. */
+  /** Reads the header of the rejected frame. False if it has no valid one. */
   #hasHeader(): boolean {
     try {
       this.#header.read(this.#reader);
@@ -407,13 +400,12 @@ export class ServerConnection implements Replier, TableEntry {
   }
 
   /**
-   * Reports an error after which the beginning of the next message cannot be found, and ends the connection. If
-   * `isNamed` is true, the answer names the call of the last header, because some of Thrift's clients show no other
-   * answer.
+   * Reports an error after which the message boundaries are lost, and closes the connection. If `isNamed` is true, the
+   * reply echoes the last header, because some Thrift clients ignore any other reply.
    */
   #refuse(error: BaristaError, isNamed: boolean): void {
     const peer = this.#socket.remoteAddress ?? null;
-    this.#settings.refusals.warn({ code: error.code, peer }, `a client was refused: ${error.message}`);
+    this.#settings.refusals.warn({ code: error.code, peer }, `rejected a client: ${error.message}`);
     const header = this.#header;
     this.#writeException(
       isNamed ? header.methodIn(this.#reader) : new Uint8Array(),
@@ -432,9 +424,8 @@ export class ServerConnection implements Replier, TableEntry {
   }
 
   /**
-   * Ends our side of the connection, and all of it once the other side has been silent for a moment. Until then
-   * everything is read, so that a reset does not destroy our last message: a client that is still sending reads it when
-   * it has finished.
+   * Half-closes the connection, and closes it fully once the peer has been quiet for a moment. Until then all input is
+   * drained, so that a reset cannot discard our last message before a client that is still sending reads it.
    */
   #end(): void {
     const socket = this.#socket;
@@ -455,13 +446,12 @@ interface Piece {
   readonly cameAt: number;
 }
 
-/** Received data that its connection has yet to serve, each piece with the time at which it came. */
+/** Received chunks that have not been served yet, each with its arrival time. */
 class Backlog {
   #pieces: Piece[] = [];
   #at = 0;
   #bytes = 0;
 
-  /** The size of the data, in bytes. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -471,7 +461,7 @@ class Backlog {
     this.#bytes += chunk.length;
   }
 
-  /** Removes the oldest piece and returns it; null if there is none. */
+  /** Removes and returns the oldest chunk; null if there is none. */
   next(): Piece | null {
     const piece = this.#pieces[this.#at];
     if (piece === undefined) return null;
@@ -484,7 +474,7 @@ class Backlog {
     return piece;
   }
 
-  /** Counts the wait of all pieces from `now` on, because the client itself has kept them waiting. */
+  /** Resets all arrival times to `now`, because the client caused the delay. */
   restart(now: number): void {
     this.#pieces = this.#pieces.slice(this.#at).map(({ chunk }) => ({ chunk, cameAt: now }));
     this.#at = 0;
@@ -500,11 +490,11 @@ interface ServedCall {
   readonly rows: number;
 }
 
-/** Sends the answers to the calls of one connection. */
+/** Sends the replies of one connection. */
 export interface Replier {
-  /** The party at the other end of the connection, which makes its calls. A user may be known only after the first. */
+  /** The authenticated caller. It changes when a user authenticates with a token. */
   principal: Principal;
-  /** The error for a call that has waited too long; null if it is to be served. */
+  /** The error for a call that was queued too long; null if it is to be served. */
   readonly overload: BaristaError | null;
   reply<Reply>(form: ReplyForm<Reply>, call: ServedCall, outcome: Outcome<Reply>): void;
   /** Reports that the service broke its contract. */
@@ -514,7 +504,7 @@ export interface Replier {
 /** A method in the form that the server needs. */
 interface ServedMethod {
   readonly name: Uint8Array;
-  /** Reads the arguments of the call, passes it to the service, and ensures that exactly one answer is sent. */
+  /** Decodes the call's arguments, dispatches it, and ensures that exactly one reply is sent. */
   serve(reader: BinaryReader, sequenceId: number, replier: Replier): void;
 }
 
@@ -523,7 +513,7 @@ export type Answers = Answering<KvOperation, Uint8Array>;
 
 type Answer = (request: unknown, done: Done<never>, principal: Principal) => void;
 
-/** Every method of barista.thrift, answered by `service`, or by `group` if it is about a group. */
+/** Every method of barista.thrift, dispatched to `service`, or to `group` for group calls. */
 export function servedMethods(service: Answers, group: GroupService, metrics?: Metrics): readonly ServedMethod[] {
   return Object.values(METHODS).map((method) => {
     const { call } = method;
@@ -561,7 +551,7 @@ function served(method: Method<unknown, unknown>, answer: Answer, metrics: Metri
       let answered = false;
       const done = (outcome: Outcome<unknown>): void => {
         if (answered) {
-          replier.blame(`${method.name} was answered twice`, undefined);
+          replier.blame(`${method.name} replied twice`, undefined);
           return;
         }
         answered = true;
@@ -575,7 +565,7 @@ function served(method: Method<unknown, unknown>, answer: Answer, metrics: Metri
         answer(request, done, replier.principal);
       } catch (thrown) {
         replier.blame(`${method.name} threw`, thrown);
-        // An error with a code, such as for a damaged file of the replica, reaches the caller as it is.
+        // A coded error, such as for a corrupt file of the replica, reaches the caller unchanged.
         if (!answered) done(fail(toBaristaError(thrown)));
       }
     },

@@ -30,11 +30,11 @@ export interface ListenOptions {
   /** The port; 0 chooses one that is free. */
   readonly port: number;
   readonly service: ReplicaService<KvOperation, Uint8Array>;
-  /** Answers the calls about groups; absent: the replica takes part in none. */
+  /** Serves the group calls; absent if the replica is in no group. */
   readonly group?: GroupService;
-  /** The certificates of the server; absent: it speaks plain TCP, and serves everybody. */
+  /** The server's certificates; absent: plain TCP without authentication. */
   readonly tls?: CredentialFiles | null;
-  /** The limits; limits.ts explains them and has their defaults. */
+  /** Overrides for the defaults in limits.ts. */
   readonly frameBytesMax?: number;
   readonly connectionsMax?: number;
   readonly stallMsMax?: number;
@@ -48,13 +48,13 @@ export interface ListenOptions {
 }
 
 export interface Listener {
-  /** The host that was asked for, and the port on which it listens. */
+  /** The requested host, and the bound port. */
   readonly address: Address;
   /** True if only this machine can connect. */
   readonly isLocal: boolean;
-  /** The connections, and the memory for parts of frames and unsent replies. */
+  /** The number of connections, and their memory for partial frames and unsent replies. */
   readonly load: Load;
-  /** Sends the answers given so far, ends every connection, and answers when all have ended. */
+  /** Sends the pending replies and closes every connection. Completes when all have closed. */
   close(done: Done<void>): void;
 }
 
@@ -87,7 +87,7 @@ export function listen(options: ListenOptions, done: Done<Listener>): void {
     log.debug?.({ peer, ...table.load }, 'a client connected');
     socket.on('close', () => {
       table.remove(connection);
-      log.debug?.({ peer, ...table.load }, 'a client has gone');
+      log.debug?.({ peer, ...table.load }, 'a client disconnected');
     });
   };
   const secure =
@@ -120,9 +120,7 @@ export function listen(options: ListenOptions, done: Done<Listener>): void {
   try {
     server.listen({ port, host, backlog: BACKLOG }, () => {
       server.off('error', onStartError);
-      server.on('error', (error) =>
-        log.warn({ error: error.message }, `a connection could not be accepted: ${error.message}`),
-      );
+      server.on('error', (error) => log.warn({ error: error.message }, `cannot accept a connection: ${error.message}`));
       done(succeed(listenerOf(server, host, table)));
     });
   } catch (thrown) {
@@ -140,7 +138,7 @@ function listenerOf(server: Server, host: string, table: ConnectionTable<Arrival
       return table.load;
     },
     close: (done) => {
-      // A second close gets an error, which only means that the first one is enough.
+      // A second close yields an error, which is harmless.
       server.close(() => done(succeed(undefined)));
       for (const connection of table.connections()) connection.close();
     },

@@ -113,7 +113,10 @@ export const putRequest: Codec<KvWrite> = structOf<KvWrite>('PutRequest')
   .required(2, 'clientTime', time, (request) => request.clientTime)
   .required(3, 'key', key, (request) => request.key)
   .required(4, 'value', value, ({ operation }) => {
-    assert(operation.kind === 'put' && operation.ttlMs === undefined, 'only a put that stays is sent as one');
+    assert(
+      operation.kind === 'put' && operation.ttlMs === undefined,
+      'PutRequest requires a put without a time to live',
+    );
     return operation.value;
   })
   .optional(5, 'after', time, afterOf)
@@ -366,7 +369,7 @@ export const authenticateReply: Codec<AuthenticateReply> = structOf<Authenticate
 /** The encoding of a method's replies. */
 export interface ReplyForm<Reply> {
   readonly replyHead: Uint8Array;
-  /** The head for clients that want to be told how much of their frame has arrived. */
+  /** The header for clients that requested progress reports. */
   readonly tellingReplyHead: Uint8Array;
   readonly result: Codec<Outcome<Reply>>;
   /** True if its calls and replies may carry vectors and reports as deltas. */
@@ -384,7 +387,7 @@ export interface Method<Request, Reply> extends ReplyForm<Reply> {
   readonly callName: Uint8Array;
   readonly replyName: Uint8Array;
   readonly callHead: Uint8Array;
-  /** The same over a link that is known to be quick. */
+  /** `callHead` for a link that is known to be fast. */
   readonly quickCallHead: Uint8Array;
   readonly arguments: Codec<Request>;
 }

@@ -15,7 +15,7 @@ import { Rights, type RightsParts } from './access/rights.js';
 
 type Service = Answering<KvOperation, Uint8Array>;
 
-/** Controls who may do what at a replica with certificates. */
+/** Enforces permissions on a replica with certificates. */
 export class AccessControl {
   readonly #rights: Rights;
 
@@ -30,7 +30,7 @@ export class AccessControl {
     return notice === null ? [] : [notice];
   }
 
-  /** Returns the trust of a core that is opened. The storage may have gone back to what was durable. */
+  /** Returns the trust policy for a newly opened core. The storage may have rolled back to its durable state. */
   trust(): Trust<KvOperation> {
     this.#rights.refreshSoon();
     return this.#rights;
@@ -43,13 +43,13 @@ export class AccessControl {
       authenticate: ({ token }, done) => {
         const user = rights.holderOf(token);
         if (user !== null) return done(succeed({ user }));
-        done(fail(new BaristaError('ERR_DENIED', 'the token is not valid, or not any more')));
+        done(fail(new BaristaError('ERR_DENIED', 'the token is invalid, expired or revoked')));
       },
     });
     return guarded(answering, rights);
   }
 
-  /** Returns the answers to calls about the group for callers over the network. */
+  /** Returns the group service for callers over the network. */
   guardGroup(group: GuardedGroup): GroupService {
     return guardedGroup(group, this.#rights);
   }
@@ -58,18 +58,20 @@ export class AccessControl {
     return this.#rights.isRevoked(replica as ReplicaId);
   }
 
-  /** Returns why a caller may not use PostgreSQL; null if it may. A replica may take any role, so it must not be limited. */
+  /**
+   * Returns why a caller may not use PostgreSQL, or null. A replica may assume any role, so it must not be restricted.
+   */
   refusalAtPostgres(principal: Principal): BaristaError | null {
     if (principal.kind === 'replica') {
       const id = principal.id as ReplicaId;
       if (!this.#rights.isLimited(id)) return null;
-      return new BaristaError('ERR_DENIED', `the rights of replica ${printable(id)} are limited or revoked`);
+      return new BaristaError('ERR_DENIED', `the permissions of replica ${printable(id)} are restricted or revoked`);
     }
     const grants = principal.kind === 'user' ? this.#rights.grantsOf(principal) : null;
     if (grants !== null && !isEmpty(grants)) return null;
     return new BaristaError(
       'ERR_DENIED',
-      `${principal.kind === 'user' ? `user ${printable(principal.name)}` : 'the caller'} has no rights here`,
+      `${principal.kind === 'user' ? `user ${printable(principal.name)}` : 'the caller'} has no permissions`,
     );
   }
 }

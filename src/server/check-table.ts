@@ -5,8 +5,8 @@ import { LmdbTable } from '../kv/storage/node/lmdb-table.js';
 import { inspectTable, type TableFindings } from '../kv/storage/repair.js';
 
 /*
- * Runs as a process of its own, since LMDB may crash the process that reads a damaged file. Checks the table in the
- * folder that its one argument names, and prints the findings as a line of JSON.
+ * Runs as a separate process, since LMDB may crash on a corrupt file. Checks the table in the directory given as its
+ * argument, and prints the findings as a line of JSON.
  */
 
 function findings(path: string): TableFindings {

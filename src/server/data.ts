@@ -12,10 +12,10 @@ import { type KvOperation, kvOperationCodec } from '../kv/machine/kv.js';
 import { MemoryStorage } from '../kv/storage/memory.js';
 import { systemClock } from '../net/system.js';
 
-/** The file in a data directory that says that a backup is being restored to it. */
+/** The marker file in a data directory while a backup is being restored to it. */
 export const RESTORING_FILE = 'restoring';
 
-/** Says which replica the data belongs to, and where it is. */
+/** The owner and location of a replica's data. */
 export interface DataOptions {
   readonly id: string;
   readonly cluster: string;
@@ -25,30 +25,30 @@ export interface DataOptions {
   /** Default: pruned. */
   readonly history?: HistoryKind;
   /**
-   * The incarnation; a data directory of another one is refused. Null: that of the directory, or for new data the wall
-   * clock in milliseconds, so that a replica that starts anew is another incarnation.
+   * The expected incarnation; a data directory with another is rejected. Null: that of the directory, or for new data
+   * the wall clock in milliseconds, so that a replica that starts empty is a new incarnation.
    */
   readonly incarnation: number | null;
   /** True to open the data under a new incarnation, which allows it to be a copy or an older state. */
   readonly newIncarnation: boolean;
-  /** The data directory; null: the data is in memory and ends with the process. */
+  /** The data directory; null keeps the data in memory only. */
   readonly dataDir: string | null;
   /** True to open a directory that a backup is being restored to. */
   readonly isRestoring?: true;
 }
 
-/** The data of a replica in this process: writes, links, and the numbers of its incarnation and of this run. */
+/** The data of a replica in this process: writes, links, incarnation and run number. */
 export interface Data {
   readonly storage: FlushedStorage<KvOperation>;
   readonly links: LinkStore;
   /** The incarnation that the data took when it was last opened with `newIncarnation`; absent if it never was. */
   readonly reopenedAs?: number | undefined;
-  /** The id that the data was opened under, or one that it took since. */
+  /** The configured id, or the one that the replica has switched to since. */
   id(): ReplicaId;
   incarnation(): number;
-  /** Returns a number for this process, higher than that of any earlier process that had the data. */
+  /** Returns this process's run number, which exceeds that of every earlier process that used the data. */
   beginLife(now: number): number;
-  /** Replaces the incarnation, and the id by `id`. Durable when it returns. */
+  /** Durably replaces the incarnation and the id. */
   renew(incarnation: number, id: ReplicaId): void;
   close(done: () => void): void;
 }
@@ -86,7 +86,7 @@ async function dataOnDisk(
   const { DataDirectory } = await import('../kv/storage/node/data-directory.js');
   const { linksFile } = await import('../kv/storage/node/links-file.js');
   if (options.isRestoring !== true && existsSync(join(path, RESTORING_FILE))) {
-    const message = `a backup was being restored to ${path}, and is not whole`;
+    const message = `the restore of a backup to ${path} did not finish`;
     throw new BaristaError('ERR_CORRUPT', message, { advice: 'Run `barista restore` again.' });
   }
   const { id, cluster, tieBreak, clock, retryWindowMs, history = 'pruned' } = options;
@@ -99,12 +99,12 @@ async function dataOnDisk(
     options.newIncarnation,
     metrics,
   );
-  // The caller that founded the directory may not know of incarnations that the replica took by itself since.
+  // The caller that created the directory may not know of incarnations that the replica has switched to since.
   const known = [directory.incarnation, directory.founded];
   if (options.incarnation !== null && !known.includes(options.incarnation)) {
-    const message = `${path} holds incarnation ${directory.incarnation}, not ${options.incarnation}`;
+    const message = `${path} has incarnation ${directory.incarnation}, not ${options.incarnation}`;
     await new Promise<void>((resolve) => directory.close(() => resolve()));
-    const advice = 'Leave the incarnation out: the directory knows its own.';
+    const advice = 'Omit the incarnation: the data directory records it.';
     throw new BaristaError('ERR_IDENTITY', message, { advice });
   }
   return {

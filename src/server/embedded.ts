@@ -22,7 +22,7 @@ import { Procedures } from '../kv/machine/procedures.js';
 import { TLS_OPTIONS, type TlsOptions } from '../net/tls/options.js';
 import { type RunningReplica, startReplica } from './replica.js';
 
-/** Says what a replica is called, where its data is, and whom it exchanges writes with. */
+/** The options of `openReplica`. */
 export interface OpenOptions {
   /** The replica's name, unique in the cluster. */
   readonly id: string;
@@ -32,13 +32,13 @@ export interface OpenOptions {
    */
   readonly dataDir?: string;
   /**
-   * The address for peers and clients: a port on this machine, or `host:port`. Port 0 picks a free one. Absent: the
-   * replica does not listen. Without `tls` it trusts everyone who can reach this address.
+   * The address for peers and clients: a port on localhost, or `host:port`. Port 0 picks a free one. Without `tls`,
+   * everyone who can reach it has full access. Default: the replica does not listen.
    */
   readonly listen?: number | string;
   /**
-   * Replicas to exchange writes with, each as `host:port`. The replica links with each, in both directions, and keeps
-   * trying. Needs `listen`, since peers ask it for its writes.
+   * The replicas to sync with, each as `host:port`. Links are bidirectional, and reconnect automatically. Requires
+   * `listen`, since peers pull this replica's writes.
    */
   readonly peers?: readonly string[];
   /**
@@ -46,23 +46,23 @@ export interface OpenOptions {
    * forwarded port.
    */
   readonly advertise?: string;
-  /** The name of the cluster. Replicas exchange writes only within one. Default: "default". */
+  /** The name of the cluster. Replicas sync only within one cluster. Default: "default". */
   readonly cluster?: string;
-  /** Which replica id wins on equal accept times; the same in the whole cluster. Default: higher. */
+  /** Which replica id wins when accept times are equal. Must be the same in the whole cluster. Default: higher. */
   readonly tieBreak?: TieBreak;
   /**
-   * `hybrid` orders writes by the wall clock, `logical` by a counter; the same in the whole cluster. Default: hybrid.
+   * `hybrid` orders writes by the wall clock, `logical` by a counter. Must be the same in the whole cluster. Default:
+   * hybrid.
    */
   readonly clock?: ClockKind;
   /**
-   * Milliseconds within which a write that is sent again takes effect once; the same in the whole cluster. Default:
-   * 600,000.
+   * Milliseconds within which a retried write is deduplicated. Must be the same in the whole cluster. Default: 600,000.
    */
   readonly retryWindowMs?: number;
   /**
-   * `whole` allows merges to read other keys than their own, and keeps every write in the log until all members hold
-   * it. `pruned`, the default, keeps the log short while members are away. The same in the whole cluster, from its
-   * beginning.
+   * Log retention. `whole` keeps every write until all members have it, which allows merges to read other keys.
+   * `pruned`, the default, keeps the log short while members are offline. Must be the same in the whole cluster, and
+   * cannot be changed later.
    */
   readonly history?: HistoryKind;
   /**
@@ -72,41 +72,41 @@ export interface OpenOptions {
    */
   readonly horizonMs?: number | null;
   /**
-   * Milliseconds that a write of another replica may be ahead of this one's wall clock, with the hybrid clock; null: no
+   * Milliseconds that another replica's write may be ahead of the local wall clock, with the hybrid clock; null: no
    * limit. Default: 60,000.
    */
   readonly maxDriftMs?: number | null;
   /**
-   * Milliseconds between the periodic pulls from each peer. Pulls also follow a peer's notice of new writes. Null: the
-   * replica does not pull by itself. Default: 1,000.
+   * Milliseconds between the periodic pulls from each peer. A peer's update notice also triggers a pull. Null disables
+   * automatic pulls. Default: 1,000.
    */
   readonly antiEntropyMs?: number | null;
   /** Milliseconds between the heartbeats of an idle link. Lower it if a firewall drops idle connections. Default: 180,000. */
   readonly heartbeatMs?: number;
-  /** True to open a copy, or a restored backup, of a data directory. Leave it out from the next start on. */
+  /** True to open a copy or a restored backup of a data directory. Omit it on later starts. */
   readonly newIncarnation?: boolean;
   /**
-   * Certificates, as paths of files or as PEM. With them the replica speaks TLS 1.3 alone, and knows peers and clients by
-   * their certificates. Absent: it speaks plain text, and serves everybody who can reach it.
+   * Certificates, as file paths or PEM strings. With them, the replica requires TLS 1.3 and authenticates peers and
+   * clients. Default: no encryption and no authentication.
    */
   readonly tls?: TlsOptions;
   /**
-   * The group that the replica takes part in, besides its own store. Needs `listen`. Found the group once, with
-   * `client.initGroup()` or `barista group init`. Default: none.
+   * The group that the replica joins, in addition to its key-value store. Requires `listen`. Initialize the group once,
+   * with `client.initGroup()` or `barista group init`. Default: none.
    */
   readonly group?: string;
   /**
-   * The leader election protocol of the group: Raft, Viewstamped Replication or Multi-Paxos. It is fixed when the group is
-   * founded. Default: the group's, and `raft` for a new group.
+   * The group's leader election protocol: Raft, Viewstamped Replication or Multi-Paxos. It is fixed when the group is
+   * initialized. Default: the group's, and `raft` for a new group.
    */
   readonly order?: 'raft' | 'vr' | 'paxos';
-  /** True to keep the SQL databases of the group too. All of its members do, or none. Default: false. */
+  /** True to also host the group's SQL databases. Must be the same on all members. Default: false. */
   readonly sql?: boolean;
-  /** Merge procedures that the replica knows from the start. */
+  /** Merge procedures to register at startup. */
   readonly procedures?: readonly AnyProcedure[];
   /**
-   * Receives the replica's log messages: `console`, or pino(). If it has `debug`, as `console` does, it also gets one for
-   * each exchange of writes. Default: none.
+   * Receives the replica's log messages: `console`, or pino(). If it has `debug`, as `console` does, it also gets a
+   * message for each sync. Default: none.
    */
   readonly log?: Log;
 }
@@ -135,37 +135,37 @@ const OPEN_OPTIONS: OptionNames<OpenOptions> = {
   log: true,
 };
 
-/** A replica in this process. Close it: until then it keeps its directory, its port and the process. */
+/** A replica in this process. Until it is closed, it holds its directory and port, and keeps the process alive. */
 export interface EmbeddedReplica extends Sessions, Bundles, AsyncDisposable {
   /** The replica, as `id#incarnation`. */
   readonly origin: string;
   /** The address that it listens on; null if it does not. */
   readonly address: Address | null;
-  /** The tree and keys that the group of the option `group` agrees on. */
+  /** The strongly consistent tree and keys of the group named in the option `group`. */
   readonly group: Group;
-  /** The merge procedures that it knows. */
+  /** The replica's merge procedures. */
   readonly procedures: ProcedureRegistry;
-  /** Tells what the replica is, holds and is linked with. */
+  /** Returns the replica's identity, replication progress and links. */
   status(): Promise<Status>;
   /**
-   * Completes the writes in progress and ends the replica. Other calls in progress fail with ERR_CLOSED. No timer, port,
-   * lock or process is left.
+   * Completes the writes in flight and stops the replica. Other calls in flight fail with ERR_CLOSED. Releases all
+   * timers, ports, locks and child processes.
    */
   close(): Promise<void>;
 }
 
 /**
  * Opens a replica in this process. Rejects with ERR_LOCKED if another process uses its directory, ERR_COPIED if that is
- * a copy, ERR_CORRUPT if it is damaged, ERR_PORT_IN_USE, or ERR_OPTION for a wrong option.
+ * a copy, ERR_CORRUPT if it is corrupt, ERR_PORT_IN_USE, or ERR_OPTION for an invalid option.
  */
 export async function openReplica(options: OpenOptions): Promise<EmbeddedReplica> {
   checkOptions(options, OPEN_OPTIONS, 'openReplica');
   checkTypes(options);
   if (options.tls !== undefined) checkOptions(options.tls, TLS_OPTIONS, 'the option tls');
   if ('dataDir' in options && options.dataDir === undefined) {
-    // A setting may be missing, as in `dataDir: process.env.DATA`.
+    // Probably an unset variable, as in `dataDir: process.env.DATA`.
     process.emitWarning(
-      'dataDir is undefined, so the replica keeps its data in memory only: leave it out if you mean that',
+      'dataDir is undefined, so the replica keeps its data in memory only; omit the option if that is intended',
     );
   }
   const { listen, peers, advertised } = addressesOf(options);
@@ -189,7 +189,7 @@ export async function openReplica(options: OpenOptions): Promise<EmbeddedReplica
       options.heartbeatMs === undefined ? undefined : wholeMs('heartbeatMs', options.heartbeatMs, 1, 3_600_000),
     incarnation: null,
     newIncarnation: options.newIncarnation === true,
-    // The program may go to another folder.
+    // The program may change its working directory later.
     dataDir: options.dataDir ? resolve(options.dataDir) : (options.dataDir ?? null),
     listen,
     peers: peers.map((address) => ({ address, id: null })),
@@ -242,23 +242,23 @@ class Embedded extends RoutedStore<LocalRoute> implements EmbeddedReplica {
   }
 }
 
-/** Throws for options of a wrong type, which a program in JavaScript can give. */
+/** Throws for options of the wrong type, which JavaScript callers can pass. */
 function checkTypes(options: OpenOptions): void {
   const { id, dataDir, peers = [], procedures = [], log, sql = false } = options;
   if (id === undefined)
     throw new BaristaError('ERR_INVALID_ID', 'the replica needs an id: openReplica({ id: "till" })');
   if (typeof (dataDir ?? '') !== 'string') {
-    throw new BaristaError('ERR_OPTION', `dataDir is the path of a folder, as a string, not ${kindName(dataDir)}`);
+    throw new BaristaError('ERR_OPTION', `dataDir must be a string, not ${kindName(dataDir)}`);
   }
-  if (typeof sql !== 'boolean') throw new BaristaError('ERR_OPTION', `sql is true or false, not ${kindName(sql)}`);
-  if (!Array.isArray(peers)) throw new BaristaError('ERR_OPTION', `peers are an array, not ${kindName(peers)}`);
+  if (typeof sql !== 'boolean') throw new BaristaError('ERR_OPTION', `sql must be a boolean, not ${kindName(sql)}`);
+  if (!Array.isArray(peers)) throw new BaristaError('ERR_OPTION', `peers must be an array, not ${kindName(peers)}`);
   if (!Array.isArray(procedures)) {
-    throw new BaristaError('ERR_OPTION', `procedures are an array, not ${kindName(procedures)}`);
+    throw new BaristaError('ERR_OPTION', `procedures must be an array, not ${kindName(procedures)}`);
   }
-  // Otherwise the process would end at the first message, which may be months later.
+  // Otherwise the process would crash at the first log message, which may be months later.
   const { info, warn } = log ?? SILENT_LOG;
   if (typeof info !== 'function' || typeof warn !== 'function') {
-    const message = `log has the functions info and warn, as console and pino() do: ${kindName(log)} has not`;
+    const message = `log must have the functions info and warn, like console and pino(); got ${kindName(log)}`;
     throw new BaristaError('ERR_OPTION', message);
   }
 }
@@ -269,18 +269,18 @@ function addressesOf({ listen, peers = [], advertise, group, order, sql }: OpenO
   readonly advertised: Address | null;
 } {
   if (peers.length > 0 && listen === undefined) {
-    throw new BaristaError('ERR_OPTION', 'a replica with peers must listen: they ask it for its writes');
+    throw new BaristaError('ERR_OPTION', 'peers requires listen: peers connect to this replica to pull its writes');
   }
   if (sql === true && group === undefined) {
-    throw new BaristaError('ERR_OPTION', 'the SQL databases belong to a group: openReplica({ group, sql: true })');
+    throw new BaristaError('ERR_OPTION', 'sql requires a group: openReplica({ group, sql: true })');
   }
   if (order !== undefined && group === undefined) {
-    throw new BaristaError('ERR_OPTION', 'order needs a group: openReplica({ group, order })');
+    throw new BaristaError('ERR_OPTION', 'order requires a group: openReplica({ group, order })');
   }
   if (group !== undefined && listen === undefined) {
-    throw new BaristaError('ERR_OPTION', 'a replica of a group must listen: the other members ask it');
+    throw new BaristaError('ERR_OPTION', 'group requires listen: the other members connect to this replica');
   }
-  // Programs take their port from the environment, which has text alone.
+  // A port from an environment variable is a string.
   const isPort = typeof listen === 'number' || /^\d+$/.test(listen ?? '');
   const host = isPort ? { host: '127.0.0.1', port: portOf(Number(listen), 0) } : null;
   return {
@@ -298,16 +298,16 @@ function addressOf(what: string, text: string, portMin: number): Address {
 
 function portOf(port: number, min: number): number {
   if (Number.isInteger(port) && port >= min && port <= 65_535) return port;
-  throw new BaristaError('ERR_OPTION', `${port} is no port: they go from ${min} to 65535`);
+  throw new BaristaError('ERR_OPTION', `${port} is not a valid port: use ${min} to 65535`);
 }
 
 function wholeMs(name: string, ms: number, min: number, max?: number): number {
   if (Number.isSafeInteger(ms) && ms >= min && ms <= (max ?? ms)) return ms;
   const range = max === undefined ? `from ${min}` : `from ${min} to ${max}`;
-  throw new BaristaError('ERR_OPTION', `${name} is ${ms}, not a whole number of milliseconds ${range}`);
+  throw new BaristaError('ERR_OPTION', `${name} is ${ms}, not an integer number of milliseconds ${range}`);
 }
 
 function oneOf<T extends string>(name: string, value: T, choices: readonly T[]): T {
   if (choices.includes(value)) return value;
-  throw new BaristaError('ERR_OPTION', `${name} is ${value}, where ${choices.join(' and ')} are allowed`);
+  throw new BaristaError('ERR_OPTION', `${name} must be ${choices.join(' or ')}, not ${value}`);
 }

@@ -3,7 +3,7 @@ import type { BaristaSqlPorts } from '../gateways/barista-sql/start.js';
 import { optionsOfReplica } from '../net/tls/folder.js';
 import type { ServerOptions } from './options.js';
 
-/** The command as a user types it here. One that npx runs is not on the path of the next terminal. */
+/** The command to suggest to the user. If npx started it, `barista` is not on the PATH of another terminal. */
 export function barista(): string {
   return process.env['npm_command'] === 'exec' ? 'npx barista' : 'barista';
 }
@@ -28,32 +28,32 @@ export function greeting(
     readonly baristaSql?: BaristaSqlPorts | undefined;
   } = {},
 ): string {
-  // A replica that listens on every address is reached at this one from here.
+  // A replica that listens on all addresses is reachable over loopback.
   const host = ['0.0.0.0', '::'].includes(listening.host) ? '127.0.0.1' : listening.host;
   const at = nameAddress({ host, port: listening.port });
-  // The replica's own certificate may do everything there.
+  // The replica's own certificate has full access to it.
   const how = tls === null ? '' : ` --tls-cert ${optionsOfReplica(tls, id).cert}`;
   return [
-    `Replica ${id} listens on ${nameAddress(listening)}${isOpen ? ', and anyone who reaches it may read and write' : ''}.`,
-    ...(tls === null ? [] : ['It speaks TLS, and knows callers by their certificates.']),
+    `Replica ${id} is listening on ${nameAddress(listening)}${isOpen ? ', and anyone who can connect may read and write' : ''}.`,
+    ...(tls === null ? [] : ['It requires TLS, and authenticates callers.']),
     dataDir === null
-      ? 'Its data is in memory, and gone when it ends: --data-dir DIR keeps it.'
-      : `It keeps its data in ${dataDir}.`,
-    ...(peers.length === 0 ? [] : [`It exchanges writes with ${peers.map((peer) => peer.id).join(', ')}.`]),
-    ...(metricsAt === undefined ? [] : [`It tells how it is at http://${nameAddress(metricsAt)}/metrics.`]),
-    ...(metadrAt === undefined ? [] : [`It answers metaDR's clients at ${nameAddress(metadrAt)}.`]),
-    ...(postgresAt === undefined ? [] : [`It answers PostgreSQL's clients at ${nameAddress(postgresAt)}.`]),
-    ...(postgresDirectAt === undefined ? [] : [`Its own PostgreSQL listens on ${nameAddress(postgresDirectAt)}.`]),
-    ...(resqliteAt === undefined ? [] : [`It answers ReSqlite's clients at ${nameAddress(resqliteAt)}.`]),
+      ? 'Its data is in memory, and is lost when it exits. Use --data-dir DIR to persist it.'
+      : `It stores its data in ${dataDir}.`,
+    ...(peers.length === 0 ? [] : [`It syncs with ${peers.map((peer) => peer.id).join(', ')}.`]),
+    ...(metricsAt === undefined ? [] : [`It serves metrics at http://${nameAddress(metricsAt)}/metrics.`]),
+    ...(metadrAt === undefined ? [] : [`It serves metaDR clients at ${nameAddress(metadrAt)}.`]),
+    ...(postgresAt === undefined ? [] : [`It serves PostgreSQL clients at ${nameAddress(postgresAt)}.`]),
+    ...(postgresDirectAt === undefined ? [] : [`Its local PostgreSQL listens on ${nameAddress(postgresDirectAt)}.`]),
+    ...(resqliteAt === undefined ? [] : [`It serves ReSqlite clients at ${nameAddress(resqliteAt)}.`]),
     ...[baristaSql?.binary, baristaSql?.json].flatMap((port) =>
-      port == null ? [] : [`It answers clients of Barista SQL at ${nameAddress({ host: listening.host, port })}.`],
+      port == null ? [] : [`It serves Barista SQL clients at ${nameAddress({ host: listening.host, port })}.`],
     ),
     '',
     'Try in another terminal:',
     `  ${barista()} put table-4 'two espressos' --at ${at}${how}`,
     `  ${barista()} get table-4 --at ${at}${how}`,
     '',
-    'Ctrl-C ends it.',
+    'Press Ctrl-C to stop it.',
     '',
   ].join('\n');
 }

@@ -9,17 +9,17 @@ import { GroupLog } from '../group/host/group-log.js';
 import type { GroupDisk, GroupStorage, Identity } from '../group/host/ports.js';
 import type { GroupRecords } from '../group/raft/member.js';
 
-/** The folder of a data directory that holds the log of the group. */
+/** The subdirectory of a data directory that holds the group's log. */
 export const GROUP_FOLDER = 'group';
-/** The file in it that says which member the log belongs to. It is written last. */
+/** The file in it that identifies the member. It is written last. */
 const MEMBER_FILE = 'member.json';
-const LOST = 'Move the folder away, and have the others add this replica anew: barista group replace.';
+const LOST = 'Move the directory away, then add this replica to the group again: barista group replace.';
 
 interface StoredIdentity extends Identity {
   readonly reopenedAs?: number;
 }
 
-/** Keeps the part that a replica takes in a group in its data directory. */
+/** Stores a group member's identity and log in the replica's data directory. */
 export class FileGroupDisk implements GroupDisk {
   readonly #folder: string;
   readonly #log: Log;
@@ -33,7 +33,7 @@ export class FileGroupDisk implements GroupDisk {
     this.#reopenedAs = reopenedAs;
   }
 
-  /** Ends the part in the group at the next write, since the data directory is no longer in its place. */
+  /** Fails the next write, which stops the member, because the data directory was removed or moved. */
   refuse(error: BaristaError): void {
     this.#gone = error;
   }
@@ -55,7 +55,7 @@ export class FileGroupDisk implements GroupDisk {
     answer(done, async () => {
       const { log, found } = await this.#openLog();
       if (found !== null) return { storage: this.#guarded(log), found };
-      throw new BaristaError('ERR_CORRUPT', `${this.#folder} has lost the log of the group`, { advice: LOST });
+      throw new BaristaError('ERR_CORRUPT', `the group's log is missing from ${this.#folder}`, { advice: LOST });
     });
   }
 

@@ -3,7 +3,7 @@ import { isatty } from 'node:tty';
 import { messageOf } from '../base/errors.js';
 import type { Log } from '../base/log.js';
 
-/** Handles SIGHUP from the start of a server on. The signal reloads certificates, and never ends the process. */
+/** Handles SIGHUP from the server's start on. The signal reloads certificates, and never terminates the process. */
 export class Hangups {
   #reload: () => void = () => undefined;
 
@@ -18,7 +18,7 @@ export class Hangups {
       try {
         this.#reload();
       } catch (thrown) {
-        log.warn({}, `the certificates could not be reloaded: ${messageOf(thrown)}`);
+        log.warn({}, `cannot reload the certificates: ${messageOf(thrown)}`);
       }
     });
   }

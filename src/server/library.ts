@@ -1,4 +1,4 @@
-/** `import { openReplica } from 'barista'`: a replica in the process of the program that uses it. */
+/** `import { openReplica } from 'barista'`: a replica embedded in the calling program. */
 export type { Address } from '../base/address.js';
 export type { Origin, ReplicaId } from '../base/ids.js';
 export type { Log, LogFields } from '../base/log.js';

@@ -1,10 +1,9 @@
 /**
- * Ends this process when its parent ends. The parent holds the other end of standard input and never writes to it. The
- * kernel closes it however the parent ends, also by a crash or SIGKILL. Then `onEnd` runs, which must be synchronous,
- * and the process exits. A replica that was started with standard input closed has no parent, and ends at once.
+ * Exits this process when its parent exits. The parent holds the other end of standard input and never writes to it;
+ * the kernel closes it even after a crash or SIGKILL. `onEnd`, which must be synchronous, runs before the exit. A
+ * replica started with standard input closed exits immediately.
  *
- * Ctrl-C and a closed terminal signal the whole process group. The parent decides what they mean, so this process
- * ignores them.
+ * Ctrl-C and a closed terminal signal the whole process group. The parent handles them, so this process ignores them.
  */
 export function endWithParent(onEnd: () => void): void {
   let ending = false;

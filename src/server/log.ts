@@ -1,25 +1,25 @@
 import type { Log, LogFields } from '../base/log.js';
 import { printable } from '../base/printable.js';
 
-/** The levels of log messages, each with all after it. */
+/** The log levels. Each includes those after it. */
 export const LOG_LEVELS = ['debug', 'info', 'warn', 'off'] as const;
 export type LogLevel = (typeof LOG_LEVELS)[number];
 
-/** The size of the lines that wait for a reader of the log. Further lines are dropped. */
+/** The maximum size of buffered, unread log lines. Further lines are dropped. */
 const UNREAD_BYTES_MAX = 1024 * 1024;
 
 interface LogOptions {
   readonly level: LogLevel;
-  /** True for sentences, false for JSON. */
+  /** True for plain text, false for JSON. */
   readonly inWords: boolean;
 }
 
 /**
- * Logs to standard error, synchronously, so that the last lines of a replica that crashes are there: JSON for programs,
- * sentences in a terminal.
+ * Logs synchronously to standard error, so that a crash does not lose the last lines: JSON for programs, plain text in
+ * a terminal.
  */
 export function openLog(id: string, { level, inWords }: LogOptions): Log {
-  // A replica outlives whoever reads its log.
+  // A replica must survive the exit of its log's reader.
   if (process.stderr.listenerCount('error') === 0) process.stderr.on('error', () => undefined);
   const { debug, info, warn } = inWords ? logInWords(id) : logAsJson(id);
   const from = LOG_LEVELS.indexOf(level);
@@ -45,10 +45,7 @@ function logAsJson(replica: string): Required<Log> {
   return { debug: writeAt(20), info: writeAt(30), warn: writeAt(40) };
 }
 
-/**
- * Logs sentences such as `12:30:05 replica s1: pulls from s2 fail, and are tried again: nobody listens there
- * (ERR_CONN)`.
- */
+/** Logs lines such as `12:30:05 replica s1: cannot connect to 10.0.0.2:7000: connection refused (ERR_CONN)`. */
 function logInWords(id: string): Required<Log> {
   const write = ({ code }: LogFields, message: string): void => {
     const time = new Date().toTimeString().slice(0, 8);

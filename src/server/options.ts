@@ -22,34 +22,33 @@ export interface ServerOptions extends DataOptions {
   readonly heartbeatMs?: number | undefined;
   /** Sets the horizon of the cluster, in milliseconds; null: never. Absent: it is unchanged. */
   readonly horizonMs?: number | null | undefined;
-  /** The address that answers how the replica is, over HTTP; null: none. */
+  /** The address of the HTTP monitoring endpoint; null: none. */
   readonly metricsAt: Address | null;
   readonly logLevel: LogLevel;
-  /** The name of the group that the replica takes part in; absent: none. */
+  /** The name of the group that the replica joins; absent: none. */
   readonly group?: string | undefined;
   /** The leader election protocol that the group must have; absent: any, and `raft` for a new group. */
   readonly order?: OrderName | undefined;
-  /** True if it also keeps the SQL databases of the group. */
+  /** True to also host the group's SQL databases. */
   readonly sql?: boolean;
-  /** The port that answers metaDR's clients from the tree of the group; absent: none. Port 0: the system picks one. */
+  /** The port that serves the group's tree to metaDR clients; absent: none. 0 picks a free port. */
   readonly metadrPort?: number | undefined;
-  /** Has a PostgreSQL run beside the member of the group; absent: none. */
+  /** Runs PostgreSQL alongside the group member; absent: none. */
   readonly postgres?: PostgresRequest | undefined;
-  /** The port that answers ReSqlite's clients from a database of the group; absent: none. Port 0: the system picks one. */
+  /** The port that serves a database of the group to ReSqlite clients; absent: none. 0 picks a free port. */
   readonly resqlitePort?: number | undefined;
-  /** The ports that answer clients of Barista SQL from that PostgreSQL; absent: none. */
+  /** The ports that serve that PostgreSQL to Barista SQL clients; absent: none. */
   readonly baristaSql?: BaristaSqlPorts | undefined;
   /** Modules that export merge procedures. */
   readonly procedureFiles: readonly string[];
-  /** The certificates of the server; null: it serves everybody who reaches it, in plain text. */
+  /** The server's certificates; null: no encryption and no authentication. */
   readonly tls: TlsOptions | null;
-  /** True to end the replica when the process that holds the other end of standard input ends. */
+  /** True to exit when the process that holds the other end of standard input exits. */
   readonly lifeline: boolean;
   /** True to announce the address as JSON in a terminal too. */
   readonly json?: boolean;
   /**
-   * Names the master's run, so that the process list shows it. The master counts the incarnations of its replicas.
-   * Null: no master.
+   * Identifies the master's run in the process list. The master assigns its replicas' incarnations. Null: no master.
    */
   readonly runId: string | null;
 }

@@ -9,9 +9,9 @@ import { dial } from '../net/dial.js';
 const TIMEOUT_MS = 15_000;
 
 /**
- * Finds out at which address a peer can reach a replica that listens on `listening`. If that is every address, or only
- * this machine while the peer is elsewhere, it answers with the address of this end of a connection to the peer. In the
- * latter case the peer then learns that it cannot connect there.
+ * Determines the address at which a peer can reach a replica that listens on `listening`. If that is a wildcard, or
+ * loopback while the peer is remote, it uses the local address of a connection to the peer. In the latter case the peer
+ * then learns that it cannot connect.
  */
 export function reachedFrom(peer: Address, listening: Address, done: Done<Address>): void {
   const isEverywhere = listening.host === '0.0.0.0' || listening.host === '::';
@@ -27,7 +27,7 @@ export function reachedFrom(peer: Address, listening: Address, done: Done<Addres
   const cancel = dial(peer, end);
   const timer = setTimeout(() => {
     cancel();
-    end(fail(new BaristaError('ERR_CONN', `no connection to ${nameAddress(peer)} within ${TIMEOUT_MS} ms`)));
+    end(fail(new BaristaError('ERR_CONN', `cannot connect to ${nameAddress(peer)} within ${TIMEOUT_MS} ms`)));
   }, TIMEOUT_MS);
 }
 

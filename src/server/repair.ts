@@ -7,12 +7,12 @@ import { systemClock } from '../net/system.js';
 
 export type { RepairReport } from '../kv/storage/node/repair-directory.js';
 
-/** The program that checks a table in a process of its own. It stands beside the built form of this file. */
+/** The program that checks a table in a separate process. It is next to the built form of this file. */
 const CHECK_TABLE = new URL('./check-table.js', import.meta.url);
 /** The same program, for tests that run the source. */
 const BUILT_CHECK_TABLE = new URL('../../dist/src/server/check-table.js', import.meta.url);
 
-/** Checks the data directory of a key-value replica; with `apply` makes a damaged one usable again. */
+/** Checks the data directory of a key-value replica; with `apply`, repairs it. */
 export function repairData(path: string, apply: boolean): RepairReport {
   return repairDirectory({ path, apply, now: systemClock.now(), codec: kvOperationCodec, inspectTable });
 }
@@ -25,6 +25,6 @@ function inspectTable(path: string): TableFindings {
   const lastWords = stderr.trim().split('\n').at(-1) ?? '';
   return {
     kind: 'damaged',
-    what: `to read it ended the process with ${end}${lastWords === '' ? '' : `: ${lastWords}`}`,
+    what: `reading it terminated the process with ${end}${lastWords === '' ? '' : `: ${lastWords}`}`,
   };
 }

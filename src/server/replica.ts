@@ -41,12 +41,12 @@ import type { DiskWatch } from './metrics/disk-watch.js';
 import { reachedFrom } from './reached-from.js';
 
 /**
- * If the clock is behind the last incarnation, the next one is at most this much higher, so that the clock soon passes
- * it.
+ * If the clock is behind the last incarnation, the next one is at most this much higher, so that the clock soon catches
+ * up.
  */
 const INCARNATIONS_APART = 10_000;
 
-/** The database of ReSqlite's clients, which name none. */
+/** The database for ReSqlite clients, which cannot select one. */
 const RESQLITE_DATABASE = 'main';
 
 export interface ReplicaOptions extends DataOptions {
@@ -61,77 +61,75 @@ export interface ReplicaOptions extends DataOptions {
   readonly horizonMs?: number | null | undefined;
   /** The address to listen on; port 0: the system picks one. Null: the replica does not listen. */
   readonly listen: Address | null;
-  /** Replicas to exchange writes with. Must be empty if `listen` is null. */
+  /** The replicas to sync with. Must be empty if `listen` is null. */
   readonly peers: readonly Peer[];
   /** The address at which peers reach the replica; null: the one it listens on. */
   readonly advertised: Address | null;
-  /** True if a master runs the replica. The master then counts its incarnations and manages its links. */
+  /** True if a master runs the replica. The master then assigns its incarnations and manages its links. */
   readonly hasMaster: boolean;
   /** The merge procedures that the replica knows. More may be registered later. */
   readonly procedures: Procedures;
   /**
-   * The certificates with which the replica listens and reaches its peers; absent or null: it serves everybody, in plain
-   * text.
+   * The certificates for listening and for connecting to peers; absent or null: no encryption and no authentication.
    */
   readonly tls?: TlsOptions | null;
-  /** The name of the group that the replica takes part in, besides its own store; absent: none. */
+  /** The name of the group that the replica joins, in addition to its key-value store; absent: none. */
   readonly group?: string | undefined;
   /** The leader election protocol that the group must have; absent: any, and `raft` for a new group. */
   readonly order?: OrderName | undefined;
-  /** True if the replica also keeps the SQL databases of the group. */
+  /** True to also host the group's SQL databases. */
   readonly sql?: boolean | undefined;
-  /** The port, beside that of `listen`, that answers metaDR's clients from the tree of the group; absent: none. */
+  /** The port, on the host of `listen`, that serves the group's tree to metaDR clients; absent: none. */
   readonly metadrPort?: number | undefined;
-  /** Has a PostgreSQL run beside the member of the group; absent: none. */
+  /** Runs PostgreSQL alongside the group member; absent: none. */
   readonly postgres?: PostgresRequest | undefined;
-  /** The port that answers ReSqlite's clients from the database `main` of the group; absent: none. */
+  /** The port that serves the group's database `main` to ReSqlite clients; absent: none. */
   readonly resqlitePort?: number | undefined;
-  /** The ports, beside that of `listen`, that answer clients of Barista SQL from that PostgreSQL; absent: none. */
+  /** The ports, on the host of `listen`, that serve that PostgreSQL to Barista SQL clients; absent: none. */
   readonly baristaSql?: BaristaSqlPorts | undefined;
   readonly log: Log;
-  /** Absent: nobody counts. */
   readonly metrics?: Metrics;
-  /** Called when the replica is asked over the wire to shut down. */
+  /** Called on a shutdown request over the network. */
   readonly onShutdown: () => void;
 }
 
-/** How PostgreSQL is to run beside a replica. */
+/** The options for running PostgreSQL alongside a replica. */
 export interface PostgresRequest {
-  /** The port that answers its clients; port 0: the system picks one. */
+  /** The port for PostgreSQL clients; 0 picks a free one. */
   readonly port: number;
   /** The port on which PostgreSQL itself serves clients; 0: the system picks one. Absent: there is none. */
   readonly directPort?: number | undefined;
-  /** The files of the certificate with host names that its clients are shown; absent: there is none. */
+  /** The certificate files, with host names, presented to PostgreSQL clients; absent: none. */
   readonly tls?: { readonly cert: string; readonly key: string } | undefined;
-  /** The folder of its programs; null: they are looked for. */
+  /** The directory of the PostgreSQL executables; null to search for them. */
   readonly programs: string | null;
 }
 
-/** Says who may use a replica, and until when its certificates hold. */
+/** Whether the replica is open to everyone, and when its certificates expire. */
 type Access = Pick<Status, 'open' | 'certificatesEnd'>;
 
 /** A replica in this process. */
 export interface RunningReplica {
   readonly driver: Driver;
-  /** The replica as programs in this process see it. */
+  /** The replica's service for in-process callers. */
   readonly service: Answering<KvOperation, Uint8Array>;
-  /** The group that the replica takes part in, for programs in this process. */
+  /** The group's service for in-process callers. */
   readonly group: GroupService;
   readonly listener: Listener | null;
-  /** Answers metaDR's clients; null if no port was named for them. */
+  /** The metaDR gateway; null if it has no port. */
   readonly metadr: CallListener | null;
-  /** The PostgreSQL beside the member of the group; null if none was asked for. */
+  /** The local PostgreSQL; null if none was requested. */
   readonly postgres: RunningPostgres | null;
-  /** Answers ReSqlite's clients; null if no port was named for them. */
+  /** The ReSqlite gateway; null if it has no port. */
   readonly resqlite: CallListener | null;
-  /** Answers clients of Barista SQL; null if no port was named for them. */
+  /** The Barista SQL gateway; null if it has no port. */
   readonly baristaSql: RunningBaristaSql | null;
   origin(): Origin;
   status(done: Done<Status>): void;
   access(): Access;
-  /** Reads the files of all certificates again. Those that cannot be used leave the previous ones in place. */
+  /** Reloads all certificates. If a file is invalid, the previous certificate stays in use. */
   reloadCertificates(): void;
-  /** Closes links, connections and data, in this order. Calls `done` when nothing of the replica is left. */
+  /** Closes links, connections and data, in this order, then calls `done`. */
   close(done: () => void): void;
 }
 
@@ -156,8 +154,8 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
   const reincarnate = (done: Done<void>, latest: number, id: ReplicaId): void => {
     const after = Math.max(latest, data.incarnation()) + 1;
     const now = systemClock.now();
-    // If the clock is behind, another copy of the same data may also take a new incarnation. A random step keeps the
-    // two apart.
+    // If the clock is behind, another copy of the same data may also take a new incarnation. A random step avoids a
+    // collision.
     const apart = options.hasMaster || now > after ? 0 : Math.floor(Math.random() * INCARNATIONS_APART);
     const next = options.hasMaster ? after : Math.max(now, after + apart);
     try {
@@ -202,12 +200,12 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
   let baristaSql: RunningBaristaSql | null = null;
   let stalls: StallWatch | null = null;
   let keeper: LinkKeeper | null = null;
-  // A script may found a group of the replicas that its master runs.
+  // A script may initialize a group from the replicas that its master runs.
   const groupName = options.group ?? (options.hasMaster ? cluster : undefined);
   const databases = options.sql === true ? await openDatabases(options.dataDir, log) : undefined;
   const locate: Locate = (peer, done) => {
     const own = options.advertised ?? listener?.address;
-    if (own === undefined) done(fail(new BaristaError('ERR_CONN', 'the replica does not listen yet')));
+    if (own === undefined) done(fail(new BaristaError('ERR_CONN', 'the replica is not listening yet')));
     else if (peer === null) done(succeed(own));
     else reachedFrom(peer, own, done);
   };
@@ -265,7 +263,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
     driver.close();
     const closeData = (): void => (group === null ? data.close(done) : group.close(() => data.close(done)));
     const closeListener = (): void => (listener === null ? closeData() : listener.close(closeData));
-    // The member gives the lead of PostgreSQL back, for which it needs the group.
+    // PostgreSQL closes first, because handing over the primary role needs the group.
     if (postgres === null) closeListener();
     else void postgres.close().finally(closeListener);
   };
@@ -336,7 +334,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
           reachedFrom: (peer, done) =>
             advertised === null ? reachedFrom(peer, listening.address, done) : done(succeed(advertised)),
           store: data.links,
-          // A peer that is given without an id must be asked for it.
+          // A peer configured without an id must be probed for it.
           probes: antiEntropyMs !== null || peers.some(({ id }) => id === null),
           clock: systemClock,
           timers: systemTimers,

@@ -17,7 +17,7 @@ import type { ServerOptions } from './options.js';
 import { type RunningReplica, startReplica } from './replica.js';
 import { tellServiceManager } from './service-manager.js';
 
-/** The longest time that an orderly end takes, in milliseconds. Docker kills a container after ten seconds. */
+/** The time limit for a graceful shutdown. Docker kills a container after ten seconds. */
 const STOP_MS_MAX = 8_000;
 
 /**
@@ -33,8 +33,8 @@ export async function startServer(options: ServerOptions): Promise<void> {
     level: options.lifeline && options.logLevel === 'info' ? 'warn' : options.logLevel,
     inWords: process.stderr.isTTY === true && options.json !== true,
   });
-  // The log has the address too, so a failed announcement is no reason to end.
-  process.stdout.on('error', (error) => log.warn({}, `standard output cannot be written: ${error.message}`));
+  // The log has the address too, so a failed announcement is not fatal.
+  process.stdout.on('error', (error) => log.warn({}, `cannot write to standard output: ${error.message}`));
   const hangups = new Hangups(log);
   let watching: Watching | null = null;
   try {
@@ -65,7 +65,7 @@ export async function startServer(options: ServerOptions): Promise<void> {
         }),
       );
     else announce({ event: 'listening', ...address, pid: process.pid, ...(isOpen ? { open: true } : {}), ...others });
-    // Node's own modules are cached code, too. So the start ends first.
+    // Node's own modules are cached code too, so let the startup finish first.
     setImmediate(() => tuneEngine(options.runId !== null));
   } catch (error) {
     watching?.close();
@@ -77,7 +77,7 @@ export async function startServer(options: ServerOptions): Promise<void> {
   }
 }
 
-/** Loads what watching takes only if it is asked for. */
+/** Loads the monitoring modules only if they are needed. */
 async function startWatching({ metricsAt, cluster, dataDir }: ServerOptions, log: Log): Promise<Watching | null> {
   if (metricsAt === null) return null;
   const { Watching } = await import('./metrics/watching.js');
@@ -99,7 +99,7 @@ async function run(
   const registry = new ProgramProcedures(procedures, log);
   for (const procedure of await loadProcedures(options.procedureFiles)) registry.register(procedure);
   const end = (): void => {
-    // All that was answered is durable by now, so nothing is lost if a disk or a client keeps the rest waiting.
+    // All acknowledged writes are already durable, so a forced exit loses nothing.
     setTimeout(() => process.exit(0), STOP_MS_MAX);
     replica.close(() => process.exit(0));
   };
@@ -116,16 +116,19 @@ async function run(
   watching?.watch(replica);
   hangups.reload(() => replica.reloadCertificates());
   const { listener, metadr, postgres, resqlite, baristaSql } = replica;
-  if (listener === null) throw new BaristaError('ERR_START', `replica ${options.id} does not listen`);
+  if (listener === null) throw new BaristaError('ERR_START', `replica ${options.id} is not listening`);
   if (!options.lifeline) tellServiceManager(process.env, log);
-  // Ctrl-C reaches a parent, too, which then decides. A master ends its replicas itself.
+  // Ctrl-C also reaches the parent, which handles it. A master stops its replicas itself.
   if (!options.lifeline) process.once('SIGINT', end);
   if (options.runId === null) process.once('SIGTERM', end);
   if (options.tls === null && !listener.isLocal) {
     const at = nameAddress(listener.address);
-    log.warn({}, `anyone who reaches ${at} may read and write: there are no certificates (--tls-cert, --tls-ca)`);
+    log.warn(
+      {},
+      `anyone who can connect to ${at} may read and write: no certificates are configured (--tls-cert, --tls-ca)`,
+    );
   }
-  if (!isGreeted) log.info({ origin: replica.origin(), port: listener.address.port }, 'replica listens');
+  if (!isGreeted) log.info({ origin: replica.origin(), port: listener.address.port }, 'replica is listening');
   return { listener, metadr, postgres, resqlite, baristaSql };
 }
 

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 
-/** Returns the version of the package that has this file, as source or built. */
+/** Returns the package version, whether this file runs from source or built. */
 export function version(): string {
   for (const up of ['../../', '../../../']) {
     try {
@@ -8,7 +8,7 @@ export function version(): string {
       const manifest: unknown = JSON.parse(text);
       if (typeof manifest === 'object' && manifest !== null && 'version' in manifest) return String(manifest.version);
     } catch {
-      // The file may be one folder further up.
+      // The file may be one directory further up.
     }
   }
   return 'unknown';

@@ -13,17 +13,17 @@ import { timeText } from './signer.js';
 import { subjectOf } from './subject.js';
 
 const DAY_MS = 24 * 3_600_000;
-/** The least time for which an authority is valid. */
+/** The minimum validity period of a CA. */
 const AUTHORITY_DAYS_MIN = 3_650;
 
-/** A holder of a certificate that is no authority. */
+/** A certificate holder other than a CA. */
 export type Member = Holder & { readonly kind: 'replica' | 'user' };
 
-/** Makes an authority in a folder, and certificates of the members. Leaves everything as it was if that fails. */
+/** Creates a CA and the members' certificates in a directory. On failure, nothing is changed. */
 export function initFolder(folder: string, cluster: string, members: readonly Member[], days: number): void {
   if (existsSync(join(folder, `${AUTHORITY}.crt`))) {
-    const advice = 'Add certificates to it with `barista certs add`, or name another folder.';
-    throw new BaristaError('ERR_OPTION', `${folder} has an authority already, and nothing is overwritten`, { advice });
+    const advice = 'Add certificates with `barista certs add`, or choose another directory.';
+    throw new BaristaError('ERR_OPTION', `${folder} already contains a CA; nothing was overwritten`, { advice });
   }
   const holder = { kind: 'authority', name: `${cluster} authority` } as const;
   const authority = issue(cluster, holder, endOf(Math.max(days, AUTHORITY_DAYS_MIN)), null);
@@ -31,12 +31,12 @@ export function initFolder(folder: string, cluster: string, members: readonly Me
   writeAll(folder, [[AUTHORITY, authority], ...issued]);
 }
 
-/** Adds the certificate of a member to a folder with an authority. Returns the cluster that the authority is for. */
+/** Adds a member's certificate to a directory with a CA. Returns the CA's cluster name. */
 export function addToFolder(folder: string, member: Member, days: number): string {
   const authority = authorityIn(folder);
   const { cluster } = subjectOf(authority.certificate);
   if (cluster === null)
-    throw new BaristaError('ERR_OPTION', `the subject of ${folder}/${AUTHORITY}.crt names no cluster (O)`);
+    throw new BaristaError('ERR_OPTION', `the subject of ${folder}/${AUTHORITY}.crt has no cluster name (O)`);
   writeAll(folder, [[nameOf(member), issue(cluster, member, endOf(days), authority)]], authority.intermediates);
   return cluster;
 }
@@ -49,9 +49,12 @@ function endOf(days: number): number {
   return Date.now() + days * DAY_MS;
 }
 
-/** The authority whose key is in a folder. */
+/** A CA whose key is in a directory. */
 export interface Authority extends Issued {
-  /** The certificates that must accompany one that it issues: none for a root, else its own and those below the root. */
+  /**
+   * The certificates that must accompany one it issues: none for a root, otherwise its own chain up to the root,
+   * exclusive.
+   */
   readonly intermediates: readonly X509Certificate[];
   /** Every certificate in its ca.crt. */
   readonly trusted: readonly X509Certificate[];
@@ -66,12 +69,12 @@ export function authorityIn(folder: string): Authority {
     const ends = Date.parse(certificate.validTo);
     if (ends < Date.now()) {
       const advice = `Renew it with the same key, and copy ca.crt to every machine. For a root: openssl x509 -in ca.crt -signkey ca.key -days ${AUTHORITY_DAYS_MIN}`;
-      throw new BaristaError('ERR_OPTION', `the authority in ${folder} expired on ${timeText(ends)}`, { advice });
+      throw new BaristaError('ERR_OPTION', `the CA in ${folder} expired on ${timeText(ends)}`, { advice });
     }
     return { certificate, key, intermediates: isRoot(certificate) ? [] : chainFrom(certificate, trusted), trusted };
   }
-  const advice = 'Name the folder that `barista certs init` made, with the key of its authority.';
-  throw new BaristaError('ERR_OPTION', `${keyPath} is not the key of ${AUTHORITY}.crt beside it`, { advice });
+  const advice = 'Specify the directory created by `barista certs init`, which contains the CA key.';
+  throw new BaristaError('ERR_OPTION', `${keyPath} does not match ${AUTHORITY}.crt in the same directory`, { advice });
 }
 
 function read(path: string): ReturnType<typeof readPem> {
@@ -82,7 +85,7 @@ function read(path: string): ReturnType<typeof readPem> {
   }
 }
 
-/** Writes certificates and keys. Overwrites nothing, and leaves nothing if one of the files cannot be written. */
+/** Writes certificates and keys. Never overwrites a file, and removes its own files if one cannot be written. */
 function writeAll(
   folder: string,
   all: readonly (readonly [name: string, issued: Issued])[],
@@ -94,14 +97,14 @@ function writeAll(
   ]);
   const there = files.find(({ path }) => existsSync(path));
   if (there !== undefined) {
-    const advice = 'Move it and its key away if you want to replace them.';
-    throw new BaristaError('ERR_OPTION', `${there.path} is there already, and nothing is overwritten`, { advice });
+    const advice = 'To replace the certificate, first move it and its key elsewhere.';
+    throw new BaristaError('ERR_OPTION', `${there.path} already exists; nothing was overwritten`, { advice });
   }
   const written: string[] = [];
   try {
     if (!isFolder(folder)) mkdirSync(folder, { mode: 0o700 });
     for (const { path, text, mode } of files) {
-      // `wx` refuses a file that another process has made meanwhile.
+      // `wx` fails if another process has created the file meanwhile.
       writeFileSync(path, text, { mode, flag: 'wx' });
       written.push(path);
     }

@@ -21,8 +21,8 @@ export function isRoot(certificate: X509Certificate): boolean {
 }
 
 /**
- * Returns the issuers of the first certificate of a chain, up to the root; null if none of them is a trusted authority.
- * The rest of the chain supplies intermediate authorities. The caller checks the validity periods.
+ * Returns the issuers of a chain's first certificate, up to the root; null if none of them is a trusted CA. The rest of
+ * the chain supplies intermediate CAs. The caller checks the validity periods.
  */
 export function issuersOf(
   [own, ...intermediates]: readonly X509Certificate[],

@@ -4,7 +4,7 @@ import { type Credentials, filesOf, loadCredentials } from './credentials.js';
 import { statsOf } from './folder.js';
 import type { TlsOptions } from './options.js';
 
-/** Certificates that are read again when their files change. */
+/** Certificates that are reloaded when their files change. */
 export class CredentialFiles {
   readonly #options: TlsOptions;
   readonly #log: Log;
@@ -13,7 +13,7 @@ export class CredentialFiles {
   #version: string;
   #onChange: () => void = () => undefined;
 
-  /** Throws ERR_OPTION if the files are wrong. */
+  /** Throws ERR_OPTION if the files are invalid. */
   constructor(options: TlsOptions, log: Log = SILENT_LOG) {
     this.#options = options;
     this.#log = log;
@@ -32,23 +32,23 @@ export class CredentialFiles {
     this.current();
   }
 
-  /** Returns the certificates for a new connection. While changed files cannot be used, they are those from before. */
+  /** Returns the certificates for a new connection. If the changed files are invalid, the previous ones stay in use. */
   current(): Credentials {
     const version = versionOf(this.#options);
     if (version === this.#version) return this.#credentials;
     this.#version = version;
     try {
       this.#credentials = loadCredentials(this.#options);
-      this.#log.info({}, 'the certificates have changed; new connections use them');
+      this.#log.info({}, 'reloaded the certificates; new connections use them');
       this.#onChange();
     } catch (thrown) {
-      this.#log.warn({}, `the certificates have changed, and those from before stay in use: ${messageOf(thrown)}`);
+      this.#log.warn({}, `cannot reload the changed certificates; the previous ones stay in use: ${messageOf(thrown)}`);
     }
     return this.#credentials;
   }
 }
 
-/** Identifies the content of the files, without reading it. A pipe can be read only once, and does not count. */
+/** Fingerprints the files by their metadata. A pipe can be read only once, so it never counts as changed. */
 function versionOf(options: TlsOptions): string {
   return filesOf(options)
     .map((path) => {

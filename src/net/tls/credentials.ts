@@ -11,28 +11,28 @@ import type { TlsOptions } from './options.js';
 import { type PemFile, readPem } from './pem.js';
 import { distinguished, holderOf } from './subject.js';
 
-/** Certificates as they were read at one time. */
+/** A loaded set of certificates. */
 export interface Credentials {
-  /** The certificate that is shown; null: none. */
+  /** The certificate to present; null if none. */
   readonly own: X509Certificate | null;
   readonly authorities: readonly X509Certificate[];
-  /** The authorities that may sign permissions: the trusted ones, and the intermediate ones that issued `own`. */
+  /** The CAs that may sign permissions: the trusted ones, and the intermediates that issued `own`. */
   readonly signers: readonly X509Certificate[];
-  /** Names the source of the authorities, for messages. */
+  /** The source of the trusted CAs, for messages. */
   readonly authorityFile: string;
-  /** The same for a server, which makes its own context. */
+  /** The PEM data, for a server that creates its own context. */
   readonly pem: { readonly ca: string[]; readonly cert?: string; readonly key?: string };
   readonly context: SecureContext;
   /** When `own` or one of its issuers expires, in Unix milliseconds. */
   readonly ends: number;
 }
 
-/** The largest file that is read. A system's list of authorities takes a fifth of it. */
+/** The maximum file size. A system's CA bundle is about a fifth of it. */
 export const FILE_BYTES_MAX = 1024 * 1024;
 
 const isPem = (text: string): boolean => text.includes('-----BEGIN');
 
-/** The paths of the files that the options name, to see when one changes. */
+/** The paths of the files that the options refer to, for change detection. */
 export function filesOf(options: TlsOptions): readonly string[] {
   const paths = [options.cert, keyFileOf(options), authorityFileOf(options)].filter(
     (path) => path !== undefined && !isPem(path),
@@ -40,13 +40,14 @@ export function filesOf(options: TlsOptions): readonly string[] {
   return [...new Set(paths as readonly string[])];
 }
 
-/** Reads the certificates. Throws ERR_OPTION with the file that is wrong, and what it holds. */
+/** Loads the certificates. Throws ERR_OPTION with the invalid file and a description of its content. */
 export function loadCredentials(options: TlsOptions): Credentials {
   checkTexts(options);
   const { cert } = options;
   const shown = cert === undefined ? null : loadShown({ ...options, cert });
   const ca = authorityFileOf(options);
-  if (ca === undefined) throw wrong('certificates need that of their authority beside them', 'ca');
+  if (ca === undefined)
+    throw wrong('no CA certificate was specified, and there is no ca.crt next to the certificate', 'ca');
   const now = Date.now();
   const authorities = renewalsFirst(authoritiesIn(read(ca, 'ca'), nameOf(ca, 'ca')), now);
   const pem = {
@@ -69,28 +70,25 @@ export function loadCredentials(options: TlsOptions): Credentials {
 function checkTexts(options: TlsOptions): void {
   for (const [name, value] of Object.entries(options)) {
     if (typeof value === 'string' || value === undefined) continue;
-    throw wrong(
-      `${name} is the path of a file, or PEM as text, and not ${value === null ? value : typeof value}`,
-      'ca',
-    );
+    throw wrong(`${name} must be a file path or a PEM string, not ${value === null ? value : typeof value}`, 'ca');
   }
 }
 
-/** The key of an option, or the one that lies beside the certificate. */
+/** The `key` option, or the key file next to the certificate. */
 function keyFileOf({ cert, key }: TlsOptions): string | undefined {
   if (key !== undefined || cert === undefined || isPem(cert)) return key;
   const beside = `${cert.replace(/\.(?:crt|cer|pem|der)$/i, '')}.key`;
   return existsSync(beside) ? beside : undefined;
 }
 
-/** The certificates of the authority: an option, or those that lie beside the certificate. */
+/** The `ca` option, or the ca.crt next to the certificate. */
 export function authorityFileOf({ cert, ca }: TlsOptions): string | undefined {
   if (ca !== undefined || cert === undefined || isPem(cert)) return ca;
   const beside = join(dirname(cert), `${AUTHORITY}.crt`);
   return existsSync(beside) ? beside : undefined;
 }
 
-/** Reads a certificate with its issuers, and its private key. Throws ERR_OPTION with what is wrong. */
+/** Loads a certificate with its chain and private key. Throws ERR_OPTION if they are invalid. */
 export function loadShown(options: TlsOptions & { readonly cert: string }): {
   readonly chain: readonly X509Certificate[];
   readonly key: KeyObject;
@@ -98,19 +96,19 @@ export function loadShown(options: TlsOptions & { readonly cert: string }): {
   checkTexts(options);
   const { cert } = options;
   if (!isPem(cert) && isFolder(cert)) {
-    throw wrong(`${cert} is a folder, where the file of a certificate is due`, 'cert');
+    throw wrong(`${cert} is a directory, not a certificate file`, 'cert');
   }
   const key = keyFileOf(options);
   const where = nameOf(cert, 'cert');
   const file = read(cert, 'cert');
-  if (file.certificates.length === 0) throw wrong(`${where} holds ${file.holds}, where a certificate is due`, 'cert');
+  if (file.certificates.length === 0) throw wrong(`${where} contains ${file.holds}; expected a certificate`, 'cert');
   const keyFile = key === undefined ? file : read(key, 'key');
   const keyWhere = key === undefined ? where : nameOf(key, 'key');
   if (keyFile.keys.length === 0) {
     const missing =
       key === undefined
-        ? `${where} holds ${file.holds} and no private key`
-        : `${keyWhere} holds ${keyFile.holds}, where a private key is due`;
+        ? `${where} contains ${file.holds} but no private key`
+        : `${keyWhere} contains ${keyFile.holds}; expected a private key`;
     throw wrong(missing, 'key');
   }
   const now = Date.now();
@@ -120,10 +118,10 @@ export function loadShown(options: TlsOptions & { readonly cert: string }): {
     if (fitting !== undefined) return { chain: chainFrom(own, renewalsFirst(file.certificates, now)), key: fitting };
   }
   const [first] = file.certificates as [X509Certificate];
-  throw wrong(`the key in ${keyWhere} does not belong to the certificate of ${holderOf(first)} in ${where}`, 'key');
+  throw wrong(`the key in ${keyWhere} does not match the certificate of ${holderOf(first)} in ${where}`, 'key');
 }
 
-/** The certificate and its issuers, without the authority at the end, which the other side has. */
+/** The certificate and its issuers, without the root, which the peer already has. */
 export function chainFrom(own: X509Certificate, among: readonly X509Certificate[]): readonly X509Certificate[] {
   const chain = [own];
   for (let last = own; ; ) {
@@ -135,20 +133,19 @@ export function chainFrom(own: X509Certificate, among: readonly X509Certificate[
 }
 
 function authoritiesIn({ certificates, holds }: PemFile, where: string): readonly X509Certificate[] {
-  if (certificates.length === 0)
-    throw wrong(`${where} holds ${holds}, where the certificate of an authority is due`, 'ca');
+  if (certificates.length === 0) throw wrong(`${where} contains ${holds}; expected a CA certificate`, 'ca');
   const other = certificates.find(({ ca }) => !ca);
   if (other === undefined) return certificates;
   throw wrong(
-    `${where} holds the certificate of ${holderOf(other)}, which is no authority; "${distinguished(other.issuer)}" issued it`,
+    `${where} contains the certificate of ${holderOf(other)}, which is not a CA; it was issued by "${distinguished(other.issuer)}"`,
     'ca',
   );
 }
 
 const ADVICE = {
-  ca: 'Name the file of the authority that issued the certificates, as `barista certs init` makes it: ca.crt.',
-  cert: 'Name the file of a certificate, as `barista certs init` makes it: replica-1.crt or user-alice.crt.',
-  key: 'Name the private key that was made with the certificate.',
+  ca: 'Specify the certificate of the issuing CA: the ca.crt created by `barista certs init`.',
+  cert: 'Specify a certificate file created by `barista certs init`, such as replica-1.crt or user-alice.crt.',
+  key: 'Specify the private key that belongs to the certificate.',
 } as const;
 
 function wrong(message: string, option: keyof typeof ADVICE): BaristaError {

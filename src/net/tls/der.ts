@@ -12,7 +12,7 @@ const SET = 0x31;
 
 export const TRUE: Buffer = Buffer.from([0x01, 0x01, 0xff]);
 
-/** An element with this tag, whose content is the parts together. */
+/** An element with this tag, whose content is the concatenated parts. */
 export function element(tag: number, ...parts: readonly Uint8Array[]): Buffer {
   const content = Buffer.concat(parts);
   const length: number[] = [];
@@ -26,10 +26,10 @@ export const set = (...parts: readonly Uint8Array[]): Buffer => element(SET, ...
 export const octets = (content: Uint8Array): Buffer => element(OCTET_STRING, content);
 export const text = (value: string): Buffer => element(UTF8_STRING, Buffer.from(value));
 
-/** A whole number from its bytes, the highest first. The first must be 1 to 127. */
+/** An integer from its big-endian bytes. The first must be 1 to 127. */
 export const integer = (...bytes: readonly number[]): Buffer => element(INTEGER, Buffer.from(bytes));
 
-/** Bits, of which the last `unused` do not count. */
+/** A bit string whose last `unused` bits are padding. */
 export const bits = (content: Uint8Array, unused = 0): Buffer => element(BIT_STRING, Buffer.from([unused]), content);
 
 /** An object identifier such as `2.5.4.3`. */
@@ -44,7 +44,7 @@ export function identifier(dotted: string): Buffer {
   return element(OBJECT_IDENTIFIER, Buffer.from(bytes));
 }
 
-/** A time to the second. X.509 wants two digits for years before 2050, and four after. */
+/** A time with second precision. X.509 requires two-digit years before 2050, and four digits from then on. */
 export function time(ms: number): Buffer {
   const digits = `${new Date(ms).toISOString().replaceAll(/[-:T]|\.\d+Z/g, '')}Z`;
   return digits < '2050'

@@ -4,18 +4,18 @@ import { BaristaError } from '../../base/errors.js';
 import type { TlsOptions } from './options.js';
 
 /*
- * A folder of certificates, as `barista certs init` makes it: ca.crt, replica-ID.crt and user-NAME.crt, each with its
- * private key beside it in a file that ends in .key.
+ * A certificate directory, as created by `barista certs init`: ca.crt, replica-ID.crt and user-NAME.crt, each with its
+ * private key in a .key file of the same name.
  */
 
 export const AUTHORITY = 'ca';
 
-/** Returns the name of a certificate's file, without its ending. An id may have characters that a file name may not. */
+/** Returns a certificate's file name without the extension, escaping characters that file names do not allow. */
 export function fileNameOf(kind: 'replica' | 'user', name: string): string {
   return `${kind}-${encodeURIComponent(name).replaceAll('*', '%2A')}`;
 }
 
-/** Returns what the system says of a path; null if it says nothing, also since it may not or since this is no path. */
+/** `statSync`, but null on any error, including denied access and an invalid path. */
 export function statsOf(path: string): Stats | null {
   try {
     return statSync(path);
@@ -29,7 +29,7 @@ export function isFolder(path: string): boolean {
 }
 
 /**
- * Returns the options for one replica. Where `cert` is a folder, the replica's certificate in it is taken. Throws
+ * Returns the options for one replica. If `cert` is a directory, selects the replica's certificate in it. Throws
  * ERR_OPTION if there is none.
  */
 export function optionsOfReplica(options: TlsOptions, id: string): TlsOptions {
@@ -37,6 +37,6 @@ export function optionsOfReplica(options: TlsOptions, id: string): TlsOptions {
   if (cert === undefined || !isFolder(cert)) return options;
   const own = join(cert, `${fileNameOf('replica', id)}.crt`);
   if (existsSync(own)) return { ...options, cert: own };
-  const advice = `Make it: barista certs add ${cert} replica ${id}`;
-  throw new BaristaError('ERR_OPTION', `${cert} has no certificate of replica ${id}`, { advice });
+  const advice = `Create it: barista certs add ${cert} replica ${id}`;
+  throw new BaristaError('ERR_OPTION', `${cert} has no certificate for replica ${id}`, { advice });
 }

@@ -16,16 +16,16 @@ export interface Issued {
   readonly key: KeyObject;
 }
 
-/** The holder of a certificate: `OU` and `CN` of its subject. An authority has only the latter. */
+/** The holder of a certificate: `OU` and `CN` of its subject. A CA has only the latter. */
 export interface Holder {
   readonly kind: 'replica' | 'user' | 'authority';
   readonly name: string;
 }
 
-/** The time from which on a certificate is valid, in milliseconds before it is made, for machines whose clock is behind. */
+/** How far a certificate is backdated, for machines whose clock is behind. */
 const BEGINS_EARLIER_MS = 24 * 3_600_000;
 
-/** How keys of each type sign, with SHA-256. */
+/** The SHA-256 signature algorithm for each key type. */
 const ALGORITHMS: Readonly<Record<string, Buffer>> = {
   ec: sequence(identifier('1.2.840.10045.4.3.2')),
   rsa: sequence(identifier('1.2.840.113549.1.1.11'), element(0x05)),
@@ -35,8 +35,8 @@ const SERVER = identifier('1.3.6.1.5.5.7.3.1');
 const CLIENT = identifier('1.3.6.1.5.5.7.3.2');
 
 /**
- * Makes a key (ECDSA, P-256) and its certificate (RFC 5280), valid up to `until`. `authority` signs it, unless it is the
- * certificate of an authority, which signs itself.
+ * Creates a key (ECDSA, P-256) and a certificate (RFC 5280) valid until `until`. It is signed by `authority`, or
+ * self-signed if that is null.
  */
 export function issue(cluster: string, holder: Holder, until: number, authority: Issued | null): Issued {
   const { privateKey: key, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
@@ -46,7 +46,7 @@ export function issue(cluster: string, holder: Holder, until: number, authority:
   const issuer = signer.certificate === null ? own : subjectOf(signer.certificate);
   const algorithm = ALGORITHMS[signer.key.asymmetricKeyType ?? ''];
   if (algorithm === undefined) {
-    const message = `the key of the authority is of type ${signer.key.asymmetricKeyType}, where ec and rsa can sign`;
+    const message = `the CA key has type ${signer.key.asymmetricKeyType}; only ec and rsa are supported`;
     throw new BaristaError('ERR_OPTION', message);
   }
   const serial = randomBytes(16);
@@ -77,7 +77,7 @@ function extensions(kind: Holder['kind'], ownId: Buffer, issuerId: Buffer): read
   const isAuthority = kind === 'authority';
   const uses = kind === 'replica' ? [SERVER, CLIENT] : [CLIENT];
   return [
-    // Basic constraints: whether it may sign others.
+    // Basic constraints: whether it is a CA.
     sequence(identifier('2.5.29.19'), TRUE, octets(isAuthority ? sequence(TRUE) : sequence())),
     // Key usage: signing certificates and revocation lists, or signatures.
     sequence(
@@ -101,7 +101,7 @@ function idOf(key: KeyObject): Buffer {
     .digest();
 }
 
-/** The subject of a certificate as it stands there, so that the issuer's name is the same byte by byte. */
+/** The raw subject of a certificate, so that the issuer name matches byte for byte. */
 function subjectOf(certificate: X509Certificate): Buffer {
   // TBSCertificate: version, serial number, algorithm, issuer, validity, subject.
   const { raw } = certificate;

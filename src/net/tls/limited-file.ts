@@ -26,5 +26,5 @@ export function readLimited(path: string, bytesMax: number): Buffer {
 
 export function fileTooLarge(path: string, bytesMax: number): BaristaError {
   const message = `${path} is larger than ${bytesMax} bytes, the limit for this kind of file`;
-  return new BaristaError('ERR_OPTION', message, { advice: 'Check that it is the file that you mean.' });
+  return new BaristaError('ERR_OPTION', message, { advice: 'Check that this is the intended file.' });
 }

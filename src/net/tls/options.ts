@@ -1,16 +1,16 @@
-/** Each is the path of a file, or PEM itself. */
+/** Certificates for TLS. Each option is a file path or a PEM string. */
 export interface TlsOptions {
-  /** The certificate, with those between it and the authority, in any order. Absent: none is shown. */
+  /** The certificate and any intermediate CAs, in any order. Default: no certificate is presented. */
   readonly cert?: string;
-  /** Its private key. Absent: the key is in the file of the certificate, or beside it as NAME.key. */
+  /** The private key. Default: the key in the certificate's file, or in NAME.key next to it. */
   readonly key?: string;
-  /** The certificates of the authorities that are trusted. Absent: those in ca.crt, beside the certificate. */
+  /** The trusted CA certificates. Default: ca.crt next to the certificate. */
   readonly ca?: string;
 }
 
-/** The certificates of a client. */
+/** The TLS credentials of a client. */
 export interface ClientTlsOptions extends TlsOptions {
-  /** The token of a user, as `barista user add` prints it, in place of a certificate. */
+  /** A user's token, as printed by `barista user add`, to authenticate without a certificate. */
   readonly token?: string;
 }
 

@@ -6,16 +6,16 @@ import { systemCodeOf } from '../../base/file-error.js';
 export interface PemFile {
   readonly certificates: readonly X509Certificate[];
   readonly keys: readonly KeyObject[];
-  /** Says in words what the file holds, for messages. */
+  /** Describes the content, for messages. */
   readonly holds: string;
 }
 
-/** The content of a block may have single hyphens: an encrypted key in the traditional form has headers with them. */
+/** A block may contain single hyphens: the headers of a traditional encrypted key have them. */
 const BLOCK = /-----BEGIN ([^-\r\n]+)-----([^-]*(?:-[^-]+){0,16})-----END \1-----/g;
 
 /**
- * Reads certificates and keys, as PEM or DER. PEM may have line ends of any kind, a byte-order mark, UTF-16, indented
- * lines, and text around its blocks. `file` names the source in errors.
+ * Reads certificates and keys, as PEM or DER. PEM may have any line endings, a byte-order mark, UTF-16, indented lines,
+ * and text around its blocks. `file` names the source in errors.
  */
 export function readPem(bytes: Buffer, file: string): PemFile {
   // A DER file begins with a sequence.
@@ -31,8 +31,8 @@ export function readPem(bytes: Buffer, file: string): PemFile {
       else if (label !== 'EC PARAMETERS') others.push(`a ${label.toLowerCase()}`);
     } catch (thrown) {
       if (thrown instanceof BaristaError) throw thrown;
-      const message = `${file} holds a ${label.toLowerCase()} that cannot be read: ${messageOf(thrown)}`;
-      throw new BaristaError('ERR_OPTION', message, { cause: thrown, advice: 'Copy the file again, whole.' });
+      const message = `${file} contains an unreadable ${label.toLowerCase()}: ${messageOf(thrown)}`;
+      throw new BaristaError('ERR_OPTION', message, { cause: thrown, advice: 'Copy the complete file again.' });
     }
   }
   return { certificates, keys, holds: described(bytes, certificates, keys, others) };
@@ -69,14 +69,14 @@ function textOf(bytes: Buffer): string {
   return bytes.toString('latin1');
 }
 
-/** The block as every reader takes it. */
+/** Normalizes a block, so that every parser accepts it. */
 function block(label: string, content: string): string {
   const lines = content.split(/\r\n|\r|\n/).map((line) => line.trim());
   return [`-----BEGIN ${label}-----`, ...lines.filter((line) => line !== ''), `-----END ${label}-----`, ''].join('\n');
 }
 
 function encrypted(file: string): BaristaError {
-  const advice = `Take the passphrase away, and guard the file: openssl pkey -in ${file} -out plain.key`;
+  const advice = `Remove the passphrase, and protect the file instead: openssl pkey -in ${file} -out plain.key`;
   return new BaristaError('ERR_OPTION', `the key in ${file} is encrypted with a passphrase`, { advice });
 }
 
@@ -92,5 +92,5 @@ function described(
     parts.unshift(certificates.length === 1 ? 'a certificate' : `${certificates.length} certificates`);
   if (parts.length > 0) return parts.join(' and ');
   if (bytes.length === 0) return 'nothing';
-  return textOf(bytes).includes('-----BEGIN') ? 'a part of PEM, which is cut off' : 'no PEM';
+  return textOf(bytes).includes('-----BEGIN') ? 'truncated PEM data' : 'no PEM data';
 }

@@ -5,11 +5,9 @@ import { type Credentials, loadShown } from './credentials.js';
 import type { TlsOptions } from './options.js';
 import { distinguished, holderOf, type Subject, subjectOf } from './subject.js';
 
-/*
- * Holders of certificates who sign files. There is no connection, so OpenSSL checks no chain here.
- */
+/* Signers of files. There is no TLS connection, so the chain is verified here instead of by OpenSSL. */
 
-/** A certificate, the ones between it and the authority, and its private key. */
+/** A certificate with its intermediate CAs and its private key. */
 export interface Signer {
   readonly chain: readonly X509Certificate[];
   readonly key: KeyObject;
@@ -17,21 +15,21 @@ export interface Signer {
 
 export type SignerName = NonNullable<Subject['principal']>;
 
-/** The most certificates between that of a signer and the authority, itself included. */
+/** The maximum length of a signer's chain, including its own certificate. */
 export const CHAIN_MAX = 8;
 
-/** Reads the certificate of a signer. Throws ERR_OPTION if nobody would accept its signatures. */
+/** Loads a signer's certificate. Throws ERR_OPTION if its signatures would be rejected. */
 export function loadSigner(options: Pick<TlsOptions, 'cert' | 'key'>, now: number): Signer {
   const { cert } = options;
-  if (cert === undefined) throw new BaristaError('ERR_OPTION', 'to sign takes a certificate: cert');
+  if (cert === undefined) throw new BaristaError('ERR_OPTION', 'signing requires a certificate (option cert)');
   const signer = loadShown({ ...options, cert });
   const [own] = signer.chain as [X509Certificate];
   const wrong = subjectOf(own).principal === null ? 'names neither a replica nor a user' : wrongTime(own, now);
   if (wrong === null) return signer;
-  throw new BaristaError('ERR_OPTION', `nobody takes a signature of ${holderOf(own)}: the certificate ${wrong}`);
+  throw new BaristaError('ERR_OPTION', `cannot sign as ${holderOf(own)}: the certificate ${wrong}`);
 }
 
-/** Says why a signer's certificate is not accepted; null if it is. The authority must have issued it for the cluster. */
+/** Returns why a signer's certificate is rejected, or null. A trusted CA must have issued it for the cluster. */
 export function wrongSigner(
   chain: readonly X509Certificate[],
   cluster: string,
@@ -40,28 +38,30 @@ export function wrongSigner(
 ): string | null {
   const [own] = chain;
   if (own === undefined) return 'it has no certificate';
-  const whose = `the certificate of ${holderOf(own)}, who signed it,`;
+  const whose = `the signing certificate of ${holderOf(own)}`;
   const subject = subjectOf(own);
   if (subject.principal === null) return `${whose} names neither a replica nor a user`;
   const issuers = issuersOf(chain, authorities, now);
   if (issuers === null) {
     const trusted = authorities.map((one) => `"${distinguished(one.subject)}"`).join(', ');
     const issuer = `"${distinguished(own.issuer)}"`;
-    const other = trusted === issuer ? 'another authority of that name' : trusted;
-    return `${whose} comes from ${issuer}, and ${authorityFile} has ${other}`;
+    const other = trusted === issuer ? 'a different CA with the same name' : trusted;
+    return `${whose} was issued by ${issuer}, but ${authorityFile} contains ${other}`;
   }
   for (const one of [own, ...issuers]) {
     const wrong = wrongTime(one, now);
     if (wrong === null) continue;
     return one === own ? `${whose} ${wrong}` : `the certificate of "${distinguished(one.subject)}" ${wrong}`;
   }
-  return subject.cluster === cluster ? null : `${whose} is of cluster ${subject.cluster}, and the bundle of ${cluster}`;
+  return subject.cluster === cluster
+    ? null
+    : `${whose} is for cluster ${subject.cluster}, but the bundle is for ${cluster}`;
 }
 
 function wrongTime(certificate: X509Certificate, now: number): string | null {
   const [begins, ends] = [Date.parse(certificate.validFrom), Date.parse(certificate.validTo)];
-  if (now > ends) return `ended on ${timeText(ends)}`;
-  return now < begins ? `is not valid before ${timeText(begins)}, and this clock says ${timeText(now)}` : null;
+  if (now > ends) return `expired on ${timeText(ends)}`;
+  return now < begins ? `is not valid before ${timeText(begins)}, and the local time is ${timeText(now)}` : null;
 }
 
 export function timeText(ms: number): string {

@@ -1,8 +1,7 @@
 import { type KeyObject, sign, verify } from 'node:crypto';
 
 /*
- * Signatures with the keys of certificates. `purpose` stands before the signed content, so that a signature means
- * nothing elsewhere.
+ * Signs with a certificate's key. `purpose` prefixes the content, so that a signature is not valid in another context.
  */
 
 export function signWith(key: KeyObject, purpose: string, content: string | Uint8Array): Uint8Array {
@@ -18,7 +17,7 @@ export function isSignedWith(
   try {
     return verify(algorithmOf(publicKey), signedBytes(purpose, content), publicKey, signature);
   } catch {
-    // A signature of another length than the key makes.
+    // The signature has the wrong length for the key.
     return false;
   }
 }

@@ -2,7 +2,7 @@ import type { X509Certificate } from 'node:crypto';
 import type { Principal } from '../../base/principal.js';
 import { printable } from '../../base/printable.js';
 
-/** The parts of a certificate's subject that say who holds it. */
+/** The identity in a certificate's subject. */
 export interface Subject {
   readonly cluster: string | null;
   /** Null if the certificate names neither a replica nor a user. */
@@ -12,7 +12,7 @@ export interface Subject {
 /** Reads `O=<cluster>, OU=replica|user, CN=<replica id or user name>`. */
 export function subjectOf(certificate: X509Certificate): Subject {
   const { O, OU, CN } = certificate.toLegacyObject().subject as unknown as Readonly<Record<string, unknown>>;
-  // A part that occurs several times is an array, which could mean one or the other.
+  // A repeated attribute is an array. It is ambiguous, and so ignored.
   const cluster = typeof O === 'string' ? O : null;
   if (typeof CN !== 'string') return { cluster, principal: null };
   if (OU === 'replica') return { cluster, principal: { kind: 'replica', id: CN } };
@@ -26,7 +26,7 @@ export function holderOf(certificate: X509Certificate): string {
   return printable(principal.kind === 'replica' ? `replica ${principal.id}` : `user ${principal.name}`);
 }
 
-/** Writes a name such as `O=shop, CN=shop authority` in one line. */
+/** Formats a distinguished name on one line: `O=shop, CN=shop authority`. */
 export function distinguished(name: string): string {
   return printable(name.split('\n').join(', '));
 }

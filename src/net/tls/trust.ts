@@ -8,13 +8,11 @@ import type { Credentials } from './credentials.js';
 import { timeText } from './signer.js';
 import { distinguished, holderOf, subjectOf } from './subject.js';
 
-const INTERMEDIATE_HINT = ' If an intermediate authority issued the certificate, append that one to its file.';
+const INTERMEDIATE_HINT =
+  " If an intermediate CA issued the certificate, append that CA's certificate to the same file.";
 const NOBODY: Principal = { kind: 'nobody' };
 
-/**
- * Returns the party at the other end of a connection to this server. `shown` is its certificate, if it has one. Throws
- * ERR_TLS if that is refused.
- */
+/** Authenticates the client of a connection by its certificate `shown`, if any. Throws ERR_TLS if that is rejected. */
 export function principalOf(
   socket: TLSSocket,
   shown: X509Certificate | undefined,
@@ -28,8 +26,8 @@ export function principalOf(
 }
 
 /**
- * Throws ERR_TLS unless the server at the other end is a replica of the authority. `shown` is its certificate, which in
- * a session that is resumed is the one from its beginning. `expected` is the id that it must name; null accepts any.
+ * Throws ERR_TLS unless the server is a replica certified by a trusted CA. `shown` is its certificate; for a resumed
+ * session, that of the original handshake. `expected` is the id that it must name; null accepts any.
  */
 export function checkServer(
   socket: TLSSocket,
@@ -39,28 +37,28 @@ export function checkServer(
   now: number,
 ): void {
   if (shown === undefined)
-    throw refusal('the server shows no certificate', 'Check the address: it must be that of a replica.');
-  // The purpose of a user's certificate is wrong for a server, which says less than its name.
+    throw refusal('the server presented no certificate', 'Check that the address belongs to a replica.');
+  // Check this first: OpenSSL would only report a wrong purpose for a user's certificate, which is less helpful.
   const { principal } = subjectOf(shown);
   if (principal?.kind === 'user') {
-    const message = `it shows the certificate of ${holderOf(shown)}, where that of a replica is due`;
+    const message = `it presented the certificate of ${holderOf(shown)}, not that of a replica`;
     throw refusal(
       message,
-      'Start the server with the certificate of its replica: `barista certs add DIR replica ID` makes one.',
+      'Start the server with its replica certificate; `barista certs add DIR replica ID` creates one.',
     );
   }
   checkCertificate(shown, errorOf(socket), credentials, now);
   const found = namedBy(shown);
   const id = found.kind === 'replica' ? givenNameOf(found.id as ReplicaId) : null;
   if (expected === null || id === givenNameOf(expected as ReplicaId)) return;
-  const message = `it has the certificate of ${holderOf(shown)}, not of replica ${expected}`;
+  const message = `it presented the certificate of ${holderOf(shown)}, not of replica ${expected}`;
   throw refusal(
     message,
-    `Go to the address of ${expected}, or start the server there with the certificate of ${expected}.`,
+    `Connect to the address of ${expected}, or start that server with the certificate of ${expected}.`,
   );
 }
 
-/** Throws unless the authority issued the certificate, for this cluster and this time. */
+/** Throws unless the certificate is from a trusted CA, for this cluster, and currently valid. */
 function checkCertificate(shown: X509Certificate, error: string | null, credentials: Credentials, now: number): void {
   const { own, authorities, authorityFile } = credentials;
   const checker = own === null ? 'this machine' : holderOf(own);
@@ -70,36 +68,36 @@ function checkCertificate(shown: X509Certificate, error: string | null, credenti
   const isSound = error === null && [...chain, ...authorities].every((one) => isValidAt(one, now));
   const issuers = isSound ? [] : issuersOf(chain, authorities, now);
   for (const one of [shown, ...(issuers ?? [])]) {
-    const whose = one === shown ? holderOf(one) : `the authority "${distinguished(one.subject)}"`;
+    const whose = one === shown ? holderOf(one) : `CA "${distinguished(one.subject)}"`;
     if (now < Date.parse(one.validFrom)) {
       const message = `the certificate of ${whose} is not valid before ${timeText(Date.parse(one.validFrom))}, and ${clock}`;
-      throw refusal(message, 'Set that clock, which is probably behind.');
+      throw refusal(message, 'Correct that clock: it is probably behind.');
     }
     if (now > Date.parse(one.validTo)) {
-      const message = `the certificate of ${whose} ended on ${timeText(Date.parse(one.validTo))}, and ${clock}`;
-      throw refusal(message, 'Replace the certificate, or set that clock if it is ahead.');
+      const message = `the certificate of ${whose} expired on ${timeText(Date.parse(one.validTo))}, and ${clock}`;
+      throw refusal(message, 'Replace the certificate, or correct that clock if it is ahead.');
     }
   }
   if (error !== null) {
     const trusted = authorities.map(({ subject }) => `"${distinguished(subject)}"`).join(', ');
     const top = issuers?.at(-1);
     if (top !== undefined && !isRoot(top)) {
-      const message = `${authorityFile} of ${checker} has the intermediate authority "${distinguished(top.subject)}" without its root`;
+      const message = `${authorityFile} of ${checker} contains the intermediate CA "${distinguished(top.subject)}" without its root`;
       throw refusal(message, `Add the certificate of "${distinguished(top.issuer)}" to it.`);
     }
     const issuer = `"${distinguished(shown.issuer)}"`;
-    const whose = trusted === issuer ? 'another authority of that name' : trusted;
+    const whose = trusted === issuer ? 'a different CA with the same name' : trusted;
     const message =
       issuers === null
-        ? `the certificate of ${holderOf(shown)} comes from ${issuer}, and ${checker} trusts ${whose} (${authorityFile})`
+        ? `the certificate of ${holderOf(shown)} was issued by ${issuer}, but ${checker} trusts ${whose} (${authorityFile})`
         : `the certificate of ${holderOf(shown)} is not valid: ${error}`;
     const hint = issuers === null && trusted !== issuer ? INTERMEDIATE_HINT : '';
-    throw refusal(message, `Both sides need certificates of one authority, and its ca.crt.${hint}`);
+    throw refusal(message, `Both sides need certificates from the same CA, and its ca.crt.${hint}`);
   }
   const [theirs, ours] = [subjectOf(shown).cluster, own === null ? null : subjectOf(own).cluster];
   if (own !== null && theirs !== ours) {
-    const message = `the certificate of ${holderOf(shown)} is of cluster ${theirs}, and that of ${checker} of ${ours}`;
-    throw refusal(message, 'Certificates of one cluster have the same O in their subject.');
+    const message = `the certificate of ${holderOf(shown)} is for cluster ${theirs}, but that of ${checker} is for ${ours}`;
+    throw refusal(message, 'All certificates of a cluster must have the same O in their subject.');
   }
 }
 
@@ -107,15 +105,15 @@ function namedBy(shown: X509Certificate): Principal {
   const { principal } = subjectOf(shown);
   if (principal !== null) return principal;
   const message = `the certificate of ${holderOf(shown)} names neither a replica nor a user`;
-  throw refusal(message, 'Its subject must have OU=replica or OU=user, and as CN the id or the name.');
+  throw refusal(message, 'Its subject must have OU=replica or OU=user, and the ID or user name as CN.');
 }
 
-/** Returns the reason why OpenSSL does not accept the certificate; null if it does. */
+/** Returns OpenSSL's reason for rejecting the certificate, or null. */
 function errorOf({ authorized, authorizationError }: TLSSocket): string | null {
   return authorized ? null : String(authorizationError);
 }
 
-/** The advice is a part of the message, since the other side gets only that. */
+/** The advice is part of the message, because the peer receives only the message. */
 function refusal(message: string, advice: string): BaristaError {
   return new BaristaError('ERR_TLS', `${message}. ${advice}`);
 }

@@ -57,7 +57,7 @@ import { postgresState } from './postgres-codec.js';
 
 /* The messages of the services Tree and Group. */
 
-/** The most changes in one request, as in a batch of the key-value store. */
+/** The maximum number of changes in one request, as in a batch of the key-value store. */
 const CHANGES_MAX = 128;
 
 const space: Codec<Space> = enumeration<Space>('Space', { tree: ['TREE', 1], keys: ['KEYS', 2] });
@@ -140,7 +140,7 @@ const nodeChange: Codec<NodeChange> = unionOf<NodeChange>('NodeChange')
   .arm(3, 'put', writeNode('put'), (change): change is Of<'put'> => change.kind === 'put' && change.ttlMs === undefined)
   .arm(4, 'remove', removeNode, (change) => change.kind === 'remove')
   .arm(5, 'check', checkNode, (change) => change.kind === 'check')
-  // An arm, not a field of WriteNode: a member that does not know it must reject the change, not store the key for good.
+  // An arm, not a field of WriteNode: a member that does not know it must reject the change, not store the key forever.
   .arm(6, 'putExpiring', expiringKey, (change): change is Expiring => change.kind === 'put')
   .build();
 
@@ -157,7 +157,7 @@ export const changeRequest: Codec<AgreeOn<'change'>> = structOf<AgreeOn<'change'
   .required(6, 'budgetMs', milliseconds, (request) => request.budgetMs)
   .build((client, clientTime, answered, space, changes, budgetMs) => {
     if (changes.length < 1 || changes.length > CHANGES_MAX) {
-      throw malformed(`${changes.length} changes, where 1 to ${CHANGES_MAX} are allowed`);
+      throw malformed(`invalid number of changes: ${changes.length} (allowed: 1 to ${CHANGES_MAX})`);
     }
     return { client, clientTime, answered, action: { kind: 'change', space, changes }, budgetMs };
   });

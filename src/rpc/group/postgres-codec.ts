@@ -81,6 +81,6 @@ export const postgresCommand: Codec<PostgresCommand> = structOf<PostgresCommand>
   .optional(2, 'member', time, (command) => ('member' in command ? command.member : null))
   .build((action, member) => {
     if (action === 'pause' || action === 'resume') return { action };
-    if (member === null) throw malformed(`${action} without a member`);
+    if (member === null) throw malformed(`${action} requires a member`);
     return { action, member };
   });

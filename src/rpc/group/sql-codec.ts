@@ -13,11 +13,11 @@ import { bool, type Codec, enumeration, list, recordOf, required, type Shape, st
 import { bytes, clientId, key, keyPrefix, milliseconds, replicaId, time } from '../schema.js';
 
 /*
- * The messages of the service Sql. Values and answers pass through as the bytes that they are on the wire: only the
- * client and the database look into them.
+ * The messages of the service Sql. Values and results pass through as raw wire bytes: only the client and the database
+ * decode them.
  */
 
-/** The most bytes of a text of SQL. */
+/** The maximum size of an SQL string. */
 const TEXT_BYTES_MAX = 15 * 1024 * 1024;
 
 const text: Codec<string> = {
@@ -25,15 +25,15 @@ const text: Codec<string> = {
   wireType: WireType.string,
   read: (reader) => {
     const length = reader.length();
-    if (length > TEXT_BYTES_MAX) throw malformed(`${length} bytes of SQL, where ${TEXT_BYTES_MAX} are allowed`);
+    if (length > TEXT_BYTES_MAX) throw malformed(`SQL too long: ${length} bytes (limit ${TEXT_BYTES_MAX})`);
     const read = reader.text(length);
-    if (read === null) throw malformed('a text that is not UTF-8');
+    if (read === null) throw malformed('not valid UTF-8');
     return read;
   },
   write: (writer, value) => writer.text(value),
 };
 
-/** Passes a value on as it is, once its lengths are checked. */
+/** Passes a value through undecoded, after checking its lengths. */
 function asBytes({ shape, wireType }: Pick<Codec<unknown>, 'shape' | 'wireType'>): Codec<Uint8Array> {
   return {
     shape,
@@ -47,10 +47,10 @@ function asBytes({ shape, wireType }: Pick<Codec<unknown>, 'shape' | 'wireType'>
   };
 }
 
-/** A codec for its shape alone. */
+/** A codec that only provides a shape. */
 function shaped(shape: Shape, wireType: number): Codec<unknown> {
   const never = (): never => {
-    throw malformed('a value that is only passed on');
+    throw malformed('a pass-through value cannot be encoded or decoded');
   };
   return { shape, wireType, read: never, write: never };
 }
@@ -125,7 +125,9 @@ const readAt: Codec<SqlRequest['at']> = enumeration<SqlRequest['at']>('SqlReadAt
   here: ['HERE', 3],
 });
 
-/** The text that a member without sessions sees in a call that needs the state of one. It fails with this table name. */
+/**
+ * The SQL that a member without session support sees in a call that needs session state. It fails with this table name.
+ */
 const NEEDS_SESSIONS =
   'select * from "temporary tables and pragmas outside a transaction need Barista 0.2 on every member"';
 
@@ -140,7 +142,7 @@ const sqlSessionCall = structOf<SessionOnWire>('SqlSessionCall')
   .required(3, 'lastInsertRowid', text, ({ session }) => `${session.lastInsertRowid}`)
   .optional(4, 'text', text, (call) => (call.session.needsState ? call.text : null))
   .build((id, sequence, rowid, text) => {
-    if (!/^-?\d{1,19}$/.test(rowid)) throw malformed('a rowid that is not an integer');
+    if (!/^-?\d{1,19}$/.test(rowid)) throw malformed('the rowid is not an integer');
     const lastInsertRowid = BigInt.asIntN(64, BigInt(rowid));
     return { session: { id, sequence, lastInsertRowid, needsState: text !== null }, text: text ?? '' };
   });

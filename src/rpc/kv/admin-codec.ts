@@ -223,7 +223,7 @@ export const digestRequest: Codec<DigestRequest> = structOf<DigestRequest>('Dige
   .optional(6, 'details', bool, (request) => request.details || null)
   .build((after, upTo, ends, keysMax, asOf, details) => {
     if (ends.length < RANGES_MAX) return { after, upTo, ends, keysMax, asOf, details: details === true };
-    throw malformed(`${ends.length} ends of ranges, where ${RANGES_MAX - 1} are allowed`);
+    throw malformed(`too many range ends: ${ends.length} (limit ${RANGES_MAX - 1})`);
   });
 
 type Only = NonNullable<RangeDigest['only']>;

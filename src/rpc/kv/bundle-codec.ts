@@ -33,7 +33,7 @@ import {
   storePage,
 } from './pull-codec.js';
 
-/* The messages about bundles, and the blocks of which bundles consist. */
+/* The messages for exporting and importing bundles, and the blocks of a bundle file. */
 
 export const exportRequest: Codec<ExportRequest> = structOf<ExportRequest>('ExportRequest')
   .required(1, 'since', versionVector, (request) => request.since)
@@ -112,7 +112,7 @@ const NO_HEAD = new Uint8Array(0);
 /** The size of the length and the sequence id of a message without a head. */
 const MESSAGE_BYTES = 8;
 
-/** Encodes a struct by itself, in Thrift's binary protocol. */
+/** Encodes a standalone struct in Thrift's binary protocol. */
 export function encoded<T>(codec: Codec<T>, value: T): Buffer {
   const writer = new BinaryWriter(FRAME_BYTES_MAX);
   writer.begin(NO_HEAD, 0);
@@ -121,13 +121,13 @@ export function encoded<T>(codec: Codec<T>, value: T): Buffer {
   return writer.frames().subarray(MESSAGE_BYTES);
 }
 
-/** Decodes bytes that `encoded` made, or says what is wrong with them. */
+/** The inverse of `encoded`. Returns an error message if the bytes are malformed. */
 export function decoded<T>(codec: Codec<T>, bytes: Buffer): T | string {
   const reader = new BinaryReader();
   reader.reset(bytes, 0, bytes.length);
   try {
     const value = codec.read(reader);
-    if (reader.remaining > 0) throw malformed(`${reader.remaining} bytes after its end`);
+    if (reader.remaining > 0) throw malformed(`${reader.remaining} trailing bytes`);
     return value;
   } catch (thrown) {
     if (thrown instanceof FieldError) return thrown.toBaristaError('block').message;

@@ -56,7 +56,7 @@ export const conflictsRequest: Codec<ConflictsRequest> = structOf<ConflictsReque
   .required(4, 'conflictsMax', elementsMax, (request) => request.conflictsMax)
   .build((prefix, from, needs, conflictsMax) => ({ prefix: prefix ?? '', from, needs, conflictsMax }));
 
-/** Earlier clients refuse a rule that they do not know, so `late` is a field of its own. */
+/** Earlier clients reject an unknown rule, so `late` is a separate field. */
 const lossRule = enumeration<Exclude<LossRule, 'late'>>('LossRule', {
   overwritten: ['OVERWRITTEN', 1],
   inapplicable: ['INAPPLICABLE', 2],

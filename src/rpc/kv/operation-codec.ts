@@ -41,7 +41,7 @@ const mergeOperation = structOf<Of<'merge'>>('MergeOperation')
   .optional(5, 'reads', list(key), ({ reads }) => reads ?? null)
   .build((procedure, value, expected, expectsAbsent, reads) => {
     if (expectsAbsent === true && expected !== null) {
-      throw new FieldError('ERR_INVALID_VALUE', 'a merge that expects a value, and that there is none');
+      throw new FieldError('ERR_INVALID_VALUE', 'a merge cannot expect both a value and an absent key');
     }
     const expects = expectsAbsent === true ? 'absent' : expected;
     return { kind: 'merge', procedure, value, expects, ...(reads === null ? {} : { reads }) };

@@ -1,8 +1,8 @@
-/* Numbers of the format that barista.thrift describes under PackedWrites. */
+/* Constants of the format that barista.thrift describes under PackedWrites. */
 
 export const PACKED_FORMAT = 4;
 
-/* Marks that are added to four times the origin's place. */
+/* Flags that are added to four times the origin's index. */
 
 export const PACKED_RESUBMITTED = 1;
 export const PACKED_PART = 2;
@@ -15,8 +15,8 @@ export const PACKED_DELETE = 0;
 export const PACKED_OTHER = 1;
 export const PACKED_PUT = 2;
 
-/** Each byte holds 7 bits, so 8 bytes are enough for every exact number. */
+/** Each byte holds 7 bits, so 8 bytes suffice for every safe integer. */
 export const NUMBER_BYTES_MAX = 8;
 
-/** The least size of a write: each of its seven numbers takes a byte. */
+/** The minimum size of a write: one byte for each of its seven numbers. */
 export const WRITE_BYTES_MIN = 7;

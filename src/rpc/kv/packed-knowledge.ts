@@ -7,7 +7,7 @@ import { type AcceptStamp, type Causality, hasMetadata, type Write, withCausalit
 import { type KvOperation, kvMachine } from '../../kv/machine/kv.js';
 import { malformed } from '../../net/field-error.js';
 
-/* The parts that follow for a write; barista.thrift describes them (PackedWrites.known). */
+/* Flags for the fields that follow for a write; see PackedWrites.known in barista.thrift. */
 const HAS_AFTER = 1;
 const HAS_OVER = 2;
 const REPLACED = 4;
@@ -18,16 +18,15 @@ const MARKS_MAX = HAS_AFTER + HAS_OVER + REPLACED + HAS_OVER_TOO;
 const NOTHING: KvOperation = { kind: 'setRemove', member: '\u0000' };
 
 /**
- * The form in which a write is sent. A receiver that cannot read the knowledge beside it takes a write without a value
- * for a delete, or with a time to live for an empty value. That is harmless because the overwriting write comes later.
- * A resubmitted write may come after the write that overwrote it, so it must be sent as an operation that changes
- * nothing.
+ * The form in which a write is sent. A receiver that cannot read causality treats a write without a value as a delete,
+ * or as an empty value if it has a time to live. That is harmless, because the overwriting write comes later. A
+ * resubmitted write may come after the write that overwrote it, so it must be sent as a no-op.
  */
 export function asSent(write: Write<KvOperation>): Write<KvOperation> {
   return write.replaced === true && write.resubmitted === true ? { ...write, operation: NOTHING } : write;
 }
 
-/** Packs the knowledge that the writes have of others on their keys; null if none has any. */
+/** Packs the causality of the writes: their knowledge of other writes to their keys. Null if none has any. */
 export function packKnowledge(writes: readonly Write<unknown>[]): Uint8Array | null {
   let packer: Packer | null = null;
   let next = 0;
@@ -41,7 +40,9 @@ export function packKnowledge(writes: readonly Write<unknown>[]): Uint8Array | n
   return packer?.bytes.take() ?? null;
 }
 
-/** Packs the summaries of bases; null if none has one. Earlier editions skip them, so they are apart from the rest. */
+/**
+ * Packs the summaries of bases; null if none has one. They are a separate field, so that earlier editions skip them.
+ */
 export function packSummaries(writes: readonly Write<unknown>[]): Uint8Array | null {
   let packer: Packer | null = null;
   let next = 0;
@@ -66,7 +67,7 @@ export function withPackedSummaries(
   for (let index = 0; reader.bytes.remaining > 0; index++) {
     index += reader.number();
     const write = bases[index];
-    if (write === undefined) throw malformed(`the summary of write ${index}, where there are ${bases.length}`);
+    if (write === undefined) throw malformed(`summary for write ${index}, but there are only ${bases.length} writes`);
     bases[index] = withCausality(write, { summary: reader.summary() });
   }
   return bases;
@@ -105,7 +106,7 @@ class Packer {
   }
 }
 
-/** Adds the knowledge in `bytes` to the writes. */
+/** Adds the causality in `bytes` to the writes. */
 export function withPackedKnowledge(
   writes: readonly Write<KvOperation>[],
   bytes: Uint8Array,
@@ -115,7 +116,7 @@ export function withPackedKnowledge(
   for (let index = 0; reader.bytes.remaining > 0; index++) {
     index += reader.number();
     const write = known[index];
-    if (write === undefined) throw malformed(`what is known of write ${index}, where there are ${known.length}`);
+    if (write === undefined) throw malformed(`causality for write ${index}, but there are only ${known.length} writes`);
     const knowledge = reader.knowledge(write.acceptTime);
     const left = knowledge.replaced ? { ...write, operation: kvMachine.emptied(write.operation) } : write;
     known[index] = withCausality(left, knowledge);
@@ -133,7 +134,7 @@ class Reader {
 
   knowledge(acceptTime: number): Causality {
     const marks = this.number();
-    if (marks < 1 || marks > MARKS_MAX) throw malformed(`nothing is known that is marked ${marks}`);
+    if (marks < 1 || marks > MARKS_MAX) throw malformed(`invalid causality flags ${marks}`);
     return {
       ...((marks & HAS_AFTER) === 0 ? {} : { after: this.#timeBefore(acceptTime) }),
       ...((marks & HAS_OVER) === 0 ? {} : { over: this.#over(acceptTime) }),
@@ -146,7 +147,7 @@ class Reader {
     try {
       return readSummary(this.bytes, () => this.#origin());
     } catch (thrown) {
-      throw thrown instanceof RangeError ? malformed(`a summary has ${thrown.message}`) : thrown;
+      throw thrown instanceof RangeError ? malformed(`invalid summary: ${thrown.message}`) : thrown;
     }
   }
 
@@ -158,13 +159,13 @@ class Reader {
     try {
       return read();
     } catch (thrown) {
-      throw malformed(`what is known of the writes has ${(thrown as RangeError).message}`);
+      throw malformed(`invalid causality: ${(thrown as RangeError).message}`);
     }
   }
 
   #overToo(acceptTime: number): readonly AcceptStamp[] {
     const count = this.number();
-    if (count < 1 || count > ORIGINS_MAX) throw malformed(`a write over ${count} others of as many origins`);
+    if (count < 1 || count > ORIGINS_MAX) throw malformed(`invalid number of overwritten writes: ${count}`);
     const stamps: AcceptStamp[] = [];
     while (stamps.length < count) stamps.push(this.#over(acceptTime));
     return stamps;
@@ -177,20 +178,21 @@ class Reader {
 
   #timeBefore(acceptTime: number): number {
     const time = acceptTime - this.number();
-    if (time < 1) throw malformed(`a write at ${acceptTime} that knows of one at ${time}`);
+    if (time < 1) throw malformed(`a write at ${acceptTime} refers to the invalid time ${time}`);
     return time;
   }
 
   #origin(): Origin {
     const place = this.number();
-    if (place > this.#origins.length) throw malformed(`place ${place} where ${this.#origins.length} are taken`);
+    if (place > this.#origins.length)
+      throw malformed(`index ${place} is out of range: ${this.#origins.length} are defined`);
     const known = this.#origins[place];
     if (known !== undefined) return known;
     const id = this.#checked(() => this.bytes.newText());
     const wrong = checkId(id);
     if (wrong !== null) throw malformed(wrong.message);
     const incarnation = this.number();
-    if (incarnation < 1) throw malformed('an incarnation of 0');
+    if (incarnation < 1) throw malformed('invalid incarnation 0');
     const origin = originOf(id as ReplicaId, incarnation);
     this.#origins.push(origin);
     return origin;

@@ -20,12 +20,12 @@ const PUT = kvOperationCodec.kindOf({ kind: 'put', value: new Uint8Array() });
 const DELETE = kvOperationCodec.kindOf({ kind: 'delete' });
 
 /**
- * The size of the blocks in which values are copied together. Allocating memory for each value would cost more than
- * everything else here. So a kept value may keep its neighbours in memory, but no more than this.
+ * Values are copied together in blocks of this size, because an allocation per value would dominate the cost. So a
+ * retained value keeps at most this much of its neighbours in memory.
  */
 const SHARED_BYTES = 8 * 1024;
 
-/** The size in bytes from which on a value gets memory of its own. */
+/** The size at which a value gets its own buffer. */
 const ALONE_BYTES_MIN = 2 * 1024;
 
 const NO_MEMORY = new Uint8Array(0);
@@ -33,9 +33,7 @@ const NO_MEMORY = new Uint8Array(0);
 /** The length up to which copying byte by byte is faster than a call into the runtime. */
 const SHORT_BYTES = 48;
 
-/**
- * The last key, whose beginning the next one may share. Reading is never interrupted, so one buffer serves all readers.
- */
+/** The last key, with which the next may share a prefix. Reading is synchronous, so one buffer serves all readers. */
 const KEY = Buffer.allocUnsafeSlow(keyBytesMax);
 
 /** Reads packed writes, whose format barista.thrift describes under PackedWrites. No result points into `bytes`. */
@@ -48,10 +46,10 @@ class PackedReader {
   #at = 0;
   readonly #origins: Origin[] = [];
   readonly #clients: ClientId[] = [];
-  /** The client time of each client's last write, by the client's place. */
+  /** The client time of each client's last write, by client index. */
   readonly #clientTimes: number[] = [];
   #keyLength = 0;
-  /** The number of bytes at the beginning of the key that are ASCII. */
+  /** The length of the key's ASCII prefix. */
   #keyAscii = 0;
   /** The size of all keys and values so far, in bytes. */
   #contentBytes = 0;
@@ -65,11 +63,11 @@ class PackedReader {
 
   writes(): readonly Write<KvOperation>[] {
     const format = this.#number();
-    if (format !== PACKED_FORMAT) throw malformed(`packed writes of format ${format}, only ${PACKED_FORMAT} is known`);
+    if (format !== PACKED_FORMAT) throw malformed(`unsupported packed format ${format}, expected ${PACKED_FORMAT}`);
     const count = this.#number();
     const left = this.#bytes.length - this.#at;
-    if (count > LIST_SIZE_MAX) throw malformed(`${count} writes, at most ${LIST_SIZE_MAX} are allowed`);
-    if (count * WRITE_BYTES_MIN > left) throw malformed(`${count} writes where ${left} bytes are left`);
+    if (count > LIST_SIZE_MAX) throw malformed(`too many writes: ${count} (limit ${LIST_SIZE_MAX})`);
+    if (count * WRITE_BYTES_MIN > left) throw malformed(`invalid count of ${count} writes with ${left} bytes left`);
     const writes: Write<KvOperation>[] = [];
     let acceptTime = 0;
     try {
@@ -116,13 +114,13 @@ class PackedReader {
     if (place === origins.length) {
       const id = this.#id() as ReplicaId;
       const incarnation = this.#number();
-      if (incarnation < 1) throw new FieldError('ERR_INVALID_TIME', 'an incarnation of 0');
+      if (incarnation < 1) throw new FieldError('ERR_INVALID_TIME', 'invalid incarnation 0');
       origins.push(originOf(id, incarnation));
     }
     return origins[place] as Origin;
   }
 
-  /** Reads a client and returns its place. */
+  /** Reads a client and returns its index. */
   #client(): number {
     const clients = this.#clients;
     const place = this.#number();
@@ -136,10 +134,9 @@ class PackedReader {
 
   #id(): string {
     const length = this.#number();
-    if (length > idBytesMax)
-      throw new FieldError('ERR_INVALID_ID', `${length} bytes, at most ${idBytesMax} are allowed`);
+    if (length > idBytesMax) throw new FieldError('ERR_INVALID_ID', `too long: ${length} bytes (limit ${idBytesMax})`);
     const at = this.#take(length);
-    if (!isUtf8(this.#bytes.subarray(at, at + length))) throw new FieldError('ERR_INVALID_ID', 'it is not UTF-8');
+    if (!isUtf8(this.#bytes.subarray(at, at + length))) throw new FieldError('ERR_INVALID_ID', 'not valid UTF-8');
     const id = this.#bytes.toString('utf8', at, at + length);
     const error = checkId(id);
     if (error !== null) throw new FieldError(error.code, error.message);
@@ -150,9 +147,10 @@ class PackedReader {
     const shared = this.#number();
     const length = this.#number();
     const end = shared + length;
-    if (shared > this.#keyLength) throw malformed(`${shared} bytes shared with a key of ${this.#keyLength}`);
+    if (shared > this.#keyLength)
+      throw malformed(`a shared prefix of ${shared} bytes exceeds the previous key of ${this.#keyLength}`);
     if (end < 1 || end > keyBytesMax) {
-      throw new FieldError('ERR_INVALID_KEY', `${end} bytes, where 1 to ${keyBytesMax} are allowed`);
+      throw new FieldError('ERR_INVALID_KEY', `invalid length: ${end} bytes (allowed: 1 to ${keyBytesMax})`);
     }
     this.#count(end);
     const from = this.#take(length) - shared;
@@ -163,7 +161,7 @@ class PackedReader {
     this.#keyAscii = ascii;
     this.#keyLength = end;
     if (ascii === end) return KEY.toString('latin1', 0, end);
-    if (!isUtf8(KEY.subarray(0, end))) throw new FieldError('ERR_INVALID_KEY', 'it is not UTF-8');
+    if (!isUtf8(KEY.subarray(0, end))) throw new FieldError('ERR_INVALID_KEY', 'not valid UTF-8');
     return KEY.toString('utf8', 0, end);
   }
 
@@ -172,8 +170,8 @@ class PackedReader {
     if (word === PACKED_DELETE) return { kind: 'delete' };
     if (word >= PACKED_PUT) return { kind: 'put', value: this.#body(word - PACKED_PUT, PUT) };
     const kind = this.#number();
-    // Puts and deletes have forms of their own, and an operation has only one valid form.
-    if (kind === PUT || kind === DELETE) throw malformed(`a put or a delete as kind ${kind}`);
+    // Puts and deletes have their own encodings, and each operation has only one valid encoding.
+    if (kind === PUT || kind === DELETE) throw malformed(`a put or delete must not be encoded as kind ${kind}`);
     const body = this.#body(this.#number(), kind);
     try {
       return kvOperationCodec.decode(kind, body);
@@ -185,7 +183,7 @@ class PackedReader {
 
   #body(length: number, kind: number): Uint8Array {
     const bytesMax = kvOperationCodec.bodyBytesMax(kind);
-    if (length > bytesMax) throw new FieldError('ERR_INVALID_VALUE', `${length} bytes, where ${bytesMax} are allowed`);
+    if (length > bytesMax) throw new FieldError('ERR_INVALID_VALUE', `too long: ${length} bytes (limit ${bytesMax})`);
     this.#count(length);
     return this.#copy(this.#take(length), length);
   }
@@ -208,19 +206,18 @@ class PackedReader {
   }
 
   /**
-   * Counts the full size of keys and values, although keys are shortened in the packed form. Together they must fit
-   * into a frame.
+   * Counts the full size of keys and values, although keys are prefix-compressed. Together they must fit into a frame.
    */
   #count(bytes: number): void {
     this.#contentBytes += bytes;
-    if (this.#contentBytes > FRAME_BYTES_MAX) throw malformed(`keys and values of more than ${FRAME_BYTES_MAX} bytes`);
+    if (this.#contentBytes > FRAME_BYTES_MAX) throw malformed(`keys and values exceed ${FRAME_BYTES_MAX} bytes`);
   }
 
   #timeAfter(before: number, min: number): number {
     const time = before + this.#difference();
     // A sum that had to be rounded is out of bounds too.
     if (!Number.isSafeInteger(time) || time < min) {
-      throw new FieldError('ERR_INVALID_TIME', `not a whole number from ${min} to 2^53 - 1`);
+      throw new FieldError('ERR_INVALID_TIME', `not an integer from ${min} to 2^53 - 1`);
     }
     return time;
   }
@@ -229,7 +226,7 @@ class PackedReader {
     const first = this.#bytes[this.#take(1)] as number;
     if (first < 0x80) return first;
     const number = this.#rest(first & 0x7f, 0x80);
-    if (number > Number.MAX_SAFE_INTEGER) throw malformed('a number beyond 2^53 - 1');
+    if (number > Number.MAX_SAFE_INTEGER) throw malformed('number exceeds 2^53 - 1');
     return number;
   }
 
@@ -250,17 +247,17 @@ class PackedReader {
       if (byte < 0x80) return sum;
       weight *= 0x80;
     }
-    throw malformed(`a number of more than ${NUMBER_BYTES_MAX} bytes`);
+    throw malformed(`varint longer than ${NUMBER_BYTES_MAX} bytes`);
   }
 
   #take(bytes: number): number {
     const at = this.#at;
-    if (bytes > this.#bytes.length - at) throw malformed('the bytes end in the middle of a write');
+    if (bytes > this.#bytes.length - at) throw malformed('truncated write');
     this.#at = at + bytes;
     return at;
   }
 }
 
 function checkPlace(place: number, size: number): void {
-  if (place > size) throw malformed(`place ${place} where ${size} are taken`);
+  if (place > size) throw malformed(`index ${place} is out of range: ${size} are defined`);
 }

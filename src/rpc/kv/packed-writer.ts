@@ -29,7 +29,7 @@ const HEAD_BYTES_MAX = 15 * NUMBER_BYTES_MAX + 2 * idBytesMax + keyBytesMax;
 
 const CAPACITY_MIN = 64 * 1024;
 
-/** The size in bytes up to which a buffer is kept for the next writes. The largest batch that a replica sends fits. */
+/** The maximum size of a buffer that is reused. The largest batch that a replica sends fits. */
 const CAPACITY_KEPT_MAX = 8 * 1024 * 1024;
 
 /** The length up to which copying byte by byte is faster than a call into the runtime. */
@@ -56,7 +56,7 @@ class PackedWriter {
   #at = 0;
   readonly #origins = new Map<Origin, number>();
   readonly #clients = new Map<ClientId, number>();
-  /** The client time of each client's last write, by the client's place. */
+  /** The client time of each client's last write, by client index. */
   readonly #clientTimes: number[] = [];
   #acceptTime = 0;
   /** The key of the last write, in UTF-8. */
@@ -66,7 +66,7 @@ class PackedWriter {
   #contentBytes = 0;
 
   begin(count: number): void {
-    if (count > LIST_SIZE_MAX) throw malformed(`${count} writes, at most ${LIST_SIZE_MAX} are allowed`);
+    if (count > LIST_SIZE_MAX) throw malformed(`too many writes: ${count} (limit ${LIST_SIZE_MAX})`);
     this.#at = 0;
     this.#acceptTime = 0;
     this.#keyLength = 0;
@@ -99,7 +99,7 @@ class PackedWriter {
 
   /** Forgets the origins and clients. */
   forget(): void {
-    // Most pulls are answered without writes, and clearing an empty map takes longer than packing none.
+    // Most pull replies have no writes, and clearing an empty map costs more than packing none.
     if (this.#origins.size === 0) return;
     this.#origins.clear();
     this.#clients.clear();
@@ -121,7 +121,7 @@ class PackedWriter {
     }
     const incarnation = incarnationOf(origin);
     if (!Number.isSafeInteger(incarnation) || incarnation < 1) {
-      throw new FieldError('ERR_INVALID_TIME', `${incarnation} is not an incarnation`);
+      throw new FieldError('ERR_INVALID_TIME', `invalid incarnation ${incarnation}`);
     }
     this.#number(4 * this.#origins.size + marks);
     this.#origins.set(origin, this.#origins.size);
@@ -129,7 +129,7 @@ class PackedWriter {
     this.#number(incarnation);
   }
 
-  /** Writes a client and returns its place. */
+  /** Writes a client and returns its index. */
   #client(client: ClientId): number {
     const known = this.#clients.get(client);
     const place = known ?? this.#clients.size;
@@ -152,9 +152,10 @@ class PackedWriter {
 
   #writeKey(key: string): void {
     const length = utf8Length(key);
-    if (length < 0) throw new FieldError('ERR_INVALID_KEY', 'it holds a lone surrogate, which has no UTF-8 form');
+    if (length < 0)
+      throw new FieldError('ERR_INVALID_KEY', 'contains a lone surrogate, which cannot be encoded as UTF-8');
     if (length < 1 || length > keyBytesMax) {
-      throw new FieldError('ERR_INVALID_KEY', `${length} bytes, where 1 to ${keyBytesMax} are allowed`);
+      throw new FieldError('ERR_INVALID_KEY', `invalid length: ${length} bytes (allowed: 1 to ${keyBytesMax})`);
     }
     this.#count(length);
     const shared = length === key.length ? this.#shareAscii(key) : this.#shareUtf8(key, length);
@@ -164,7 +165,7 @@ class PackedWriter {
     this.#copy(this.#key, shared, length);
   }
 
-  /** Replaces the last key by `key`, and returns how many bytes at the beginning of both are the same. */
+  /** Replaces the last key with `key`, and returns the length of their common prefix in bytes. */
   #shareAscii(key: string): number {
     const last = this.#key;
     const most = Math.min(this.#keyLength, key.length);
@@ -194,7 +195,7 @@ class PackedWriter {
     const kind = kindOf(operation);
     const bytesMax = bodyBytesMax(kind);
     if (body.length > bytesMax) {
-      throw new FieldError('ERR_INVALID_VALUE', `${body.length} bytes, where ${bytesMax} are allowed`);
+      throw new FieldError('ERR_INVALID_VALUE', `too long: ${body.length} bytes (limit ${bytesMax})`);
     }
     this.#count(body.length);
     if (kind === PUT) {
@@ -219,8 +220,8 @@ class PackedWriter {
   #count(bytes: number): void {
     this.#contentBytes += bytes;
     if (this.#contentBytes > FRAME_BYTES_MAX) {
-      const message = `keys and values of more than ${FRAME_BYTES_MAX} bytes`;
-      throw new BaristaError('ERR_FRAME_TOO_LARGE', message, { advice: 'Send, or ask for, less at a time.' });
+      const message = `keys and values exceed ${FRAME_BYTES_MAX} bytes`;
+      throw new BaristaError('ERR_FRAME_TOO_LARGE', message, { advice: 'Send or request less data at a time.' });
     }
   }
 
@@ -263,10 +264,10 @@ class PackedWriter {
   }
 }
 
-/** The packer of all writes. Packing is never interrupted, so one is enough. */
+/** Packing is synchronous, so one shared packer is enough. */
 const PACKER = new PackedWriter();
 
 function checkTime(time: number, min: number): number {
   if (Number.isSafeInteger(time) && time >= min) return time;
-  throw new FieldError('ERR_INVALID_TIME', `not a whole number from ${min} to 2^53 - 1`);
+  throw new FieldError('ERR_INVALID_TIME', `not an integer from ${min} to 2^53 - 1`);
 }

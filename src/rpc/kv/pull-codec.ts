@@ -82,8 +82,8 @@ export const storeCursor: Codec<SnapshotCursor> = structOf<SnapshotCursor>('Stor
   .build((time, after) => ({ time, after }));
 
 /**
- * Says that the requester can inflate compressed data, as all of ours can. It is not a part of the core's messages: the
- * reader remembers it for the sender.
+ * Says that the requester accepts compressed data, as all our clients do. It is not part of the core's messages: the
+ * reader records it for the reply.
  */
 export const inflates: Codec<boolean> = {
   ...bool,

@@ -23,7 +23,7 @@ const watchCursor: Codec<WatchCursor> = structOf<WatchCursor>('WatchCursor')
   .optional(3, 'base', time, (cursor) => cursor.store?.time ?? null)
   .optional(4, 'after', key, (cursor) => cursor.store?.after ?? null)
   .build((told, target, base, after) => {
-    if (base === null && after !== null) throw malformed('a key of a base store, without the base store');
+    if (base === null && after !== null) throw malformed('the cursor has a snapshot key but no snapshot');
     return { told, target, store: base === null ? null : { time: base, after } };
   });
 

@@ -5,7 +5,7 @@ import { distinguished } from '../../net/tls/subject.js';
 import { needsReissue, type StoredRecord } from './current-records.js';
 import { describeGrants, NO_GRANTS } from './record.js';
 
-export const REISSUE_ADVICE = 'Sign the records with the current authority: barista user reissue.';
+export const REISSUE_ADVICE = 'Sign the records with the current CA: barista user reissue.';
 
 /** Logs each change of permissions. `before` is null at startup, when only untrusted records are logged. */
 export function auditRecords(
@@ -20,17 +20,14 @@ export function auditRecords(
     const isLockedOut = !stored.isTrusted && kind === 'user';
     const grants = describeGrants(isLockedOut ? { grants: NO_GRANTS, expires: null } : stored.record);
     const fields = { audit: 'rights', kind, name, version, grants, ...(note === null ? {} : { note }) };
-    const message = `the rights of ${kind} ${printable(name)} are from here on: ${grants}`;
+    const message = `the permissions of ${kind} ${printable(name)} are now: ${grants}`;
     if (needsReissue(stored)) {
-      log.warn(
-        { ...fields, signer: 'untrusted' },
-        `${message}. No trusted authority signed the record. ${REISSUE_ADVICE}`,
-      );
+      log.warn({ ...fields, signer: 'untrusted' }, `${message}. No trusted CA signed the record. ${REISSUE_ADVICE}`);
     } else if (before !== null && stored.isTrusted) log.info(fields, message);
   }
 }
 
-/** Logs each authority that was added to the trusted ones, or removed. */
+/** Logs each CA that was added to or removed from the trusted ones. */
 export function auditAuthorities(
   log: Log,
   before: readonly X509Certificate[],
@@ -44,7 +41,7 @@ export function auditAuthorities(
       if (others.some((other) => other.fingerprint256 === fingerprint)) continue;
       const name = distinguished(subject);
       const state = change === 'added' ? 'now' : 'no longer';
-      log.info({ audit: 'authority', change, name, fingerprint }, `the authority "${name}" is ${state} trusted`);
+      log.info({ audit: 'authority', change, name, fingerprint }, `CA "${name}" is ${state} trusted`);
     }
   }
 }

@@ -3,8 +3,8 @@ import { type AccessRecord, isEmpty, type Kind, keyOf, partsOfValue, readRecord 
 import { verifyRecord } from './signature.js';
 
 /**
- * A permission record as the store holds it. An untrusted record, such as one signed by a former authority, never grants
- * anything: its user has no permissions. Its limits on a replica still apply, so changing the authority lifts none.
+ * A stored permission record. An untrusted record, such as one signed by a former CA, never grants anything: its user
+ * has no permissions. Its restrictions on a replica still apply, so changing the CA lifts none.
  */
 export interface StoredRecord {
   readonly key: string;
@@ -46,7 +46,10 @@ export function subjectKey(kind: Kind, name: string): string {
   return `${kind} ${name}`;
 }
 
-/** True for an untrusted record that an operator must act on: a user is locked out, or limits lack a valid signature. */
+/**
+ * True for an untrusted record that an operator must act on: a user is locked out, or restrictions lack a valid
+ * signature.
+ */
 export function needsReissue({ record: { kind, grants }, isTrusted }: StoredRecord): boolean {
   return !isTrusted && (kind === 'user' ? !isEmpty(grants) : !grants.replicate.includes(''));
 }

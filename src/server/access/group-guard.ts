@@ -18,7 +18,7 @@ export interface GuardedGroup extends GroupService {
 }
 
 /**
- * The calls that a member may make at another. Members forward the requests of clients that they have checked. Only an
+ * The calls that members may make to each other. Members forward client requests that they have authorized. Only an
  * operator changes the membership.
  */
 const OF_MEMBERS: ReadonlySet<GroupCallName> = new Set([
@@ -35,7 +35,7 @@ const OF_MEMBERS: ReadonlySet<GroupCallName> = new Set([
   'sqlDatabases',
 ]);
 
-/** Returns the group's service for callers who may do only what their permissions allow. Each call is checked. */
+/** Wraps the group's service with a permission check on every call. */
 export function guardedGroup(group: GuardedGroup, permissions: Permissions): GroupService {
   const answers = (Object.keys(NO_GROUP) as GroupCallName[]).map((name) => {
     const answer = (request: unknown, done: Done<never>, principal: Principal): void => {
@@ -83,8 +83,8 @@ function refusalOf(
   const isMember = group.hasMember(id);
   if (isMember ? OF_MEMBERS.has(name) : isOpenToNonMembers(name, request, group, permissions.isLimited(id)))
     return null;
-  const lack = isMember ? 'is no admin' : 'is not a member of the group';
-  return new BaristaError('ERR_DENIED', `replica ${printable(id)} ${lack}: the call is "${name}"`);
+  const lack = isMember ? 'is not an admin' : 'is not a member of the group';
+  return new BaristaError('ERR_DENIED', `replica ${printable(id)} ${lack}, and may not call "${name}"`);
 }
 
 function isOpenToNonMembers(name: GroupCallName, request: unknown, group: GuardedGroup, isLimited: boolean): boolean {

@@ -15,18 +15,18 @@ import { type Permissions, rechecking, refusalOfUser, revoked, unknownCaller } f
 
 type Service = Answering<KvOperation, Uint8Array>;
 
-/** The most imports whose callers are remembered. */
+/** The maximum number of imports whose callers are remembered. */
 const IMPORTS_MAX = 4_096;
 
-/** The calls that wait for new data. The caller may lose its permissions meanwhile. */
+/** The long polls, during which the caller may lose its permissions. */
 const WAITING: ReadonlySet<CallName> = new Set(['watch', 'conflicts', 'pull']);
 
-/** Returns the store's service for callers who may do only what their permissions allow. Each call is checked. */
+/** Wraps the store's service with a permission check on every call. */
 export function guarded(service: Service, permissions: Permissions): Service {
   const guard = new Guard(permissions);
   const methods = service as unknown as Readonly<Record<CallName, (...words: readonly unknown[]) => void>>;
   const answers = CALL_NAMES.map((name) => {
-    // The request comes first, if the call has one; then `done`, and the caller.
+    // The arguments are the request (if the call has one), `done`, and the principal.
     const answer = (...words: readonly unknown[]): void => {
       const [request] = words;
       const principal = words.at(-1) as Principal;
@@ -45,7 +45,7 @@ export function guarded(service: Service, permissions: Permissions): Service {
 
 class Guard {
   readonly #permissions: Permissions;
-  /** The callers that began the last imports, by number. */
+  /** The callers that started recent imports, by import number. */
   readonly #imports = new Map<number, string>();
 
   constructor(permissions: Permissions) {
@@ -62,12 +62,12 @@ class Guard {
         ? refusalOfUser(needsOf(name, request), principal, this.#permissions)
         : this.#refusalOfReplica(name, request, principal.id);
     if (refusal !== null || name !== 'importBatch') return refusal;
-    // The batch would count as one of the replica for which the import was begun.
+    // Otherwise the batch would be attributed to the replica for which the import was started.
     if (this.#imports.get((request as ImportBatch<KvOperation>).number) === nameOf(principal)) return null;
-    return new BaristaError('ERR_DENIED', 'another caller began this import, or it has ended');
+    return new BaristaError('ERR_DENIED', 'this import was started by another caller, or has finished');
   }
 
-  /** Other replicas exchange writes and maintain their links, and do nothing else. */
+  /** Other replicas may only replicate writes and maintain their links. */
   #refusalOfReplica(name: CallName, request: unknown, id: string): BaristaError | null {
     const own = givenNameOf(id as ReplicaId);
     if (own === this.#permissions.self) return null;
@@ -80,11 +80,11 @@ class Guard {
       (name === 'link' && givenNameOf((request as LinkRequest).peer) === own) ||
       (name === 'beginImport' && (request as BundleOffer).live === true && isOwn((request as BundleOffer).from));
     if (may) return null;
-    const message = `replica ${printable(own)} may exchange its writes here, and no more: the call is "${name}"`;
+    const message = `replica ${printable(own)} may only replicate its writes, and may not call "${name}"`;
     return new BaristaError('ERR_DENIED', message);
   }
 
-  /** Remembers who begins an import, once it has its number. */
+  /** Records who started an import, once it has its number. */
   noting(principal: Principal, done: Done<ImportReply>): Done<ImportReply> {
     return (outcome) => {
       if (outcome.ok && outcome.value.request !== null) {

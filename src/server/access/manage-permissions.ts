@@ -36,12 +36,12 @@ const REISSUE_ADVICE =
 const PAGE_ENTRIES = 1_000;
 const NAMES_SHOWN_MAX = 10;
 const SECRET_BYTES = 24;
-/** For how long the certificate is valid with which this command speaks to replicas. */
+/** The lifetime of the temporary certificate. */
 const CERTIFICATE_MS = 3_600_000;
 
 /**
- * Returns the certificates with which a command speaks to replicas that changes rights: one of its own, which the
- * authority signs for the hour. It may read and write records of rights, and nothing else.
+ * Returns the TLS credentials for a command that changes permissions: a temporary certificate signed by the CA. It may
+ * only read and write permission records.
  */
 export function credentialsOf(
   task: { readonly authority: string | null },
@@ -118,7 +118,7 @@ export async function changeUser(
       advice,
     });
   }
-  // Replicas may still trust the authority that signed it, so such a user can be removed.
+  // Replicas may still trust the CA that signed it, so such a user can be removed.
   const isUnverified = stored?.isTrusted === false;
   if (task.deed === 'change' && isUnverified) {
     const message = `the permissions of user ${shown} were signed by another CA`;
@@ -142,7 +142,7 @@ export async function changeUser(
   return { record, token };
 }
 
-/** Signs the records again with the authority in `folder`. Records that it has signed already are left alone. */
+/** Re-signs the records with the CA in `folder`, except those that it has already signed. */
 export async function reissue(
   replica: ReplicaConnection,
   timeoutMs: number,
@@ -166,7 +166,7 @@ export async function reissue(
   });
 }
 
-/** Changes the limits of a replica. `strange` says that nobody knows one of that id; null if one is known. */
+/** Changes a replica's restrictions. `strange` is the message for an unknown replica id; null if the id is known. */
 export async function limitReplica(
   replica: ReplicaConnection,
   timeoutMs: number,
@@ -194,7 +194,7 @@ export async function limitReplica(
   notify(`permissions of replica ${printable(task.replica)}: ${describeGrants(record)}`);
 }
 
-/** Reads the records that count, by kind and name. */
+/** Reads the records in effect, by kind and name. */
 async function readRecords(
   replica: ReplicaConnection,
   timeoutMs: number,
@@ -233,7 +233,7 @@ export async function write(
   rights: Pick<AccessRecord, 'grants' | 'token' | 'expires' | 'note'>,
 ): Promise<AccessRecord> {
   const authority = authorityIn(folder);
-  // The clock sees to it that of two changes that know nothing of each other the later one counts.
+  // Using the clock makes the later of two concurrent changes win.
   const version = Math.max(Date.now(), (before?.version ?? 0) + 1);
   const record = { cluster: clusterOf(authority), kind, name, version, ...rights };
   await submit(replica, timeoutMs, authority, record);

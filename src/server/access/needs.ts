@@ -7,19 +7,19 @@ import type { KvOperation } from '../../kv/machine/kv.js';
 import { covers, coversRange } from './prefixes.js';
 import { type Grants, RESERVED, type Role } from './record.js';
 
-/** A role that a user needs for a call, and on which names: a key, a prefix, or a range. */
+/** A permission that a call requires: a role on a key, a prefix, or a range. */
 export interface Need {
   readonly role: Role;
   readonly on: { readonly key: string } | { readonly prefix: string } | KeyRange;
-  /** A database on which an exact grant also meets the need. */
+  /** A database on which an exact grant also satisfies the requirement. */
   readonly database?: string;
-  /** A node of the tree. A grant on a subtree that contains it also meets the need. */
+  /** A node of the tree. A grant on a subtree that contains it also satisfies the requirement. */
   readonly node?: string;
 }
 
 type Requested<Name extends CallName> = RequestOf<KvOperation, Uint8Array, Name>;
 
-/** The permissions that users need for each call. A call that needs none is open to every user who has any. */
+/** The permissions that each call requires. A call that requires none is open to every user with any permission. */
 const NEEDS: { readonly [Name in CallName]: (request: Requested<Name>) => readonly Need[] } = {
   write: (request) =>
     partsOf(request).flatMap(({ key, operation }) => [
@@ -45,7 +45,7 @@ const NEEDS: { readonly [Name in CallName]: (request: Requested<Name>) => readon
   store: () => [all('admin'), all('read')],
   log: () => [all('admin'), all('read')],
   digest: () => [all('admin'), all('read')],
-  // A user who carries bundles acts as a replica.
+  // A user who transfers bundles acts as a replica.
   exportBatch: () => [all('replicate')],
   beginImport: () => [all('replicate')],
   importBatch: () => [all('replicate')],
@@ -116,7 +116,7 @@ export function onDatabase(role: Role, database: string): Need {
 
 function toChange(space: Space, change: NodeChange): Need {
   const { kind, path } = change;
-  // A numbered node is a sibling of the path that was named, so `/app` creates a node outside the subtree `/app`.
+  // A sequential node is a sibling of the given path, so `/app` creates a node outside the subtree `/app`.
   const node = kind === 'create' && change.isNumbered ? path.slice(0, path.lastIndexOf('/') + 1) : path;
   return inSpace(space, node, need(kind === 'check' ? 'read' : 'write', { key: path }));
 }

@@ -2,15 +2,13 @@ import { compareKeys } from '../../base/ids.js';
 import { endOfPrefix } from '../../base/key-prefix.js';
 import type { KeyRange } from '../../kv/core/messages/read.js';
 
-/*
- * Sets of keys, given by prefixes. The empty prefix has all keys.
- */
+/* True if one of the prefixes covers the key. The empty prefix covers all keys. */
 
 export function covers(prefixes: readonly string[], key: string): boolean {
   return prefixes.some((prefix) => key.startsWith(prefix));
 }
 
-/** True if one of the prefixes has every key of the range. */
+/** True if a single prefix covers the whole range. */
 export function coversRange(prefixes: readonly string[], { from, before }: KeyRange): boolean {
   return prefixes.some((prefix) => {
     if (prefix === '') return true;
@@ -21,7 +19,7 @@ export function coversRange(prefixes: readonly string[], { from, before }: KeyRa
   });
 }
 
-/** True if `wide` has all the keys of `narrow`, and others too. */
+/** True if `wide` covers a strict superset of the keys of `narrow`. */
 export function isWider(wide: readonly string[], narrow: readonly string[]): boolean {
   return narrow.every((prefix) => covers(wide, prefix)) && !wide.every((prefix) => covers(narrow, prefix));
 }

@@ -13,7 +13,7 @@ import type { KvOperation } from '../../kv/machine/kv.js';
  * ones, whatever comes first. The record with the highest version counts.
  */
 
-/** The right that a grant gives under a prefix of keys. `replicate` is for replicas, and for users who carry bundles. */
+/** The roles that can be granted on a key prefix. `replicate` is for replicas, and for users who transfer bundles. */
 const ROLES = ['read', 'write', 'replicate', 'admin'] as const;
 export type Role = (typeof ROLES)[number];
 
@@ -32,40 +32,39 @@ export interface AccessRecord {
   readonly name: string;
   readonly version: number;
   readonly grants: Grants;
-  /** The SHA-256 of the user's token, in hexadecimal digits; null if the user has none. */
+  /** The hex SHA-256 of the user's token; null if the user has none. */
   readonly token: string | null;
-  /** The Unix time in milliseconds from which on the record grants nothing; null if it does not end. */
+  /** When the record expires, in Unix milliseconds; null if never. */
   readonly expires: number | null;
   readonly note: string | null;
 }
 
 export const NO_GRANTS: Grants = { read: [], write: [], replicate: [], admin: [] };
 
-/** The beginning of all reserved keys. */
+/** The key prefix of permission records. */
 export const RESERVED: string = PERMISSION_KEYS;
-/** The most bytes of a record. */
 export const RECORD_BYTES_MAX = 65_536;
 const VERSION_DIGITS = 16;
 const HASH_DIGITS = 32;
 
 export function isReserved(key: string): boolean {
-  // Every key that is written comes through here, and hardly any begins so.
+  // Fast path: this runs for every written key, and few start with NUL.
   return key.charCodeAt(0) === 0 && key.startsWith(RESERVED);
 }
 
-/** Returns the key under which a record stands, with its signature. */
+/** Returns the key of a record, which includes the hash of its signed value. */
 export function keyOf({ kind, name, version }: AccessRecord, signed: Uint8Array): string {
   return `${RESERVED}${kind}/${name}/${String(version).padStart(VERSION_DIGITS, '0')}-${hashOf(signed)}`;
 }
 
-/** True unless the operation writes something else under a reserved key than what the key names. */
+/** False if the operation writes a value to a reserved key that does not match the hash in that key. */
 export function mayStand(key: string, operation: KvOperation): boolean {
   if (!isReserved(key)) return true;
   const value = recordIn(operation);
   return value !== null && key.endsWith(`-${hashOf(value)}`);
 }
 
-/** The value that the operation sets, if a record may be written by it; else null. */
+/** The value of an operation that can write a record: a put without a time to live. Otherwise null. */
 export function recordIn(operation: KvOperation): Uint8Array | null {
   if (operation.kind !== 'put' || operation.ttlMs !== undefined) return null;
   return operation.value.length <= RECORD_BYTES_MAX ? operation.value : null;
@@ -75,24 +74,24 @@ function hashOf(bytes: Uint8Array): string {
   return createHash('sha256').update(bytes).digest('hex').slice(0, HASH_DIGITS);
 }
 
-/** Writes a record as the text that the authority signs. */
+/** Serializes a record to the text that the CA signs. */
 export function textOfRecord({ grants, ...record }: AccessRecord): string {
   return JSON.stringify({ ...record, ...grants });
 }
 
-/** Puts a record's text and its signature together, as the value of its key. */
+/** Joins a record's text and signature into the stored value. */
 export function signedValue(text: string, signature: Uint8Array): Uint8Array {
   return Buffer.from(`${text}\n${Buffer.from(signature).toString('base64')}`);
 }
 
-/** Takes the value of a reserved key apart; null if it is none. */
+/** The inverse of `signedValue`; null if the value is malformed. */
 export function partsOfValue(value: Uint8Array): { readonly text: string; readonly signature: Uint8Array } | null {
   const [text, signature, ...more] = (textOf(value) ?? '').split('\n');
   if (text === undefined || signature === undefined || more.length > 0) return null;
   return { text, signature: Buffer.from(signature, 'base64') };
 }
 
-/** Reads the text of a record; null if it is none. */
+/** Parses a record; null if it is malformed. */
 export function readRecord(text: string): AccessRecord | null {
   let fields: Readonly<Record<string, unknown>>;
   try {
@@ -137,7 +136,7 @@ const EXACT_WORDS: Readonly<Record<ExactGrant, string>> = {
   writeSubtrees: 'write subtree',
 };
 
-/** Says what the record grants, in words. */
+/** Describes a record's grants for display. */
 export function describeGrants({ grants, expires }: Pick<AccessRecord, 'grants' | 'expires'>): string {
   if (isEmpty(grants)) return 'nothing';
   const granted = ROLES.filter((role) => grants[role].length > 0).map((role) => {

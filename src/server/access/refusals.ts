@@ -6,37 +6,37 @@ import { printable } from '../../base/printable.js';
 import { isMet, type Need } from './needs.js';
 import { type Grants, isEmpty, type Role } from './record.js';
 
-/** The most characters of a key in a message. */
+/** The maximum number of characters of a key in a message. */
 const SHOWN_MAX = 80;
 
 type User = Extract<Principal, { kind: 'user' }>;
 
 /** The permissions that the guards of the store and of the group enforce. */
 export interface Permissions {
-  /** The id that this replica was started under. Its own certificate may do everything here. */
+  /** This replica's configured id. Its own certificate has full access to it. */
   readonly self: string;
-  /** The grants of a user, by this token if the user has shown one; null if there are none. */
+  /** The grants of a user, subject to the user's token if one was presented; null if there are none. */
   grantsOf(user: User): Grants | null;
   isRevoked(replica: ReplicaId): boolean;
   /** True unless the replica may write every key. */
   isLimited(replica: ReplicaId): boolean;
 }
 
-/** Returns why a user does not meet the needs of a call; null if the user does. */
+/** Returns the error if a user lacks a required permission; otherwise null. */
 export function refusalOfUser(needs: readonly Need[], user: User, permissions: Permissions): BaristaError | null {
   const grants = permissions.grantsOf(user);
   const refuse = (why: string): BaristaError => new BaristaError('ERR_DENIED', `user ${printable(user.name)} ${why}`);
-  if (grants === null || isEmpty(grants)) return refuse('has no rights here');
+  if (grants === null || isEmpty(grants)) return refuse('has no permissions');
   const missing = needs.find((need) => !isMet(need, grants));
   return missing === undefined ? null : refuse(describe(missing));
 }
 
 export function unknownCaller(): BaristaError {
-  return new BaristaError('ERR_DENIED', 'this replica serves only callers who show a certificate or a token');
+  return new BaristaError('ERR_DENIED', 'this replica requires authentication with a certificate or a token');
 }
 
 export function revoked(replica: string): BaristaError {
-  return new BaristaError('ERR_DENIED', `the rights of replica ${printable(replica)} were revoked`);
+  return new BaristaError('ERR_DENIED', `the permissions of replica ${printable(replica)} were revoked`);
 }
 
 /** Returns a `done` that withholds the reply if `check` refuses the caller by then. */
@@ -51,22 +51,22 @@ const DEEDS: Readonly<Record<Role, string>> = {
   read: 'may not read',
   write: 'may not write',
   replicate: 'may not replicate',
-  admin: 'is no admin',
+  admin: 'is not an admin',
 };
 
 /** Describes a missing permission by the names that the caller used. */
 function describe({ role, on, database, node }: Need): string {
   const deed = DEEDS[role];
-  if (role === 'admin') return `${deed}: the call needs the role admin`;
+  if (role === 'admin') return `${deed}: the call requires the admin role`;
   const where = database === undefined ? describeKeys(on, node !== undefined) : `database ${shown(database)}`;
-  return `${deed} ${where}: that needs the role ${role} there`;
+  return `${deed} ${where}: that requires the ${role} role`;
 }
 
 function describeKeys(on: Need['on'], isNode: boolean): string {
   if ('key' in on) return shown(on.key);
   if ('prefix' in on) {
     if (isNode) return `the subtree ${shown(on.prefix)}`;
-    return on.prefix === '' ? 'all keys' : `all keys that begin with ${shown(on.prefix)}`;
+    return on.prefix === '' ? 'all keys' : `all keys with the prefix ${shown(on.prefix)}`;
   }
   const from = on.from === null ? '' : ` from ${shown(on.from)}`;
   return `all keys${from}${on.before === null ? '' : ` before ${shown(on.before)}`}`;

@@ -18,8 +18,8 @@ interface Keyed {
 }
 
 /**
- * Returns the store's service without its reserved keys: calls that name one are refused, and lists omit them. There are
- * two exceptions for permission records. The authority writes them, and callers whom the guard has admitted list them.
+ * Hides the reserved keys from the store's service: calls that name one are rejected, and listings omit them.
+ * Permission records are the exception: the CA may write them, and callers authorized by the guard may list them.
  */
 export function withoutReserved(service: Service): Service {
   return withAnswers<KvOperation, Uint8Array>(service, {
@@ -87,7 +87,7 @@ interface Page<Entry> {
   readonly more: boolean;
 }
 
-/** Answers with the next page that has an ordinary key. Clients continue after the last entry, so it must not be empty. */
+/** Returns the next page that has an ordinary key. Clients continue after the last entry, so it must not be empty. */
 function nextPage<Entry extends Keyed>(
   ask: (last: Entry | undefined, done: Done<Page<Entry>>) => void,
   done: Done<Page<Entry>>,

@@ -22,26 +22,26 @@ import {
   recordIn,
 } from './record.js';
 
-/** How long new certificates of the authority may go unnoticed. */
+/** How long new CA certificates may go unnoticed. */
 const LOOK_MS = 60_000;
 
 export interface RightsParts {
   readonly cluster: string;
   /** The id of this replica. */
   readonly self: () => ReplicaId;
-  /** The certificates of the authorities that may sign records. */
+  /** The certificates of the CAs that may sign records. */
   readonly authorities: () => readonly X509Certificate[];
   readonly storage: Pick<ReplicaStorage<KvOperation>, 'walk'>;
   readonly clock: Clock;
   readonly log: Log;
 }
 
-/** The rights of users and replicas, by the signed records that a replica holds. */
+/** The permissions of users and replicas, derived from the signed records in a replica's store. */
 export class Rights implements Trust<KvOperation> {
   readonly #parts: RightsParts;
   /** The record in effect for each subject; null before the first read. */
   #current: ReadonlyMap<string, StoredRecord> | null = null;
-  /** The record under each reserved key; null if the value is none. */
+  /** The record under each reserved key; null if the value is invalid. */
   #known = new Map<string, StoredRecord | null>();
   #authorities: readonly X509Certificate[];
   #isStale = true;
@@ -73,7 +73,7 @@ export class Rights implements Trust<KvOperation> {
   notice(): string | null {
     const count = [...this.#records().values()].filter(needsReissue).length;
     if (count === 0) return null;
-    return `permission records that no trusted authority signed: ${count}. Their users are denied, and their limits stay. ${REISSUE_ADVICE}`;
+    return `permission records that no trusted CA signed: ${count}. Their users are denied access, and their restrictions still apply. ${REISSUE_ADVICE}`;
   }
 
   changing(key: string): void {
@@ -81,8 +81,8 @@ export class Rights implements Trust<KvOperation> {
   }
 
   /**
-   * The grants of a user; null if there are none, or they have ended. A user who has shown a token keeps them only while
-   * that token is valid.
+   * The grants of a user; null if there are none, or they have expired. A user authenticated by a token keeps them only
+   * while that token is valid.
    */
   grantsOf({ name, token }: Extract<Principal, { kind: 'user' }>): Grants | null {
     const record = this.#recordOf('user', name);
@@ -90,7 +90,7 @@ export class Rights implements Trust<KvOperation> {
     return token === undefined || token === record.token ? record.grants : null;
   }
 
-  /** The user whose token it is; null if it is nobody's. The token begins with the name. */
+  /** The user that a token authenticates; null if it is invalid. A token starts with the user name. */
   holderOf(token: string): Extract<Principal, { kind: 'user' }> | null {
     const name = token.slice(0, Math.max(0, token.lastIndexOf(':')));
     const record = this.#recordOf('user', name);
@@ -125,19 +125,20 @@ export class Rights implements Trust<KvOperation> {
   refusalOf(key: string, operation: KvOperation): string | null {
     if (isReserved(key)) {
       const stored = this.#stored(key, operation);
-      if (stored === null) return 'keys that begin with "\\u0000access/" are for rights that the authority has signed';
+      if (stored === null)
+        return 'keys that begin with "\\u0000access/" are reserved for permission records signed by the CA';
       return stored.isTrusted ? null : UNTRUSTED_SIGNER;
     }
     const prefixes = this.#prefixesOf(this.self);
     if (covers(prefixes, key)) return null;
-    return `replica ${printable(this.self)} may not write there: its rights are ${describePrefixes(prefixes)}`;
+    return `replica ${printable(this.self)} may not write this key: its permissions are ${describePrefixes(prefixes)}`;
   }
 
   isValid(key: string, operation: KvOperation): boolean {
     return mayStand(key, operation);
   }
 
-  /** The id that this replica was started under. */
+  /** This replica's configured id. */
   get self(): string {
     return givenNameOf(this.#parts.self());
   }
@@ -147,7 +148,7 @@ export class Rights implements Trust<KvOperation> {
       isRevoked: prefixes.length === 0,
       // Permission records carry their own signature, so any replica may deliver them.
       mayWrite: (key) => isReserved(key) || covers(prefixes, key),
-      // Untrusted limits apply too, so a limited replica could otherwise change its own, or those of others.
+      // Untrusted restrictions apply too, so a restricted replica could otherwise change its own, or those of others.
       isForged: (key, operation) =>
         key.startsWith(`${RESERVED}replica/`) && this.#stored(key, operation as KvOperation)?.isTrusted !== true,
       isTrustedFor: (origin) => {
@@ -187,7 +188,7 @@ export class Rights implements Trust<KvOperation> {
     storage.walk(RESERVED, false, (key, { base, history }) => {
       if (!isReserved(key)) return false;
       const there = this.#known.get(key);
-      // All writes that may stand under the key have the same value.
+      // All valid writes to the key have the same value.
       const isRecord = ({ operation }: Write<KvOperation>): boolean => there !== undefined || mayStand(key, operation);
       const write = [...history, ...(base === null ? [] : [base])].find(isRecord);
       if (write !== undefined)
@@ -212,13 +213,15 @@ export class Rights implements Trust<KvOperation> {
 const ALL: readonly string[] = [''];
 
 const UNTRUSTED_SIGNER =
-  'this replica does not trust the authority that signed the record. An intermediate authority must have issued the ' +
-  "replica's own certificate, or be listed in its ca.crt beside the root";
+  'this replica does not trust the CA that signed the record. An intermediate CA must have issued the ' +
+  "replica's own certificate, or be listed in its ca.crt together with the root";
 
 export function hashOfToken(token: string): string {
   return createHash('sha256').update(token).digest('hex');
 }
 
 function describePrefixes(prefixes: readonly string[]): string {
-  return prefixes.length === 0 ? 'revoked' : `for ${prefixes.map((prefix) => JSON.stringify(prefix)).join(' and ')}`;
+  return prefixes.length === 0
+    ? 'revoked'
+    : `restricted to ${prefixes.map((prefix) => JSON.stringify(prefix)).join(' and ')}`;
 }

@@ -4,13 +4,13 @@ import { type AccessRecord, partsOfValue, readRecord, signedValue, textOfRecord 
 
 const PURPOSE = 'barista access 1\n';
 
-/** Signs a record with the key of the authority. Returns the value to write under its key. */
+/** Signs a record with the CA key. Returns the value to store. */
 export function signRecord(record: AccessRecord, key: KeyObject): Uint8Array {
   const text = textOfRecord(record);
   return signedValue(text, signWith(key, PURPOSE, text));
 }
 
-/** Returns the record in a value; null if it is none, or none of the authorities has signed it. */
+/** Returns the record in a value; null if it is malformed, or not signed by one of the CAs. */
 export function verifyRecord(value: Uint8Array, authorities: readonly X509Certificate[]): AccessRecord | null {
   const parts = partsOfValue(value);
   const record = parts === null ? null : readRecord(parts.text);

@@ -16,9 +16,9 @@ import { ReplicaSource, type SourceOptions } from './replica-source.js';
 import { readGroup } from './sections.js';
 
 export interface BackupOptions extends SourceOptions {
-  /** The file to write, or an existing folder. */
+  /** The file to write, or an existing directory. */
   readonly path: string;
-  /** The number of backups of the replica that stay in the folder; null: all. */
+  /** The number of this replica's backups to keep in the directory; null keeps all. */
   readonly keep: number | null;
   readonly writing: BundleWriting;
 }
@@ -28,7 +28,7 @@ export interface Backup {
   readonly bytes: number;
   /** As read back from the file. */
   readonly contents: BackupContents;
-  /** What is missing, the group of the replica or its PostgreSQL, and why; null if nothing is. */
+  /** Describes what the backup omits (the group or its PostgreSQL) and why; null if it is complete. */
   readonly omission: string | null;
   /** The older backups that were removed. */
   readonly removed: readonly string[];
@@ -39,13 +39,13 @@ export async function backUp(replica: ReplicaConnection, options: BackupOptions)
   const { path, keep, writing, timeoutMs } = options;
   const isFolder = statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
   if (keep !== null && !isFolder) {
-    const advice = 'Name a folder that is there, or leave --keep out.';
-    throw new BaristaError('ERR_OPTION', `--keep needs a folder, and ${path} is none`, { advice });
+    const advice = 'Specify an existing directory, or omit --keep.';
+    throw new BaristaError('ERR_OPTION', `--keep requires a directory, and ${path} is not one`, { advice });
   }
   const { origin, terms } = await promised<Status>((done) => replica.status(timeoutMs, done));
   const prefix = prefixOf(terms.cluster, replicaIdOf(origin));
   const time = new Date();
-  // In a folder the file counts as partial until it is known to be complete.
+  // In a directory, the file is named as partial until it is known to be complete.
   const written = isFolder ? join(path, nameOf(prefix, time, true)) : path;
   removeAbandoned(dirname(written));
   const source = new ReplicaSource(replica, options);
@@ -56,7 +56,7 @@ export async function backUp(replica: ReplicaConnection, options: BackupOptions)
     exportBundleTo(written, source, new VersionVector(), done, { ...writing, check }),
   );
   const [contents] = checked;
-  assert(contents !== undefined, 'a backup is checked before it gets its name');
+  assert(contents !== undefined, 'the backup was not verified before it was renamed');
   const { omission } = source;
   const isPartial = omission !== null || contents.group?.isConfirmed === false || source.postgres === 'unconfirmed';
   const file = isFolder ? join(path, nameOf(prefix, time, isPartial)) : path;

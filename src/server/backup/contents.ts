@@ -13,17 +13,17 @@ import type { SignerName } from '../../net/tls/signer.js';
 import { hasPrimaryRecord } from './primary-record.js';
 import { type BackedUpGroup, readGroup } from './sections.js';
 
-/** What a backup holds. */
+/** A summary of a backup's contents. */
 export interface BackupContents {
   /** The replica that was backed up. */
   readonly from: Origin;
   readonly cluster: string;
   /** Writes, and keys whose history was compacted. */
   readonly entries: number;
-  /** The users and replicas that have a record of permissions. */
+  /** The number of users and replicas with a permission record. */
   readonly principals: number;
   readonly group: GroupContents | null;
-  /** Null if no signature was demanded. */
+  /** Null if no signature was required. */
   readonly signer: SignerName | null;
 }
 
@@ -65,11 +65,13 @@ function postgresOf({ postgres, baseBackup }: BackedUpGroup): GroupContents['pos
   return { version: baseBackup.version, bytes: baseBackup.section.length, isConfirmed: postgres === 'confirmed' };
 }
 
-/** Rejects a bundle that only continues an earlier one. */
+/** Rejects an incremental bundle. */
 export function demandComplete({ head }: Bundle, path: string): void {
   if (head.since.size === 0) return;
-  const advice = 'Name a backup that has everything, as `barista backup` makes them.';
-  throw new BaristaError('ERR_BUNDLE_GAP', `${path} has only what was new since an earlier bundle`, { advice });
+  const advice = 'Specify a full backup, as created by `barista backup`.';
+  throw new BaristaError('ERR_BUNDLE_GAP', `${path} is incremental: it has only the changes since an earlier bundle`, {
+    advice,
+  });
 }
 
 /** Checks that a backup can be restored, including SQLite's integrity check of each database. */
@@ -80,8 +82,8 @@ export function verifyBackup(path: string, reading: BundleReading): Promise<Back
     for (const [name, section] of group?.databases ?? []) {
       const damage = await checkDatabase(bundle, section);
       if (damage === null) continue;
-      const advice = 'Back up another member. This backup still restores, with the database as it is.';
-      throw new BaristaError('ERR_CORRUPT', `database ${name} in ${path} is damaged: ${damage}`, { advice });
+      const advice = 'Back up another member. This backup can still be restored, with the corrupt database.';
+      throw new BaristaError('ERR_CORRUPT', `database ${name} in ${path} is corrupt: ${damage}`, { advice });
     }
     return contentsOf(bundle, group);
   });
@@ -96,11 +98,11 @@ export async function extractSection(bundle: Bundle, section: Section, path: str
   }
 }
 
-/** Returns SQLite's first complaint about a database; null if it has none. */
+/** Returns the first problem that SQLite's integrity check finds; null if there is none. */
 async function checkDatabase(bundle: Bundle, section: Section): Promise<string | null> {
   const { DatabaseSync } = await import('@photostructure/sqlite');
   const folder = await mkdtemp(join(tmpdir(), 'barista-verify-')).catch((thrown: unknown) => {
-    throw fileError('ERR_STORAGE', thrown, 'make a folder in', tmpdir());
+    throw fileError('ERR_STORAGE', thrown, 'create a directory in', tmpdir());
   });
   try {
     const path = join(folder, 'data.db');

@@ -1,20 +1,20 @@
 import { readdirSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 
-/* The names of backups in a folder, and their rotation. */
+/* The naming and rotation of backups in a directory. */
 
-/** The age from which the unfinished file of another process counts as abandoned, in milliseconds. */
+/** The age at which another process's unfinished file counts as abandoned. */
 const ABANDONED_MS = 24 * 60 * 60_000;
 
 const STAMP = /^\d{8}T\d{6}Z(\.partial)?\.backup$/;
 
-/** Returns the beginning of the names of a replica's backups. */
+/** Returns the file name prefix of a replica's backups. */
 export function prefixOf(cluster: string, replica: string): string {
   const escaped = (id: string): string => encodeURIComponent(id).replaceAll('%', '_');
   return `${escaped(cluster)}-${escaped(replica)}-`;
 }
 
-/** A partial backup lacks the group of its replica, or may lack acknowledged writes of it. */
+/** A partial backup lacks the replica's group, or may lack some of the group's acknowledged writes. */
 export function nameOf(prefix: string, time: Date, isPartial: boolean): string {
   return `${prefix}${time.toISOString().replaceAll(/[:-]|\.\d+/g, '')}${isPartial ? '.partial' : ''}.backup`;
 }
@@ -46,6 +46,6 @@ export function removeAbandoned(folder: string): void {
       if (Date.now() - statSync(file).mtimeMs > ABANDONED_MS) rmSync(file, { force: true });
     }
   } catch {
-    // The backup itself reports what is wrong with the folder.
+    // The backup itself reports any problem with the directory.
   }
 }

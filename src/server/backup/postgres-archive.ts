@@ -8,7 +8,7 @@ import { readTar, TarError } from './tar.js';
 
 const REQUIRED = ['PG_VERSION', 'backup_label', 'global/pg_control'];
 const SEGMENT = /^pg_wal\/[0-9A-F]{24}$/;
-/** The most bytes that are read of a required file. */
+/** The maximum number of bytes read from a required file. */
 const TEXT_BYTES_MAX = 8_192;
 /** These describe the server that was backed up, and would keep the restored one from being adopted. */
 const SKIPPED = ['standby.signal', 'recovery.signal', 'postmaster.pid'];
@@ -31,10 +31,10 @@ export async function checkArchive(chunks: AsyncIterable<Uint8Array>): Promise<n
   if (missing !== undefined) throw new TarError(`lacks ${missing}`);
   const version = Number.parseInt(texts.get('PG_VERSION') ?? '', 10);
   const start = /^START WAL LOCATION: .*\(file ([0-9A-F]{24})\)$/m.exec(texts.get('backup_label') ?? '')?.[1];
-  if (Number.isNaN(version) || start === undefined) throw new TarError('has a damaged PG_VERSION or backup_label');
+  if (Number.isNaN(version) || start === undefined) throw new TarError('has a corrupt PG_VERSION or backup_label');
   const first = segmentNumber(start, segmentBytes);
   const hasGap = [...segments].some((number) => number > first && !segments.has(number - 1));
-  if (!segments.has(first) || hasGap) throw new TarError(`lacks some of the WAL from ${start} on`);
+  if (!segments.has(first) || hasGap) throw new TarError(`is missing part of the WAL from ${start} on`);
   return version;
 }
 
@@ -44,8 +44,8 @@ function segmentNumber(name: string, segmentBytes: number): number {
 }
 
 /**
- * Unpacks an archive into the data directory of a replica, for its owner only. Everything is durable when this resolves.
- * It writes synchronously, so that no write is in progress when a signal has the directory cleared.
+ * Durably unpacks an archive into a replica's data directory, with owner-only permissions. It writes synchronously, so
+ * that no write is in flight when a signal handler clears the directory.
  */
 export async function restoreArchive(
   chunks: AsyncIterable<Uint8Array>,

@@ -19,30 +19,30 @@ import {
   STATE_SECTION,
 } from './sections.js';
 
-/** A backup waits a minute for a replica that does not answer, or whose database is not open yet. */
+/** A backup waits up to a minute for a replica that does not respond, or whose database is not open yet. */
 const RETRIES: RepeatLimits = {
   pauseMs: 1_000,
   withinMs: 60_000,
   when: ({ code }) => isTransient(code) || code === 'ERR_NO_MAJORITY',
 };
-/** The most milliseconds that a member may take to prepare the copy of a database. */
+/** The time that a member may take to prepare the copy of a database. */
 const PREPARE_MS = 600_000;
-/** How often the copy of a section starts again because the member lost it, as in a restart. */
+/** How often the copy of a section is restarted because the member lost it, for example by restarting. */
 const RESTARTS_MAX = 3;
 const CHUNK_BYTES = 4 * 1024 * 1024;
 
 export interface SourceOptions {
   readonly timeoutMs: number;
-  /** True to leave the group out. */
+  /** True to omit the group. */
   readonly isStoreOnly: boolean;
   /** `what` is the unit of `done` and `total`. */
   readonly onProgress: (done: number, total: number, what: string) => void;
 }
 
-/** Reads the store and the group of a running replica for a backup, and continues after short interruptions. */
+/** Reads the store and the group of a running replica for a backup, resuming after short interruptions. */
 export class ReplicaSource implements BundleSource {
   readonly sections: AsyncIterator<SectionChunk, void> | undefined;
-  /** What is missing, the group of the replica or its PostgreSQL, and why; null if nothing is. Set by `sections`. */
+  /** Describes what the backup omits (the group or its PostgreSQL) and why; null if nothing. Set by `sections`. */
   omission: string | null = null;
   /** Undefined if the group runs no PostgreSQL. Set by `sections`. */
   postgres: PostgresOutcome | undefined;
@@ -91,7 +91,7 @@ export class ReplicaSource implements BundleSource {
         this.omission = `group ${status.group}, because the replica runs a version that cannot back it up`;
         return;
       }
-      const advice = `No backup was written. ${error.advice} --store-only backs up the store alone.`;
+      const advice = `No backup was written. ${error.advice} Use --store-only to back up only the key-value store.`;
       throw BaristaError.of(error.code, `group ${status.group} cannot be backed up: ${error.message}`, {
         cause: error,
         advice,

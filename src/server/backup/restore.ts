@@ -24,8 +24,8 @@ import { restoreGroup } from './restore-group.js';
 import { readGroup } from './sections.js';
 
 /**
- * Stands for the maker of the backup while it is restored. The maker may be an earlier incarnation of the replica, from
- * which nothing would be taken. No replica can have this id.
+ * The pseudo-origin that sends the backup's writes during a restore. The real source may be an earlier incarnation of
+ * this replica, whose writes would be rejected. No replica can have this id.
  */
 const BACKUP: Origin = originOf('\u0000backup' as ReplicaId, 1);
 
@@ -33,7 +33,7 @@ const BACKUP: Origin = originOf('\u0000backup' as ReplicaId, 1);
 const RESTORED =
   /^(?:log|table|group|postgres|mark|mark-link|(?:replica|links)\.json(?:\.new)?|lock(?:[.-][\d-]+(?:\.new)?)?)$/;
 
-/** The names that a file system or a desktop puts into a directory that is otherwise empty. */
+/** The names that a file system or a desktop creates in an otherwise empty directory. */
 const IGNORED = /^(?:\..*|lost\+found|System Volume Information|\$RECYCLE\.BIN|Thumbs\.db|desktop\.ini)$/;
 
 export interface RestoreOptions {
@@ -41,10 +41,10 @@ export interface RestoreOptions {
   readonly path: string;
   /** A directory that is empty or does not exist. */
   readonly dataDir: string;
-  /** The id of the replica; null: that of the replica which made the backup. */
+  /** The replica's id; null for that of the replica that made the backup. */
   readonly id: string | null;
   readonly reading: BundleReading;
-  /** True to leave the group of the backup out. */
+  /** True to omit the backup's group. */
   readonly isStoreOnly: boolean;
   readonly log: Log;
   /** Called when the directory has been claimed, and `removeUnfinishedRestore` may clear it. */
@@ -59,12 +59,12 @@ export interface Restored {
 }
 
 /**
- * Makes a data directory of a bundle. The replica in it is a new incarnation, higher than any that the bundle knows. It
- * has taken the writes of the bundle as a replica takes those of a peer, so it is a member like any other.
- * The group of the backup is dormant until an operator founds a group with this replica.
+ * Creates a data directory from a bundle. The replica gets a new incarnation, higher than any in the bundle. It imports
+ * the bundle's writes as if from a peer, so it is an ordinary member. The backup's group is dormant until an operator
+ * initializes a group with this replica.
  *
- * Until everything is durable, a file in the directory says that it is not whole, and no replica starts there. If it
- * fails, the directory is empty again.
+ * Until everything is durable, a marker file prevents a replica from starting in the directory. On failure, the
+ * directory is emptied again.
  */
 export async function restoreData(options: RestoreOptions): Promise<Restored> {
   if (options.id !== null) {
@@ -138,7 +138,7 @@ export function removeUnfinishedRestore(dataDir: string): void {
     const names = readdirSync(dataDir).filter((name) => RESTORED.test(name));
     for (const name of [...names, RESTORING_FILE]) rmSync(join(dataDir, name), { recursive: true, force: true });
   } catch {
-    // The caller says why the restore does not go on. The next one begins here.
+    // The caller reports the original failure. The next restore retries the cleanup.
   }
 }
 
@@ -146,16 +146,16 @@ function begin(dataDir: string): void {
   try {
     makeDirectory(dataDir, 0o700);
     if (existsSync(join(dataDir, RESTORING_FILE))) {
-      // This fails if another process is at it.
+      // This fails if another process is restoring to it.
       lockDirectory(dataDir).release();
       removeUnfinishedRestore(dataDir);
     }
     const found = readdirSync(dataDir).find((name) => !IGNORED.test(name));
     if (found !== undefined) {
       const what = existsSync(join(dataDir, 'replica.json'))
-        ? 'has the data of a replica'
-        : `is not empty: it has ${found}`;
-      const advice = 'Nothing was changed. Name a folder that is empty, or a new one.';
+        ? 'already contains the data of a replica'
+        : `is not empty: it contains ${found}`;
+      const advice = 'Nothing was changed. Specify an empty or new directory.';
       throw new BaristaError('ERR_OPTION', `${dataDir} ${what}`, { advice });
     }
     writeFileSync(join(dataDir, RESTORING_FILE), 'A backup is being restored here.\n', { flush: true });
@@ -164,7 +164,7 @@ function begin(dataDir: string): void {
   }
 }
 
-/** A bundle whose batches come from `BACKUP`. */
+/** Wraps a bundle so that its batches appear to come from `BACKUP`. */
 class Renamed implements PeerConnection<KvOperation> {
   readonly #way: PeerConnection<KvOperation>;
   readonly #told: (taken: number) => void;

@@ -37,13 +37,13 @@ export type PostgresOutcome = (typeof POSTGRES_OUTCOMES)[number];
 /** The group in a backup. */
 export interface BackedUpGroup extends GroupManifest {
   readonly state: GroupState;
-  /** By name of the database. Each section is an SQLite file. */
+  /** By database name. Each section is an SQLite file. */
   readonly databases: ReadonlyMap<string, Section>;
   /** PostgreSQL's data, and its major version; null if the backup has none. */
   readonly baseBackup: { readonly section: Section; readonly version: number } | null;
 }
 
-/** Decodes the group in a checked bundle; null if it has none. Rejects with ERR_BUNDLE if it has a section that cannot be used. */
+/** Decodes the group in a checked bundle; null if it has none. Rejects with ERR_BUNDLE if a section is unusable. */
 export async function readGroup(bundle: Bundle): Promise<BackedUpGroup | null> {
   if (bundle.sections.size === 0) return null;
   const databases = new Map<string, Section>();
@@ -100,6 +100,6 @@ async function decode<T>(bundle: Bundle, name: string, bytesMax: number, parse: 
 
 function unusable(section: string, what: string, cause?: unknown): BaristaError {
   const advice =
-    'If a later version of Barista made the backup, use that version. --store-only restores the store alone.';
+    'If a later version of Barista made the backup, use that version. Use --store-only to restore only the key-value store.';
   return new BaristaError('ERR_BUNDLE', `section ${printable(section)} of the backup ${what}`, { advice, cause });
 }

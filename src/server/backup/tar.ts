@@ -2,9 +2,9 @@ import { printable } from '../../base/printable.js';
 
 const BLOCK_BYTES = 512;
 
-/** A piece of a file in a tar archive, or a folder. An empty file has one empty piece. */
+/** A chunk of a file in a tar archive, or a directory. An empty file has one empty chunk. */
 export interface TarPiece {
-  /** Relative, with `/` between its names, none of which is `.` or `..`. */
+  /** A relative path, separated by `/`, without `.` or `..` components. */
   readonly path: string;
   readonly isFolder: boolean;
   /** The size of the whole file. */
@@ -13,10 +13,10 @@ export interface TarPiece {
   readonly bytes: Uint8Array;
 }
 
-/** An archive that is damaged, or not safe to unpack. */
+/** An archive that is corrupt, or not safe to unpack. */
 export class TarError extends Error {}
 
-/** Reads a tar archive as PostgreSQL writes it. Rejects links, special files, and paths that leave the folder. */
+/** Reads a tar archive as PostgreSQL writes it. Rejects links, special files, and paths that escape the directory. */
 export async function* readTar(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<TarPiece, void> {
   const header = Buffer.alloc(BLOCK_BYTES);
   let filled = 0;
@@ -49,17 +49,18 @@ export async function* readTar(chunks: AsyncIterable<Uint8Array>): AsyncGenerato
 function parseHeader(header: Buffer): TarPiece {
   const text = (at: number, length: number): string => header.toString('utf8', at, at + length).split('\0')[0] ?? '';
   const octal = (at: number, length: number): number => Number(`0o${text(at, length).trim()}`);
-  // The field of the checksum counts as spaces.
+  // The checksum field counts as spaces.
   const sum = header.reduce((total, byte, at) => total + (at >= 148 && at < 156 ? 0x20 : byte), 0);
   // Sizes from 8 GiB on are binary.
   const size = header[124] === 0x80 ? Number(header.readBigUInt64BE(128)) : octal(124, 12);
-  if (octal(148, 8) !== sum || !Number.isSafeInteger(size)) throw new TarError('has a damaged header');
+  if (octal(148, 8) !== sum || !Number.isSafeInteger(size)) throw new TarError('has a corrupt header');
   const name = [text(345, 155), text(0, 100)].filter((part) => part !== '').join('/');
   const names = name.split('/').filter((one) => one !== '' && one !== '.');
   const isOutside = name.startsWith('/') || name.includes('\\') || names.includes('..') || names.length === 0;
-  if (isOutside) throw new TarError(`has the path ${printable(name)}, which is not inside its folder`);
+  if (isOutside) throw new TarError(`contains the path ${printable(name)}, which escapes its directory`);
   const type = text(156, 1);
   const isFolder = type === '5';
-  if (isFolder ? size > 0 : type !== '0') throw new TarError(`has ${printable(name)}, which is no file or folder`);
+  if (isFolder ? size > 0 : type !== '0')
+    throw new TarError(`contains ${printable(name)}, which is not a file or directory`);
   return { path: names.join('/'), isFolder, size, offset: 0, bytes: new Uint8Array() };
 }

@@ -5,12 +5,12 @@ import { systemCodeOf } from '../../base/file-error.js';
 import { LOG_FOLDER } from '../../kv/storage/node/data-directory.js';
 import { diskFault, diskRoom } from './disk.js';
 
-/** The interval between two looks at the disk, in milliseconds. */
+/** The interval between disk checks. */
 const LOOK_MS = 1_000;
 
 /**
- * Watches the data directory of a running replica. The system goes on taking writes to files that somebody has removed,
- * and forgets them when the replica ends, so the replica must not acknowledge them.
+ * Monitors the data directory of a running replica. The OS keeps accepting writes to deleted files, and discards them
+ * when the replica exits, so the replica must not acknowledge them.
  */
 export class DiskWatch {
   readonly #dataDir: string;
@@ -19,14 +19,14 @@ export class DiskWatch {
   #notice: string | null = null;
   #closed = false;
 
-  /** `onGone` is called once, when the directory is no longer in its place. */
+  /** `onGone` is called once, when the directory has been removed or moved. */
   constructor(dataDir: string, onGone: (error: BaristaError) => void) {
     this.#dataDir = dataDir;
     this.#onGone = onGone;
     void this.#look();
   }
 
-  /** Says what is wrong with the disk and what to do about it; null if all is well. */
+  /** Describes a disk problem and its remedy; null if there is none. */
   get notice(): string | null {
     return this.#notice;
   }
@@ -40,8 +40,8 @@ export class DiskWatch {
     const refused = await access(join(this.#dataDir, LOG_FOLDER)).catch((thrown: unknown) => thrown);
     if (this.#closed) return;
     if (systemCodeOf(refused) === 'ENOENT') {
-      const message = `the data directory ${this.#dataDir} was removed or moved while the replica runs, which takes no writes any more`;
-      const advice = 'Save what only this replica holds, with `barista backup FILE`, and start it again.';
+      const message = `the data directory ${this.#dataDir} was removed or moved while the replica was running, so it now rejects writes`;
+      const advice = 'Save its unreplicated writes with `barista backup FILE`, then restart it.';
       this.#notice = `${message}. ${advice}`;
       return this.#onGone(new BaristaError('ERR_STORAGE', message, { advice }));
     }

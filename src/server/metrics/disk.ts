@@ -10,7 +10,7 @@ const FREE_BYTES_MIN = 32 * 1024 * 1024;
 export interface DiskRoom {
   readonly free: number;
   readonly size: number;
-  /** Says why the directory cannot be written; null if it can. */
+  /** Why the directory is not writable; null if it is. */
   readonly refusal: string | null;
 }
 
@@ -32,21 +32,21 @@ export async function diskRoom(dataDir: string): Promise<DiskRoom> {
   return { free: bavail * bsize, size: blocks * bsize, refusal };
 }
 
-/** Returns the same, and what the files of the replica take of it. */
+/** Like `diskRoom`, and adds the space that the replica's files use. */
 export async function diskUse(dataDir: string): Promise<DiskUse> {
   const folders = ['log', 'table'].map((name) => bytesIn(join(dataDir, name)));
   const [room, log = 0, table = 0] = await Promise.all([diskRoom(dataDir), ...folders]);
   return { ...room, log, table };
 }
 
-/** Says why the disk takes no more writes, or soon will not; null if all is well. */
+/** Describes why the disk rejects writes, or soon will; null if it is healthy. */
 export function diskFault({ free, refusal }: DiskRoom): string | null {
-  if (refusal !== null) return `its data directory cannot be written: ${refusal}`;
+  if (refusal !== null) return `its data directory is not writable: ${refusal}`;
   if (free >= FREE_BYTES_MIN) return null;
   return `its disk is full: ${Math.floor(free / 2 ** 20)} MiB are free, and it needs ${FREE_BYTES_MIN / 2 ** 20}`;
 }
 
-/** The space that the files of a folder take. A file may be removed meanwhile, and the folder too. */
+/** The space used by the files in a directory. Files, or the directory itself, may be removed meanwhile. */
 async function bytesIn(folder: string): Promise<number> {
   const names = await readdir(folder).catch(() => []);
   const sizes = names.map((name) =>

@@ -2,8 +2,8 @@ import prom, { type Registry } from 'prom-client';
 import { METRICS, type MetricKind, type Readings } from './metric-list.js';
 
 /**
- * The metrics of the process that are exported too. The first of a group reads the values of all, such as
- * `process_cpu_user_seconds_total` those of `process_cpu_seconds_total`.
+ * The process metrics that are also exported. The first of each group collects the values for all:
+ * `process_cpu_user_seconds_total`, for example, for `process_cpu_seconds_total`.
  */
 export const PROCESS_METRICS = [
   'process_start_time_seconds',
@@ -36,7 +36,7 @@ export class Exporter {
     for (const kind of METRICS) this.#registry.registerMetric(this.#metricOf(kind));
     for (const name of PROCESS_METRICS) {
       const metric = all.getSingleMetric(name);
-      // Some systems lack some of them.
+      // Not every platform has all of them.
       if (metric !== undefined) this.#registry.registerMetric(metric);
     }
   }
@@ -50,7 +50,7 @@ export class Exporter {
     return this.#registry.metrics();
   }
 
-  /** A metric whose values are read when it is exported. The registry asks it for nothing else. */
+  /** A metric whose values are computed at scrape time. The registry only uses `name` and `get`. */
   #metricOf({ name, type, help, read }: MetricKind): prom.Metric {
     const get = async () => {
       const samples = this.#readings === null ? [] : [...read(this.#readings)];

@@ -2,16 +2,16 @@ import type { ErrorCode } from '../../base/errors.js';
 import type { Metrics } from '../../base/metrics.js';
 import type { Outcome } from '../../base/outcome.js';
 
-/** The upper bounds of the classes in which durations are counted, in seconds. Longer ones have a class of their own. */
+/** The upper bounds of the histogram buckets. Longer durations fall into the +Inf bucket. */
 export const BOUNDS_SECONDS = [
   0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30,
 ] as const;
 
 const BOUNDS_MS = Float64Array.from(BOUNDS_SECONDS, (seconds) => seconds * 1_000);
 
-/** Counts durations by class. */
+/** A histogram of durations. */
 export class Durations {
-  /** The number of durations in each class of `BOUNDS_SECONDS`, and of those above. */
+  /** The count for each bucket of `BOUNDS_SECONDS`, followed by the +Inf bucket. */
   readonly counts = new Float64Array(BOUNDS_MS.length + 1);
   seconds = 0;
 
@@ -23,10 +23,10 @@ export class Durations {
   }
 }
 
-/** The ways in which calls end: well, with an error, or without the writes that the caller has seen elsewhere. */
+/** The result of a call. ERR_DEP counts replies that lack writes the caller has seen elsewhere. */
 export type Ending = 'ok' | ErrorCode;
 
-/** Counts pieces of work by how they ended, and their durations. */
+/** Counts operations by result, and records their durations. */
 export class Work {
   readonly endings = new Map<Ending, number>([['ok', 0]]);
   readonly durations = new Durations();
@@ -37,8 +37,8 @@ export class Work {
 }
 
 /**
- * Counts the work of a server in memory. Reading a clock costs more than the rest of this, so all calls of one turn of
- * the event loop share two readings: one when the first arrives, and one at the end of the turn, when the answers leave.
+ * Collects a server's metrics in memory. Reading the clock is the main cost, so all calls in one turn of the event loop
+ * share two readings: one when the first arrives, and one at the end of the turn, when the replies are sent.
  */
 export class Meter implements Metrics {
   readonly calls = new Map<string, Work>();
@@ -49,11 +49,11 @@ export class Meter implements Metrics {
   readonly #settle = (): void => this.#endTurn();
   #now = 0;
   #isInTurn = false;
-  /** Work that has ended in this turn, and when each began. */
+  /** The operations completed in this turn, and their start times. */
   #ended: Durations[] = [];
   #since: number[] = [];
 
-  /** `clock` gives monotonic milliseconds. `endOfTurn` runs a function before the event loop goes on. */
+  /** `clock` returns monotonic milliseconds. `endOfTurn` runs a function before the event loop continues. */
   constructor(clock: () => number, endOfTurn: (run: () => void) => void) {
     this.#clock = clock;
     this.#endOfTurn = endOfTurn;

@@ -6,7 +6,7 @@ import type { Load } from '../../net/connection-table.js';
 import type { DiskUse } from './disk.js';
 import { BOUNDS_SECONDS, type Meter, type Work } from './meter.js';
 
-/** The state from which all metrics of one answer are made. */
+/** The state from which the metrics of one scrape are computed. */
 export interface Readings {
   readonly replica: Observation;
   readonly meter: Meter;
@@ -14,9 +14,9 @@ export interface Readings {
   /** Null if the data is in memory. */
   readonly disk: DiskUse | null;
   readonly access: Pick<Status, 'open' | 'certificatesEnd'>;
-  /** The replica as a member of its group; null if it is none. */
+  /** The replica's group status; null if it is not a member. */
   readonly group: GroupStatus | null;
-  /** Says why clients are better off with another replica; null if the replica is ready. */
+  /** Why the replica is not ready; null if it is. */
   readonly unready: string | null;
   readonly version: string;
   readonly cluster: string;
@@ -24,7 +24,7 @@ export interface Readings {
 
 export type Labels = Readonly<Record<string, string>>;
 
-/** A value with its labels. Histograms have several under names of their own, such as `_bucket`. */
+/** A value with its labels. Histograms have several, with name suffixes such as `_bucket`. */
 export type Sample = readonly [value: number, labels?: Labels, suffix?: string];
 
 export interface MetricKind {
@@ -36,139 +36,142 @@ export interface MetricKind {
 
 const POSTGRES_ROLES: readonly PostgresState['role'][] = ['serves', 'leads', 'follows', 'prepares'];
 
-/**
- * Every metric of a replica. Labels are methods, error codes and replicas, of which there are few. None has a key or a
- * client in it.
- */
+/** Every metric of a replica. Labels have low cardinality: methods, error codes and replicas, never keys or clients. */
 export const METRICS: readonly MetricKind[] = [
-  gauge('barista_info', 'The replica, its cluster and its version, as labels; always 1', ({ replica, ...rest }) => [
+  gauge('barista_info', 'Always 1; the labels give the replica, cluster and version', ({ replica, ...rest }) => [
     [1, { origin: replica.origin, cluster: rest.cluster, version: rest.version }],
   ]),
-  gauge('barista_ready', '1 if /ready says that the replica serves clients well', ({ unready }) => [
+  gauge('barista_ready', '1 if /ready reports that the replica is ready', ({ unready }) => [
     [Number(unready === null)],
   ]),
-  gauge('barista_open', '1 if everybody who reaches the port may read and write', ({ access }) => [
+  gauge('barista_open', '1 if anyone who can connect may read and write', ({ access }) => [
     [Number(access.open === true)],
   ]),
-  gauge('barista_certificates_end_seconds', 'When the first certificate ends, as Unix time', ({ access }) =>
+  gauge('barista_certificates_end_seconds', 'Unix time at which the first certificate expires', ({ access }) =>
     seconds(access.certificatesEnd ?? null),
   ),
 
-  counter('barista_calls_total', 'Answered calls by method and code; ERR_DEP: writes had yet to arrive', ({ meter }) =>
-    [...meter.calls].flatMap(([method, work]) => endingsOf(work, { method })),
+  counter(
+    'barista_calls_total',
+    'Completed calls by method and code; ERR_DEP: required writes were missing',
+    ({ meter }) => [...meter.calls].flatMap(([method, work]) => endingsOf(work, { method })),
   ),
-  histogram('barista_call_seconds', 'The time from the arrival of a call to its answer', ({ meter }) =>
+  histogram('barista_call_seconds', 'Time from the arrival of a call to its reply', ({ meter }) =>
     [...meter.calls].flatMap(([method, work]) => classesOf(work, { method })),
   ),
-  gauge('barista_waiting_calls', 'Calls that wait now, by what they wait for', ({ replica }) =>
+  gauge('barista_waiting_calls', 'Calls currently waiting, by what they wait for', ({ replica }) =>
     Object.entries(replica.waiting).map(([what, count]) => [count, { for: what }]),
   ),
-  gauge('barista_connections', 'Open connections of clients and replicas', ({ load }) => [[load.connections]]),
-  gauge('barista_held_bytes', 'Memory for messages that are received or sent in part', ({ load }) => [
-    [load.heldBytes],
-  ]),
+  gauge('barista_connections', 'Open connections from clients and replicas', ({ load }) => [[load.connections]]),
+  gauge('barista_held_bytes', 'Memory used by partially received or sent messages', ({ load }) => [[load.heldBytes]]),
 
   counter('barista_flushes_total', 'Flushes that calls waited for, by code', ({ meter }) => endingsOf(meter.flushes)),
-  histogram('barista_flush_seconds', 'The longest wait for each flush', ({ meter }) => classesOf(meter.flushes)),
+  histogram('barista_flush_seconds', 'Longest wait of any call for each flush', ({ meter }) =>
+    classesOf(meter.flushes),
+  ),
   counter('barista_checkpoints_total', 'Checkpoints, by code', ({ meter }) => endingsOf(meter.checkpoints)),
-  histogram('barista_checkpoint_seconds', 'The duration of checkpoints', ({ meter }) => classesOf(meter.checkpoints)),
+  histogram('barista_checkpoint_seconds', 'Duration of checkpoints', ({ meter }) => classesOf(meter.checkpoints)),
 
-  gauge('barista_keys', 'About how many keys the replica holds', ({ replica }) => [[replica.keys]]),
-  gauge('barista_log_writes', 'Writes that are kept apart from the compacted store', ({ replica }) => [
-    [replica.logWrites],
-  ]),
-  gauge('barista_tombstones', 'Deleted keys that are remembered after compaction', ({ replica }) => [
-    [replica.tombstones],
-  ]),
-  gauge('barista_conflicts', 'Conflicts that are kept outside the log', ({ replica }) => [[replica.conflicts]]),
-  counter('barista_conflicts_evicted_total', 'Conflicts that were dropped for lack of room', ({ replica }) => [
+  gauge('barista_keys', 'Approximate number of keys', ({ replica }) => [[replica.keys]]),
+  gauge('barista_log_writes', 'Writes in the log that are not compacted yet', ({ replica }) => [[replica.logWrites]]),
+  gauge('barista_tombstones', 'Tombstones retained after compaction', ({ replica }) => [[replica.tombstones]]),
+  gauge('barista_conflicts', 'Conflicts retained outside the log', ({ replica }) => [[replica.conflicts]]),
+  counter('barista_conflicts_evicted_total', 'Conflicts evicted because of the size limit', ({ replica }) => [
     [replica.evicted],
   ]),
-  counter('barista_ranges_equal_total', "Ranges of keys that were found equal to a peer's", ({ replica }) => [
+  counter('barista_ranges_equal_total', 'Key ranges that matched when compared with a peer', ({ replica }) => [
     [replica.equal],
   ]),
-  counter('barista_keys_repaired_total', "Keys that differed from a peer's, and were repaired", ({ replica }) => [
+  counter('barista_keys_repaired_total', 'Keys repaired because they differed from a peer', ({ replica }) => [
     [replica.repaired],
   ]),
-  gauge('barista_log_bytes', 'The write-ahead log on the disk', ({ disk }) => (disk === null ? [] : [[disk.log]])),
-  gauge('barista_table_bytes', 'The table on the disk', ({ disk }) => (disk === null ? [] : [[disk.table]])),
+  gauge('barista_log_bytes', 'Size of the write-ahead log on disk', ({ disk }) => (disk === null ? [] : [[disk.log]])),
+  gauge('barista_table_bytes', 'Size of the table on disk', ({ disk }) => (disk === null ? [] : [[disk.table]])),
   gauge('barista_disk_free_bytes', 'Free space on the disk of the data directory', ({ disk }) =>
     disk === null ? [] : [[disk.free]],
   ),
-  gauge('barista_disk_size_bytes', 'The size of that disk', ({ disk }) => (disk === null ? [] : [[disk.size]])),
+  gauge('barista_disk_size_bytes', 'Size of the disk of the data directory', ({ disk }) =>
+    disk === null ? [] : [[disk.size]],
+  ),
 
-  gauge('barista_unstable_seconds', 'The age of the oldest write that some member may lack', ({ replica }) =>
+  gauge('barista_unstable_seconds', 'Age of the oldest write that some member may be missing', ({ replica }) =>
     seconds(replica.unstableMs),
   ),
   gauge('barista_waits_for', '1 for each member whose report compaction waits for', ({ replica }) =>
     [...new Set(replica.waitsFor)].map((member) => [1, { member }]),
   ),
-  gauge('barista_clock_ahead_seconds', "How far other clocks drove the replica's ahead of the wall clock", (now) =>
+  gauge('barista_clock_ahead_seconds', "How far the replica's clock is ahead of the wall clock", (now) =>
     seconds(now.replica.clockAheadMs),
   ),
 
   peerGauge('barista_peer_up', '1 if the last pull from the peer succeeded', ({ error, isTried }) =>
     isTried ? Number(error === null) : null,
   ),
-  peerGauge('barista_peer_errors', '1 with the code of the last pull from the peer, if it failed', ({ error }) =>
+  peerGauge('barista_peer_errors', '1, with the error code, if the last pull from the peer failed', ({ error }) =>
     error === null ? null : [1, { code: error }],
   ),
-  peerGauge('barista_peer_lag_writes', 'Writes here that the peer lacks, as far as it has said', ({ lag }) =>
+  peerGauge('barista_peer_lag_writes', 'Local writes that the peer is missing, as last reported', ({ lag }) =>
     lag === null ? null : lag.writes,
   ),
-  peerGauge('barista_peer_lag_seconds', 'The age of the oldest of them', ({ lag }) => inSeconds(lag?.ms ?? null)),
-  peerGauge('barista_peer_sync_age_seconds', 'Since the replica last held all that the peer had', (peer) =>
+  peerGauge('barista_peer_lag_seconds', 'Age of the oldest write that the peer is missing', ({ lag }) =>
+    inSeconds(lag?.ms ?? null),
+  ),
+  peerGauge('barista_peer_sync_age_seconds', "Time since the replica last had all of the peer's writes", (peer) =>
     inSeconds(peer.currentAgoMs),
   ),
-  peerGauge('barista_peer_left_writes', 'Writes that the pull under way has yet to bring', ({ left }) => left),
-  peerGauge('barista_peer_clock_ahead_seconds', 'How far a write of the peer, which waits, is ahead', ({ aheadMs }) =>
-    inSeconds(aheadMs),
+  peerGauge('barista_peer_left_writes', 'Writes remaining in the current pull from the peer', ({ left }) => left),
+  peerGauge(
+    'barista_peer_clock_ahead_seconds',
+    'How far a deferred write from the peer is in the future',
+    ({ aheadMs }) => inSeconds(aheadMs),
   ),
-  peerCounter('barista_peer_pulls_total', 'Pulls from the peer that have ended', ({ pulls }) => pulls.ended),
-  peerCounter('barista_peer_pulls_failed_total', 'Pulls from the peer that failed', ({ pulls }) => pulls.failed),
-  peerCounter('barista_peer_pulled_writes_total', 'Writes taken from the peer', ({ pulls }) => pulls.writes),
+  peerCounter('barista_peer_pulls_total', 'Finished pulls from the peer', ({ pulls }) => pulls.ended),
+  peerCounter('barista_peer_pulls_failed_total', 'Failed pulls from the peer', ({ pulls }) => pulls.failed),
+  peerCounter('barista_peer_pulled_writes_total', 'Writes pulled from the peer', ({ pulls }) => pulls.writes),
 
-  groupGauge('barista_group_leads', '1 if the replica leads its group', ({ leader, number }) => [
+  groupGauge('barista_group_leads', '1 if the replica is the leader of its group', ({ leader, number }) => [
     [Number(leader === number)],
   ]),
-  groupGauge('barista_group_has_leader', '1 if the replica hears a leader of its group', ({ leader }) => [
+  groupGauge('barista_group_has_leader', '1 if the replica is in contact with a leader', ({ leader }) => [
     [Number(leader !== null)],
   ]),
   {
-    ...groupGauge('barista_group_applied_total', 'Entries of the log that the replica has applied', ({ applied }) => [
+    ...groupGauge('barista_group_applied_total', 'Log entries that the replica has applied', ({ applied }) => [
       [applied],
     ]),
     type: 'counter',
   },
-  groupGauge('barista_group_disk_fails', '1 if the replica takes no part, since its disk fails', ({ fault }) => [
+  groupGauge('barista_group_disk_fails', '1 if the member is inactive because of a disk failure', ({ fault }) => [
     [Number(fault !== undefined)],
   ]),
-  groupGauge('barista_group_flush_seconds', 'How long the present flush of the log takes, or the last one', (group) =>
+  groupGauge('barista_group_flush_seconds', 'Duration of the current or last log flush', (group) =>
     seconds(group.flushMs ?? null),
   ),
-  groupGauge('barista_group_member_lag_entries', 'At the leader: entries that the member lacks', (group) =>
+  groupGauge('barista_group_member_lag_entries', 'On the leader: entries that the member is missing', (group) =>
     ofMembers(group, ({ index }) => Math.max((group.last ?? group.applied) - index, 0)),
   ),
-  groupGauge('barista_group_member_silent_seconds', 'At the leader: since it heard the member', (group) =>
+  groupGauge('barista_group_member_silent_seconds', 'On the leader: time since last contact with the member', (group) =>
     ofMembers(group, ({ silentMs }) => inSeconds(silentMs ?? null)),
   ),
 
-  postgresGauge('barista_postgres_role', '1 for the role that its PostgreSQL has, 0 for the others', (postgres) =>
-    POSTGRES_ROLES.map((role) => [Number(role === postgres.role), { role }]),
+  postgresGauge(
+    'barista_postgres_role',
+    '1 for the current role of the local PostgreSQL, 0 for the others',
+    (postgres) => POSTGRES_ROLES.map((role) => [Number(role === postgres.role), { role }]),
   ),
-  postgresGauge('barista_postgres_lag_bytes', 'At a standby: WAL that it has yet to replay', ({ behind }) =>
+  postgresGauge('barista_postgres_lag_bytes', 'On a standby: WAL that is not replayed yet', ({ behind }) =>
     behind === undefined ? [] : [[behind.bytes]],
   ),
-  postgresGauge('barista_postgres_lag_seconds', 'At a standby: how far its replay is behind', ({ behind }) =>
+  postgresGauge('barista_postgres_lag_seconds', 'On a standby: replay lag', ({ behind }) =>
     seconds(behind?.ms ?? null),
   ),
   postgresGauge('barista_postgres_paused', '1 while automatic failover is paused', ({ isPaused }) => [
     [Number(isPaused === true)],
   ]),
-  postgresGauge('barista_postgres_pending_restart', 'Settings that take effect at the next restart', (postgres) => [
+  postgresGauge('barista_postgres_pending_restart', 'Number of settings that require a restart', (postgres) => [
     [postgres.pendingRestart?.length ?? 0],
   ]),
-  postgresGauge('barista_postgres_problem', '1 if its PostgreSQL needs an operator', ({ problem }) => [
+  postgresGauge('barista_postgres_problem', '1 if the local PostgreSQL needs operator attention', ({ problem }) => [
     [Number(problem !== undefined)],
   ]),
 ];

@@ -1,27 +1,27 @@
 import type { Observation, PeerObservation } from '../../kv/driver/observation.js';
 import { type DiskRoom, diskFault } from './disk.js';
 
-/** The number of writes that a replica which serves may lack, as far as it knows. */
+/** The maximum number of writes that a ready replica may be known to be missing. */
 const LACKING_MAX = 10_000;
 
 /**
- * Says why clients are better off with another replica; null if this one serves them well. A replica that reaches no
- * peer is ready: it serves alone.
+ * Returns why clients should prefer another replica; null if this one is ready. A replica that reaches no peer is
+ * ready, since it can serve on its own.
  */
 export function unreadiness({ refusal, isBehind, peers }: Observation, disk: DiskRoom | null): string | null {
-  if (refusal !== null) return `it takes no writes: ${refusal}`;
+  if (refusal !== null) return `it rejects writes: ${refusal}`;
   const fault = disk === null ? null : diskFault(disk);
   if (fault !== null) return fault;
-  if (isBehind) return `it fetches what it missed${from(peers.find(({ left }) => left > 0))}`;
+  if (isBehind) return `it is catching up${from(peers.find(({ left }) => left > 0))}`;
   const far = peers.find(({ left }) => left > LACKING_MAX);
-  if (far !== undefined) return `it fetches what it missed${from(far)}`;
+  if (far !== undefined) return `it is catching up${from(far)}`;
   const untried = peers.find(({ isTried }) => !isTried);
   if (untried !== undefined && peers.every(({ currentAgoMs }) => currentAgoMs === null)) {
-    return `it has just started, and asks ${untried.peer} what it missed`;
+    return `it has just started, and has not synced with ${untried.peer} yet`;
   }
   return null;
 }
 
 function from(peer: PeerObservation | undefined): string {
-  return peer === undefined ? '' : `: about ${peer.left} more writes of replica ${peer.peer}`;
+  return peer === undefined ? '' : `: about ${peer.left} writes left from replica ${peer.peer}`;
 }

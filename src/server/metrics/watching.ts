@@ -15,12 +15,11 @@ import { Meter } from './meter.js';
 import type { Readings } from './metric-list.js';
 import { unreadiness } from './readiness.js';
 
-/** The number of programs that may be connected at a time. */
 const CONNECTIONS_MAX = 64;
-/** How long a program may take to send its request, in milliseconds. */
+/** How long a client may take to send its request. */
 const REQUEST_MS_MAX = 10_000;
 
-/** Says what is watched, and where it is answered. */
+/** The address of the monitoring endpoint, and the replica that it reports on. */
 export interface WatchingOptions extends Address {
   readonly cluster: string;
   readonly dataDir: string | null;
@@ -34,8 +33,8 @@ interface Page {
 }
 
 /**
- * Tells programs over HTTP how a replica is: `/metrics` in the format of Prometheus, `/health` if the process lives,
- * `/ready` if the replica serves clients well, and `/primary` and `/replica` if its PostgreSQL has that role.
+ * The HTTP monitoring endpoint: `/metrics` for Prometheus, `/health` for liveness, `/ready` for readiness, and
+ * `/primary` and `/replica`, which succeed if the local PostgreSQL has that role.
  */
 export class Watching {
   readonly meter = new Meter(steadyMs, (run) => process.nextTick(run));
@@ -62,7 +61,7 @@ export class Watching {
     });
   }
 
-  /** Listens, also while the replica has yet to start. */
+  /** Starts listening, even before the replica has started. */
   static async start(options: WatchingOptions): Promise<Watching> {
     const watching = new Watching(options);
     const { host, port } = options;
@@ -78,7 +77,7 @@ export class Watching {
     return { host: this.#options.host, port: typeof bound === 'object' && bound !== null ? bound.port : 0 };
   }
 
-  /** Says that the replica has started. */
+  /** Attaches the replica once it has started. */
   watch(replica: RunningReplica): void {
     this.#replica = replica;
   }
@@ -95,26 +94,27 @@ export class Watching {
   }
 
   async #page(method: string | undefined, path: string): Promise<Page> {
-    if (method !== 'GET' && method !== 'HEAD') return { status: 405, text: `${method} is not possible here; GET is\n` };
+    if (method !== 'GET' && method !== 'HEAD') return { status: 405, text: `${method} is not allowed; use GET\n` };
     const page = Object.hasOwn(this.#pages, path) ? this.#pages[path] : undefined;
-    if (page === undefined) return { status: 404, text: `there are ${Object.keys(this.#pages).join(', ')}\n` };
+    if (page === undefined)
+      return { status: 404, text: `not found; available: ${Object.keys(this.#pages).join(', ')}\n` };
     try {
       return await page();
     } catch (thrown) {
-      this.#options.log.warn({ path }, `${path} could not be answered: ${messageOf(thrown)}`);
+      this.#options.log.warn({ path }, `cannot serve ${path}: ${messageOf(thrown)}`);
       return { status: 500, text: `${messageOf(thrown)}\n` };
     }
   }
 
   async #metrics(): Promise<Page> {
     const readings = await this.#read();
-    if (readings === null) return { status: 503, text: 'the replica has yet to start\n' };
+    if (readings === null) return { status: 503, text: 'the replica has not started yet\n' };
     return { status: 200, text: await this.#exporter.text(readings), type: this.#exporter.contentType };
   }
 
   async #ready(): Promise<Page> {
     const readings = await this.#read();
-    const why = readings === null ? 'it has yet to start' : readings.unready;
+    const why = readings === null ? 'it has not started yet' : readings.unready;
     return why === null ? { status: 200, text: 'ready\n' } : { status: 503, text: `not ready: ${why}\n` };
   }
 
@@ -146,7 +146,7 @@ export class Watching {
   }
 }
 
-/** Returns the state of the replica as a member of a group; null if it is none. */
+/** Returns the replica's group status; null if it is not a member. */
 async function groupOf({ group }: RunningReplica): Promise<GroupStatus | null> {
   const state = await promised<GroupStatus>((done) => group.groupState(undefined, done)).catch(() => null);
   return state === null || state.id === null ? null : state;
@@ -155,9 +155,9 @@ async function groupOf({ group }: RunningReplica): Promise<GroupStatus | null> {
 function startError(address: Address, cause: Error): BaristaError {
   const at = nameAddress(address);
   if (systemCodeOf(cause) === 'EADDRINUSE') {
-    const advice = 'Choose another --metrics-port; 0 is one that is free.';
-    return new BaristaError('ERR_PORT_IN_USE', `${at}, which --metrics-port names, is in use`, { cause, advice });
+    const advice = 'Choose another --metrics-port (0 picks a free one).';
+    return new BaristaError('ERR_PORT_IN_USE', `${at} (--metrics-port) is in use`, { cause, advice });
   }
-  const advice = 'Name an address of this machine with --metrics-host, and a port that you may use.';
+  const advice = 'Use an address of this machine for --metrics-host, and a port that you are allowed to bind.';
   return new BaristaError('ERR_START', `cannot listen on ${at} for metrics: ${cause.message}`, { cause, advice });
 }

@@ -11,7 +11,7 @@ export function aloneWith(records: GroupRecords, self: MemberNumber, entry: Memb
   const epoch = state.epoch + 1;
   const members = new Map([[self, { ...entry, part: 'voter' as const }]]);
   const change = { index: index + 1, epoch, command: null, members };
-  return { ...records, state: { epoch, supports: null }, entries: [...entries, change] };
+  return { ...records, state: { epoch, votedFor: null }, entries: [...entries, change] };
 }
 
 /** The membership after the last entry of the log. */

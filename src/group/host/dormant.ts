@@ -45,7 +45,7 @@ export function resumedRecords(
   records: GroupRecords,
   { epoch, members, index }: Resumption,
 ): GroupRecords {
-  const state = { epoch: Math.max(epoch, records.state.epoch + 1), supports: null };
+  const state = { epoch: Math.max(epoch, records.state.epoch + 1), votedFor: null };
   if (members.size === 0) return { ...records, state };
   if (dormant === 'backup') {
     const snapshot = { index: Math.max(index, records.snapshot.index), epoch: state.epoch, members };

@@ -14,15 +14,15 @@ import { readEntry, readMembers, writeEntry, writeMembers } from '../raft/entry-
 import type { Batch, GroupRecords, MemberState } from '../raft/member.js';
 
 /*
- * The log of a member of a group, on disk. It is a write-ahead log in a directory of its own: the key store's
- * checkpoints delete segments that a slow follower would still need. Its records, each after a byte that tells its kind:
+ * A member's Raft log on disk. It is a write-ahead log in its own directory, because the key-value store's checkpoints
+ * delete segments that a slow follower would still need. Each record starts with a byte for its kind:
  *
- *     state    = epoch supports+1
- *     truncate = index                 the entries from this index on are void
+ *     state    = epoch votedFor+1
+ *     truncate = index                 discards the entries from this index on
  *     entry    = index epoch flags [command | members]
  *     start    = index epoch members state, then the snapshot in parts, then the entries after it
  *
- * A start stands for all records before it, and is written in one group, so it is there whole or not at all. The file
+ * A start supersedes all earlier records. It is written as one record group, which makes it atomic. The file
  * `start-SEGMENT` names the segment that begins with the last one. Older segments are removed once that file exists.
  *
  * A start that is too large for one group is staged: `stagedStart`, parts, `stagedEntry` records, and `commit`. It takes
@@ -227,12 +227,12 @@ function startFile(segment: number): string {
   return `start-${String(segment).padStart(8, '0')}`;
 }
 
-function writeState(writer: ByteWriter, { epoch, supports }: MemberState): void {
+function writeState(writer: ByteWriter, { epoch, votedFor }: MemberState): void {
   writer.number(epoch);
-  writer.number(supports === null ? 0 : supports + 1);
+  writer.number(votedFor === null ? 0 : votedFor + 1);
 }
 
 function readState(reader: ByteReader): MemberState {
-  const [epoch, supports] = [reader.number(), reader.number()];
-  return { epoch, supports: supports === 0 ? null : supports - 1 };
+  const [epoch, votedFor] = [reader.number(), reader.number()];
+  return { epoch, votedFor: votedFor === 0 ? null : votedFor - 1 };
 }

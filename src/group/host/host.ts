@@ -29,7 +29,7 @@ export interface GroupLimits extends MemberLimits {
   readonly entriesKept: number;
   readonly bytesKept: number;
   /** The size limit of a snapshot chunk. */
-  readonly pieceBytes: number;
+  readonly chunkBytes: number;
   /** The most uncommitted proposals at one member. */
   readonly waitingMax: number;
   /** The liveness timeout for a member that is preparing a database copy, in milliseconds. */
@@ -40,7 +40,7 @@ export const GROUP_LIMITS: GroupLimits = {
   ...MEMBER_LIMITS,
   entriesKept: 100_000,
   bytesKept: 64 * 1024 * 1024,
-  pieceBytes: 1024 * 1024,
+  chunkBytes: 1024 * 1024,
   waitingMax: 10_000,
   silenceMs: 5_000,
 };
@@ -643,7 +643,7 @@ export class GroupHost {
     const { snapshot, data } = this.#snapshot;
     if (this.members.get(to)?.part === 'witness') return piece;
     if (snapshot.index !== piece.snapshot.index) return null;
-    const bytes = data.subarray(piece.offset, piece.offset + this.#limits.pieceBytes);
+    const bytes = data.subarray(piece.offset, piece.offset + this.#limits.chunkBytes);
     return { ...piece, bytes, isLast: piece.offset + bytes.length === data.length };
   }
 

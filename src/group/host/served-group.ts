@@ -273,7 +273,7 @@ export class ServedGroup implements GroupService {
     // Blocks concurrent calls to initialize.
     this.#identity = identity;
     const snapshot = { index: 0, epoch: 0, members: membersOf(members) };
-    const records = { state: { epoch: 0, supports: null }, snapshot, data: new Uint8Array(), entries: [] };
+    const records = { state: { epoch: 0, votedFor: null }, snapshot, data: new Uint8Array(), entries: [] };
     const begun = (outcome: Outcome<GroupStorage>): void => {
       if (!outcome.ok) {
         this.#identity = null;

@@ -172,19 +172,19 @@ export function encodeAnswer(
   return writer.take();
 }
 
-/** Encodes a result in chunks of whole rows. A chunk ends once it reaches `pieceBytes`. */
+/** Encodes a result in chunks of whole rows. A chunk ends once it reaches `chunkBytes`. */
 export function* encodePieces(
   columns: readonly SqlColumn[],
   rows: Iterator<readonly SqlValue[]>,
   counts: () => SqlCounts,
-  pieceBytes: number,
+  chunkBytes: number,
 ): Generator<Uint8Array, undefined> {
   let next = rows.next();
   const some = function* (): Generator<readonly SqlValue[]> {
     while (next.done !== true) {
       yield next.value;
       next = rows.next();
-      if (WRITER.length >= pieceBytes) return;
+      if (WRITER.length >= chunkBytes) return;
     }
   };
   do yield encodeAnswer(columns, some(), counts, Number.POSITIVE_INFINITY) as Uint8Array;

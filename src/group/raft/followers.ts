@@ -10,15 +10,15 @@ interface Follower {
   /** Raft's nextIndex: the next entry to send. */
   next: number;
   /** True until the match index is found. Meanwhile only one message is in flight. */
-  isProbed: boolean;
+  isProbing: boolean;
   /** The last index of each message in flight. */
-  sent: number[];
-  heard: number;
+  inFlight: number[];
+  lastHeardAt: number;
   /** The last read round sent to the follower, and the last one that it acknowledged. */
-  askedRound: number;
+  sentRound: number;
   round: number;
   /** The last commit index sent to the follower. */
-  told: number;
+  sentCommitIndex: number;
   /** True if a request at the follower is waiting for the commit index. */
   isWaiting: boolean;
   /** The snapshot being sent, and the acknowledged offset. */
@@ -41,8 +41,8 @@ export class Followers {
       if (number === self || this.#followers.has(number)) continue;
       const next = last + 1;
       this.#followers.set(number, {
-        ...{ match: 0, next, isProbed: true, sent: [], heard: now, askedRound: 0, round: 0 },
-        ...{ told: 0, isWaiting: false, snapshot: null },
+        ...{ match: 0, next, isProbing: true, inFlight: [], lastHeardAt: now, sentRound: 0, round: 0 },
+        ...{ sentCommitIndex: 0, isWaiting: false, snapshot: null },
       });
     }
   }
@@ -64,18 +64,18 @@ export class Followers {
   }
 
   isHeard(number: MemberNumber, since: number): boolean {
-    return (this.#followers.get(number)?.heard ?? Number.NEGATIVE_INFINITY) > since;
+    return (this.#followers.get(number)?.lastHeardAt ?? Number.NEGATIVE_INFINITY) > since;
   }
 
   /** Records that a follower is alive. */
   hear(number: MemberNumber, now: number): void {
     const follower = this.#followers.get(number);
-    if (follower !== undefined) follower.heard = now;
+    if (follower !== undefined) follower.lastHeardAt = now;
   }
 
   /** The time of the last message from each follower. */
   heardAt(): ReadonlyMap<MemberNumber, number> {
-    return new Map([...this.#followers].map(([number, { heard }]) => [number, heard]));
+    return new Map([...this.#followers].map(([number, { lastHeardAt }]) => [number, lastHeardAt]));
   }
 
   nextOf(number: MemberNumber): number {
@@ -84,14 +84,14 @@ export class Followers {
 
   /** True if the follower's window has room for another message with entries. */
   mayBring(number: MemberNumber): boolean {
-    const { isProbed, sent } = this.#of(number);
-    return sent.length < (isProbed ? 1 : this.#messagesMax);
+    const { isProbing, inFlight } = this.#of(number);
+    return inFlight.length < (isProbing ? 1 : this.#messagesMax);
   }
 
   brought(number: MemberNumber, upTo: number): void {
     const follower = this.#of(number);
-    follower.sent.push(upTo);
-    if (!follower.isProbed) follower.next = upTo + 1;
+    follower.inFlight.push(upTo);
+    if (!follower.isProbing) follower.next = upTo + 1;
   }
 
   /**
@@ -100,24 +100,24 @@ export class Followers {
    */
   toTell(agreed: number, isDue: boolean): readonly MemberNumber[] {
     const due: MemberNumber[] = [];
-    for (const [number, { told, next, isWaiting }] of this.#followers) {
-      if (told < agreed && next > agreed && (isWaiting || isDue)) due.push(number);
+    for (const [number, { sentCommitIndex, next, isWaiting }] of this.#followers) {
+      if (sentCommitIndex < agreed && next > agreed && (isWaiting || isDue)) due.push(number);
     }
     return due;
   }
 
-  told(number: MemberNumber, agreed: number): void {
-    this.#of(number).told = agreed;
+  markCommitSent(number: MemberNumber, agreed: number): void {
+    this.#of(number).sentCommitIndex = agreed;
   }
 
   asked(number: MemberNumber, round: number): void {
-    this.#of(number).askedRound = round;
+    this.#of(number).sentRound = round;
   }
 
   /** The followers that keep up with the read rounds. Over a slow link more rounds would queue up. */
   prompt(): readonly MemberNumber[] {
-    return [...this.#followers].flatMap(([number, { askedRound, round }]) =>
-      askedRound - round < ROUNDS_MAX ? [number] : [],
+    return [...this.#followers].flatMap(([number, { sentRound, round }]) =>
+      sentRound - round < ROUNDS_MAX ? [number] : [],
     );
   }
 
@@ -127,18 +127,18 @@ export class Followers {
   }
 
   /** Processes an append response. Returns false if it is stale. */
-  answered(number: MemberNumber, { isTaken, index, before, round, isWaiting }: Appended, now: number): boolean {
+  answered(number: MemberNumber, { isAccepted, index, before, round, isWaiting }: Appended, now: number): boolean {
     const follower = this.#followers.get(number);
     if (follower === undefined) return false;
-    follower.heard = now;
+    follower.lastHeardAt = now;
     follower.isWaiting = isWaiting;
     follower.round = Math.max(follower.round, round);
-    if (isTaken) {
+    if (isAccepted) {
       follower.match = Math.max(follower.match, index);
       follower.next = Math.max(follower.next, follower.match + 1);
       // The probe's entries are sent again: they may have been lost, and no later message would reveal that.
-      follower.sent = follower.isProbed ? [] : follower.sent.filter((upTo) => upTo > index);
-      follower.isProbed = false;
+      follower.inFlight = follower.isProbing ? [] : follower.inFlight.filter((upTo) => upTo > index);
+      follower.isProbing = false;
       follower.snapshot = null;
       return true;
     }
@@ -150,8 +150,8 @@ export class Followers {
 
   #probe(follower: Follower, next: number): void {
     follower.next = Math.max(next, follower.match + 1);
-    follower.isProbed = true;
-    follower.sent = [];
+    follower.isProbing = true;
+    follower.inFlight = [];
   }
 
   /** The offset of the next snapshot chunk to send; null if one that was sent after `lostAt` is in flight. */
@@ -167,14 +167,14 @@ export class Followers {
 
   /** True if a follower that has been active after `since` is receiving a snapshot. */
   isBringing(since: number): boolean {
-    return [...this.#followers.values()].some(({ snapshot, heard }) => snapshot !== null && heard > since);
+    return [...this.#followers.values()].some(({ snapshot, lastHeardAt }) => snapshot !== null && lastHeardAt > since);
   }
 
   /** Processes the response to a snapshot chunk. Returns true if there is more to send. */
   tookPiece(number: MemberNumber, { index, offset }: PieceTaken, now: number): boolean {
     const follower = this.#followers.get(number);
     if (follower === undefined) return false;
-    follower.heard = now;
+    follower.lastHeardAt = now;
     if (offset < 0) {
       follower.match = Math.max(follower.match, index);
       follower.snapshot = null;

@@ -33,7 +33,7 @@ import type { Order } from './order.js';
 export interface MemberState {
   readonly epoch: number;
   /** The candidate that received this member's vote in `epoch`; null if none has. */
-  readonly supports: MemberNumber | null;
+  readonly votedFor: MemberNumber | null;
 }
 
 export interface MemberLimits {
@@ -114,8 +114,8 @@ type Role = 'follower' | 'candidate' | 'leader';
 /** A candidate's election, with the last log position of each member that voted for it. */
 interface Standing {
   readonly epoch: number;
-  readonly isTrial: boolean;
-  readonly isHandedOver: boolean;
+  readonly isPreVote: boolean;
+  readonly isTransfer: boolean;
   readonly since: number;
   readonly supporters: Map<MemberNumber, Position>;
   /** The voter whose log is being fetched; null if none is. */
@@ -334,7 +334,7 @@ export class Member {
     this.#leader = null;
     this.#silences += 1;
     this.#wait();
-    this.#stand(this.#order.hasTrial, false);
+    this.#stand(this.#order.hasPreVote, false);
   }
 
   get #isHanging(): boolean {
@@ -362,7 +362,7 @@ export class Member {
     this.#now = now;
     const { kind, epoch } = message;
     if (kind === 'ask') return this.#asked(from, message);
-    if (kind === 'support' && message.isTrial) return this.#supported(from, message);
+    if (kind === 'support' && message.isPreVote) return this.#supported(from, message);
     if (epoch > this.epoch) this.#follow(epoch, kind === 'append' || kind === 'piece' ? from : null);
     if (epoch < this.epoch) {
       // The rejection informs the stale leader of the current epoch.
@@ -490,7 +490,7 @@ export class Member {
   // Elections.
 
   #follow(epoch: number, leader: MemberNumber | null): void {
-    if (epoch > this.epoch) this.#enter({ epoch, supports: null });
+    if (epoch > this.epoch) this.#enter({ epoch, votedFor: null });
     if (this.isLeader) {
       this.#lostReads = [...this.#lostReads, ...this.#newReads, ...this.#waitingReads.flatMap(({ reads }) => reads)];
       this.#newReads = [];
@@ -525,51 +525,51 @@ export class Member {
   }
 
   /** Starts an election, if the membership and the election policy allow it. */
-  #stand(isTrial: boolean, isHandedOver: boolean): void {
+  #stand(isPreVote: boolean, isTransfer: boolean): void {
     const voters = this.#voters;
     if (voters === null) return;
-    const epoch = isHandedOver ? this.epoch + 1 : this.#order.epochFor(this.self, this.epoch, this.#silences, voters);
+    const epoch = isTransfer ? this.epoch + 1 : this.#order.epochFor(this.self, this.epoch, this.#silences, voters);
     if (epoch === null) return;
-    if (!isTrial) this.#enter({ epoch, supports: this.self });
+    if (!isPreVote) this.#enter({ epoch, votedFor: this.self });
     this.#role = 'candidate';
     this.#leader = null;
     const supporters = new Map([[this.self, this.last]]);
-    this.#standing = { epoch, isTrial, isHandedOver, since: this.#now, supporters, source: null };
+    this.#standing = { epoch, isPreVote, isTransfer, since: this.#now, supporters, source: null };
     this.#ask(this.#standing);
-    if (isTrial) this.#count(this.#standing);
+    if (isPreVote) this.#count(this.#standing);
   }
 
   /** Sends a vote request to each member that has not granted its vote. */
-  #ask({ epoch, isTrial, isHandedOver, supporters }: Standing): void {
+  #ask({ epoch, isPreVote, isTransfer, supporters }: Standing): void {
     for (const [number, { part }] of this.members) {
       if (part === 'learner' || supporters.has(number)) continue;
       // The candidate's own vote must be on disk before the requests are sent.
-      this.#answers.push({ to: number, message: { kind: 'ask', epoch, isTrial, isHandedOver, last: this.last } });
+      this.#answers.push({ to: number, message: { kind: 'ask', epoch, isPreVote, isTransfer, last: this.last } });
     }
   }
 
-  #asked(from: MemberNumber, { epoch, isTrial, isHandedOver, last }: Ask): void {
+  #asked(from: MemberNumber, { epoch, isPreVote, isTransfer, last }: Ask): void {
     const hasLeader = this.isLeader || (this.#leader !== null && this.#now - this.#heard < this.#limits.electionMs);
     // A partitioned or removed member must not disrupt a working leader.
-    const isHeeded = !hasLeader || isHandedOver;
-    if (!isTrial && isHeeded && epoch > this.epoch) this.#follow(epoch, null);
-    const { supports } = this.#state;
-    const isFree = epoch > this.epoch || (epoch === this.epoch && (supports === null || supports === from));
-    const isGiven = isHeeded && isFree && !(this.#order.refusesBehind && isBehind(last, this.last));
-    if (isGiven && !isTrial) {
-      this.#enter({ epoch, supports: from });
+    const isHeeded = !hasLeader || isTransfer;
+    if (!isPreVote && isHeeded && epoch > this.epoch) this.#follow(epoch, null);
+    const { votedFor } = this.#state;
+    const isFree = epoch > this.epoch || (epoch === this.epoch && (votedFor === null || votedFor === from));
+    const isGranted = isHeeded && isFree && !(this.#order.rejectsStaleLog && isBehind(last, this.last));
+    if (isGranted && !isPreVote) {
+      this.#enter({ epoch, votedFor: from });
       this.#wait();
     }
-    const answered = isTrial && isGiven ? epoch : this.epoch;
-    const message = { kind: 'support', epoch: answered, isTrial, isGiven, last: this.last } as const;
+    const answered = isPreVote && isGranted ? epoch : this.epoch;
+    const message = { kind: 'support', epoch: answered, isPreVote, isGranted, last: this.last } as const;
     this.#answers.push({ to: from, message });
   }
 
-  #supported(from: MemberNumber, { epoch, isTrial, isGiven, last }: Support): void {
-    if (!isGiven && epoch > this.epoch) return this.#follow(epoch, null);
+  #supported(from: MemberNumber, { epoch, isPreVote, isGranted, last }: Support): void {
+    if (!isGranted && epoch > this.epoch) return this.#follow(epoch, null);
     const standing = this.#standing;
-    if (!isTrial && this.#leader === null) this.#learnPatience(standing);
-    if (standing === null || !isGiven || epoch !== standing.epoch || isTrial !== standing.isTrial) return;
+    if (!isPreVote && this.#leader === null) this.#learnPatience(standing);
+    if (standing === null || !isGranted || epoch !== standing.epoch || isPreVote !== standing.isPreVote) return;
     standing.supporters.set(from, last);
     this.#count(standing);
   }
@@ -578,16 +578,16 @@ export class Member {
    * Doubles the election timeout if a vote arrives after its campaign has ended, and halves it if one arrives quickly.
    */
   #learnPatience(standing: Standing | null): void {
-    const isLate = standing === null || standing.isTrial;
+    const isLate = standing === null || standing.isPreVote;
     const isSoon = !isLate && this.#now - standing.since < (this.#patience * this.#limits.electionMs) / 8;
     if (isLate) this.#patience = Math.min(2 * this.#patience, PATIENCE_MAX);
     else if (isSoon) this.#patience = Math.max(this.#patience / 2, 1);
   }
 
   #count(standing: Standing): void {
-    const { supporters, isTrial, source } = standing;
+    const { supporters, isPreVote, source } = standing;
     if (source !== null || !this.#isMajority((number) => supporters.has(number))) return;
-    if (isTrial) return this.#stand(false, false);
+    if (isPreVote) return this.#stand(false, false);
     if (this.#unflushed.length > 0 || this.#isStateDue) return;
     let best = this.last;
     for (const last of supporters.values()) if (isBehind(best, last)) best = last;
@@ -606,7 +606,7 @@ export class Member {
   }
 
   #fetched(from: MemberNumber, { after }: Fetch): void {
-    if (this.#state.supports !== from) return;
+    if (this.#state.votedFor !== from) return;
     const before = this.#log.at(after);
     const entries = before === null ? [] : this.#log.slice(after + 1, this.last.index, this.#limits.messageBytes);
     this.#send.push({ to: from, message: { kind: 'tail', epoch: this.epoch, before, entries } });
@@ -684,7 +684,7 @@ export class Member {
       const message: Append = { kind: 'append', epoch, before, entries, agreed: this.#agreed, round: this.#round };
       this.#send.push({ to, message });
       followers.asked(to, this.#round);
-      followers.told(to, this.#agreed);
+      followers.markCommitSent(to, this.#agreed);
       if (entries.length > 0) followers.brought(to, (entries.at(-1) as Entry).index);
     }
   }
@@ -711,7 +711,7 @@ export class Member {
   #appended(from: MemberNumber, answer: Appended): void {
     const followers = this.#followers;
     if (followers === null || !followers.answered(from, answer, this.#now)) return;
-    if (answer.isTaken) {
+    if (answer.isAccepted) {
       this.#agree();
       if (this.#handingOver === from) this.#tryHandOver();
     }
@@ -741,7 +741,7 @@ export class Member {
     this.#isTellingDue = false;
     if (this.#followers === null || position === null) return;
     for (const to of this.#followers.toTell(position.index, isDue)) {
-      this.#followers.told(to, position.index);
+      this.#followers.markCommitSent(to, position.index);
       this.#send.push({ to, message: { kind: 'agreed', epoch: this.epoch, position } });
     }
   }
@@ -813,11 +813,11 @@ export class Member {
   #answerAppend(
     to: MemberNumber,
     { before, round }: { readonly before: { readonly index: number }; readonly round: number },
-    isTaken: boolean,
+    isAccepted: boolean,
     index: number,
   ): void {
     const { epoch, isWaiting } = this;
-    const message = { kind: 'appended', epoch, isTaken, index, before: before.index, round, isWaiting } as const;
+    const message = { kind: 'appended', epoch, isAccepted, index, before: before.index, round, isWaiting } as const;
     this.#answers.push({ to, message });
   }
 

@@ -77,10 +77,10 @@ export function decodeMessages(bytes: Uint8Array): readonly Message[] {
 function writeRest(writer: ByteWriter, message: Message): void {
   switch (message.kind) {
     case 'ask':
-      writer.number(Number(message.isTrial) + 2 * Number(message.isHandedOver));
+      writer.number(Number(message.isPreVote) + 2 * Number(message.isTransfer));
       return writePosition(writer, message.last);
     case 'support':
-      writer.number(Number(message.isTrial) + 2 * Number(message.isGiven));
+      writer.number(Number(message.isPreVote) + 2 * Number(message.isGranted));
       return writePosition(writer, message.last);
     case 'append':
       writePosition(writer, message.before);
@@ -88,7 +88,7 @@ function writeRest(writer: ByteWriter, message: Message): void {
       writer.number(message.agreed);
       return writer.number(message.round);
     case 'appended':
-      writer.number(Number(message.isTaken) + 2 * Number(message.isWaiting));
+      writer.number(Number(message.isAccepted) + 2 * Number(message.isWaiting));
       for (const number of [message.index, message.before, message.round]) writer.number(number);
       return;
     case 'fetch':
@@ -119,11 +119,11 @@ function readRest(reader: ByteReader, kind: Message['kind'], epoch: number): Mes
   switch (kind) {
     case 'ask': {
       const flags = reader.number();
-      return { kind, epoch, isTrial: flags % 2 === 1, isHandedOver: flags >= 2, last: readPosition(reader) };
+      return { kind, epoch, isPreVote: flags % 2 === 1, isTransfer: flags >= 2, last: readPosition(reader) };
     }
     case 'support': {
       const flags = reader.number();
-      return { kind, epoch, isTrial: flags % 2 === 1, isGiven: flags >= 2, last: readPosition(reader) };
+      return { kind, epoch, isPreVote: flags % 2 === 1, isGranted: flags >= 2, last: readPosition(reader) };
     }
     case 'append': {
       const [before, entries] = [readPosition(reader), readEntries(reader)];
@@ -131,7 +131,7 @@ function readRest(reader: ByteReader, kind: Message['kind'], epoch: number): Mes
     }
     case 'appended': {
       const [flags, index, before, round] = [reader.number(), reader.number(), reader.number(), reader.number()];
-      return { kind, epoch, isTaken: flags % 2 === 1, isWaiting: flags >= 2, index, before, round };
+      return { kind, epoch, isAccepted: flags % 2 === 1, isWaiting: flags >= 2, index, before, round };
     }
     case 'fetch':
       return { kind, epoch, after: reader.number() };

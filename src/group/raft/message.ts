@@ -20,17 +20,17 @@ export interface Ask {
   readonly kind: 'ask';
   readonly epoch: number;
   /** Pre-vote: no epoch changes. */
-  readonly isTrial: boolean;
+  readonly isPreVote: boolean;
   /** True if the leader is transferring leadership to the sender. */
-  readonly isHandedOver: boolean;
+  readonly isTransfer: boolean;
   readonly last: Position;
 }
 
 export interface Support {
   readonly kind: 'support';
   readonly epoch: number;
-  readonly isTrial: boolean;
-  readonly isGiven: boolean;
+  readonly isPreVote: boolean;
+  readonly isGranted: boolean;
   /** The end of the sender's log. */
   readonly last: Position;
 }
@@ -51,7 +51,7 @@ export interface Appended {
   readonly kind: 'appended';
   readonly epoch: number;
   /** False if the sender's log has no entry at the position `before`. */
-  readonly isTaken: boolean;
+  readonly isAccepted: boolean;
   /** If accepted, the index up to which the logs match. Otherwise the highest index at which they may. */
   readonly index: number;
   /** The index of `before` in the request. */

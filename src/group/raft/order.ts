@@ -7,12 +7,12 @@ import { type MemberNumber, type Members, partOf } from './entry.js';
  */
 export interface Order {
   /** True if a candidate polls the voters before any member changes its epoch. */
-  readonly hasTrial: boolean;
+  readonly hasPreVote: boolean;
   /**
    * True if voters reject a candidate whose log is less up-to-date than theirs, so a new leader never truncates its
    * log. False if the new leader adopts the most recent log among its voters.
    */
-  readonly refusesBehind: boolean;
+  readonly rejectsStaleLog: boolean;
   /** The epoch to campaign for after `silences` consecutive election timeouts; null if it is not this member's turn. */
   epochFor(self: MemberNumber, epoch: number, silences: number, members: Members): number | null;
   /** The randomized election timeout in milliseconds, after `silences` failed attempts. */
@@ -21,16 +21,16 @@ export interface Order {
 
 /** Raft: any voter may campaign, and voters reject candidates with an older log. */
 export const RAFT: Order = {
-  hasTrial: true,
-  refusesBehind: true,
+  hasPreVote: true,
+  rejectsStaleLog: true,
   epochFor: (_self, epoch) => epoch + 1,
   pauseMs: (electionMs, _silences, random) => electionMs + random.below(electionMs),
 };
 
 /** Viewstamped Replication: epochs are assigned to the voters round-robin. Two dead neighbours cost two timeouts. */
 export const VIEWSTAMPED: Order = {
-  hasTrial: true,
-  refusesBehind: false,
+  hasPreVote: true,
+  rejectsStaleLog: false,
   epochFor: (self, epoch, silences, members) => {
     const ring = [...members.keys()].filter((number) => partOf(members, number) === 'voter').sort((a, b) => a - b);
     const next = epoch + Math.max(1, silences);
@@ -41,8 +41,8 @@ export const VIEWSTAMPED: Order = {
 
 /** Multi-Paxos: any voter may campaign with a higher ballot, and exponential backoff resolves duelling proposers. */
 export const MULTI_PAXOS: Order = {
-  hasTrial: false,
-  refusesBehind: false,
+  hasPreVote: false,
+  rejectsStaleLog: false,
   epochFor: (_self, epoch) => epoch + 1,
   pauseMs: (electionMs, silences, random) => electionMs + random.below(electionMs * 2 ** Math.min(silences, 5)),
 };

@@ -20,7 +20,7 @@ export async function restoreGroup(bundle: Bundle, group: BackedUpGroup, dataDir
   dropTransientState(state, index, databases);
   const identity: Identity = { group: name, id, number: 1, order, dormant: 'backup' };
   const snapshot = { index, epoch: 0, members: new Map() };
-  const records = { state: { epoch: 0, supports: null }, snapshot, data: state.snapshot(), entries: [] };
+  const records = { state: { epoch: 0, votedFor: null }, snapshot, data: state.snapshot(), entries: [] };
   const storage = await promised<GroupStorage>((done) =>
     new FileGroupDisk(dataDir, SILENT_LOG).begin(identity, records, done),
   );

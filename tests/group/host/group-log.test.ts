@@ -16,7 +16,7 @@ test.runIf(isLong)(
     onTestFinished(() => rmSync(folder, { recursive: true }));
     const directory = new FileLogDirectory(join(folder, 'log'));
     const members = new Map([[1, { part: 'voter', name: 'a' }]]);
-    const state = { epoch: 3, supports: null };
+    const state = { epoch: 3, votedFor: null };
     const snapshot = { index: 7, epoch: 2, members };
     const command = new Uint8Array(32 * 1024 * 1024).fill(7);
     const entries = Array.from({ length: 9 }, (_, i) => ({ index: 8 + i, epoch: 3, command, members: null }));
@@ -35,7 +35,7 @@ test('of two snapshots that come at once the last one counts', async ({ onTestFi
   const folder = mkdtempSync(join(tmpdir(), 'barista-group-log-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const members = new Map([[1, { part: 'voter', name: 'a' }]]);
-  const state = { epoch: 3, supports: null };
+  const state = { epoch: 3, votedFor: null };
   const pieces = [7, 20].map((index) => ({
     ...{ snapshot: { index, epoch: 2, members }, offset: 0, bytes: new Uint8Array([index]), isLast: true },
   }));
@@ -49,7 +49,7 @@ test('of two snapshots that come at once the last one counts', async ({ onTestFi
 
 test('a snapshot that takes several flushes is there whole or not at all, whenever the power fails', () => {
   const members = new Map([[1, { part: 'voter', name: 'a' }]]);
-  const state = { epoch: 1, supports: null };
+  const state = { epoch: 1, votedFor: null };
   const entry = (index) => ({ index, epoch: 1, command: new Uint8Array(300), members: null });
   const recordsAt = (index, bytes) => ({
     state,

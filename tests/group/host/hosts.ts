@@ -11,7 +11,7 @@ const LIMITS = {
   electionMs: 200,
   heartbeatMs: 40,
   entriesKept: 30,
-  pieceBytes: 50,
+  chunkBytes: 50,
   messageBytes: 200,
 };
 
@@ -44,7 +44,7 @@ export class Hosts {
     const directory = new FaultyDirectory(number);
     const { log } = GroupLog.open(directory, crc32);
     const snapshot = { index: 0, epoch: 0, members };
-    log.begin({ state: { epoch: 0, supports: null }, snapshot, data: new Uint8Array(), entries: [] }, unwrap);
+    log.begin({ state: { epoch: 0, votedFor: null }, snapshot, data: new Uint8Array(), entries: [] }, unwrap);
     this.members.set(number, { directory, host: null });
     this.start(number);
   }

@@ -20,7 +20,7 @@ test.each([
     entriesKept,
     bytesKept: 1e9,
     messageBytes: 50_000,
-    pieceBytes: 50_000,
+    chunkBytes: 50_000,
   });
   const leader = members.leader();
   for (let i = 0; i < KEYS; i++) members.put(leader, `k${i}`, BYTES);

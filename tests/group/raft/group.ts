@@ -30,7 +30,7 @@ class Host {
       answers: (_, answer) => (this.member === undefined ? answer() : this.later(answer)),
     });
     const { log } = this.open();
-    log.begin({ state: { epoch: 0, supports: null }, snapshot, data: encode(0), entries: [] }, unwrap);
+    log.begin({ state: { epoch: 0, votedFor: null }, snapshot, data: encode(0), entries: [] }, unwrap);
     this.start();
   }
 
@@ -89,8 +89,8 @@ class Host {
     }
   }
 
-  apply({ agreed, reads, lostReads }) {
-    for (const entry of agreed) {
+  apply({ committed, reads, lostReads }) {
+    for (const entry of committed) {
       if (entry.index !== this.applied + 1)
         this.world.fail(`${this.number} applies ${entry.index} after ${this.applied}`);
       this.world.agreedOn(this, entry);

@@ -12,7 +12,7 @@ function memberWith(entries, members = MEMBERS, limits = MEMBER_LIMITS) {
     order: RAFT,
     limits,
     random: seededRandom(1),
-    state: { epoch: 1, supports: null },
+    state: { epoch: 1, votedFor: null },
     snapshot: { index: 0, epoch: 0, members },
     entries,
     applied: 0,
@@ -33,9 +33,9 @@ function work(member) {
 function elected(entries, limits, members = MEMBERS) {
   const member = memberWith(entries, members, limits);
   member.tick(10_000);
-  for (const isTrial of [true, false]) {
+  for (const isPreVote of [true, false]) {
     work(member);
-    member.receive(2, { kind: 'support', epoch: 2, isTrial, isGiven: true, last: { index: 0, epoch: 0 } }, 10_000);
+    member.receive(2, { kind: 'support', epoch: 2, isPreVote, isGranted: true, last: { index: 0, epoch: 0 } }, 10_000);
   }
   expect(member.isLeader).toBe(true);
   work(member);
@@ -45,7 +45,7 @@ function elected(entries, limits, members = MEMBERS) {
 const taken = (index) => ({
   kind: 'appended',
   epoch: 2,
-  isTaken: true,
+  isAccepted: true,
   index,
   before: index,
   round: 0,
@@ -55,18 +55,20 @@ const taken = (index) => ({
 test('an entry of an earlier epoch is agreed only with one of the leader itself', () => {
   const member = elected([entry(1, 1)]);
   member.receive(2, taken(1), 10_000);
-  expect(member.agreed).toBe(0);
+  expect(member.committed).toBe(0);
   member.receive(2, taken(2), 10_000);
-  expect(member.agreed).toBe(2);
+  expect(member.committed).toBe(2);
 });
 
 test('a member alone leads by itself', () => {
   const member = memberWith([], new Map([[1, { part: 'voter', name: '' }]]));
   member.tick(10_000);
   work(member);
-  expect([member.isLeader, member.agreed]).toEqual([true, 1]);
+  expect([member.isLeader, member.committed]).toEqual([true, 1]);
   expect(member.propose(new Uint8Array([7]))).toEqual({ index: 2, epoch: 2 });
-  expect(work(member).flatMap(({ agreed }) => agreed)).toMatchObject([{ index: 2, command: new Uint8Array([7]) }]);
+  expect(work(member).flatMap(({ committed }) => committed)).toMatchObject([
+    { index: 2, command: new Uint8Array([7]) },
+  ]);
 });
 
 test('an entry that was lost on its way to a follower whose log is unknown is brought again', () => {
@@ -142,17 +144,21 @@ test('a member whose removal is not agreed leads once more if it alone has the l
   const removal = { index: 2, epoch: 1, command: null, members: new Map(others) };
   const member = memberWith([entry(1, 1), removal]);
   member.tick(10_000);
-  for (const isTrial of [true, false]) {
+  for (const isPreVote of [true, false]) {
     for (const from of [2, 3]) {
       work(member);
       expect(member.isLeader).toBe(false);
-      member.receive(from, { kind: 'support', epoch: 2, isTrial, isGiven: true, last: { index: 0, epoch: 0 } }, 10_000);
+      member.receive(
+        from,
+        { kind: 'support', epoch: 2, isPreVote, isGranted: true, last: { index: 0, epoch: 0 } },
+        10_000,
+      );
     }
   }
   expect(member.isLeader).toBe(true);
   work(member);
   for (const from of [2, 3]) member.receive(from, taken(3), 10_000);
-  expect([member.agreed, member.isLeader]).toEqual([3, false]);
+  expect([member.committed, member.isLeader]).toEqual([3, false]);
   member.tick(20_000);
   expect(work(member).flatMap(({ answers }) => answers)).toEqual([]);
 });

@@ -96,8 +96,9 @@ export class Agent {
           : this.isStreaming
             ? 'follows'
             : 'prepares';
-    const standing = this.#view === null || !this.#isSynced ? null : this.#standby.standingIn(this.#record, this.#view);
-    const former = standing?.counts === false ? standing.floor : undefined;
+    const dataStatus =
+      this.#view === null || !this.#isSynced ? null : this.#standby.dataStatusIn(this.#record, this.#view);
+    const former = dataStatus?.counts === false ? dataStatus.floor : undefined;
     const problem = this.#problem();
     return {
       port,
@@ -258,7 +259,7 @@ export class Agent {
     if (!this.#isSynced) return void (yield* this.#confirm(0));
     try {
       if (record === null) yield* this.#standby.locate(null, view);
-      else if (record.adopter === view.self && this.#standby.standingIn(record, view) === null)
+      else if (record.adopter === view.self && this.#standby.dataStatusIn(record, view) === null)
         yield* this.#adopt(record, view);
       else if (record.primary !== view.self) yield* this.#standby.step(record, view);
       else if (this.#term !== null && server.role === 'primary') yield* this.#serve(this.#term, record, view);
@@ -306,7 +307,7 @@ export class Agent {
     }
     const replayed = yield* this.#standby.locate(record, view);
     const { position, isFailing } = this.#standby;
-    const canStart = !isFailing && (this.#standby.standingIn(record, view)?.followed ?? 0) > 0;
+    const canStart = !isFailing && (this.#standby.dataStatusIn(record, view)?.followed ?? 0) > 0;
     if (replayed === null && canStart) return;
     if (replayed === null || position === null || position.timeline >= epoch) return yield* this.#resign();
     // A member that was partitioned sees past epochs first, and must not act on them.

@@ -61,7 +61,7 @@ export interface Group {
 }
 
 /** Describes a member's data directory. It is durable before anything depends on it. */
-export interface Standing {
+export interface DataStatus {
   /** The timeline that the data last came from; 0 while a rewind is overwriting it. */
   readonly followed: number;
   /** False from the start of a rewind until the data is consistent again. Meanwhile the member acknowledges no commits. */
@@ -130,23 +130,23 @@ export interface Server {
   /** True if the data directory holds a database. */
   readonly hasData: boolean;
   /** Null if there is no data, or if Barista did not write it. */
-  readonly standing: Standing | null;
+  readonly dataStatus: DataStatus | null;
   /** The content of `postgresql.auto.conf`. */
   readonly settings: string;
   /** The TCP port of the server; undefined if it has none. */
   readonly directPort: number | undefined;
-  save(standing: Standing): void;
+  save(dataStatus: DataStatus): void;
   /** Copies the settings of the primary. */
   takeSettings(settings: string): void;
   /** Runs initdb. Any other data is set aside. */
-  create(standing: Standing, done: Done<void>): void;
+  create(dataStatus: DataStatus, done: Done<void>): void;
   /** Recovers a database that Barista did not create, and prepares it to run as a standby. */
-  adopt(standing: Standing, done: Done<void>): void;
+  adopt(dataStatus: DataStatus, done: Done<void>): void;
   /**
    * Copies the primary's database, then replaces the old data atomically. `keepsOld`: the old data is set aside, not
    * deleted.
    */
-  copy(upstream: Upstream, standing: Standing, keepsOld: boolean, done: Done<void>): void;
+  copy(upstream: Upstream, dataStatus: DataStatus, keepsOld: boolean, done: Done<void>): void;
   /** True if a rewind is available, and cheaper than a copy. The server must be running. */
   isWorthRewinding(done: Done<boolean>): void;
   /** Overwrites the data in place with the primary's version of every changed block. */

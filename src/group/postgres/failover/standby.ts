@@ -1,6 +1,6 @@
 import type { Log } from '../../../base/log.js';
 import type { Clock } from '../../../base/time.js';
-import type { GroupView, MemberState, Replayed, Server, StandbyStatus, Standing, Upstream } from './ports.js';
+import type { DataStatus, GroupView, MemberState, Replayed, Server, StandbyStatus, Upstream } from './ports.js';
 import { FOREIGN, type PrimaryRecord, timelineOf } from './record.js';
 import { call, type Task } from './task.js';
 import { isAscending, isBehind, isPrefixOf, type Position } from './timeline.js';
@@ -45,7 +45,7 @@ export class Standby {
   get isStreaming(): boolean {
     const { server } = this.#parts;
     return (
-      server.role === 'standby' && this.#upstream !== null && this.behind !== null && server.standing?.counts === true
+      server.role === 'standby' && this.#upstream !== null && this.behind !== null && server.dataStatus?.counts === true
     );
   }
 
@@ -70,43 +70,43 @@ export class Standby {
   }
 
   /** Returns the data's status if it belongs to the group's database; null if it must be replaced. */
-  standingIn(record: PrimaryRecord | null, { id, self }: GroupView): Standing | null {
-    const { standing } = this.#parts.server;
-    if (standing === null || record === null) return standing;
+  dataStatusIn(record: PrimaryRecord | null, { id, self }: GroupView): DataStatus | null {
+    const { dataStatus } = this.#parts.server;
+    if (dataStatus === null || record === null) return dataStatus;
     // A member that rejoins after a rescue may have timelines whose numbers the rescued group has used again.
-    const isFromOtherGroup = (standing.group ?? id) !== id && (standing.member ?? self) !== self;
-    return standing.generation === record.generation && !isFromOtherGroup ? standing : null;
+    const isFromOtherGroup = (dataStatus.group ?? id) !== id && (dataStatus.member ?? self) !== self;
+    return dataStatus.generation === record.generation && !isFromOtherGroup ? dataStatus : null;
   }
 
   /** Takes one step towards following the primary of the record, or towards a position if there is no primary. */
   *step(record: PrimaryRecord, view: GroupView): Task<void> {
     const { server } = this.#parts;
     const upstream = upstreamOf(record);
-    const standing = this.standingIn(record, view);
+    const dataStatus = this.dataStatusIn(record, view);
     this.isRebuildDue = false;
-    if (standing === null || standing.followed === 0) return yield* this.#rebuild(record, view, false);
+    if (dataStatus === null || dataStatus.followed === 0) return yield* this.#rebuild(record, view, false);
     if (upstream !== null && record.settings !== undefined) server.takeSettings(record.settings);
     if (upstream !== null && this.#upstream !== null && server.role === 'standby')
       return yield* this.#monitor(record, view, upstream);
     // Data that has been on the primary's timeline is a prefix of it.
     if (
       upstream !== null &&
-      standing.floor?.timeline === upstream.timeline &&
-      standing.group === view.id &&
+      dataStatus.floor?.timeline === upstream.timeline &&
+      dataStatus.group === view.id &&
       server.role === 'standby'
     ) {
-      return this.#follow(upstream, standing, view);
+      return this.#follow(upstream, dataStatus, view);
     }
     const replayed = yield* this.locate(record, view);
     if (replayed === null || upstream === null) return;
     const { position } = replayed;
-    const isRewound = !standing.counts && standing.followed === upstream.timeline;
+    const isRewound = !dataStatus.counts && dataStatus.followed === upstream.timeline;
     if (position === null ? !isRewound : !isPrefixOf(position, upstream.timeline, upstream.history)) {
       return yield* this.#rebuild(record, view, this.position !== null);
     }
     const next = {
-      ...(server.standing as Standing),
-      floor: this.position ?? standing.floor,
+      ...(server.dataStatus as DataStatus),
+      floor: this.position ?? dataStatus.floor,
       group: view.id,
       member: view.self,
     };
@@ -117,8 +117,8 @@ export class Standby {
   /** Takes one step towards a fenced standby that has replayed all its WAL. Returns null until then, and sets `position`. */
   *locate(record: PrimaryRecord | null, view: GroupView): Task<Replayed | null> {
     const { server } = this.#parts;
-    const standing = this.standingIn(record, view);
-    if (standing === null || standing.followed === 0) return null;
+    const dataStatus = this.dataStatusIn(record, view);
+    if (dataStatus === null || dataStatus.followed === 0) return null;
     if (server.role !== 'standby') {
       yield* this.#start();
       return null;
@@ -128,9 +128,9 @@ export class Standby {
     const replayed = yield* call<Replayed | null>((done) => server.replayed(record !== null, done));
     if (replayed === null || fences !== this.#fences) return null;
     const { position, system, target } = replayed;
-    const { floor, counts } = standing;
+    const { floor, counts } = dataStatus;
     if (system !== null && system !== (record?.system ?? system)) {
-      server.save({ ...standing, generation: FOREIGN });
+      server.save({ ...dataStatus, generation: FOREIGN });
       return null;
     }
     // The start of a newer timeline may hide WAL of the one that the data is on, and must not become a parent.
@@ -142,7 +142,7 @@ export class Standby {
     }
     this.#starts = 0;
     if (position === null || (floor !== undefined && isBehind(position, floor))) return replayed;
-    if (!counts) server.save({ ...standing, counts: true, floor: position });
+    if (!counts) server.save({ ...dataStatus, counts: true, floor: position });
     this.position = position;
     return replayed;
   }
@@ -159,7 +159,7 @@ export class Standby {
     yield* call<void>((done) => server.startStandby(done));
   }
 
-  #follow(upstream: Upstream, { counts }: Standing, { self }: GroupView): void {
+  #follow(upstream: Upstream, { counts }: DataStatus, { self }: GroupView): void {
     if (this.#upstream === null) this.#progress = { lsn: 0, at: this.#parts.clock.now() };
     this.#upstream = upstream;
     this.#parts.server.follow(upstream, counts ? self : null);
@@ -167,9 +167,9 @@ export class Standby {
 
   *#monitor(record: PrimaryRecord, view: GroupView, upstream: Upstream): Task<void> {
     const { server, clock } = this.#parts;
-    const standing = server.standing as Standing;
+    const dataStatus = server.dataStatus as DataStatus;
     // The address or the secret of the primary may have changed.
-    this.#follow(upstream, standing, view);
+    this.#follow(upstream, dataStatus, view);
     if (this.behind !== null && clock.now() < this.#measuredAt + MEASURE_MS) return;
     this.#measuredAt = clock.now();
     const fences = this.#fences;
@@ -179,9 +179,9 @@ export class Standby {
     if (behind !== null || replayed !== this.#progress.lsn) this.#progress = { lsn: replayed, at: clock.now() };
     if (behind !== null) this.#starts = 0;
     const [, fork = 0] = upstream.history.at(-1) ?? [];
-    if (isOpen && replayed > fork && (!standing.counts || standing.floor?.timeline !== upstream.timeline)) {
+    if (isOpen && replayed > fork && (!dataStatus.counts || dataStatus.floor?.timeline !== upstream.timeline)) {
       const { timeline } = upstream;
-      server.save({ ...standing, counts: true, followed: timeline, floor: { timeline, lsn: 0 } });
+      server.save({ ...dataStatus, counts: true, followed: timeline, floor: { timeline, lsn: 0 } });
     }
     if (!isOpen || clock.now() < this.#progress.at + STALLED_MS) return;
     this.#progress = { lsn: replayed, at: clock.now() };
@@ -193,14 +193,14 @@ export class Standby {
   *#rebuild(record: PrimaryRecord, view: GroupView, hasDiverged: boolean): Task<void> {
     const { server, log } = this.#parts;
     const upstream = upstreamOf(record);
-    const standing = this.standingIn(record, view);
+    const dataStatus = this.dataStatusIn(record, view);
     this.isRebuildDue = record.isPaused === true && server.hasData;
-    if (standing === null && server.role !== null) yield* call<void>((done) => server.stop('immediate', done));
+    if (dataStatus === null && server.role !== null) yield* call<void>((done) => server.stop('immediate', done));
     if (upstream === null || this.isRebuildDue) return;
     const { position } = this;
     const fences = this.#fences;
     // After a rescue, this member may have commits that the new primary lacks.
-    const isOwn = standing !== null && (standing.group ?? view.id) === view.id;
+    const isOwn = dataStatus !== null && (dataStatus.group ?? view.id) === view.id;
     // A rewind destroys this copy of the commits, so a quorum must have them without this member.
     const mayRewind = hasDiverged && isOwn && record.established === record.epoch;
     const rewinds = mayRewind && (yield* call<boolean>((done) => server.isWorthRewinding(done)));

@@ -2,7 +2,7 @@ import { appendFileSync, chmodSync, existsSync, readFileSync, rmSync } from 'nod
 import { join } from 'node:path';
 import { BaristaError } from '../../../base/errors.js';
 import type { Log } from '../../../base/log.js';
-import type { Standing } from '../failover/ports.js';
+import type { DataStatus } from '../failover/ports.js';
 import { DEFAULT_SETTINGS, PINNED_FILE } from './configuration.js';
 import { OWN_ROLE } from './control-connection.js';
 import { type DataDirectory, STAGED } from './data-directory.js';
@@ -16,7 +16,7 @@ import type { Workspace } from './workspace.js';
 export async function createDatabase(
   workspace: Workspace,
   directory: DataDirectory,
-  standing: Standing,
+  dataStatus: DataStatus,
 ): Promise<void> {
   const staged = join(workspace.folder, STAGED);
   const initdb = async (locale: string): Promise<void> => {
@@ -35,7 +35,7 @@ export async function createDatabase(
   );
   workspace.write(join(staged, PINNED_FILE), '', false);
   await workspace.sync();
-  await directory.swap(standing, [], true);
+  await directory.swap(dataStatus, [], true);
 }
 
 /**

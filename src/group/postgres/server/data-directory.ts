@@ -14,7 +14,7 @@ import { join } from 'node:path';
 import type { Log } from '../../../base/log.js';
 import { syncDirectory } from '../../../disk/node/directory.js';
 import { replaceFile } from '../../../disk/node/replace-file.js';
-import type { Standing } from '../failover/ports.js';
+import type { DataStatus } from '../failover/ports.js';
 import type { Workspace } from './workspace.js';
 
 /** The folder beside `data` in which its replacement is built. */
@@ -30,7 +30,7 @@ export interface External {
 
 /** A replacement that is complete and durable. Once this is on the disk, the swap is finished even after a crash. */
 interface Swap {
-  readonly standing: Standing;
+  readonly standing: DataStatus;
   readonly externals: readonly External[];
   /** The suffix of the names under which the old data is set aside. */
   readonly suffix: string;
@@ -45,22 +45,22 @@ interface Swap {
 export class DataDirectory {
   readonly #workspace: Workspace;
   readonly #log: Log;
-  readonly #standingFile: string;
+  readonly #statusFile: string;
   readonly #swapFile: string;
-  #standing: Standing | null = null;
+  #dataStatus: DataStatus | null = null;
 
   constructor(workspace: Workspace, log: Log) {
     this.#workspace = workspace;
     this.#log = log;
-    this.#standingFile = join(workspace.folder, 'standing.json');
+    this.#statusFile = join(workspace.folder, 'standing.json');
     this.#swapFile = join(workspace.folder, 'swap.json');
   }
 
   /** Reads the status file, and finishes an interrupted swap. */
   async open(): Promise<void> {
     await this.#finishSwap();
-    if (!this.hasData) rmSync(this.#standingFile, { force: true });
-    this.#standing = readJson<Standing>(this.#standingFile);
+    if (!this.hasData) rmSync(this.#statusFile, { force: true });
+    this.#dataStatus = readJson<DataStatus>(this.#statusFile);
   }
 
   /** A base backup writes the control file last. */
@@ -68,13 +68,13 @@ export class DataDirectory {
     return existsSync(join(this.#workspace.data, 'global', 'pg_control'));
   }
 
-  get standing(): Standing | null {
-    return this.hasData ? this.#standing : null;
+  get dataStatus(): DataStatus | null {
+    return this.hasData ? this.#dataStatus : null;
   }
 
-  save(standing: Standing): void {
-    replaceFile(this.#standingFile, JSON.stringify(standing));
-    this.#standing = standing;
+  save(dataStatus: DataStatus): void {
+    replaceFile(this.#statusFile, JSON.stringify(dataStatus));
+    this.#dataStatus = dataStatus;
   }
 
   /** Removes what an earlier attempt has staged. */
@@ -85,11 +85,11 @@ export class DataDirectory {
   }
 
   /** Replaces the data by the staged data, which must be durable. */
-  async swap(standing: Standing, externals: readonly External[], keepsOld: boolean): Promise<void> {
+  async swap(dataStatus: DataStatus, externals: readonly External[], keepsOld: boolean): Promise<void> {
     const suffix = `before-${new Date().toISOString().replaceAll(/[:.-]/g, '')}`;
     replaceFile(
       this.#swapFile,
-      JSON.stringify({ standing, externals, suffix, keepsOld, isOldAside: false } satisfies Swap),
+      JSON.stringify({ standing: dataStatus, externals, suffix, keepsOld, isOldAside: false } satisfies Swap),
     );
     await this.#finishSwap();
   }

@@ -6,12 +6,12 @@ import type { Log } from '../../../base/log.js';
 import { type Done, fail, succeed } from '../../../base/outcome.js';
 import type { SecureDialer } from '../../../net/secure-dialer.js';
 import type {
+  DataStatus,
   PrimaryConfig,
   PrimaryStatus,
   Replayed,
   Server,
   StandbyStatus,
-  Standing,
   Upstream,
 } from '../failover/ports.js';
 import { FOREIGN, majorityOf } from '../failover/record.js';
@@ -120,7 +120,7 @@ export class LocalServer implements Server {
 
   async open(): Promise<void> {
     await this.#directory.open();
-    if (this.standing !== null) await stopOrphan(this.#workspace.data);
+    if (this.dataStatus !== null) await stopOrphan(this.#workspace.data);
     await this.#direct.choose();
     await this.#source.listen();
   }
@@ -139,8 +139,8 @@ export class LocalServer implements Server {
     return this.#directory.hasData;
   }
 
-  get standing(): Standing | null {
-    return this.#directory.standing;
+  get dataStatus(): DataStatus | null {
+    return this.#directory.dataStatus;
   }
 
   get settings(): string {
@@ -173,30 +173,30 @@ export class LocalServer implements Server {
       : `the unused replication slot ${staleSlot} retains more than 1 GiB of WAL: drop it`;
   }
 
-  save(standing: Standing): void {
-    this.#directory.save(standing);
+  save(dataStatus: DataStatus): void {
+    this.#directory.save(dataStatus);
   }
 
   takeSettings(settings: string): void {
     if (guarded(() => this.#configuration.takeSystemSettings(settings))) this.#instance?.postmaster.reload();
   }
 
-  create(standing: Standing, done: Done<void>): void {
-    perform(done, () => createDatabase(this.#workspace, this.#directory, standing));
+  create(dataStatus: DataStatus, done: Done<void>): void {
+    perform(done, () => createDatabase(this.#workspace, this.#directory, dataStatus));
   }
 
-  adopt(standing: Standing, done: Done<void>): void {
+  adopt(dataStatus: DataStatus, done: Done<void>): void {
     perform(done, async () => {
       await adoptDatabase(this.#workspace, () => this.#prepare(this.#pinnedFor(null)), this.#log);
       // The target of a point-in-time recovery has been reached, and would stop a standby.
       this.takeSettings(this.settings.replaceAll(/^[ \t]*(?:recovery_target|restore_command).*\n?/gim, ''));
-      this.save(standing);
+      this.save(dataStatus);
     });
   }
 
-  copy(upstream: Upstream, standing: Standing, keepsOld: boolean, done: Done<void>): void {
+  copy(upstream: Upstream, dataStatus: DataStatus, keepsOld: boolean, done: Done<void>): void {
     this.#source.openForTools(upstream);
-    perform(done, () => this.#rebuild.copy(standing, keepsOld).catch(blamePrimary));
+    perform(done, () => this.#rebuild.copy(dataStatus, keepsOld).catch(blamePrimary));
   }
 
   isWorthRewinding(done: Done<boolean>): void {
@@ -366,10 +366,10 @@ export class LocalServer implements Server {
   /** Stops a standby that a user has promoted. Its timeline has no epoch, so it must never be a failover candidate. */
   async #checkRecovery(instance: Instance): Promise<void> {
     if (instance.isPromoting || existsSync(join(this.#workspace.data, 'standby.signal'))) return;
-    const { standing } = this.#directory;
+    const { dataStatus } = this.#directory;
     const [isInRecovery] = (await instance.rowIfOpen('select pg_is_in_recovery()')) ?? [];
-    if (isInRecovery !== false || standing === null) return;
-    this.#directory.save({ ...standing, generation: FOREIGN });
+    if (isInRecovery !== false || dataStatus === null) return;
+    this.#directory.save({ ...dataStatus, generation: FOREIGN });
     await this.#stop('immediate');
     throw new BaristaError('ERR_START', 'this standby was promoted by hand: its data is set aside, and copied again');
   }

@@ -16,7 +16,7 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import pg from 'pg';
 import { BaristaError } from '../../../base/errors.js';
-import type { Standing } from '../failover/ports.js';
+import type { DataStatus } from '../failover/ports.js';
 import { receiveBackup } from './base-backup.js';
 import { ControlConnection, OWN_ROLE, RESPONSE_MS, sessionOptions } from './control-connection.js';
 import { type DataDirectory, STAGED, STAGED_INSIDE } from './data-directory.js';
@@ -50,7 +50,7 @@ export class Rebuild {
     return { host: sockets, port: RELAY_PORT, options: sessionOptions(installation.version) };
   }
 
-  async copy(standing: Standing, keepsOld: boolean): Promise<void> {
+  async copy(dataStatus: DataStatus, keepsOld: boolean): Promise<void> {
     const workspace = this.#workspace;
     const staged = join(workspace.folder, STAGED);
     const wal = join(workspace.data, 'pg_wal');
@@ -77,10 +77,10 @@ export class Rebuild {
       .map((link) => ({ link, folder: join(readlinkSync(join(staged, link)), '..') }));
     const versionOf = (folder: string): string => readFileSync(join(folder, 'PG_VERSION'), 'utf8');
     if (existsSync(this.#stash)) this.#copyOwnFiles(this.#stash, staged);
-    else if (this.#directory.standing !== null && versionOf(workspace.data) === versionOf(staged))
+    else if (this.#directory.dataStatus !== null && versionOf(workspace.data) === versionOf(staged))
       this.#copyOwnFiles(workspace.data, staged);
     await workspace.sync(externals.map(({ folder }) => folder));
-    await this.#directory.swap(standing, externals, keepsOld);
+    await this.#directory.swap(dataStatus, externals, keepsOld);
     rmSync(this.#stash, { recursive: true, force: true });
   }
 

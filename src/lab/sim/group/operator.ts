@@ -21,7 +21,7 @@ export function drawLimits(random: Random): GroupLimits {
     messageBytes: pick([200, 5_000, 1024 * 1024]),
     messagesMax: pick([1, 4, 32]),
     entriesKept: pick([10, 100, 10_000]),
-    pieceBytes: pick([100, 2_000, 1024 * 1024]),
+    chunkBytes: pick([100, 2_000, 1024 * 1024]),
   };
 }
 

@@ -100,7 +100,7 @@ export interface SmallWorldResult {
 const NUMBERS = [1, 2, 3] as const;
 const MEMBERS: Members = new Map(NUMBERS.map((number) => [number, { part: 'voter', name: `${number}` }]));
 const START: SnapshotHead = { index: 0, epoch: 0, members: MEMBERS };
-const NOTHING: SmallWorldStart = { log: [], epoch: 0, supports: null };
+const NOTHING: SmallWorldStart = { log: [], epoch: 0, votedFor: null };
 const NO_CHANCE: Random = { below: () => 0 };
 /** A message carries one entry. */
 const LIMITS: MemberLimits = { ...MEMBER_LIMITS, messageBytes: 0 };

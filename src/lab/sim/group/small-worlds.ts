@@ -4,8 +4,8 @@ import type { SmallWorldOptions, SmallWorldStart } from './small-world.js';
 
 /** The election policies for the search. Pre-vote is off: it changes no state, and would double the events. */
 export const SEARCHED_ORDERS: Readonly<Record<GroupOrder, Order>> = {
-  raft: { ...RAFT, hasTrial: false },
-  vr: { ...VIEWSTAMPED, hasTrial: false },
+  raft: { ...RAFT, hasPreVote: false },
+  vr: { ...VIEWSTAMPED, hasPreVote: false },
   paxos: MULTI_PAXOS,
 };
 
@@ -14,8 +14,8 @@ export interface NamedWorld extends Omit<SmallWorldOptions, 'order' | 'statesMax
 }
 
 const most = (timeOuts: number, propose: number, crash: number) => ({ 'time-out': timeOuts, propose, crash });
-const start = (log: readonly number[], epoch: number, supports: number | null): SmallWorldStart => {
-  return { log, epoch, supports };
+const start = (log: readonly number[], epoch: number, votedFor: number | null): SmallWorldStart => {
+  return { log, epoch, votedFor };
 };
 
 /** Small groups, each with enough events to expose the bugs that are planted for it. */

@@ -1,5 +1,5 @@
 import { Agent, TICK_MS } from '../../../group/postgres/failover/agent.js';
-import type { Group, Standing } from '../../../group/postgres/failover/ports.js';
+import type { DataStatus, Group } from '../../../group/postgres/failover/ports.js';
 import type { Environment } from './environment.js';
 import { ModelServer } from './model-server.js';
 import type { Database } from './wal.js';
@@ -65,7 +65,7 @@ export class Machine {
   /** The speed of its clock. The lease tolerates 5 % between two members. */
   readonly clockRate: number;
   data: Database | null = null;
-  standing: Standing | null = null;
+  dataStatus: DataStatus | null = null;
   process: Process | null = null;
   suspendedUntil = 0;
   /** True while PostgreSQL cannot start. */

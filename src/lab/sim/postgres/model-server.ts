@@ -2,12 +2,12 @@ import { BaristaError } from '../../../base/errors.js';
 import { assert, type Done, fail, succeed } from '../../../base/outcome.js';
 import type { Agent } from '../../../group/postgres/failover/agent.js';
 import type {
+  DataStatus,
   PrimaryConfig,
   PrimaryStatus,
   Replayed,
   Server,
   StandbyStatus,
-  Standing,
   Upstream,
 } from '../../../group/postgres/failover/ports.js';
 import { majorityOf } from '../../../group/postgres/failover/record.js';
@@ -24,7 +24,7 @@ interface ServerMachine {
   readonly isAwake: boolean;
   readonly hasBadSetting: boolean;
   data: Database | null;
-  standing: Standing | null;
+  dataStatus: DataStatus | null;
   readonly process: {
     readonly server: ModelServer;
     readonly agent: Agent;
@@ -72,8 +72,8 @@ export class ModelServer implements Server {
     return this.#machine.data !== null;
   }
 
-  get standing(): Standing | null {
-    return this.#machine.standing;
+  get dataStatus(): DataStatus | null {
+    return this.#machine.dataStatus;
   }
 
   get directPort(): number | undefined {
@@ -167,26 +167,26 @@ export class ModelServer implements Server {
     process.after(this.#world.latency(), () => done(outcome));
   }
 
-  save(standing: Standing): void {
+  save(dataStatus: DataStatus): void {
     if (this.#isDead) return;
-    this.#machine.standing = standing;
+    this.#machine.dataStatus = dataStatus;
     this.#world.mayCrash(this.#machine, 'save');
   }
 
   takeSettings(): void {}
 
-  create(standing: Standing, done: Done<void>): void {
-    const clear = (): undefined => void Object.assign(this.#machine, { data: null, standing: null });
-    const initdb = (): undefined => void Object.assign(this.#machine, { data: this.#world.initdb(), standing });
+  create(dataStatus: DataStatus, done: Done<void>): void {
+    const clear = (): undefined => void Object.assign(this.#machine, { data: null, dataStatus: null });
+    const initdb = (): undefined => void Object.assign(this.#machine, { data: this.#world.initdb(), dataStatus });
     this.#perform('initdb', done, [clear, initdb], () => undefined);
   }
 
-  adopt(standing: Standing, done: Done<void>): void {
+  adopt(dataStatus: DataStatus, done: Done<void>): void {
     const recover = (): boolean => this.hasData;
-    this.#perform('adopt', done, [recover, () => void this.save(standing)], () => undefined);
+    this.#perform('adopt', done, [recover, () => void this.save(dataStatus)], () => undefined);
   }
 
-  copy(upstream: Upstream, standing: Standing, _keepsOld: boolean, done: Done<void>): void {
+  copy(upstream: Upstream, dataStatus: DataStatus, _keepsOld: boolean, done: Done<void>): void {
     assert(this.#isDead || this.#running === null, 'a running server is not overwritten');
     const fences = this.#fences;
     let copy: Database | null = null;
@@ -195,7 +195,7 @@ export class ModelServer implements Server {
       copy = primary === null ? null : primary.#data.clone();
       return copy !== null;
     };
-    const swap = (): undefined => void Object.assign(this.#machine, { data: copy, standing });
+    const swap = (): undefined => void Object.assign(this.#machine, { data: copy, dataStatus });
     this.#perform('copy', done, [read, read, swap], () => undefined);
   }
 

@@ -49,7 +49,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
     // Durability is promised only while a quorum of the disks survives.
     if (world.group.committed.voters.length < 3 || !isWhole(world)) return;
     world.crashFor(machine, ms, 'loses its data');
-    Object.assign(machine, { data: null, standing: null });
+    Object.assign(machine, { data: null, dataStatus: null });
   },
   switchover: ({ group }, { number }) => {
     const { record } = group.committed;
@@ -156,8 +156,8 @@ function isWhole(world: FailoverWorld): boolean {
   const { record, voters } = world.group.committed;
   if (record === null || !record.established || !isSettled(world)) return false;
   return voters.every((number) => {
-    const { standing, data } = world.machine(number);
-    return standing?.counts === true && standing.generation === record.generation && data?.system === record.system;
+    const { dataStatus, data } = world.machine(number);
+    return dataStatus?.counts === true && dataStatus.generation === record.generation && data?.system === record.system;
   });
 }
 

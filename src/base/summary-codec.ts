@@ -60,7 +60,7 @@ export function writeSummary(writer: ByteWriter, summary: Summary, writeOrigin: 
 export function readSummary(reader: ByteReader, readOrigin: () => Origin): Summary {
   const below = (end: number): number => {
     const number = reader.number();
-    if (number >= end) throw new RangeError(`invalid summary: expected a number below ${end}, got ${number}`);
+    if (number >= end) throw new RangeError(`expected a number below ${end}, got ${number}`);
     return number;
   };
   const list = <T>(read: () => T): T[] => Array.from({ length: below(ORIGINS_MAX + 1) }, read);

@@ -11,36 +11,35 @@ import type { LogDirectory, LogFile } from './log-directory.js';
  *     group   = BEGIN(1) length(4) payloadChecksum(4) headerChecksum(4) payload(length) END(1)
  *     payload = (recordLength(4) record)+
  *
- * A group holds the changes that one flush made durable. Its header checksum also covers the number of the segment and
- * the offset of the group, so that bytes from another place or file are not taken for it. The header of a segment
- * records the length of the segment before it and the group that ended it. So a segment that lost its end, or belongs
- * to another log, is detected.
+ * A group holds the records that one flush made durable. Its header checksum also covers the segment number and the
+ * group's offset, so that bytes from another offset or file are never mistaken for it. A segment header records the
+ * length and the last group of the previous segment. This detects a segment that was truncated, or belongs to another
+ * log.
  *
  * Torn writes after power loss
  *
  * A group is written only after the group before it was synced, and a segment is created only after the last group of
  * the segment before it was synced. So all data that is followed by other data was synced. Only the last group of the
  * last segment may be torn, with the header of the segment if it is the first group. This relies on the file system:
- * - Synced bytes stay.
+ * - Synced bytes persist.
  * - Any set of sectors with unsynced bytes may have been written, in any order. A sector is written whole or not at
  *   all.
  * - Bytes that were not written read as zeros or are beyond the end of the file. ext4 with data=ordered or
  *   data=journal, XFS, Btrfs, ZFS, APFS and NTFS guarantee this. ext4 with data=writeback may show older contents of
- *   the disk, and a torn group may then be refused as damage: that is a risk for availability, and never a loss.
+ *   the disk, and a torn group may then be rejected as corrupt: that risks availability, but never loses data.
  * - A file may have zeros after its last group in any case.
  *
- * So a group that is not whole is torn, and dropped, if
+ * So an invalid group counts as torn, and is dropped, if
  * - the file ends before the group does, or
  * - the group ends the file, and one of its sectors is all zeros. If that sector holds the header, the end of the group
  *   is unknown; then no valid header of a later group may follow.
  *
- * Everything else is damage to synced data, and is refused. BEGIN and END ensure that the pieces of a group in its
- * first and last sector, however small, are never all zeros by themselves.
+ * Anything else is corruption of synced data, and is rejected. BEGIN and END ensure that the parts of a group in its
+ * first and last sector, however small, are never all zeros.
  *
- * One case cannot be decided: the last group was synced and acknowledged, and then lost its end, or was damaged while
- * one of its sectors was all zeros, by itself or through the damage. It is taken for torn. The same holds for a log
- * whose whole end, back to some group, became zeros or was cut off. Nothing in the log itself tells these cases from
- * power loss.
+ * One case is undecidable: the last group was synced and acknowledged, and then was truncated, or was corrupted while
+ * one of its sectors was or became all zeros. It is treated as torn. So is a log whose tail, back to some group, was
+ * zeroed or truncated. Nothing in the log itself distinguishes these cases from power loss.
  */
 
 /** A function such as CRC-32 that returns an integer in [0, 2^32). */
@@ -209,7 +208,7 @@ export class WriteAheadLog {
     const whole = end ?? NO_SEGMENT;
     // Drops a torn group. Also syncs complete but possibly unsynced data, because the owner builds on it and replicates
     // it.
-    if (length > 0) stored(`cut ${name}`, () => directory.truncate(name, whole.length));
+    if (length > 0) stored(`truncate ${name}`, () => directory.truncate(name, whole.length));
     for (const segment of older) stored(`remove ${segmentName(segment)}`, () => directory.remove(segmentName(segment)));
     const file = stored(`open ${name}`, () => directory.open(name));
     assert(file.length === whole.length, `${name} is ${file.length} bytes long, not ${whole.length}`);
@@ -431,7 +430,7 @@ export class WriteAheadLog {
     const name = segmentName(this.#segment + 1);
     assert(this.#segment < SEGMENT_NUMBER_MAX, `segment numbers are exhausted at ${name}`);
     try {
-      const file = stored(`begin ${name}`, () => this.#directory.open(name));
+      const file = stored(`create ${name}`, () => this.#directory.open(name));
       this.#file.close();
       this.#file = file;
     } catch (thrown) {

@@ -36,7 +36,7 @@ export function ownCertificates(tls: TlsOptions, id: string, cluster: string | n
     throw new BaristaError('ERR_OPTION', `replica ${id} was given the certificate of ${holderOf(own)}`, { advice });
   }
   if (cluster !== null && theirs !== cluster) {
-    const start = theirs === null ? 'Make' : `Start it with --cluster ${theirs}, or create`;
+    const start = theirs === null ? 'Create' : `Start it with --cluster ${theirs}, or create`;
     const advice = `${start} certificates with \`barista certs init DIR --cluster ${cluster}\`.`;
     const shown = theirs === null ? 'has no cluster name (O)' : `is for cluster ${theirs}`;
     const message = `replica ${id} is configured for cluster ${cluster}, but its certificate ${shown}`;

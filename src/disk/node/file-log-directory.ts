@@ -89,7 +89,7 @@ export class FileLogDirectory implements LogDirectory {
    */
   truncate(name: string, length: number): void {
     const path = join(this.#path, name);
-    attempt('cut', path, () => {
+    attempt('truncate', path, () => {
       const descriptor = openSync(path, 'r+');
       try {
         ftruncateSync(descriptor, length);

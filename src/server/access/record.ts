@@ -5,12 +5,12 @@ import { printable } from '../../base/printable.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 
 /*
- * Rights are records that the authority of the cluster has signed. They travel as writes under reserved keys,
+ * Permissions are records signed by the cluster's CA. They replicate as writes to reserved keys,
  *
  *   \u0000access/KIND/NAME/VERSION-HASH
  *
- * where the hash is that of the value. So a record can neither be changed nor deleted, and all replicas keep the same
- * ones, whatever comes first. The record with the highest version counts.
+ * where the hash is that of the value. So a record can be neither changed nor deleted, and all replicas keep the same
+ * ones, in any order of arrival. The record with the highest version is in effect.
  */
 
 /** The roles that can be granted on a key prefix. `replicate` is for replicas, and for users who transfer bundles. */

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { codeOf } from '../../../disk/node/file-failure.js';
 
 /*
- * Checks LMDB's file without LMDB, which ends the process if the file is not one of its own. The file begins with two
- * meta pages. Each holds the size of pages and the roots of the trees. On a 64-bit machine with little-endian numbers:
+ * Validates the file before LMDB opens it, because LMDB crashes on a foreign file. The file begins with two meta pages,
+ * each with the page size and the tree roots. On a 64-bit, little-endian machine:
  *
  *     page = number(8) txn(8) padding(2) flags(2) bounds(4) ...
  *     meta = magic(4) version(4) address(8) mapSize(8) freeTree(48) mainTree(48) lastPage(8) ...

@@ -47,7 +47,7 @@ test('a prefix of bundles or administration is refused, with the reason', async 
 });
 
 test('exact permissions are validated, listed, and kept when only the token changes', async () => {
-  await refused('user add ann --read-database a/b', 'is no name of a database');
+  await refused('user add ann --read-database a/b', 'is not a valid database name');
   await refused('user add ann --write-tree config', 'does not begin with /');
   await refused('user add authority --read', 'ERR_OPTION');
   await barista('user add ann --write-database shop --read-database s --read-tree /config/');

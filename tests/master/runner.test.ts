@@ -251,7 +251,7 @@ describe('the runner', () => {
     ]);
     expect(told).toEqual([
       '6 ERR_SYNTAX: at takes at least 2 arguments, but was given 1',
-      '7 ERR_UNKNOWN_ID: at 10 put: the simulation has nobody called c',
+      '7 ERR_UNKNOWN_ID: at 10 put: the simulation has no replica or client c',
     ]);
     expect(status).toBe(1);
     expect(printed).toHaveLength(2);

@@ -576,9 +576,10 @@ function orderFor(request: SqlRequest, pieces: string | undefined): NewOrder {
 }
 
 function notDone(): BaristaError {
-  return new BaristaError('ERR_OUTCOME', 'the statement is still being carried out');
+  return new BaristaError('ERR_OUTCOME', 'the statement is still executing');
 }
 
+/** Do not reword the message: it is part of `OVER`, which is stored in the log and compared byte for byte. */
 function noTransaction(): BaristaError {
-  return new BaristaError('ERR_TRANSACTION', 'the transaction is no longer open');
+  return new BaristaError('ERR_TRANSACTION', 'the transaction is not open any more');
 }

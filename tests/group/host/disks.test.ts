@@ -12,7 +12,7 @@ test('a leader whose disk is full gives way, says so, and takes part again once 
   members.put(other);
   expect(members.stateOf(full)).toMatchObject({ fault: 'ERR_STORAGE', leader: null });
   expect(IDS[members.stateOf(other).leader - 1]).not.toBe(full);
-  expect(() => members.put(full)).toThrow(/takes no part in the group: .*ENOSPC/);
+  expect(() => members.put(full)).toThrow(/out of service: .*ENOSPC/);
 
   disk.heal();
   members.world.sleep(5_000);

@@ -170,7 +170,7 @@ test('bad input is refused at once, with what would be right', async () => {
   const { tree, keys, session } = client.group;
   for (const [call, code, text] of [
     [() => tree.create('menu'), 'ERR_INVALID_KEY', 'does not begin with /'],
-    [() => tree.set('/', 'x'), 'ERR_INVALID_KEY', 'is the top'],
+    [() => tree.set('/', 'x'), 'ERR_INVALID_KEY', 'is the root'],
     [() => tree.get(7), 'ERR_INVALID_KEY', 'not a string'],
     [() => tree.create('/a', 'x', { ephemeral: true }), 'ERR_OPTION', 'this tree has none'],
     [() => tree.create('/a', 'x', { sequentil: true }), 'ERR_OPTION', 'did you mean "sequential"'],

@@ -135,7 +135,7 @@ test('bad input gets an answer, and the role of Barista itself is nobody else’
   const { host, port } = singleAddress(doors[0]);
   const stranger = createConnection(port, host);
   stranger.write('GET / HTTP/1.1\r\n\r\n');
-  expect(await text(stranger)).toContain('this is not the protocol of PostgreSQL');
+  expect(await text(stranger)).toContain('invalid PostgreSQL startup message');
 });
 
 test('a request in the name of a member is refused without the secret', async () => {

@@ -39,7 +39,7 @@ test('a primary whose data directory is moved away gives way, and sends its clie
   renameSync(data, away);
   await expect.poll(async () => [id, undefined].includes(await members.primary()), { timeout: 60_000 }).toBe(false);
   await members.query(other, 'update kept set n = -2 where n = 1');
-  await expect(members.connect(id)).rejects.toThrow('its disk fails');
+  await expect(members.connect(id)).rejects.toThrow('its disk has failed');
   members.kill(id);
   renameSync(away, data);
   await members.restart(id);
@@ -114,7 +114,7 @@ test('a large database is rewound when its member led before', async ({ skip }) 
   await members.restart(primary);
   // Only the last lines are kept, and the start after it says much.
   const said = () => members.said.join('\n');
-  await expect.poll(said, { timeout: 120_000, interval: 100 }).toContain('pg_rewind has ended');
+  await expect.poll(said, { timeout: 120_000, interval: 100 }).toContain('pg_rewind has exited');
   await expectAllTheSame();
 });
 

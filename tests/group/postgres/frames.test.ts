@@ -70,7 +70,7 @@ test('one byte is read, and the rest stays', async () => {
 
 test('what is no first message is refused, and none is waited for without end', () => {
   for (const text of ['GET / HTTP/1.1\r\n', '\0\0\0\x04abcd', '\xff\xff\xff\xffabcd']) {
-    expect(() => readFirst(Buffer.from(text, 'latin1'))).toThrow('this is not the protocol of PostgreSQL');
+    expect(() => readFirst(Buffer.from(text, 'latin1'))).toThrow('invalid PostgreSQL startup message');
   }
 });
 

@@ -50,7 +50,7 @@ test('libpq logs in with a password and verify-full at every member', async () =
   for (const id of members.ids) {
     await expect.poll(() => psql(id, 'sslmode=verify-full password=tea'), SOON).toContain('authentication failed');
     expect(await psql(id, 'sslmode=verify-full password=beans')).toBe('1');
-    expect(await psql(id, 'sslmode=disable password=beans')).toContain('only secure connections');
+    expect(await psql(id, 'sslmode=disable password=beans')).toContain('only TLS connections');
   }
 });
 

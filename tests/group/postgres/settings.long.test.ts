@@ -5,7 +5,7 @@ import { MISSING } from './installed.js';
 import { Members } from './members.js';
 
 const members = new Members(['a', 'b', 'c']);
-const ENDED = /has ended by itself: .*no_such_library/;
+const ENDED = /exited unexpectedly: .*no_such_library/;
 const HERE = { options: '-c barista.read=here' };
 
 beforeAll(async () => {

@@ -32,12 +32,12 @@ test('a text that SQLite would cut is refused', async () => {
   for (const params of [['a\0b'], { name: 'a\0b' }]) {
     const error = await refusal(db.run('insert into item(name) values (:name)', params));
     expect(error.message).toBe(
-      'a parameter has the character U+0000, at which SQLite would cut it: store it as a BLOB',
+      'a parameter contains the character U+0000, at which SQLite would truncate it: store it as a BLOB',
     );
   }
   const cut = 'insert into item(name) values (1)\0, (2)';
   for (const call of [db.run(cut), db.exec(cut), db.all(`select 1\0 from nowhere`)]) {
-    expect((await refusal(call)).message).toBe('the text of SQL has the character U+0000');
+    expect((await refusal(call)).message).toBe('the SQL contains the character U+0000');
   }
   expect(await db.all('select * from item')).toEqual([]);
 });
@@ -207,7 +207,7 @@ test('a function that tells of the statement before is refused where that may be
 
 test('names that no database can have, and what is no function, are refused at once', async () => {
   for (const name of ['', undefined, 'a/b', '.hidden', 'two words', 'x'.repeat(65)]) {
-    expect(() => client.group.sql(name), name).toThrow(/a database has a name|is no name of a database/);
+    expect(() => client.group.sql(name), name).toThrow(/a database has a name|is not a valid database name/);
   }
   expect(await refusal(db.transaction({ timeoutMs: 5 }))).toMatchObject({
     code: 'ERR_OPTION',

@@ -197,7 +197,7 @@ test('no statement leaves anything to the next client', () => {
   const answersTo = (...statements) => grouped(database, statements).answers;
   answersTo(['create table t(v)']);
   for (const text of ['begin', 'savepoint s', 'begin immediate']) {
-    expect(answersTo([text])[0].error).toContain('a transaction is begun with');
+    expect(answersTo([text])[0].error).toContain('start a transaction with');
     expect(grouped(database, [['insert into t values (1)']]).changes).toHaveLength(1);
   }
   answersTo(['create temp table secret(v)'], ['pragma foreign_keys = off'], ['pragma journal_mode = delete']);

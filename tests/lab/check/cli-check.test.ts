@@ -79,8 +79,8 @@ describe('barista check', () => {
 
   test.each([
     ['an empty file', '', 'the history is empty'],
-    ['a line that was cut off', textOf(correct).slice(0, -20), /line \d+ is not JSON, or was cut off/],
-    ['another file', 'a,b,c\n', 'line 1 is not JSON, or was cut off'],
+    ['a line that was cut off', textOf(correct).slice(0, -20), /line \d+ is not JSON, or is truncated/],
+    ['another file', 'a,b,c\n', 'line 1 is not JSON, or is truncated'],
     ['a history without its header', textOf([...events]), 'line 1 is not the header'],
     ['bytes that are not UTF-8', Uint8Array.of(0x7b, 0xff, 0x7d, 0x0a), 'the history cannot be read'],
   ])('says what is wrong with %s, and ends with 2', async (_name, text, message) => {

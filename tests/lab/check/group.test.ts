@@ -24,7 +24,7 @@ test('tells which operations are wrong, in which order they came, and what was e
       check: 'linearizable',
       message:
         'read of k by cid (index 2, 5 to 6 ms) returned "x" at version 1, where "y" at version 2 was expected. ' +
-        'By the log these came before it, the last one first: put of k = "y" by bob (index 2, 3 to 4 ms) was answered k at version 2; ' +
+        'These precede it in the log, latest first: put of k = "y" by bob (index 2, 3 to 4 ms) was answered k at version 2; ' +
         'put of k = "x" by ann (index 1, 1 to 2 ms) was answered k at version 1',
     },
   ]);
@@ -35,7 +35,7 @@ test('tells which operations are wrong, in which order they came, and what was e
   ]);
   const bare = withoutIndexes(old);
   expect(check(bare).violations).toHaveLength(1);
-  expect(check(bare).violations[0].message).toContain('No order explains all answers');
+  expect(check(bare).violations[0].message).toContain('No order explains all results');
 });
 
 test('a read here may be old, and shows nothing that is yet to come', () => {

@@ -77,14 +77,14 @@ describe('a history as JSON lines', () => {
     expect(parse('', ' ')).toThrow('the history is empty');
     expect(parse(JSON.stringify(WRITE))).toThrow('line 1 is not the header');
     expect(parse(HEADER.replace('"version":1', '"version":2'))).toThrow('line 1 (history): version is not 1');
-    expect(wrong(HEADER)).toBe('line 2 is another header: one history a file');
+    expect(wrong(HEADER)).toBe('line 2 is a second header: a file holds one history');
   });
 
   test('is read line by line, so that an error comes where it stands', () => {
     const { events } = parseHistory([HEADER, JSON.stringify(WRITE), '{"type":"wri']);
     const all = events[Symbol.iterator]();
     expect(all.next().value).toEqual(WRITE);
-    expect(() => all.next()).toThrow(/^line 3 is not JSON, or was cut off: /);
+    expect(() => all.next()).toThrow(/^line 3 is not JSON, or is truncated: /);
   });
 
   test('takes what docs/reference/formats/recorded-history.md describes', () => {
@@ -98,8 +98,8 @@ describe('a history as JSON lines', () => {
 
   test.each([
     ['[]', 'line 2 is not an object'],
-    ['{"type":"wrote"}', `line 2 is of no known type: "wrote"; there are ${TYPES}`],
-    ['{"type":"toString"}', `line 2 is of no known type: "toString"; there are ${TYPES}`],
+    ['{"type":"wrote"}', `line 2 has the unknown type "wrote"; the types are ${TYPES}`],
+    ['{"type":"toString"}', `line 2 has the unknown type "toString"; the types are ${TYPES}`],
     [{ ...WRITE, extra: 1 }, 'line 2 (write): there is no field "extra"'],
     ['{"type":"life","__proto__":{}}', 'line 2 (life): there is no field "__proto__"'],
     [{ ...WRITE, client: '' }, 'line 2 (write): client is not a text that is not empty'],

@@ -122,7 +122,7 @@ describe('a mistake is found, by a shortest run that shows it', () => {
       const [{ path, what }] = violations as [(typeof violations)[number]];
       const again = followPath(options, path);
       expect(again.possible).toBeNull();
-      if (!what.startsWith('when all')) expect(again.wrong).toBe(what);
+      if (!what.startsWith('after all')) expect(again.wrong).toBe(what);
       const { open: _mistake, ...sound } = options;
       expect(followPath(sound, path).wrong).toBeNull();
     },

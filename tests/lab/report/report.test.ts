@@ -126,7 +126,7 @@ describe('the page', () => {
 
   test('begins with what it comes to, in a sentence', () => {
     const { lead } = conclusionOf(data);
-    expect(lead).toMatch(/^People go on working .* all replicas agree again 2 s after .* 25 % of their reads/);
+    expect(lead).toMatch(/^Users keep working .* replicas converge 2 s after .* 25 % of their reads/);
     const page = pageOf(conclusionOf(data), sectionsOf(data), []);
     expect(page.indexOf(lead)).toBeLessThan(page.indexOf('<svg'));
   });

@@ -65,46 +65,48 @@ describe('a plan as a script', () => {
   });
 
   it('lets a replica be named that joins, and nobody who never is there', () => {
-    expect(messageOf('at 5 crash 3 kill')).toBe('ERR_UNKNOWN_ID: at 5 crash: the simulation has nobody called 3');
-    expect(messageOf('simulate link 1 3')).toBe('ERR_UNKNOWN_ID: link: the simulation has nobody called 3');
+    expect(messageOf('at 5 crash 3 kill')).toBe(
+      'ERR_UNKNOWN_ID: at 5 crash: the simulation has no replica or client 3',
+    );
+    expect(messageOf('simulate link 1 3')).toBe('ERR_UNKNOWN_ID: link: the simulation has no replica or client 3');
     expect(messageOf('simulate link 1 3', 'at 5 roam c 3', 'at 6 join 3')).toBe('no error');
   });
 
   it.each([
-    ['simulate sed 7', 'ERR_SYNTAX: "sed" is no setting; there are seed, tieBreak, clock, '],
+    ['simulate sed 7', 'ERR_SYNTAX: unknown setting "sed"; choose from seed, tieBreak, clock, '],
     ['simulate seed', 'ERR_SYNTAX: seed N: N is missing'],
     ['simulate seed -1', 'ERR_SYNTAX: seed N: "-1" is not a whole number from 0'],
     ['simulate clock atomic', 'ERR_SYNTAX: clock logical|hybrid: "atomic" is not logical or hybrid'],
     ['simulate maxDriftMs on', 'ERR_SYNTAX: maxDriftMs MS|off: "on" is not a whole number from 0'],
-    ['simulate replica 1', 'ERR_DUPLICATE_ID: there is 1 already'],
-    ['simulate client 1 none', 'ERR_DUPLICATE_ID: there is 1 already'],
+    ['simulate replica 1', 'ERR_DUPLICATE_ID: 1 is already declared'],
+    ['simulate client 1 none', 'ERR_DUPLICATE_ID: 1 is already declared'],
     [
       'simulate client d read-my-writes',
-      'ERR_SYNTAX: client CLIENT GUARANTEES: "read-my-writes" is not "none", or some of',
+      'ERR_SYNTAX: client CLIENT GUARANTEES: "read-my-writes" is not "none", or a comma-separated list of',
     ],
-    ['simulate tries d 1', 'ERR_UNKNOWN_ID: the simulation has nobody called d'],
+    ['simulate tries d 1', 'ERR_UNKNOWN_ID: the simulation has no replica or client d'],
     ['simulate replica ""', 'ERR_INVALID_ID: the id is empty'],
     ['at 5', 'ERR_SYNTAX: at takes at least 2 arguments, but was given 1'],
     ['at soon get c k', 'ERR_SYNTAX: "soon" is not a whole number from 0'],
     ['at 5 put c k', 'ERR_SYNTAX: put CLIENT KEY VALUE: VALUE is missing'],
-    ['at 5 get c k v', 'ERR_SYNTAX: "v" is one word too many'],
-    ['at 5 get d k', 'ERR_UNKNOWN_ID: at 5 get: the simulation has nobody called d'],
-    ['at 5 puut c k v', 'ERR_SYNTAX: "puut" is no ACTION; there are put, delete, increment, '],
+    ['at 5 get c k v', 'ERR_SYNTAX: unexpected extra word "v"'],
+    ['at 5 get d k', 'ERR_UNKNOWN_ID: at 5 get: the simulation has no replica or client d'],
+    ['at 5 puut c k v', 'ERR_SYNTAX: unknown ACTION "puut"; choose from put, delete, increment, '],
     ['at 5 crash 1 hard', 'ERR_SYNTAX: crash REPLICA kill|power: "hard" is not kill or power'],
-    ['at 5 disk 1 burn', 'ERR_SYNTAX: disk REPLICA FAULT: "burn" is no FAULT; there are fail, power, '],
+    ['at 5 disk 1 burn', 'ERR_SYNTAX: disk REPLICA FAULT: unknown FAULT "burn"; choose from fail, power, '],
     ['at 5 disk 1 slow', 'ERR_SYNTAX: disk REPLICA FAULT: slow MS: MS is missing'],
     [
       'at 5 weather 2 0 0 1 1',
       'ERR_SYNTAX: weather LOSS DUPLICATION REORDERING DELAY_MIN_MS DELAY_MAX_MS: "2" is not a chance',
     ],
-    ['at 5 "constructor" 1', 'ERR_SYNTAX: "constructor" is no ACTION'],
+    ['at 5 "constructor" 1', 'ERR_SYNTAX: unknown ACTION "constructor"'],
   ])('says what is wrong, and what would be right: %s', (line, message) => {
     expect(messageOf(line)).toContain(message);
   });
 
   it('has its actions in order', () => {
     expect(messageOf('at 5 get c k', 'at 4 get c k')).toBe(
-      'ERR_SYNTAX: actions stand in the order of their times, and 5 was before 4',
+      'ERR_SYNTAX: actions must be sorted by time, but 4 follows 5',
     );
   });
 

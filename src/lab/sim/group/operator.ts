@@ -1,7 +1,7 @@
 import { pickOf, type Random } from '../../../base/random.js';
 import type { GroupMember, GroupStatus } from '../../../group/host/calls.js';
 import { GROUP_LIMITS, type GroupLimits } from '../../../group/host/host.js';
-import type { Part } from '../../../group/raft/entry.js';
+import type { MemberNumber, Part } from '../../../group/raft/entry.js';
 import type { Recorder } from '../recorder.js';
 import type { Scheduler } from '../scheduler.js';
 import type { SimMachine } from '../sim-machine.js';
@@ -164,7 +164,7 @@ export class GroupOperator {
     return { number: this.#numbers, part, replica: id, address: host.address };
   }
 
-  #foundOn(machine: SimMachine, number: number, members: readonly GroupMember[]): void {
+  #foundOn(machine: SimMachine, number: MemberNumber, members: readonly GroupMember[]): void {
     const { group } = machine;
     const request = { group: GROUP_NAME, id: GROUP_NAME, number, members };
     if (group !== null) machine.ask(() => group.found(request, () => undefined));

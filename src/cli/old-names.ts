@@ -11,7 +11,7 @@ const OTHER_NAMES: ReadonlyMap<string, readonly string[]> = new Map([
   ['put-if-absent', ['put', '--if-absent']],
 ]);
 
-/** Replaces another name of a command by its present one. */
+/** Replaces an alias with the command's current name. */
 export function withCurrentName(words: readonly string[]): readonly string[] {
   const at = words[0] === 'help' ? 1 : 0;
   const meant = OTHER_NAMES.get(words[at] ?? '');

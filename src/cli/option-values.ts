@@ -8,7 +8,7 @@ import { quoted } from '../base/printable.js';
 import { readStamp } from '../client/session/stamp.js';
 import type { AcceptStamp } from '../kv/core/write.js';
 
-/** Parsers for the values of options. For an invalid value each throws a sentence that says what is valid. */
+/** Parsers for option values. For an invalid value, each throws a message that says what is valid. */
 
 const UNITS_MS: ReadonlyMap<string, number> = new Map([
   ['ms', 1],
@@ -29,7 +29,7 @@ const SEED_MAX = 2 ** 32 - 1;
 export function formerly(command: Command, before: string, name: string): void {
   command.addOption(new Option(`${before} <value>`).hideHelp());
   command.on(`option:${before.slice(2)}`, (value: string) => {
-    // Commander passes the values of options on as events, which its types leave out.
+    // Commander emits option values as events, which its types omit.
     (command as unknown as EventEmitter).emit(`option:${name.slice(2)}`, value);
     command
       .configureOutput()
@@ -66,7 +66,7 @@ export function horizon(text: string): number | 'never' {
   return ms;
 }
 
-/** Returns the option for a replica, which the master has too. */
+/** Shared by `barista server` and `barista master`. */
 export function retryWindowOption(): Option {
   return new Option(
     '--retry-window <duration>',
@@ -77,7 +77,7 @@ export function retryWindowOption(): Option {
     .default(RETRY_WINDOW_MS_DEFAULT, '10m');
 }
 
-/** Returns the option for a replica, which the master has too. */
+/** Shared by `barista server` and `barista master`. */
 export function historyOption(): Option {
   return new Option(
     '--history <kind>',
@@ -88,7 +88,7 @@ export function historyOption(): Option {
     .default('pruned');
 }
 
-/** An option that may be repeated. Each value is added to those before. */
+/** An option that may be repeated, and accumulates its values. */
 export class RepeatedOption extends Option {}
 
 /** Returns the option for the other keys that a merge reads. */
@@ -134,7 +134,7 @@ export function span(text: string): number {
   throw new InvalidArgumentError('Expected a positive number, such as 1 or 0.25.');
 }
 
-/** Returns a parser for a whole number from `min` to `max`. */
+/** Returns a parser for an integer from `min` to `max`. */
 export function count(max: number, min = 1): (text: string) => number {
   return (text) => wholeNumber(text, min, max, `Expected an integer from ${min} to ${max}.`);
 }
@@ -165,7 +165,7 @@ export function incarnation(text: string): number {
   return wholeNumber(text, 1, Number.MAX_SAFE_INTEGER, 'Expected a positive integer.');
 }
 
-/** Parses the number by which a value changes. */
+/** Parses the amount of an increment. */
 export function change(text: string): number {
   const number = /^[+-]?\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (Number.isSafeInteger(number)) return number;
@@ -178,7 +178,7 @@ function wholeNumber(text: string, min: number, max: number, advice: string): nu
   throw new InvalidArgumentError(advice);
 }
 
-/** Returns a parser for one of a few words. It has these as `choices`, for completion. */
+/** Returns a parser that accepts one of `choices`, and exposes them for completion. */
 export function oneOf<const Choice extends string>(
   choices: readonly Choice[],
   oldNames?: ReadonlyMap<string, string>,
@@ -191,7 +191,7 @@ export function oneOf<const Choice extends string>(
   return Object.assign(parse, { choices });
 }
 
-/** Returns a parser for a list of words with commas between, or `none` or `all`. */
+/** Returns a parser for a comma-separated list of `choices`, or `none` or `all`. */
 export function listOf<const Choice extends string>(choices: readonly Choice[]): (text: string) => readonly Choice[] {
   return (text) => {
     if (text === 'none') return [];
@@ -220,7 +220,7 @@ export interface Peer {
   readonly port: number;
 }
 
-/** Adds `ID=HOST:PORT` to the peers before it. */
+/** Appends `ID=HOST:PORT` to the previous peers. */
 export function peer(text: string, before: readonly Peer[]): readonly Peer[] {
   const added = singlePeer(text);
   if (before.some((other) => other.id === added.id)) {
@@ -230,14 +230,14 @@ export function peer(text: string, before: readonly Peer[]): readonly Peer[] {
 }
 
 export function singlePeer(text: string): Peer {
-  // An id may have an equals sign, an address may not.
+  // An id may contain an equals sign, but an address cannot.
   const equals = text.lastIndexOf('=');
   const address = equals < 1 ? null : addressOf(text.slice(equals + 1));
   if (address === null) throw new InvalidArgumentError('Expected ID=HOST:PORT, such as s2=127.0.0.1:6263.');
   return { id: id(text.slice(0, equals)), ...address };
 }
 
-/** Adds `HOST:PORT`, or several with commas between, to the addresses before. Empty text adds none. */
+/** Appends comma-separated `HOST:PORT` addresses to the previous ones. An empty string adds none. */
 export function addresses(text: string, before: readonly Address[] = []): readonly Address[] {
   const added = text.split(',').map((word) => word.trim());
   return [...before, ...added.filter((word) => word !== '').map(singleAddress)];

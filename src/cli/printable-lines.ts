@@ -1,6 +1,6 @@
 import { printable } from '../base/printable.js';
 
-/** Escapes the control characters of a text that could steer a terminal. Its lines and tabs stay. */
+/** Escapes control characters that a terminal would interpret, except newlines and tabs. */
 export function printableLines(text: string): string {
   return text.replace(/[^\n\t]+/g, printable);
 }

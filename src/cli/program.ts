@@ -37,13 +37,13 @@ export interface Actions {
   sim(request: SimRequest): Promise<number>;
   /** Checks a recorded history. Returns the exit status. */
   check(request: CheckRequest): Promise<number>;
-  /** Runs metaDR's shell with its words. Returns the exit status. */
+  /** Runs metaDR's shell. Returns the exit status. */
   metadr(words: readonly string[]): Promise<number>;
-  /** Runs one of metaDR's servers. Returns the exit status, 0 once it listens. */
+  /** Runs a metaDR-compatible server. Returns the exit status, 0 once it is listening. */
   metadrServer(request: MetadrServerRequest): Promise<number>;
-  /** Runs ReSqlite's prompt with its words. Returns the exit status. */
+  /** Runs ReSqlite's prompt. Returns the exit status. */
   resqlite(words: readonly string[]): Promise<number>;
-  /** Speaks to running replicas. Returns the exit status. */
+  /** Runs a command that connects to running replicas. Returns the exit status. */
   client(request: ClientRequest): Promise<number>;
 }
 
@@ -53,7 +53,7 @@ export interface Screen {
   error(text: string): void;
 }
 
-/** Runs the command line. Returns the exit status; 2 for invalid words. */
+/** Runs the command line. Returns the exit status; 2 for a usage error. */
 export async function runProgram(typed: readonly string[], actions: Actions, screen: Screen): Promise<number> {
   const words = withCurrentName(typed);
   const program = new Command('barista')
@@ -71,7 +71,7 @@ export async function runProgram(typed: readonly string[], actions: Actions, scr
     .configureOutput({
       writeOut: (text) => screen.out(text),
       writeErr: (text) => screen.error(text),
-      // Errors are reported below, in the form of all failures.
+      // Errors are reported below, in the common failure format.
       outputError: () => {},
     });
   const master = addMasterCommand(program, actions.master);
@@ -125,7 +125,7 @@ export async function runProgram(typed: readonly string[], actions: Actions, scr
   };
   const named = words[0] === 'help' ? words[1] : words[0];
   try {
-    // For a wrong name with --help the parser would print the help of the program, and succeed.
+    // For an unknown command with --help, Commander would print the program's help and succeed.
     if (named !== undefined && !/^(?:-.*|help)$/s.test(named) && commandNamed(named) === undefined) {
       program.error(`unknown command '${named}'`);
     }

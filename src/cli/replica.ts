@@ -4,8 +4,8 @@ import { describeFailure } from './failure.js';
 import { optionsOf } from './server/replica-options.js';
 
 /*
- * A replica that a master starts: `barista server` without the rest of the command line, which would take as long to
- * load as all of this.
+ * The entry point of a replica that a master starts: `barista server` without the rest of the command line, which would
+ * double the load time.
  */
 
 /** Resolves when the replica listens. */

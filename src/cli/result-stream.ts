@@ -4,10 +4,7 @@ import type { Output } from '../../master/command.js';
 const GATHERED_CHARS_MAX = 64 * 1024;
 const GATHERED_MS_MAX = 2;
 
-/**
- * Writes results to a stream. It gathers them while commands run fast, since every write is a system call, and writes
- * them after a few milliseconds at the latest.
- */
+/** Writes results to a stream. It buffers them to save system calls, for a few milliseconds at most. */
 export class ResultStream implements Output {
   readonly #stream: Writable;
   #gathered = '';
@@ -46,7 +43,7 @@ export class ResultStream implements Output {
     });
   }
 
-  /** Resolves when everything that was printed has left the process, or cannot. */
+  /** Resolves when all output is flushed, or the stream has failed. */
   async end(): Promise<void> {
     this.flush();
     if (this.#timer !== null) clearTimeout(this.#timer);

@@ -35,7 +35,7 @@ export async function readStandardInput(bytesMax: number, advice: string): Promi
     for await (const chunk of process.stdin as AsyncIterable<Uint8Array>) {
       chunks.push(chunk);
       bytes += chunk.length;
-      // The rest is not read, since it may have no end.
+      // Stop reading, since the input may be endless.
       if (bytes > bytesMax) break;
     }
   } catch (thrown) {
@@ -47,10 +47,10 @@ export async function readStandardInput(bytesMax: number, advice: string): Promi
   });
 }
 
-/** Thrown when nobody reads standard output any more, which is not reported as a failure. */
+/** Thrown on a broken standard output pipe, which is not reported as a failure. */
 class PipeClosed extends Error {}
 
-/** True also for an error that names the place in a text at which the reader was gone. */
+/** Also true for an error that wraps a broken pipe with its location in a script. */
 export function isPipeClosed(thrown: unknown): boolean {
   return thrown instanceof PipeClosed || (thrown instanceof Error && isPipeClosed(thrown.cause));
 }
@@ -60,7 +60,7 @@ export async function showLines(lines: readonly string[]): Promise<void> {
   if (lines.length > 0) await show(printableLines(`${lines.join('\n')}\n`));
 }
 
-/** Prints text. Resolves when it has left the process, so that output for a slow reader does not accumulate. */
+/** Prints text, and resolves when it is flushed, so that output for a slow reader does not accumulate. */
 export function show(text: string | Uint8Array): Promise<void> {
   return new Promise((resolve, reject) => {
     process.stdout.write(text, (error) => {

@@ -3,8 +3,8 @@ import { constants } from 'node:os';
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 /**
- * Makes a signal call `last`, which tells the user how to continue, before the process ends. Returns a function that
- * restores the default handling.
+ * On a signal, calls `last` (to print how to resume) before the process exits. Returns a function that restores the
+ * default handling.
  */
 export function whenStopped(last: () => void): () => void {
   const stop = (signal: NodeJS.Signals): void => {

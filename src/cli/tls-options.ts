@@ -40,7 +40,7 @@ export function tlsOf({ tlsCert: cert, tlsKey: key, tlsCa: ca }: TlsWords): TlsO
   };
 }
 
-/** Does the same for a command that starts several replicas. Each needs a certificate of its own. */
+/** Like `tlsOf`, for a command that starts several replicas. Each needs its own certificate. */
 export function tlsOfReplicas(words: TlsWords): TlsOptions | null {
   const { tlsCert = '' } = words;
   const tls = tlsOf(words);

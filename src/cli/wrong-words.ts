@@ -28,7 +28,7 @@ const ELSEWHERE: ReadonlyMap<string, string> = new Map([
 ]);
 
 /**
- * Makes the error for an invalid command line, with advice on what to type instead. `command` is undefined if none was
+ * Builds the error for an invalid command line, with advice on what to type instead. `command` is undefined if none was
  * named.
  */
 export function wrongWords(program: Command, command: Command | undefined, thrown: CommanderError): BaristaError {
@@ -103,7 +103,7 @@ function answerOf(program: Command, command: Command | undefined, thrown: Comman
   }
 }
 
-/** Returns the words of which an argument takes one, such as `init or add` for `init|add`; null if it takes any. */
+/** Describes an argument's choices, such as `init or add` for `init|add`; null if it accepts any word. */
 function choiceOf(argument: string): string | null {
   return /^[a-z]+(?:\|[a-z]+)+$/.test(argument) ? argument.replaceAll('|', ' or ') : null;
 }
@@ -121,7 +121,7 @@ function strangeCommand(program: Command, said: string): Answer {
   };
 }
 
-/** Makes the answer for too many words. Mostly the quotes around a value are missing. */
+/** Explains excess arguments. Usually the quotes around a value are missing. */
 function tooManyWords(command: Command): Answer {
   const { args, registeredArguments } = command;
   const taken = registeredArguments.length;

@@ -3,7 +3,7 @@ import { declaredSeparator, hasSpacedFields, parserOptions, SEPARATORS, unclosed
 import { badLine } from './entry.js';
 import { ScriptBytes } from './script-bytes.js';
 
-/** The longest row, in bytes: more than a statement may have. */
+/** The maximum row size in bytes, which exceeds that of a statement. */
 const ROW_BYTES_MAX = 16 * 1024 * 1024;
 const QUOTED = /"(?:[^"]|"")*"/g;
 
@@ -15,9 +15,9 @@ export interface CsvRow {
 }
 
 export interface CsvOptions {
-  /** The separator; null: the first line tells it. */
+  /** The separator; null to detect it from the first line. */
   readonly separator: string | null;
-  /** The lines that are left out at the beginning. */
+  /** The number of leading lines to skip. */
   readonly skip: number;
   /** The number of columns that the rows probably have; null if that is not known. */
   readonly columns: number | null;
@@ -43,7 +43,7 @@ export async function* csvRows(
   const bare = header.replace(QUOTED, '');
   const delimiter = separator ?? said ?? separatorOf(bare, first.line, columns);
   let rows: CsvRow[] = [];
-  /** The line behind the last row. */
+  /** The line after the last row. */
   let next = first.line;
   const take = ({ record, raw }: ParsedRecord, { lines }: InfoRecord): null => {
     next = first.line + lines;
@@ -62,7 +62,7 @@ export async function* csvRows(
     max_record_size: ROW_BYTES_MAX,
     from_line: said === undefined ? 1 : 2,
     raw: true,
-    // The parser loses what it has read when it comes to an error, so rows are taken here. Its types leave `raw` out.
+    // The parser discards its buffered rows on an error, so collect them here. Its types omit `raw`.
     on_record: take as unknown as NonNullable<Options['on_record']>,
   });
   const rowsOf = async (text: string | null): Promise<readonly CsvRow[]> => {
@@ -81,7 +81,7 @@ export async function* csvRows(
   return undefined;
 }
 
-/** Has the parser read a text; null: the end. */
+/** Feeds text to the parser; null ends the input. */
 function written(parser: Parser, text: string | null): Promise<void> {
   return new Promise((resolve, reject) => {
     parser.once('error', reject);
@@ -94,7 +94,7 @@ function written(parser: Parser, text: string | null): Promise<void> {
   });
 }
 
-/** Yields the lines some at a time, from the first that is not empty. */
+/** Yields the lines in batches, starting at the first non-empty one. */
 async function* textsOf(
   lines: ScriptBytes,
   skip: number,
@@ -115,7 +115,7 @@ async function* textsOf(
   return undefined;
 }
 
-/** Finds what separates the values of the first line, which is given without those in quotes. */
+/** Detects the separator from the first line, given without its quoted fields. */
 function separatorOf(bare: string, line: number, columns: number | null): string {
   const present = SEPARATORS.filter((one) => bare.includes(one));
   const fitting = present.filter((one) => bare.split(one).length === columns);

@@ -7,7 +7,7 @@ import { entryText, type WrittenForm } from './entry-text.js';
 /** The size, in characters, at which text is written. */
 const CHUNK_CHARS = 64 * 1024;
 
-/** Entries in the form of a file. */
+/** Entries in a file format. */
 interface Chunk {
   readonly text: string;
   readonly entries: number;
@@ -17,8 +17,8 @@ interface Chunk {
 }
 
 /**
- * Yields the entries of a scan as text. If too much changes in the meantime for the replica to hold the state with
- * which the scan began, the rest comes from a later state.
+ * Yields the entries of a scan as text. If the replica drops the scan's snapshot because too much has changed, the rest
+ * comes from a later one.
  */
 export async function* chunksOf(
   session: Pick<Session<Uint8Array>, 'scan'>,

@@ -19,7 +19,7 @@ export class DumpFile {
   readonly #path: string;
   readonly #lock: FileLock | 'unknown';
   readonly #descriptor: number;
-  /** The number of bytes that are written. */
+  /** The number of bytes written. */
   bytes = 0;
 
   /** Opens or creates the file. Throws if another dump is writing it. */
@@ -41,7 +41,6 @@ export class DumpFile {
     return fstatSync(this.#descriptor).size;
   }
 
-  /** Cuts the file to the given length. */
   cutTo(bytes: number): void {
     trying(this.#path, () => ftruncateSync(this.#descriptor, bytes));
     this.bytes = bytes;

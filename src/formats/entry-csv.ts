@@ -10,15 +10,15 @@ export interface CsvForm {
   readonly valueColumn: string | null;
   /** False if the first line is data. */
   readonly header: boolean;
-  /** The separator; null: the header, or a line like `sep=;`, tells it. */
+  /** The separator; null to detect it from the header or a line like `sep=;`. */
   readonly separator: string | null;
 }
 
-/** The most lines above the header, such as a title. */
+/** The maximum number of lines above the header, such as a title. */
 const ABOVE_HEADER_MAX = 20;
 /** The size, in characters, of the text that is parsed at a time. */
 const CHUNK_CHARS = 64 * 1024;
-/** The longest record, in characters. A longer one must have an extra quote. */
+/** The maximum record length, in characters. A longer record must contain a stray quote. */
 const RECORD_CHARS_MAX = 8 * 1024 * 1024;
 
 interface Columns {
@@ -73,8 +73,8 @@ export async function* csvEntries(pages: AsyncIterable<TextPage>, form: CsvForm)
 }
 
 /**
- * Ends lines at carriage returns too, if the first line has one. Old Macs end records with carriage returns, and lines
- * within quotes with line feeds.
+ * Also splits lines at carriage returns, if the first line has one. Classic Mac OS ends records with carriage returns,
+ * and lines within quotes with line feeds.
  */
 async function* withReturns(pages: AsyncIterable<TextPage>): AsyncGenerator<TextPage> {
   let isReturning: boolean | null = null;
@@ -93,7 +93,7 @@ function countOf(character: string, text: string): number {
   return count;
 }
 
-/** Finds a separator with which the line is a header that has the columns; null if there is none. */
+/** Finds a separator with which the line is a header that names the required columns; null if there is none. */
 function columnsNamed({ text }: TextLine, form: CsvForm, known: string | null): Columns | null {
   for (const separator of known === null ? SEPARATORS : [known]) {
     const names = fieldsOf(text, separator).map((name) => name.toLowerCase());
@@ -206,7 +206,7 @@ function* recordsOf(text: string, from: number, { separator, isSpaced }: Columns
   }
   yield* records.map(numbered);
   if (error === null) return;
-  // An extra quote is noticed at the next one, which may be many lines below the record that has it.
+  // A stray quote is detected only at the next quote, which may be many lines below its record.
   if (error.code === 'CSV_QUOTE_NOT_CLOSED' || from + error.lines - 1 > line) throw unclosedQuote(line, error);
   const advice = 'Quote the whole field, and double each quote inside it: "5"" pipe".';
   throw badLine(line, 'a field contains an unescaped quote', advice, error);

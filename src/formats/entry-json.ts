@@ -8,7 +8,7 @@ const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 /** The accept time that hybrid clocks passed in 2001. A logical clock, which counts writes, never reaches it. */
 const HYBRID_FROM = 1e12 * HYBRID_TICKS_PER_MS;
 
-/** A value in JSON: text as `value`, bytes that are no UTF-8 text as `base64`. */
+/** A value in JSON: `value` for UTF-8 text, `base64` for other bytes. */
 export type ValueFields = { readonly value: string } | { readonly base64: string };
 
 /**
@@ -17,10 +17,7 @@ export type ValueFields = { readonly value: string } | { readonly base64: string
  */
 export type EntryFields = { readonly key: string } & ValueFields & { readonly until?: string };
 
-/**
- * Returns the fields of an entry. `expires` is the accept time at which the value expires; undefined if it stays, or if
- * that is not to be shown.
- */
+/** Returns the fields of an entry. `expires` is the accept time at which the value expires; undefined to omit it. */
 export function entryFields(key: string, value: Uint8Array, expires?: number): EntryFields {
   const until = expires === undefined ? null : untilOf(expires);
   return { key, ...valueFields(value), ...(until === null ? {} : { until }) };
@@ -38,7 +35,7 @@ export function exactFields(value: Uint8Array | undefined): { readonly base64?: 
   return 'base64' in fields ? fields : {};
 }
 
-/** Returns the time of day at which a value expires; null for a logical clock. */
+/** Returns the expiry as an ISO timestamp; null for a logical clock. */
 export function untilOf(expires: number): string | null {
   return expires < HYBRID_FROM ? null : new Date(millisecondsOf(expires)).toISOString();
 }

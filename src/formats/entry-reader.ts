@@ -5,7 +5,7 @@ import { jsonEntry } from './entry-jsonl.js';
 import { ScriptBytes } from './script-bytes.js';
 
 export interface EntryForm extends CsvForm {
-  /** The format; null: the content tells it. */
+  /** The format; null to detect it from the content. */
   readonly format: EntryFormat | null;
   /** The encoding; null: that of the byte-order mark, else UTF-8. */
   readonly encoding: string | null;
@@ -14,7 +14,7 @@ export interface EntryForm extends CsvForm {
 /** The longest entry, in bytes. A value of 1 MiB may have six characters for each byte, as escapes. */
 export const ENTRY_BYTES_MAX = 8 * 1024 * 1024;
 
-/** Advice for a file in an unknown code page. Its bytes do not tell which: é and й are the same byte in two of them. */
+/** Advice for a file in an unknown code page, which cannot be detected: é and й are the same byte in two of them. */
 const WHICH_ENCODING =
   'Specify the encoding. Spreadsheets and older programs in Western Europe and America use --encoding windows-1252.';
 

@@ -2,7 +2,7 @@ import { printable } from '../base/printable.js';
 import type { EntryFormat } from './entry.js';
 import { type EntryFields, entryFields } from './entry-json.js';
 
-/** The form in which entries are written to a file. */
+/** The output format of a dump. */
 export interface WrittenForm {
   readonly format: EntryFormat;
   /** The separator between columns of CSV. */
@@ -29,16 +29,16 @@ export function entryText(
   return `${COLUMNS.map((column) => csvField(asText(fields[column] ?? ''), separator)).join(separator)}\n`;
 }
 
-/** Matches fields that a spreadsheet would calculate, unless an apostrophe precedes them. */
+/** Matches fields that a spreadsheet would evaluate as a formula, unless an apostrophe precedes them. */
 const FORMULA = /^'*[=+\-@\t\r]/;
 const NUMBER = /^[+-]?\d+([.,]\d+)?$/;
 
-/** Marks a field as text if a spreadsheet would calculate it. */
+/** Marks a field as text if a spreadsheet would evaluate it as a formula. */
 export function asText(field: string): string {
   return FORMULA.test(field) && !NUMBER.test(field) ? `'${field}` : field;
 }
 
-/** Returns the field that `asText` has marked as text. */
+/** Reverses `asText`. */
 export function fromText(field: string): string {
   return field.startsWith("'") && FORMULA.test(field) ? field.slice(1) : field;
 }

@@ -2,13 +2,13 @@ import { BATCH_BYTES_MAX, BATCH_PARTS_MAX } from '../base/limits.js';
 import type { BatchPart, Session } from '../client/library.js';
 import type { Entry } from './entry.js';
 
-/** The most batches in progress at a time. With values of 1 MiB each takes 1 MiB. */
+/** The maximum number of batches in flight. Each takes up to 1 MiB. */
 const BATCHES_MAX = 8;
 
-/** The most bytes that an operation takes in addition to its value. */
+/** The maximum overhead of an operation, in bytes. */
 const OPERATION_BYTES = 32;
 
-/** Entries of one batch, and the place in the file after the last of them. */
+/** The entries of one batch, and the file position after the last of them. */
 interface Group<Place> {
   readonly parts: Map<string, BatchPart<Uint8Array>>;
   bytes: number;
@@ -16,20 +16,17 @@ interface Group<Place> {
   isWritten: boolean;
 }
 
-/**
- * Writes entries in atomic batches, several at a time, so that no entry waits for the answer to the one before. Entries
- * with the same key take effect in order.
- */
+/** Writes entries in pipelined atomic batches. Entries with the same key take effect in order. */
 export class EntryWriter<Place> {
   readonly #session: Session<Uint8Array>;
   readonly #ifAbsent: boolean;
-  /** The groups in the order of the file, until they and all before them are written. */
+  /** The groups in file order, each kept until it and all earlier ones are written. */
   readonly #groups: Group<Place>[] = [];
   /** The last group, if it was not sent yet. */
   #filling: Group<Place> | null = null;
   readonly #underWay = new Set<Promise<void>>();
   #failure: { readonly thrown: unknown } | null = null;
-  /** The place before which every entry is written, or had expired. */
+  /** The position before which every entry was written or had expired. */
   #written: Place;
 
   constructor(session: Session<Uint8Array>, ifAbsent: boolean, begin: Place) {
@@ -43,8 +40,8 @@ export class EntryWriter<Place> {
   }
 
   /**
-   * Adds an entry. `place` is the place after it. Returns a promise only if it must wait. The promise rejects with the
-   * error of an earlier entry.
+   * Adds an entry. `place` is the position after it. Returns a promise only if it must wait; that promise rejects with
+   * the error of an earlier entry.
    */
   add(entry: Entry, ttlMs: number | null, place: Place): Promise<void> | null {
     const { key, value } = entry;
@@ -53,7 +50,7 @@ export class EntryWriter<Place> {
     if (group.parts.size >= BATCH_PARTS_MAX || (group.parts.size > 0 && group.bytes + bytes > BATCH_BYTES_MAX)) {
       return this.#send(group).then(() => this.add(entry, ttlMs, place) ?? undefined);
     }
-    // The order in which two requests take effect is not certain.
+    // Concurrent requests may take effect in any order.
     if (this.#groups.some((other) => other !== group && other.parts.has(key))) {
       return this.#settled().then(() => this.add(entry, ttlMs, place) ?? undefined);
     }
@@ -70,7 +67,7 @@ export class EntryWriter<Place> {
     this.#groupFor(place).place = place;
   }
 
-  /** Resolves when all entries are written. Rejects with the error of one that is not. */
+  /** Resolves when all entries are written. Rejects with the first error. */
   async end(): Promise<void> {
     if (this.#filling !== null) await this.#send(this.#filling);
     await this.#settled();

@@ -7,7 +7,7 @@ export interface Entry {
   readonly line: number;
   readonly key: string;
   readonly value: Uint8Array;
-  /** The time at which it expires, in milliseconds since 1970; null: it stays. */
+  /** The expiry in Unix milliseconds; null for none. */
   readonly untilMs: number | null;
 }
 

@@ -3,12 +3,12 @@ import { readLimited } from '../net/tls/limited-file.js';
 
 /** Milliseconds between saves of the state. After an interruption the work since the last one is repeated. */
 const KEPT_EVERY_MS = 1_000;
-/** A larger file of progress counts as damaged. */
+/** A larger progress file counts as corrupt. */
 const STATE_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
- * Saves the progress of a command on a file, beside that file, so that the same command continues there after an
- * interruption. Without a file, or in a folder that cannot be written, nothing is saved.
+ * Saves a command's progress beside the file that it works on, so that the same command can resume after an
+ * interruption. Nothing is saved without a file, or in a read-only directory.
  */
 export class FileProgress<State> {
   readonly #path: string | null;
@@ -18,7 +18,7 @@ export class FileProgress<State> {
     this.#path = file === null ? null : `${file}.progress`;
   }
 
-  /** Reads the saved state; null if there is none, or if it is damaged. */
+  /** Reads the saved state; null if it is missing or corrupt. */
   read(isState: (read: unknown) => read is State): State | null {
     if (this.#path === null) return null;
     try {
@@ -35,7 +35,7 @@ export class FileProgress<State> {
     this.keepNow(state());
   }
 
-  /** Saves the state at once. Returns false if that fails. */
+  /** Saves the state immediately. Returns false if that fails. */
   keepNow(state: State): boolean {
     this.#nextMs = performance.now() + KEPT_EVERY_MS;
     if (this.#path === null) return false;

@@ -1,5 +1,5 @@
 /*
- * Cuts valid JSON text without converting it. `JSON.parse` and `JSON.stringify` would round long numbers and reorder
+ * Slices valid JSON text without parsing it. `JSON.parse` and `JSON.stringify` would round long numbers and reorder
  * numeric field names.
  */
 

@@ -3,7 +3,7 @@ import type { Readable, Writable } from 'node:stream';
 import { ScriptBytes } from './script-bytes.js';
 import type { ScriptLine } from './script-source.js';
 
-/** Gives the lines that are typed, or those of a stream. */
+/** Reads lines from a terminal or a stream. */
 export interface LineInput {
   /** Resolves to the next line; to null at the end. */
   ask(prompt: string): Promise<string | null>;
@@ -20,11 +20,11 @@ export interface TerminalOptions {
   /** The lines that were typed before, oldest first. */
   readonly history?: readonly string[];
   readonly completer?: AsyncCompleter;
-  /** Called for Ctrl-C, which else ends the input. */
+  /** Called on Ctrl-C, which otherwise ends the input. */
   readonly onInterrupt?: () => void;
 }
 
-/** Asks at a terminal, with its keys. Lines that are pasted wait until they are asked for. */
+/** Reads from a terminal, with line editing. Pasted lines are queued until they are requested. */
 export class TerminalInput implements LineInput {
   readonly #readline: Interface;
   readonly #lines: string[] = [];
@@ -78,14 +78,14 @@ export class TerminalInput implements LineInput {
     });
   }
 
-  /** Begins the line anew. */
+  /** Discards the line being typed. */
   clear(): void {
     this.#readline.write(null, { ctrl: true, name: 'e' });
     this.#readline.write(null, { ctrl: true, name: 'u' });
     this.#answer('');
   }
 
-  /** Drops the lines that were typed and not asked for yet. Returns their number. */
+  /** Discards the queued lines, and returns their number. */
   drop(): number {
     return this.#lines.splice(0).length;
   }
@@ -110,7 +110,10 @@ export class TerminalInput implements LineInput {
 /** The longest line of a stream, in bytes. */
 const LINE_BYTES_MAX = 64 * 1024 * 1024;
 
-/** Reads the lines of a stream, in any encoding that it marks. Text that is not UTF-8 ends it with ERR_SYNTAX. */
+/**
+ * Reads the lines of a stream, in the encoding of its byte-order mark or else UTF-8. Invalid text fails with
+ * ERR_SYNTAX.
+ */
 export class StreamInput implements LineInput {
   readonly #lines: AsyncGenerator<ScriptLine>;
   readonly #show: (prompt: string) => Promise<void>;

@@ -6,7 +6,7 @@ import { asUtf8, withLineFeeds } from './text-encoding.js';
 /** The longest line of a script, in bytes. A value has up to 1 MiB, and escapes make it longer. */
 export const LINE_BYTES_MAX = 2 * 1024 * 1024;
 
-/** The most bytes that are skipped to find the end of a line that is too long. */
+/** The maximum bytes to skip in search of the end of an overlong line. */
 const DROPPED_BYTES_MAX = 128 * 1024 * 1024;
 
 const NEWLINE = 0x0a;
@@ -15,11 +15,11 @@ const NOT_UTF8 =
   'Save the file as UTF-8, or convert it: iconv -f WINDOWS-1252 -t UTF-8, or whichever encoding it was written in.';
 
 /**
- * Reads the lines of a text file: a script, a recorded history, the operations of a batch. The encoding is that of the
- * byte-order mark, else UTF-8. Lines may end as on Unix, Windows or old Macs.
+ * Reads the lines of a text file: a script, a recorded history, or the operations of a batch. The encoding is that of
+ * the byte-order mark, or else UTF-8. Lines may end with LF, CRLF or CR.
  *
- * A line is available as soon as its end has arrived, and nothing is read before it is requested. Memory has at most
- * one line and one chunk.
+ * A line is available as soon as its end has arrived, and nothing is read before it is requested. At most one line and
+ * one chunk are in memory.
  */
 export class ScriptBytes implements ScriptSource {
   readonly #chunks: AsyncIterator<Uint8Array>;
@@ -28,12 +28,12 @@ export class ScriptBytes implements ScriptSource {
   /** The beginning of a line whose end has not arrived. */
   #begun: Buffer[] = [];
   #begunBytes = 0;
-  /** True within a line that was too long. The line was refused, and its rest is dropped. */
+  /** True while discarding the rest of an overlong line, which was rejected. */
   #dropping = false;
   #droppedBytes = 0;
   #ended = false;
   #number = 1;
-  /** The error for which the rest cannot be read. */
+  /** The error that prevents reading the rest. */
   #unreadable: BaristaError | null = null;
   readonly #lineBytesMax: number;
 

@@ -6,8 +6,8 @@ export type ScriptLine =
   | { readonly kind: 'refused'; readonly number: number; readonly error: BaristaError };
 
 /**
- * A script as it arrives. `take` never waits, so that the runner can show all results before it waits in `more`: the
- * author of the script may be waiting for them.
+ * A script as it arrives. `take` never waits, so that the runner can flush all results before it waits in `more`: the
+ * script's producer may be waiting for them.
  */
 export interface ScriptSource {
   /** Returns the next line if it has arrived, else null. */

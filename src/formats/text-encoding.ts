@@ -6,7 +6,7 @@ const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
 const TO_UTF8 = 'Save it as UTF-8, or convert it: iconv -f ENCODING -t UTF-8.';
 
-/** A kind of file, recognized by its first bytes. If `encoding` is null the file is refused, with advice. */
+/** A file type, recognized by its first bytes. If `encoding` is null the file is rejected, with advice. */
 interface Form {
   readonly mark: readonly number[];
   readonly encoding: 'utf-8' | 'utf-16le' | 'utf-16be' | null;
@@ -14,7 +14,7 @@ interface Form {
   readonly advice: string;
 }
 
-/** The known kinds. If two marks begin alike the longer one comes first. */
+/** The known types. If one mark is a prefix of another, the longer one comes first. */
 const FORMS: readonly Form[] = [
   { mark: [0xff, 0xfe, 0, 0], encoding: null, what: 'it is UTF-32', advice: TO_UTF8 },
   { mark: [0, 0, 0xfe, 0xff], encoding: null, what: 'it is UTF-32', advice: TO_UTF8 },
@@ -75,7 +75,7 @@ export async function readUtf8(path: string, bytesMax: number): Promise<Buffer> 
   return Buffer.concat(chunks);
 }
 
-/** Returns a decoder for the file; null if its bytes stay as they are. */
+/** Returns a decoder for the file; null if its bytes need no conversion. */
 function decoderOf(head: Buffer): ((chunk?: Uint8Array) => Uint8Array) | null {
   const form = FORMS.find(({ mark }) => mark.every((byte, at) => byte === head[at]));
   if (form === undefined) {
@@ -96,7 +96,7 @@ function decoderOf(head: Buffer): ((chunk?: Uint8Array) => Uint8Array) | null {
   };
 }
 
-/** Removes the first bytes. It does not check for UTF-8, which the reader of lines does. */
+/** Strips the first bytes. UTF-8 validation is left to the line reader. */
 function withoutMark(bytes: number): (chunk?: Uint8Array) => Uint8Array {
   let left = bytes;
   return (chunk = new Uint8Array()) => {
@@ -111,9 +111,8 @@ function unreadable(what: string, advice: string, cause?: unknown): BaristaError
 }
 
 /**
- * Converts carriage returns, with which old Macs end lines, to line feeds if the text has no line feeds. In a text with
- * both, a carriage return alone is an ordinary character. After `heldMax` bytes without a line feed the text counts as
- * having none.
+ * Converts CR line endings to LF if the text has no line feeds. In a text with both, a bare carriage return is an
+ * ordinary character. After `heldMax` bytes without a line feed, the text counts as having none.
  */
 export async function* withLineFeeds(chunks: AsyncIterable<Uint8Array>, heldMax: number): AsyncGenerator<Uint8Array> {
   let held: Uint8Array[] = [];

@@ -21,7 +21,7 @@ import { printFailure, readStandardInput, show, showLines, showValue, valueFrom 
 import type { ClientRequest, ValueOrigin } from './client-request.js';
 import { accepted, lacking } from './connections.js';
 
-/** The most bytes that are read for the operations of a batch. Quoted operations may be longer than their content. */
+/** The maximum input size of a batch. Quoted operations may be longer than their content. */
 const BATCH_INPUT_BYTES_MAX = 8 * BATCH_BYTES_MAX;
 
 async function operationOf(task: WriteTask): Promise<KvOperation> {
@@ -80,7 +80,7 @@ async function* standardInput(bytesMax: number): AsyncGenerator<Uint8Array> {
   yield await readStandardInput(bytesMax, 'Split it into several batches.');
 }
 
-/** Milliseconds that a put waits for the accept time of the replica. */
+/** Milliseconds that a put waits for the replica's current accept time. */
 const TIME_WAIT_MS = 500;
 
 async function withClient(request: ClientRequest, work: (client: Client) => Promise<number>): Promise<number> {
@@ -98,8 +98,8 @@ async function withClient(request: ClientRequest, work: (client: Client) => Prom
 }
 
 /**
- * Returns the accept time at the replica; 0 if it does not answer soon. A put that is ordered after it replaces the
- * present value for good.
+ * Returns the replica's current accept time; 0 if it does not respond quickly. A put ordered after that time
+ * permanently replaces the current value.
  */
 async function timeAt(replica: ReplicaConnection | undefined, timeoutMs: number): Promise<number> {
   const request = { needs: new VersionVector(), budgetMs: 0 };
@@ -108,8 +108,7 @@ async function timeAt(replica: ReplicaConnection | undefined, timeoutMs: number)
 }
 
 /**
- * Prints a remark for each operation without effect. That is no failure, since a write that arrives late may still make
- * it apply.
+ * Prints a remark for each operation without effect. This is not a failure, since a late write may still make it apply.
  */
 async function tellMisfits(client: Client, parts: readonly BatchPart<KvOperation>[], reply: WriteReply): Promise<void> {
   if (reply.kind === 'missing') return;
@@ -162,7 +161,7 @@ export type WriteTask =
       readonly key: string;
       readonly value: ValueOrigin;
       readonly ifAbsent: boolean;
-      /** The time to live; null: the value stays. */
+      /** The time to live; null for no expiry. */
       readonly ttlMs: number | null;
     }
   | { readonly kind: 'increment'; readonly key: string; readonly by: number }
@@ -173,16 +172,16 @@ export type WriteTask =
       readonly value: ValueOrigin;
       /** `name@version`. */
       readonly procedure: string;
-      /** The value that the merge expects; null: nothing in particular. */
+      /** The value that the merge expects; null for no expectation. */
       readonly expects: { readonly kind: 'value'; readonly text: string } | { readonly kind: 'absent' } | null;
-      /** Other keys whose values the procedure gets. */
+      /** Other keys whose values the procedure receives. */
       readonly reads: readonly string[];
     }
   | { readonly kind: 'add-to-set'; readonly key: string; readonly member: string }
   | { readonly kind: 'remove-from-set'; readonly key: string; readonly member: string }
   | { readonly kind: 'delete'; readonly key: string };
 
-/** A batch. Without operations they are the lines of standard input. */
+/** If `operations` is empty, they are read from standard input. */
 export type BatchTask = { readonly kind: 'batch'; readonly operations: readonly string[] };
 
 export type GetTask = { readonly kind: 'get'; readonly key: string; readonly form: 'text' | 'raw' | 'json' };

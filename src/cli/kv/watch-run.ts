@@ -4,7 +4,7 @@ import { formatChange, formatChangeJson } from './client-format.js';
 import type { ClientRequest } from './client-request.js';
 import { libraryClient } from './library-client.js';
 
-/** Yields the lines of a watch as changes arrive. It ends only if no replica answers. */
+/** Yields the lines of a watch as changes arrive. It ends only if no replica responds. */
 export async function* watchLines(
   request: ClientRequest,
   { prefix, from, json }: WatchTask,

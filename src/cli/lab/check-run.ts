@@ -19,7 +19,7 @@ const SOUND = 0;
 const VIOLATED = 1;
 const UNREADABLE = 2;
 
-/** The longest line, in bytes. A line may have the whole store of a replica. */
+/** The maximum line length, in bytes. One line may contain a replica's whole store. */
 const LINE_BYTES_MAX = 256 * 1024 * 1024;
 
 /** Checks a recorded history and prints the findings. Returns the exit status. */
@@ -77,7 +77,7 @@ function formatReport({ reads, writes, states, checks, violations }: CheckReport
   ];
 }
 
-/** Prints text. Resolves when it has left the process, or if nobody reads it: the exit status says the same. */
+/** Prints text, and resolves when it is flushed. Write errors are ignored, since the exit status carries the result. */
 function show(text: string): Promise<void> {
   process.stdout.on('error', () => {});
   return new Promise((resolve) => process.stdout.write(printableLines(text), () => resolve()));

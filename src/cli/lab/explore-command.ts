@@ -12,7 +12,7 @@ export interface ExploreRequest {
   readonly world: WorldOptions;
   readonly limits: SearchLimits;
   readonly minutesMax: number;
-  /** The words of a path to show step by step, instead of a search; null if there is none. */
+  /** The steps of a path to replay instead of searching; null to search. */
   readonly path: readonly string[] | null;
 }
 
@@ -132,7 +132,7 @@ function upTo(max: number): (text: string) => number {
   };
 }
 
-/** Adds one client's program to those before. */
+/** Appends one client's program to the previous ones. */
 function program(text: string, before: readonly (readonly Line[])[]): readonly (readonly Line[])[] {
   const lines = text.split(',').map((line): Line => {
     const [, kind, key] = /^\s*(put|delete|get)\s+(\S+)\s*$/.exec(line) ?? [];

@@ -7,7 +7,7 @@ import type { ExploreRequest } from './explore-command.js';
 import { formatDuration } from './sim-format.js';
 import { INTERRUPTED_STATUS, onInterrupt, type SimScreen } from './sim-screen.js';
 
-/** The number of states that are checked before other events are handled. */
+/** The number of states to explore before yielding to the event loop. */
 const SLICE = 5_000;
 
 /** Searches all runs of a small world, or shows one run of it. Returns the exit status. */

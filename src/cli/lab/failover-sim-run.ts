@@ -7,12 +7,12 @@ import { onInterrupt, type SimScreen } from './sim-screen.js';
 export interface FailoverSimRequest {
   readonly kind: 'failovers';
   readonly firstSeed: number;
-  /** The search ends at the limit that is reached first. If both are null, one seed runs and prints its events. */
+  /** The search stops at whichever limit is reached first. If both are null, one seed runs and prints its events. */
   readonly seedsMax: number | null;
   readonly minutesMax: number | null;
 }
 
-/** Plays the histories, and prints a summary. Returns the exit status. */
+/** Runs the simulations, and prints a summary. Returns the exit status. */
 export async function runFailovers(
   { firstSeed, seedsMax, minutesMax }: FailoverSimRequest,
   screen: SimScreen,

@@ -5,7 +5,7 @@ import { formatLine } from '../../lab/check/json-lines.js';
 
 const WRITTEN_CHARS_MIN = 1024 * 1024;
 
-/** Writes a history to a file as JSON lines. It gathers them, since every write is a system call. */
+/** Writes a history to a file as JSON lines, buffered to save system calls. */
 export class HistoryFile {
   readonly #file: number;
   #gathered = '';

@@ -27,7 +27,7 @@ export class History {
           .filter((line) => line !== ''),
       ) ?? [];
     this.lines = all.slice(-HISTORY_MAX);
-    // Several prompts may append lines as they are typed. The file is shortened when the next prompt opens.
+    // Several prompts may append concurrently, so the file is trimmed only when a prompt opens.
     if (all.length > this.lines.length) attempt(() => writeFileSync(file, `${this.lines.join('\n')}\n`));
   }
 
@@ -44,8 +44,8 @@ export class History {
 }
 
 /**
- * Returns the folders to create, the outermost first. They are created one by one, since node's recursive mkdir never
- * returns if a folder cannot have subfolders (/proc).
+ * Returns the directories to create, outermost first. They are created one by one, because Node's recursive mkdir never
+ * returns if a directory cannot have subdirectories (/proc).
  */
 function foldersTo(file: string): readonly string[] {
   const folder = dirname(file);

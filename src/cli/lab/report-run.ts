@@ -19,8 +19,8 @@ export interface ReportRequest {
 }
 
 /**
- * The work, in milliseconds, after which the remaining time is estimated from the measured speed. Before that the
- * estimate assumes a machine that has nothing else to do.
+ * The milliseconds of work after which the remaining time is estimated from the measured speed. Until then the estimate
+ * assumes an idle machine.
  */
 const MEASURED_MS = 1_000;
 

@@ -13,15 +13,15 @@ import { GracefulShutdown } from '../server/graceful-shutdown.js';
 import { judgeFor, recordingJudgeFor } from './judge-for.js';
 import type { MasterRequest, ScriptOrigin } from './master-request.js';
 
-/** Runs a script or a prompt against a cluster of its own, and ends the process. */
+/** Runs a script or a prompt against a temporary cluster, and exits the process. */
 export async function runMaster(request: MasterRequest): Promise<void> {
-  // The script is opened first, since one that cannot be read is refused like an invalid option.
+  // Open the script first, since an unreadable one counts as an invalid option.
   const chunks = request.script.kind === 'file' ? await openScript(request.script.path) : process.stdin;
 
   const output = new ResultStream(process.stdout);
   const tell = (text: string): void => {
     if (shutdown.begun) return;
-    // In a terminal both streams are mixed. The flush keeps the order.
+    // A terminal interleaves both streams, so flush to keep their order.
     output.flush();
     process.stderr.write(text);
   };
@@ -41,7 +41,7 @@ export async function runMaster(request: MasterRequest): Promise<void> {
   shutdown.onSignals();
   shutdown.onUncaught((thrown) => tell(describeCrash(thrown)));
   process.stdout.on('error', () => void shutdown.exit(PIPE_CLOSED_STATUS));
-  // If nobody reads standard error the results may still matter.
+  // The results still matter if standard error is closed.
   process.stderr.on('error', () => {});
 
   try {

@@ -7,7 +7,7 @@ const YEAR_MS = 365 * 24 * HOUR_MS;
 
 /**
  * Formats the results of one or many runs with one fact per line, as `barista sim --help` documents it. `processorMs`
- * is the processor time of all cores together; null if it is not known.
+ * is the total CPU time; null if unknown.
  */
 export function formatSummary(
   { virtualMs, operations, faults, checked }: Totals,
@@ -48,7 +48,7 @@ function sum(counts: Counts): number {
   return Object.values(counts).reduce((total, count) => total + count, 0);
 }
 
-/** Sorts the counts, the highest first. The order does not depend on that of the input. */
+/** Sorts the counts in descending order, independently of the input order. */
 function mostFirst(counts: Counts): Counts {
   return Object.fromEntries(Object.entries(counts).sort(([a, m], [b, n]) => n - m || (a < b ? -1 : 1)));
 }

@@ -7,14 +7,17 @@ import { type AnyProcedure, nameOfProcedure } from '../../client/session/procedu
 import type { Procedures } from '../../kv/machine/procedures.js';
 import type { MergeSamples } from '../../lab/sim/merging.js';
 
-/** The merge procedures of a simulated world, and the values that its clients write with the procedures of files. */
+/**
+ * The merge procedures of a simulation, and the sample values that its clients write with the procedures loaded from
+ * files.
+ */
 export interface Merging {
   readonly procedures: Procedures;
   /** The values; empty if there are no files. */
   readonly samples: readonly MergeSamples[];
 }
 
-/** Loads the procedures. Throws ERR_OPTION if a file has none, or if one has no samples of values to write. */
+/** Loads the procedures. Throws ERR_OPTION if a file exports none, or if one has no sample values. */
 export async function mergingOf(files: readonly string[]): Promise<Merging> {
   const { procedures, loaded } = await checkedProcedures(files);
   return { procedures, samples: loaded.map(samplesOf) };

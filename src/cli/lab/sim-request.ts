@@ -4,13 +4,13 @@ import type { FailoverSimRequest } from './failover-sim-run.js';
 import type { ReportRequest } from './report-run.js';
 import type { SmallGroupsRequest } from './small-groups-run.js';
 
-/** Limits the number of smaller plans that are tried, and the time for that. */
+/** Limits the number of shrinking attempts, and their total time. */
 export interface ShrinkLimits {
   readonly runsMax: number;
   readonly minutesMax: number;
 }
 
-/** Says what happens with a seed that fails. */
+/** How a failing seed is shrunk and saved. */
 export interface SimKeeping {
   /** The folder for its script. */
   readonly out: string;
@@ -37,7 +37,7 @@ export interface SimSearchRequest {
   readonly world: SimWorld;
   readonly keeping: SimKeeping;
   readonly firstSeed: number;
-  /** The search ends at the limit that is reached first. One of them is given. */
+  /** The search stops at whichever limit is reached first. At least one is set. */
   readonly seedsMax: number | null;
   readonly minutesMax: number | null;
   readonly jobs: number;

@@ -18,7 +18,7 @@ export class SimScreen {
     this.#results = results;
     this.#progress = progress;
     this.#line = new TerminalLine(progress);
-    // If nobody reads the output the exit status and the scripts remain.
+    // The exit status and the scripts still matter if the output is closed.
     for (const stream of [results, progress]) stream.on('error', () => {});
   }
 
@@ -36,14 +36,14 @@ export class SimScreen {
     this.#progress.write(`${text()}\n`);
   }
 
-  /** Resolves when all output has left the process, or cannot. */
+  /** Resolves when all output is flushed, or the stream has failed. */
   end(): Promise<void> {
     this.#line.clear();
     return new Promise((resolve) => this.#results.write('', () => resolve()));
   }
 }
 
-/** The exit status that a shell expects from a tool that Ctrl-C ended. */
+/** The exit status that a shell expects after Ctrl-C. */
 export const INTERRUPTED_STATUS = 128 + constants.signals.SIGINT;
 
 /**
@@ -52,7 +52,7 @@ export const INTERRUPTED_STATUS = 128 + constants.signals.SIGINT;
  */
 const ONE_SIGNAL_MS = 500;
 
-/** Calls `stop` on the first signal, so that a summary can still be printed. A later signal ends the process. */
+/** Calls `stop` on the first signal, so that a summary can still be printed. A later signal exits the process. */
 export function onInterrupt(stop: () => void): void {
   let stoppedMs: number | null = null;
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {

@@ -8,7 +8,7 @@ import { describeScript } from './sim-seed.js';
 import type { SimResult } from './sim-task.js';
 import type { SimRunner } from './sim-threads.js';
 
-/** Runs one seed after the other on each runner, and keeps those that fail. Returns the exit status. */
+/** Runs seeds on all runners, and saves those that fail. Returns the exit status. */
 export async function searchSeeds(
   request: SimSearchRequest,
   runners: readonly SimRunner[],

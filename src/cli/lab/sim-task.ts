@@ -26,7 +26,7 @@ export type SimNote =
 
 export interface SimResult {
   readonly seed: number;
-  /** The settings that the seed drew, as a script has them. */
+  /** The settings drawn from the seed, in script syntax. */
   readonly settings: string;
   readonly verdict: Verdict;
   readonly realMs: number;

@@ -2,17 +2,18 @@ import { Worker } from 'node:worker_threads';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { SimMessage, SimNote, SimResult, SimTask } from './sim-task.js';
 
-/** Runs seeds: in a thread, so that signals are handled and progress is shown in the meantime. */
+/** Runs seeds in a worker thread, so that the main thread can handle signals and show progress. */
 export interface SimRunner {
   /** Runs one task at a time. Resolves with null if it was stopped. */
   run(task: SimTask, hear: (note: SimNote) => void): Promise<SimResult | null>;
-  /** Stops the present task at once. */
+  /** Aborts the current task. */
   stop(): void;
 }
 
 export class SimThread implements SimRunner {
   readonly #worker = new Worker(new URL('./sim-worker.js', import.meta.url), {
-    // Most objects live only for one step. With this much room the garbage collector hardly ever copies them.
+    // Most objects live for only one step. With a young generation this large, the garbage collector rarely copies
+    // them.
     resourceLimits: { maxYoungGenerationSizeMb: 96 },
   });
   #stopped = false;
@@ -26,7 +27,7 @@ export class SimThread implements SimRunner {
         else if (message.kind === 'result') settle(() => resolve(message.result));
         else settle(() => reject(BaristaError.of(message.code, message.message, { advice: message.advice })));
       };
-      // An error of the program itself, or a lack of memory, is not a finding.
+      // A crash or an out-of-memory error is not a violation.
       const onError = (thrown: unknown): void => settle(() => reject(toBaristaError(thrown)));
       const onExit = (): void =>
         settle(() => {

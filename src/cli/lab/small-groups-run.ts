@@ -4,18 +4,18 @@ import { SEARCHED_ORDERS, SMALL_WORLDS } from '../../lab/sim/group/small-worlds.
 import type { GroupOrder } from '../../lab/sim/plan.js';
 import type { SimScreen } from './sim-screen.js';
 
-/** The request to go through every run of small groups. */
+/** The request for an exhaustive search of small groups. */
 export interface SmallGroupsRequest {
   readonly kind: 'small-groups';
   readonly order: GroupOrder;
-  /** The most events of a run; null: as many as each world needs to show what it is for. */
+  /** The maximum number of events per run; null uses each world's default. */
   readonly eventsMax: number | null;
   readonly statesMax: number;
 }
 
 const EVENT_WIDTH = 16;
 
-/** Goes through the worlds, and says what it saw of each. Returns the exit status. */
+/** Explores each world, and prints its results. Returns the exit status. */
 export async function runSmallGroups(request: SmallGroupsRequest, screen: SimScreen): Promise<number> {
   let status = 0;
   for (const { name, ...world } of SMALL_WORLDS) {

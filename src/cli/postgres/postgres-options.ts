@@ -1,14 +1,14 @@
 import { BaristaError } from '../../base/errors.js';
 import type { TlsOptions } from '../../net/tls/options.js';
 
-/** Throws if PostgreSQL is asked for, and the replicas take part in no group. */
+/** Throws if PostgreSQL is requested without a group. */
 export function checkPostgres(hasGroup: boolean): void {
   if (hasGroup) return;
   const advice = 'Add --group: the group elects the PostgreSQL primary.';
   throw new BaristaError('ERR_OPTION', '--postgres requires --group', { advice });
 }
 
-/** Throws if there is no PostgreSQL that could answer clients of Barista SQL. */
+/** Throws if the options do not allow serving Barista SQL clients. */
 export function checkBaristaSql(hasPostgres: boolean, tls: TlsOptions | null): void {
   if (tls !== null) {
     const advice = 'Remove --tls-cert or --barista-sql.';
@@ -19,7 +19,7 @@ export function checkBaristaSql(hasPostgres: boolean, tls: TlsOptions | null): v
   throw new BaristaError('ERR_OPTION', '--barista-sql requires --postgres', { advice });
 }
 
-/** Returns the files of the certificate for PostgreSQL's clients; undefined if neither is named. */
+/** Returns the certificate and key files for PostgreSQL's clients; undefined if neither is given. */
 export function postgresCertificateOf(
   cert: string | undefined,
   key: string | undefined,

@@ -49,6 +49,6 @@ export type PostgresTask = {
   readonly kind: 'postgres';
   readonly action: 'switchover' | 'pause' | 'resume' | 'restart' | 'adopt';
   readonly member: string | null;
-  /** True if an adoption is to be done, and not only described. */
+  /** True to perform an adoption instead of only describing it. */
   readonly isSure: boolean;
 };

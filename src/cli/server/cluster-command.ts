@@ -13,9 +13,9 @@ export interface ClusterRequest {
   readonly replicas: number;
   /** The port of replica 1; the others use the next ones. Null: the system picks the ports. */
   readonly basePort: number | null;
-  /** The directory with a folder for the data of each replica; null: data is in memory. */
+  /** The data directory, with a subdirectory for each replica; null keeps data in memory. */
   readonly dataDir: string | null;
-  /** A folder with the certificates of the replicas; null: they speak plain text. */
+  /** The directory with the replicas' certificates; null for no TLS. */
   readonly tls: TlsOptions | null;
   /** True if the replicas also form a group. */
   readonly group: boolean;
@@ -23,20 +23,20 @@ export interface ClusterRequest {
   readonly order?: OrderName | undefined;
   /** True if the group also has SQL databases. */
   readonly sql: boolean;
-  /** True if the replicas answer metaDR's clients too. */
+  /** True to also serve metaDR clients. */
   readonly metadr: boolean;
   /** True if a PostgreSQL runs beside each replica. */
   readonly postgres: boolean;
   /** True if each PostgreSQL also serves clients on a port of its own. */
   readonly postgresDirect: boolean;
-  /** True if the replicas answer ReSqlite's clients too. */
+  /** True to also serve ReSqlite clients. */
   readonly resqlite: boolean;
-  /** True if the replicas answer clients of Barista SQL too. */
+  /** True to also serve Barista SQL clients. */
   readonly baristaSql: boolean;
   readonly json: boolean;
 }
 
-/** The most replicas, since each is a process and is linked with every other. */
+/** The maximum number of replicas. Each is a process, and is linked with every other. */
 export const CLUSTER_REPLICAS_MAX = 50;
 
 const HELP = `

@@ -28,13 +28,13 @@ const CLI = fileURLToPath(new URL(typeof IS_BUNDLED === 'boolean' ? './main.cjs'
 /** Milliseconds that a replica may take to accept a link to another. */
 const LINK_TIMEOUT_MS = 10_000;
 
-/** How a replica is told of the group that it forms with the others. */
+/** The arguments that put a replica in the cluster's group. */
 const GROUP = ['--group', 'first'];
 
-/** Milliseconds until a new PostgreSQL serves, and the others have copied it. */
+/** Milliseconds allowed for a new PostgreSQL primary to start, and for the standbys to copy it. */
 const POSTGRES_MS_MAX = 120_000;
 
-/** The addresses for clients of other systems, each as `HOST:PORT`; undefined: it does not answer them. */
+/** The gateway addresses of a replica, each as `HOST:PORT`; undefined if that gateway is off. */
 type Doors = {
   readonly [Name in 'metadr' | 'postgres' | 'postgresDirect' | 'resqlite' | 'baristaSql']: string | undefined;
 };
@@ -50,7 +50,7 @@ interface Running {
   readonly exited: Promise<string>;
 }
 
-/** Runs linked replicas, each as a process, until a signal ends this one. */
+/** Runs linked replicas as child processes, until this process receives a signal. */
 export async function runCluster(request: ClusterRequest): Promise<void> {
   const { dataDir } = request;
   if (dataDir !== null && existsSync(join(dataDir, 'replica.json'))) {
@@ -59,12 +59,13 @@ export async function runCluster(request: ClusterRequest): Promise<void> {
   }
   const running: Running[] = [];
   const shutdown = new GracefulShutdown(async () => {
-    // A replica ends when its standard input ends, however this process ends.
+    // A replica exits when its standard input closes, which happens however this process exits.
     for (const { process } of running) process.stdin.destroy();
     await Promise.all(running.map(({ exited }) => exited));
   });
   shutdown.onSignals(['SIGINT', 'SIGTERM']);
-  // A cluster that prints to a terminal ends with it. Otherwise, as under nohup, its replicas reload their certificates.
+  // In a terminal, SIGHUP stops the cluster. Otherwise, as under nohup, it makes the replicas reload their
+  // certificates.
   let isStarted = false;
   if (process.stdout.isTTY) shutdown.onSignals(['SIGHUP']);
   else {
@@ -147,7 +148,7 @@ function start(n: number, request: ClusterRequest): Running {
   return { id, process: child, exited };
 }
 
-/** Has a replica be of the cluster that its certificate names. */
+/** Returns the arguments that put a replica in the cluster that its certificate names. */
 function clusterWords(tls: TlsOptions, id: string): readonly string[] {
   const { own } = loadCredentials(optionsOfReplica(tls, id));
   const cluster = own === null ? null : subjectOf(own).cluster;
@@ -196,14 +197,14 @@ async function linkAll(
   );
 }
 
-/** Founds the group of the replicas, unless they have one already. Returns the id of its leader. */
+/** Initializes the replicas' group, unless it exists. Returns the leader's id. */
 async function leaderOf(
   replicas: readonly { readonly id: string; readonly at: string }[],
   addresses: readonly Address[],
   { tls, postgres }: ClusterRequest,
 ): Promise<string> {
   const { GroupWork } = await import('../../client/group/group-admin.js');
-  // The certificate of a replica may do everything there.
+  // A replica's own certificate has all permissions at that replica.
   const tlsAt = (at: string): TlsOptions | null =>
     tls && optionsOfReplica(tls, replicas.find((replica) => replica.at === at)?.id ?? '1');
   const work = new GroupWork({ at: addresses, timeoutMs: LINK_TIMEOUT_MS, tls: null }, tlsAt);
@@ -221,12 +222,12 @@ function describe(
   leader: string | undefined,
   { dataDir, tls, group, sql }: ClusterRequest,
 ): string {
-  // The certificate of a replica may do everything there.
+  // A replica's own certificate has all permissions at that replica.
   const [first, second = first, last = second] = [replicas[0], replicas[1], replicas.at(-1)].map(
     (it) => it && `${it.at}${tls === null ? '' : ` --tls-cert ${optionsOfReplica(tls, it.id).cert}`}`,
   );
   const postgres = readAddress(replicas.at(-1)?.postgres ?? '');
-  // Only the replica that leads carries out what metaDR's clients want.
+  // Only the leader serves metaDR clients.
   const metadr = replicas.find(({ id }) => id === leader)?.metadr;
   const resqlite = replicas.at(-1)?.resqlite;
   return [

@@ -8,7 +8,7 @@ export interface FileSetting {
   readonly name: string;
   /** The value, or the values of a list. */
   readonly texts: readonly string[];
-  /** The place of the setting, as `FILE, line N`. */
+  /** The setting's location, as `FILE, line N`. */
   readonly where: string;
 }
 
@@ -16,7 +16,7 @@ const CONFIG_BYTES_MAX = 256 * 1024;
 
 const EXAMPLE = 'Expected a setting such as port: 7070.';
 
-/** Reads a configuration file. Values stay text, so that the parser of an option treats them as on the command line. */
+/** Reads a configuration file. Values stay strings, so that option parsers treat them as on the command line. */
 export function readConfigFile(path: string): readonly FileSetting[] {
   let text: string;
   try {

@@ -1,14 +1,14 @@
 import { constants } from 'node:os';
 
-/** Closes everything that is open before the process ends. */
+/** Closes all resources before the process exits. */
 type Close = () => Promise<void>;
 
-// The longest time, in milliseconds, for an orderly close. Replicas also end by themselves when the master does.
+// The timeout for a graceful shutdown, in milliseconds. Replicas also exit by themselves when the master does.
 const CLOSE_MS_MAX = 5000;
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
-/** Shuts the process down gracefully: whatever the cause, everything that is open is closed first, and once. */
+/** Shuts the process down gracefully: whatever the cause, all resources are closed first, exactly once. */
 export class GracefulShutdown {
   readonly #close: Close;
   #begun = false;
@@ -33,7 +33,7 @@ export class GracefulShutdown {
     }
   }
 
-  /** Shuts down on a signal, with the exit status that a shell expects. A second signal ends the process at once. */
+  /** Shuts down on a signal, with the exit status that a shell expects. A second signal exits immediately. */
   onSignals(signals: readonly (typeof SIGNALS)[number][] = SIGNALS): void {
     for (const signal of signals) {
       const status = 128 + constants.signals[signal];
@@ -44,7 +44,7 @@ export class GracefulShutdown {
     }
   }
 
-  /** Shuts down on an exception that nobody caught. */
+  /** Shuts down on an uncaught exception. */
   onUncaught(tell: (thrown: unknown) => void): void {
     process.on('uncaughtException', (thrown) => {
       if (this.#begun) process.exit(1);

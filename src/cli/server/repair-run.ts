@@ -26,7 +26,7 @@ export async function runRepair({ path, apply }: RepairRequest): Promise<number>
   return DAMAGED;
 }
 
-/** Prints text. Resolves when it has left the process, or if nobody reads it: the exit status says the same. */
+/** Prints text, and resolves when it is flushed. Write errors are ignored, since the exit status carries the result. */
 function show(text: string): Promise<void> {
   process.stdout.on('error', () => {});
   return new Promise((resolve) => process.stdout.write(printableLines(text), () => resolve()));

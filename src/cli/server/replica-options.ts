@@ -1,8 +1,8 @@
 import type { ServerOptions } from '../../server/options.js';
 
 /**
- * Parses the arguments that a master gives a replica (master/replica-words.ts), and no others. Since a master may start
- * many replicas at once, this leaves out the rest of the command line, which takes as long to load as a whole replica.
+ * Parses only the arguments that a master gives a replica (master/replica-words.ts). A master may start many replicas
+ * concurrently, so this avoids the full command-line parser, which takes as long to load as a whole replica.
  */
 export function optionsOf(words: readonly string[]): ServerOptions {
   const named = new Map<string, string>();

@@ -201,8 +201,8 @@ export function addServerCommand(program: Command, run: (options: ServerOptions)
           .default('info'),
       )
       .option('--json', 'print the address and logs as JSON lines, even in a terminal')
-      // These options are for programs that start replicas as child processes. The replicas end with them, and can be
-      // distinguished from those of another run.
+      // These options are for programs that start replicas as child processes. The replicas exit with their parent, and
+      // can be distinguished from those of another run.
       .addOption(new Option('--lifeline', 'exit when standard input closes').hideHelp())
       .addOption(new Option('--run-id <id>', 'the run this replica belongs to').argParser(id).hideHelp())
       .addHelpText('after', HELP)
@@ -268,7 +268,7 @@ function baristaSqlOf(options: Options): ServerOptions['baristaSql'] {
   return { binary: baristaSql ?? null, json: baristaSqlJson ?? null };
 }
 
-/** Returns how PostgreSQL is to run; undefined if it is not. */
+/** Returns the PostgreSQL settings; undefined if PostgreSQL is off. */
 function postgresOf(options: Options): ServerOptions['postgres'] {
   const { postgres, postgresPort, postgresDirectPort: directPort, postgresBin, group } = options;
   const tls = postgresCertificateOf(options.postgresTlsCert, options.postgresTlsKey);

@@ -7,15 +7,15 @@ import { RepeatedOption } from '../option-values.js';
 import type { FileSetting } from './config-file.js';
 
 /*
- * An option can be set in a configuration file, in the environment or on the command line. Each overrides the one
- * before. Options have the same names and the same parsers in all three.
+ * An option can be set in a configuration file, in the environment or on the command line, in increasing precedence. It
+ * has the same name and parser in all three.
  */
 
 /** Commands whose options are all settings. */
 const RUNNING = ['server', 'cluster'];
 /**
- * The settings of commands that speak to replicas. Their other options belong to one run, and are accepted only on the
- * command line.
+ * The settings of client commands. Their other options apply to one invocation, and are accepted only on the command
+ * line.
  */
 const SHARED = [
   'at',
@@ -163,8 +163,8 @@ type Parser = (text: string, before: unknown) => unknown;
 const asItIs: Parser = (text) => text;
 
 /**
- * Makes the first of several values on the command line replace values from elsewhere. Returns the original parser,
- * which adds values.
+ * Makes the first command-line value of a repeated option replace the values from other sources. Returns the original
+ * parser, which accumulates values.
  */
 function replacing(command: Command, option: Option): Parser {
   const parse = option.parseArg;

@@ -5,12 +5,12 @@ import { MODES } from './modes.js';
 /** A command, as `.help` shows it. */
 interface Command {
   readonly name: string;
-  /** The words behind it, those in brackets if they may be left out. They also say what completes them. */
+  /** Its arguments, optional ones in brackets. Their names also drive completion. */
   readonly words: string;
   readonly does: string;
 }
 
-/** The width of a command with its words, in `.help`. */
+/** The width of the usage column in `.help`. */
 const WIDTH = 21;
 
 const LIST = [
@@ -57,7 +57,7 @@ export const HELP = `Statements end with a semicolon and may span several lines.
   .map(({ name, words, does }) => `  ${`${name} ${words}`.padEnd(WIDTH)}${does}\n`)
   .join('')}`;
 
-/** The advice for commands of sqlite3 that are not here. */
+/** Advice for sqlite3 commands that are not supported. */
 const INSTEAD: Readonly<Record<string, string>> = {
   '.cd': 'Specify files by their full paths.',
   '.changes':
@@ -79,13 +79,16 @@ const INSTEAD: Readonly<Record<string, string>> = {
   '.width': 'Remove it: columns are sized to their values. .mode lines shows long values in full.',
 };
 
-/** Returns the command that stands on a line within a statement, which probably lacks its semicolon; null if none does. */
+/**
+ * Returns a dot command that starts a line inside a statement, which suggests a missing semicolon; null if there is
+ * none.
+ */
 export function commandWithin(statement: string): string | null {
   const words = statement.matchAll(/\n[ \t]*(\.[a-z]+)\b/g);
   return [...words].map(([, word]) => word).find((word) => NAMES.some((name) => name === word)) ?? null;
 }
 
-/** Finds a command by its name, or by a beginning that no other one has. */
+/** Finds a command by its name or a unique prefix. */
 export function commandNamed(word: string): CommandName {
   const beginning = NAMES.filter((name) => name.startsWith(word));
   const found = NAMES.find((name) => name === word) ?? (beginning.length === 1 ? beginning[0] : undefined);

@@ -5,7 +5,7 @@ import { MODES } from './modes.js';
 import type { Query, Table } from './schema.js';
 import { tablesOf } from './schema.js';
 
-/** The words of SQL that are worth completing. */
+/** The SQL keywords to complete. */
 const WORDS =
   `abort add after all alter analyze and as asc autoincrement before begin between blob by cascade case cast check collate
   column commit conflict constraint create cross current_date current_time current_timestamp default deferrable deferred delete desc
@@ -16,10 +16,10 @@ const WORDS =
   select set strict table temporary text then ties to transaction trigger unbounded union unique update using vacuum values view virtual
   when where window with without`.split(/\s+/);
 
-/** The words behind which the name of a table is typed. */
+/** The keywords that a table name follows. */
 const TABLES_FOLLOW = /\b(?:from|join|into|update|table|references|on)\s+["\w]*$/i;
 
-/** Completes the word that is typed: SQL, tables and columns, read when they are first asked for. */
+/** Completes keywords, tables and columns. The schema is loaded on first use. */
 export class SqlCompletion {
   readonly #query: Query;
   #tables: Promise<readonly Table[]> | null = null;
@@ -28,7 +28,7 @@ export class SqlCompletion {
     this.#query = query;
   }
 
-  /** Has the tables read again, since a statement may have changed them. */
+  /** Invalidates the cached schema, since a statement may have changed it. */
   forget(): void {
     this.#tables = null;
   }
@@ -49,12 +49,12 @@ export class SqlCompletion {
       return [columns.filter(begins).map((name) => `${table}.${name}`), word];
     }
     if (TABLES_FOLLOW.test(line)) return [names.filter(begins), word];
-    // Words come in the case that was begun.
+    // Match the case of the typed prefix.
     const words = /^[A-Z]+$/.test(typed) ? WORDS.map((one) => one.toUpperCase()) : WORDS;
     return [[...new Set([...names, ...of(tables), ...(typed === '' ? [] : words)].filter(begins))], word];
   }
 
-  /** Completes the words behind a command, as its help names them. */
+  /** Completes a dot command's arguments, according to their names in its help. */
   async #completeCommand(line: string): Promise<[string[], string]> {
     const [command = '', ...typed] = line.split(/\s+/);
     const wanted = COMMANDS.find(({ name }) => name === command)?.words.replace(/[[\]]/g, '') ?? '';
@@ -72,7 +72,7 @@ export class SqlCompletion {
   }
 }
 
-/** Returns the files and folders whose paths begin so. */
+/** Returns the files and directories whose paths start with `path`. */
 function filesAt(path: string): string[] {
   const folder = path.slice(0, path.lastIndexOf('/') + 1);
   try {

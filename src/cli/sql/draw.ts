@@ -5,12 +5,15 @@ import { printableLines } from '../printable-lines.js';
 import type { Form } from './modes.js';
 import { finiteReal, literalOf, nameInSql } from './schema.js';
 
-/** Longer texts are measured by their characters, since the exact width takes long. */
+/** The width of a longer string is approximated by its length, since measuring is slow. */
 const MEASURED_MAX = 1_000;
 
-/** Says what the rows are printed on. */
+/** The device that rows are printed on. */
 export interface Screen {
-  /** The width of the terminal, in columns; null if it is none. Only a terminal has long values cut. */
+  /**
+   * The terminal's width in columns; null if the output is not a terminal. Long values are truncated only in a
+   * terminal.
+   */
   readonly width: number | null;
 }
 
@@ -18,31 +21,31 @@ type Rows = Pick<SqlResult, 'columns' | 'rows'>;
 
 let stringWidth = (text: string): number => text.length;
 
-/** Loads how wide each character is. Until then every one takes a column. */
+/** Loads the table of character widths. Until then each character counts as one column. */
 export async function learnWidths(): Promise<void> {
   stringWidth = (await import('string-width')).default;
 }
 
-/** The lines around the cells of a table. */
+/** The borders of a table. */
 const TABLE = { left: ' ', between: ' │ ', right: '', rule: '─', cross: '┼', end: '' };
 const MARKDOWN = { left: '| ', between: ' | ', right: ' |', rule: '-', cross: '|', end: '|' };
-/** The narrowest that a column is made to fit the others in. */
+/** The minimum width to which a column is narrowed. */
 const CELL_MIN = 8;
-/** The rows that are put into one text. */
+/** The number of rows per output string. */
 const TOGETHER = 1_000;
 
-/** Prints the rows of a result, some at a time. Integers must be `bigint`, which tells them from reals. */
+/** Renders a result, several rows at a time. Integers must be `bigint`, to distinguish them from reals. */
 export function* draw(result: Rows, form: Form, screen: Screen): Generator<string> {
   const drawing = new Drawing(form, screen);
   yield* drawing.add(result);
   yield drawing.end();
 }
 
-/** Prints a result that comes in pieces. */
+/** Renders a result that arrives in chunks. */
 export class Drawing {
   readonly #form: Form;
   readonly #screen: Screen;
-  /** The widths that the columns of a table have so far; null before the first piece. */
+  /** The column widths so far; null before the first chunk. */
   #widths: number[] | null = null;
   #rows = 0;
 
@@ -68,20 +71,20 @@ export class Drawing {
     yield text;
   }
 
-  /** Returns the end of the text. */
+  /** Returns the trailer of the output. */
   end(): string {
     if (this.#form.mode !== 'json' || this.#widths === null) return '';
     return this.#rows === 0 ? '[]\n' : ']\n';
   }
 }
 
-/** Says how a piece of the rows is printed. */
+/** The context for rendering one chunk. */
 interface Context {
   readonly form: Form;
   readonly screen: Screen;
-  /** True for the first piece, which begins with the names of the columns. */
+  /** True for the first chunk, which starts with the column names. */
   readonly isFirst: boolean;
-  /** The widths that the columns have so far. */
+  /** The column widths so far. */
   readonly widths: number[];
 }
 
@@ -96,7 +99,7 @@ const LINES = {
   insert: insertLines,
 };
 
-/** Writes a value as text: a BLOB as in SQL, and a REAL so that it does not look like an INTEGER. */
+/** Formats a value: a BLOB as in SQL, and a REAL so that it does not look like an INTEGER. */
 export function textOf(value: SqlValue): string {
   if (value === null) return 'NULL';
   if (value instanceof Uint8Array) return `x'${Buffer.from(value).toString('hex')}'`;
@@ -105,17 +108,17 @@ export function textOf(value: SqlValue): string {
   return value > 0 ? 'Inf' : '-Inf';
 }
 
-/** Writes a value in the place of which `usual` stands for NULL. */
+/** Formats a value. `usual` is the mode's default text for NULL. */
 function shown(value: SqlValue, { nullText }: Form, usual: string): string {
   return value === null ? (nullText ?? usual) : textOf(value);
 }
 
-/** Returns a text without control characters that could steer the terminal, if it goes to one. */
+/** Escapes control characters if the output is a terminal. */
 export function safe(text: string, { width }: Screen): string {
   return width === null ? text : printableLines(text);
 }
 
-/** Prints rows below each other. A later piece may need wider columns. */
+/** Renders aligned rows. A later chunk may need wider columns. */
 function* tableLines({ columns, rows }: Rows, { form, screen, isFirst, widths: wide }: Context): Generator<string> {
   const isMarkdown = form.mode === 'markdown';
   const { left, between, right, rule, cross, end } = isMarkdown ? MARKDOWN : TABLE;
@@ -140,12 +143,12 @@ function isText(value: SqlValue): boolean {
   return typeof value === 'string' || value instanceof Uint8Array;
 }
 
-/** Returns the columns that a text takes. */
+/** Returns the display width of a string. */
 function widthOf(text: string): number {
   return text.length > MEASURED_MAX ? text.length : stringWidth(text);
 }
 
-/** Narrows the widest columns until all have room. */
+/** Narrows the widest columns until all fit. */
 function fitted(natural: readonly number[], room: number): readonly number[] {
   const widths = [...natural];
   let excess = widths.reduce((sum, cell) => sum + cell, 0) - room;
@@ -161,7 +164,7 @@ function fitted(natural: readonly number[], room: number): readonly number[] {
   return widths;
 }
 
-/** Fills a text up to a width, or cuts it there. */
+/** Pads or truncates a string to a width. */
 function padded(text: string, width: number, toRight: boolean): string {
   const own = widthOf(text);
   if (own > width) return padded(cut(text, width), width, toRight);
@@ -186,7 +189,7 @@ function* csvLines({ columns, rows }: Rows, { form, screen, isFirst }: Context):
     /["\r\n]|^$|^\s|\s$/.test(text) || text.includes(separator) ? `"${text.replaceAll('"', '""')}"` : text;
   const lineOf = (fields: readonly string[]): string => safe(`${fields.join(separator)}\n`, screen);
   if (isFirst && form.headers !== false) yield lineOf(columns.map(({ name }) => field(asText(name))));
-  // NULL is an empty field, and an empty text a quoted one.
+  // NULL is an empty field, and an empty string is a quoted one.
   for (const row of rows)
     yield lineOf(
       row.map((value) =>
@@ -195,7 +198,7 @@ function* csvLines({ columns, rows }: Rows, { form, screen, isFirst }: Context):
     );
 }
 
-/** Prints values as they are, for programs that cut lines. */
+/** Renders values unquoted, for programs that split lines. */
 function* listLines({ columns, rows }: Rows, { form, screen, isFirst }: Context): Generator<string> {
   const separator = form.separator ?? (form.mode === 'tabs' ? '\t' : '|');
   const lineOf = (values: readonly string[]): string => safe(`${values.join(separator)}\n`, screen);
@@ -220,7 +223,7 @@ function jsonOf(value: SqlValue): string {
   if (value === null) return 'null';
   if (typeof value === 'bigint') return `${value}`;
   if (typeof value !== 'number') return printable(JSON.stringify(textOf(value)));
-  // JSON has no word for infinity. Readers take this number for it.
+  // JSON has no infinity, but parsers read this number as one.
   return Number.isFinite(value) ? finiteReal(value) : `${value < 0 ? '-' : ''}1e999`;
 }
 

@@ -2,17 +2,17 @@ import { BaristaError } from '../../base/errors.js';
 import { splitSql } from '../../client/library.js';
 import { literalOf, nameInSql, type Query, type Table, tableNamed, tableNamesOf } from './schema.js';
 
-/** The rows that are read together. */
+/** The number of rows per query. */
 const PAGE = 500;
 const ROWIDS = ['rowid', '_rowid_', 'oid'];
 /** The name of the module in the definition of a virtual table. */
 const MODULE =
   /^create\s+virtual\s+table\s+(?:"(?:[^"]|"")*"|'(?:[^']|'')*'|`[^`]*`|\[[^\]]*\]|\S+)\s*using\s*["'`[]?(\w+)/i;
-/** Modules whose tables only show other data, and store nothing. */
+/** Modules whose tables are views of other data, and store nothing. */
 const DERIVED = ['fts5vocab', 'fts4aux', 'fts3tokenize', 'dbstat'];
 /** Modules whose tables are rebuilt by inserting their rows. */
 const REBUILT = ['fts3', 'fts4', 'fts5', 'rtree', 'rtree_i32', 'geopoly'];
-/** Options of a full-text index with which its visible rows are not all that it stores. */
+/** Options with which a full-text index stores more than its visible rows. */
 const NOT_IN_ROWS = /\b(?:content|languageid|locale)\s*=/i;
 
 /** A row of `sqlite_schema`. */
@@ -23,7 +23,10 @@ interface Definition {
   readonly sql: string;
 }
 
-/** Yields the statements that make the tables anew, in the form of sqlite3's dumps; of all tables if `like` is null. */
+/**
+ * Yields the statements that recreate the tables, in the format of sqlite3's dumps. If `like` is null, all tables are
+ * dumped.
+ */
 export async function* dumpLines(query: Query, like: RegExp | null): AsyncGenerator<string, undefined> {
   const names = (await tableNamesOf(query)).filter((name) => like === null || like.test(name));
   if (like !== null && names.length === 0) {
@@ -58,8 +61,8 @@ async function* tableLines(
 }
 
 /**
- * Yields a virtual table as sqlite3 does: its entry in the schema, and the shadow tables that store it. Those of a module that
- * is not built in count as ordinary tables.
+ * Dumps a virtual table as sqlite3 does: its schema entry and its shadow tables. Those of a module that is not built in
+ * count as ordinary tables.
  */
 async function* storageOf(query: Query, name: string, sql: string, all: readonly Definition[]): AsyncGenerator<string> {
   const entry = ['table', name, name, 0n, sql].map(literalOf).join(',');
@@ -71,7 +74,7 @@ async function* storageOf(query: Query, name: string, sql: string, all: readonly
     yield terminated(create);
     yield* rowsOf(query, table, false);
   }
-  // The schema is read again, with the entry.
+  // Reloads the schema, including the new entry.
   yield 'PRAGMA writable_schema=RESET;\n';
 }
 
@@ -88,7 +91,7 @@ function terminated(sql: string): string {
   return `${sql}${ending ?? ';'}\n`;
 }
 
-/** Yields the rows of a table, ordered by the key by which each page goes on behind the last. */
+/** Yields the rows of a table, paginated by its key. */
 async function* rowsOf(query: Query, name: string, isVirtual: boolean): AsyncGenerator<string> {
   const { isKeyed, columns } = (await tableNamed(query, name)) as Table;
   const names = columns.map((column) => column.name);
@@ -96,7 +99,7 @@ async function* rowsOf(query: Query, name: string, isVirtual: boolean): AsyncGen
   const keys = isKeyed ? columns.filter(({ key }) => key > 0).sort((a, b) => a.key - b.key) : [{ name: rowid, key: 1 }];
   const key = keys.map((column) => nameInSql(column.name)).join(', ');
   const target = nameInSql(name);
-  // The rowid of a virtual table is a key that others may refer to.
+  // Preserve the rowid of a virtual table, since other tables may refer to it.
   const into = isVirtual ? `${target}(${[rowid, ...names].map(nameInSql).join(', ')})` : target;
   for (let after = ''; ; ) {
     const { rows } = await query(
@@ -113,7 +116,7 @@ async function* rowsOf(query: Query, name: string, isVirtual: boolean): AsyncGen
   }
 }
 
-/** Yields the rows of SQLite's own tables that a dump keeps: the last numbers that were given out. */
+/** Yields the rows of `sqlite_sequence`, the only internal table that a dump preserves. */
 async function* ownTables(query: Query): AsyncGenerator<string> {
   const { rows: tables } = await query(`select name from sqlite_schema where name = 'sqlite_sequence'`);
   if (tables.length === 0) return;

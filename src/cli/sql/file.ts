@@ -8,30 +8,31 @@ import { commandWithin } from './commands.js';
 import { CsvImport, type ImportOptions, SAVEPOINT } from './import.js';
 import { partsOf, type TextPart } from './parts.js';
 
-/** The most text that is sent together, in characters. */
+/** The number of characters at which buffered statements are sent. */
 const TOGETHER_MAX = 256 * 1024;
-/** How often a transaction is begun again. */
+/** The maximum number of retries of a transaction. */
 const REPEATS_MAX = 5;
 /** The longest excerpt of a statement in a message, in characters. */
 const EXCERPT_MAX = 200;
 
 const NOTHING_IMPORTED = 'No part of the file was imported.';
 
-/** The statements that answer no rows, unless they have `returning`. */
+/** The statements that return no rows, unless they have `returning`. */
 const ROWLESS = /^(?:insert|replace|update|delete|create|drop|alter)\b/i;
 const RETURNING = /\breturning\b/i;
 
 export interface Source {
-  /** The name of the text in messages; null for one that was typed. */
+  /** The script's name in messages; null for typed input. */
   readonly name: string | null;
   readonly chunks: AsyncIterable<Uint8Array>;
-  /** The length of the text; null if it is not known. */
+  /** The script's size; null if unknown. */
   readonly bytes: number | null;
   readonly progress: TerminalLine;
 }
 
 /**
- * Carries out a text up to the first error, which names line and statement. Returns false if a command ends the shell.
+ * Executes a script up to the first error, which names the line and statement. Returns false if a command exits the
+ * shell.
  */
 export async function runText(shell: ScriptShell, source: Source): Promise<boolean> {
   try {
@@ -42,7 +43,7 @@ export async function runText(shell: ScriptShell, source: Source): Promise<boole
   }
 }
 
-/** Adds the rows of a CSV file to a table: all of them, or none. A transaction that is open goes on. */
+/** Imports the rows of a CSV file into a table atomically. An open transaction stays open. */
 export async function importCsv(shell: ScriptShell, source: Source, options: ImportOptions): Promise<CsvImport> {
   const isWithin = shell.isInTransaction;
   const rows = new CsvImport(shell.query, options);
@@ -87,22 +88,22 @@ async function carryOut(
   }
 }
 
-/** Something that was sent, in its place in the text. */
+/** Statements that were sent together, with their positions in the script. */
 interface Step {
   readonly parts: readonly TextPart[];
   readonly text: string;
 }
 
-/** Sends statements together where nobody waits for rows, and begins a transaction again that the group has lost. */
+/** Batches statements that return no rows, and retries a transaction that the group has lost. */
 class Loading {
   readonly #shell: ScriptShell;
   readonly #name: string | null;
   readonly #isImport: boolean;
   #waiting: TextPart[] = [];
   #waitingLength = 0;
-  /** True once something was carried out. */
+  /** True once any statement was executed. */
   #hasBegun = false;
-  /** The line at which the open transaction begins; null if that is not in this text. */
+  /** The line at which the open transaction began; null if it began outside this script. */
   #beginning: number | null = null;
 
   constructor(shell: ScriptShell, name: string | null, isImport: boolean) {
@@ -111,7 +112,7 @@ class Loading {
     this.#isImport = isImport;
   }
 
-  /** Returns false for a command that ends the shell. */
+  /** Returns false for a command that exits the shell. */
   async add(part: TextPart): Promise<boolean> {
     if (!part.isCommand && !this.#shell.isTimed && ROWLESS.test(part.text) && !RETURNING.test(part.text)) {
       this.#waiting.push(part);
@@ -156,7 +157,7 @@ class Loading {
     else if (!wasWithin) this.#beginning = step.parts[0]?.line ?? null;
   }
 
-  /** Adds to an error where it happened, and what stands. */
+  /** Adds the location, and which changes were applied, to an error. */
   async #located<T>({ parts }: Step, work: () => Promise<T>): Promise<T> {
     const isWithin = this.#shell.isInTransaction;
     try {
@@ -179,7 +180,7 @@ class Loading {
     }
   }
 
-  /** Says which changes stand after an error. */
+  /** Describes which changes remain applied after an error. */
   #standing(isWithin: boolean, hasMore: boolean): string {
     if (this.#isImport) return NOTHING_IMPORTED;
     if (!isWithin) return this.#hasBegun || hasMore ? 'All earlier statements were applied.' : 'Nothing was changed.';
@@ -188,14 +189,14 @@ class Loading {
   }
 }
 
-/** Says where in a text something failed. */
+/** An error that includes its location in a script. */
 class LocatedError extends BaristaError {
   constructor(cause: BaristaError, message: string, advice: string) {
     super(cause.code as 'ERR_INTERNAL', message, { cause, advice });
   }
 }
 
-/** Says what is probably wrong with a statement that SQLite refuses, and hard to see; empty if nothing is. */
+/** Returns a hint about a hard-to-see mistake in a statement that SQLite rejected; empty if there is none. */
 function hintOn(statement: string): string {
   const command = commandWithin(statement);
   if (command !== null) return `  Perhaps a semicolon is missing before ${command}.\n`;
@@ -206,7 +207,7 @@ function hintOn(statement: string): string {
     : `  The statement contains the typographic quote ${sign}. Replace it with ' or ".\n`;
 }
 
-/** Returns the part that begins at the place in the text of all. */
+/** Returns the part at an offset in the joined text of all parts. */
 function partAt(parts: readonly TextPart[], offset: number): TextPart | undefined {
   let end = 0;
   return parts.find((part) => {

@@ -12,17 +12,17 @@ export interface ImportOptions {
   readonly table: string;
   readonly separator: string | null;
   readonly skip: number;
-  /** Null: the values of the file show it. */
+  /** Null to detect it from the file's values. */
   readonly decimal: DecimalMark | null;
 }
 
-/** The savepoint in which a file is imported: a transaction of its own, or a part of one that is open. */
+/** The savepoint that wraps an import. It starts a transaction, or nests in the open one. */
 export const SAVEPOINT = 'barista_import';
 
-/** The characters of rows that are read ahead to find the decimal mark. */
+/** The number of characters to read ahead to detect the decimal mark. */
 const LOOKAHEAD_MAX = 4 * 1024 * 1024;
 
-/** Makes statements of the rows of a CSV file. */
+/** Converts the rows of a CSV file to statements. */
 export class CsvImport {
   readonly #query: Query;
   readonly #options: ImportOptions;
@@ -31,9 +31,9 @@ export class CsvImport {
   #rows = 0;
   #shortRows = 0;
   #firstShort = 0;
-  /** Says that the first line may be a header; empty if it cannot. */
+  /** A warning that the first line may be a header; empty if it cannot be. */
   #doubt = '';
-  /** The columns of the table that is made; null if it is there. */
+  /** The columns of the created table; null if the table already existed. */
   #made: readonly string[] | null = null;
 
   constructor(query: Query, options: ImportOptions) {
@@ -92,14 +92,14 @@ export class CsvImport {
     return undefined;
   }
 
-  /** Says what was imported. */
+  /** A summary of the import. */
   get outcome(): string {
     const rows = `${formatCount(this.#rows)} ${this.#rows === 1 ? 'row' : 'rows'} imported`;
     if (this.#made === null) return `${rows}\n`;
     return `${rows} into the new table ${this.#options.table}(${this.#made.join(', ')}), all as TEXT. For numeric columns, create the table first.\n`;
   }
 
-  /** Says what may not be as it was meant; empty if nothing. */
+  /** Warnings about data that may have been misread; empty if there are none. */
   get warning(): string {
     const doubts = `${this.#doubt}${this.#numbers.warning(!this.#isCommaSeparated)}`;
     if (this.#shortRows === 0) return doubts;
@@ -107,7 +107,7 @@ export class CsvImport {
     return `${doubts}${rows} fewer values than columns, and NULL in the others: line ${this.#firstShort}${this.#shortRows === 1 ? '' : ' is the first'}\n`;
   }
 
-  /** Returns the columns that the first line names; null if it is a row. */
+  /** Returns the columns that the first line names; null if it is a data row. */
   #headerOf({ line, fields }: CsvRow, columns: readonly string[]): readonly string[] | null {
     const names = columnsNamed(fields, columns);
     const known = names.filter((name) => name !== null);
@@ -137,7 +137,7 @@ export class CsvImport {
 }
 
 interface Target {
-  /** The beginning of the statements. */
+  /** The common prefix of the INSERT statements. */
   readonly text: string;
   /** For each value, the name of its column if that is numeric, and otherwise null. */
   readonly numeric: readonly (string | null)[];
@@ -147,10 +147,10 @@ function partOf(text: string, line: number): TextPart {
   return { text, line, isCommand: false };
 }
 
-/** Names the columns of a new table as sqlite3 does: those that have one name get their places too. */
+/** Names the columns of a new table as sqlite3 does: duplicate names get their position appended. */
 function newColumns(fields: readonly string[]): readonly string[] {
   const names = fields.map((field) => fromText(field).trim());
-  // Spreadsheets end lines with separators behind which nothing stands.
+  // Spreadsheets write trailing separators.
   while (names.length > 1 && names.at(-1) === '') names.pop();
   const lower = names.map((name) => name.toLowerCase());
   return names.map((name, at) => {

@@ -1,9 +1,9 @@
-/** The text of a transaction that is kept to be sent again if the leader changes, in characters. */
+/** The maximum characters of a transaction that are recorded for replay after a leader change. */
 const KEPT_MAX = 64 * 1024 * 1024;
 
-/** Remembers the steps of the open transaction, in case the group loses it. */
+/** Records the steps of the open transaction, to replay them if the group loses it. */
 export class KeptTransaction {
-  /** Null if there were too many, or if they must not be repeated. */
+  /** Null if they exceeded the limit, or must not be replayed. */
   #steps: (() => Promise<unknown>)[] | null = [];
   #length = 0;
 
@@ -11,7 +11,7 @@ export class KeptTransaction {
     return this.#steps !== null;
   }
 
-  /** Adds a step, whose text has this length. */
+  /** Records a step. `length` is that of its SQL. */
   add(length: number, again: () => Promise<unknown>): void {
     this.#length += length;
     if (this.#length > KEPT_MAX) this.#steps = null;
@@ -23,7 +23,7 @@ export class KeptTransaction {
     this.#length = 0;
   }
 
-  /** Has this transaction not repeated. */
+  /** Prevents a replay of this transaction. */
   forget(): void {
     this.#steps = null;
   }

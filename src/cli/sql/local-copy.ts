@@ -5,7 +5,7 @@ import type { SqlDatabase } from '../../client/library.js';
 import { TIMEOUT_MS_MAX } from '../../client/session/limits.js';
 import type { Query } from './schema.js';
 
-/** Does work on a copy of a database, of one moment, while the group goes on. */
+/** Runs `work` on a local snapshot of a database, without blocking the group. */
 export async function onCopy(
   database: SqlDatabase,
   { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal },
@@ -14,7 +14,7 @@ export async function onCopy(
   const folder = mkdtempSync(join(tmpdir(), 'barista-copy-'));
   try {
     const path = join(folder, 'copy.db');
-    // The member that answers this has all that was answered before, and is asked for the copy.
+    // After this linearizable read the member has every acknowledged write. The copy then comes from that member.
     await database.query('select 1', [], { timeoutMs, signal });
     await database.backup(path, { timeoutMs: TIMEOUT_MS_MAX, signal });
     const { DatabaseSync } = await import('@photostructure/sqlite');

@@ -1,11 +1,11 @@
 import { BaristaError } from '../../base/errors.js';
 import { didYouMean } from '../../base/nearest.js';
 
-/** The forms in which rows are printed. */
+/** The output modes. */
 export const MODES = ['table', 'csv', 'json', 'lines', 'list', 'tabs', 'markdown', 'insert'] as const;
 export type Mode = (typeof MODES)[number];
 
-/** The names that sqlite3 has for some of them. */
+/** sqlite3's names for some of the modes. */
 export const NAMES_OF_SQLITE: ReadonlyMap<string, Mode> = new Map([
   ['box', 'table'],
   ['column', 'table'],
@@ -21,16 +21,16 @@ export function modeNamed(word: string): Mode {
   throw new BaristaError('ERR_OPTION', message, { advice });
 }
 
-/** Says how rows are printed. */
+/** The output settings. */
 export interface Form {
   readonly mode: Mode;
-  /** True to begin with the names of the columns; null: as the mode has it. */
+  /** True to print the column names; null for the mode's default. */
   readonly headers: boolean | null;
-  /** The text between two values of a line; null: as the mode has it. */
+  /** The column separator; null for the mode's default. */
   readonly separator: string | null;
-  /** The text for NULL; null: as the mode has it. */
+  /** The text for NULL; null for the mode's default. */
   readonly nullText: string | null;
-  /** The table that the statements of `insert` name. */
+  /** The table name for the mode `insert`. */
   readonly table: string;
 }
 

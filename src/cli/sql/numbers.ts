@@ -20,11 +20,11 @@ export function isNumericType(type: string): boolean {
 
 /** Reads the values of numeric columns as spreadsheets write them: with a decimal comma, or with grouped thousands. */
 export class NumberReader {
-  /** The decimal marks that the user has named, or that unambiguous values of the file have. */
+  /** The decimal marks that the user specified, or that unambiguous values in the file use. */
   readonly #marks = new Set<DecimalMark>();
   readonly #given: DecimalMark | null;
   #hasAmbiguous = false;
-  /** The first ambiguous value that was read, and the decimal mark with which it was. */
+  /** The first ambiguous value, and the decimal mark that was assumed for it. */
   #assumed: {
     readonly line: number;
     readonly column: string;
@@ -39,7 +39,7 @@ export class NumberReader {
     if (given !== null) this.#marks.add(given);
   }
 
-  /** True if a value has two readings, and no other one has shown the decimal mark yet. */
+  /** True if a value is ambiguous, and no other value has revealed the decimal mark yet. */
   get isUndecided(): boolean {
     return this.#hasAmbiguous && this.#marks.size === 0;
   }

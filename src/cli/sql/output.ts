@@ -6,7 +6,7 @@ import type { Screen } from './draw.js';
 interface OpenFile {
   readonly path: string;
   readonly descriptor: number;
-  /** True if it is for the next rows alone. */
+  /** True if only the next result goes to the file. */
   readonly isOnce: boolean;
   hasText: boolean;
 }
@@ -22,7 +22,7 @@ export class Output {
     this.#print = print;
   }
 
-  /** Says what the text goes to. A file gets every character as it is. */
+  /** The current output device. A file receives every character unescaped. */
   get screen(): Screen {
     return this.#file === null ? this.#screen : { width: null };
   }
@@ -40,7 +40,7 @@ export class Output {
     }
   }
 
-  /** Writes what follows to a file, which is made anew. */
+  /** Redirects output to a file, which is truncated. */
   toFile(path: string, isOnce: boolean): void {
     if (/^[|-]/.test(path)) {
       const advice = 'To pipe into a program: barista sql DATABASE -c TEXT | PROGRAM';
@@ -54,13 +54,13 @@ export class Output {
     }
   }
 
-  /** Prints what follows. */
+  /** Redirects output back to the screen. */
   toScreen(): void {
     if (this.#file !== null) closeSync(this.#file.descriptor);
     this.#file = null;
   }
 
-  /** Ends the file of `.once` behind a result, also one that broke off. */
+  /** Closes the file of `.once` after a result, even an incomplete one. */
   endResult(isWhole: boolean): void {
     if (this.#file?.isOnce === true && (isWhole || this.#file.hasText)) this.toScreen();
   }

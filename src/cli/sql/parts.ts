@@ -2,7 +2,7 @@ import { BaristaError } from '../../base/errors.js';
 import { splitSql } from '../../client/library.js';
 import { asUtf8 } from '../../formats/text-encoding.js';
 
-/** A statement of a text, or a command such as `.tables`. */
+/** A statement of a script, or a dot command such as `.tables`. */
 export interface TextPart {
   readonly text: string;
   /** The line at which it begins. */
@@ -10,15 +10,15 @@ export interface TextPart {
   readonly isCommand: boolean;
 }
 
-/** A text up to this length is looked through again with all that comes. A longer one waits until it has doubled. */
+/** A buffer up to this length is rescanned for each new chunk. A longer one is rescanned only when it has doubled. */
 const SHORT = 1024 * 1024;
-/** The longest statement, in characters: more than any value has. */
+/** The maximum statement length in characters, which exceeds that of any value. */
 const STATEMENT_MAX = 256 * 1024 * 1024;
 const LINE_FEED = 0x0a;
 const HIDING = /--[^\n]*\r[^\r\n]/;
 const SQLITE_FILE = 'SQLite format 3\0';
 
-/** Cuts a text into its statements and commands while it arrives. Throws an ERR_SYNTAX for what is no text. */
+/** Splits a script into statements and commands as it arrives. Throws ERR_SYNTAX if the input is not text. */
 export async function* partsOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<readonly TextPart[], undefined> {
   const decoder = new TextDecoder('utf-8', { fatal: true });
   const cutter = new Cutter();
@@ -39,7 +39,7 @@ export async function* partsOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerato
   return undefined;
 }
 
-/** Throws for a file in which SQLite keeps a database. */
+/** Throws if the input is an SQLite database file. */
 export async function* withoutDatabase(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let isFirst = true;
   for await (const chunk of chunks) {
@@ -54,12 +54,12 @@ export async function* withoutDatabase(chunks: AsyncIterable<Uint8Array>): Async
 
 class Cutter {
   #text = '';
-  /** The length at which the text is looked through again. */
+  /** The length at which the buffer is rescanned. */
   #enough = 0;
-  /** The line at which the text begins that is held. */
+  /** The line at which the buffer starts. */
   #line = 1;
 
-  /** Returns the line in which a text ends that follows all that was added. */
+  /** Returns the line on which `text` would end if it were appended. */
   lineBehind(text: string): number {
     return this.#line + `${this.#text}${text}`.split('\n').length - 1;
   }
@@ -93,7 +93,7 @@ class Cutter {
         this.#refuseHidden(this.#text.slice(at, offset));
         this.#pass(at, offset);
         at = offset;
-        // Quotes in a command may have misled the search for the end, so it begins anew behind the line.
+        // Quotes in a command may have confused the splitter, so restart it after the line.
         const end = isCommand(text) ? this.#text.indexOf('\n', offset) : -1;
         if (end !== -1) {
           parts.push({ text: this.#text.slice(offset, end).trimEnd(), line: this.#line, isCommand: true });
@@ -107,13 +107,16 @@ class Cutter {
         at += text.length;
         this.#pass(offset, at);
       }
-      // Without a statement the rest is a blank, perhaps a comment that has not ended.
+      // If no statement remains, the rest is white space or an unterminated comment.
       this.#text = this.#text.slice(at);
       if (!isCut) return parts;
     }
   }
 
-  /** Throws for a carriage return that ends a line of its file, and not the comment in it: SQLite would skip what follows. */
+  /**
+   * Throws for a bare carriage return in a line comment. It ends the line in the file but not the comment, so SQLite
+   * would skip what follows.
+   */
   #refuseHidden(blank: string): void {
     if (!blank.includes('\r') || !HIDING.test(blank.replace(/\/\*[\s\S]*?\*\//g, ''))) return;
     const advice = 'Save the file with LF or CRLF line endings.';

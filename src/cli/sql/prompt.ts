@@ -11,11 +11,11 @@ import { commandWithin } from './commands.js';
 import { SqlCompletion } from './completion.js';
 import type { SqlShell } from './shell.js';
 
-/** The time after which the prompt says that it waits for a statement, and how often it counts on, in milliseconds. */
+/** The delay before the prompt shows that it is waiting for a statement, and the update interval, in milliseconds. */
 const PATIENCE_MS = 3_000;
 const COUNT_MS = 1_000;
 
-/** The statements that change rows. Behind others SQLite tells the number of an earlier one. */
+/** The statements that change rows. After any other, SQLite reports the count of an earlier one. */
 const CHANGING = /^(?:insert|replace|update|delete|with)\b/i;
 
 export interface PromptOptions {
@@ -24,11 +24,11 @@ export interface PromptOptions {
   readonly input: ReadStream;
   readonly output: WriteStream;
   readonly history: History;
-  /** Shows that a statement takes long. Further output clears it. */
+  /** Shows that a statement is still running. Further output clears it. */
   readonly progress: Pick<TerminalLine, 'show' | 'clear'>;
 }
 
-/** Carries out what is typed, until the user leaves. */
+/** Executes typed input until the user exits. */
 export async function runPrompt(options: PromptOptions): Promise<void> {
   const { shell, name, input, output, history, progress } = options;
   const say = (text: string): void => {
@@ -67,7 +67,7 @@ export async function runPrompt(options: PromptOptions): Promise<void> {
       if (line.trim() === '') continue;
       isLeaving = false;
       history.add(line);
-      // A command within quotes is a part of the text.
+      // A command inside quotes is part of the string.
       if (commandWithin(`\n${line}`) !== null && splitSql(`${text}\n;`).some((part) => part.isComplete)) {
         say('The statement has no semicolon yet. Type ; to execute it, or Ctrl-C to discard it.\n');
         continue;
@@ -97,7 +97,7 @@ export async function runPrompt(options: PromptOptions): Promise<void> {
       } catch (thrown) {
         const error = advisedAt('sql', toBaristaError(thrown));
         say(error instanceof SqlError ? `Error: ${printable(error.message)}\n` : describeFailure('', error));
-        // Lines that were pasted behind it may belong to it, and would count one by one.
+        // Lines pasted after it may belong to the same transaction, and would otherwise autocommit one by one.
         const dropped = isInterrupted || (wasWithin && !shell.isInTransaction) ? lines.drop() : 0;
         if (dropped > 0)
           say(`  ${dropped === 1 ? 'The next line was' : `The next ${dropped} lines were`} not executed.\n`);
@@ -113,16 +113,16 @@ export async function runPrompt(options: PromptOptions): Promise<void> {
   }
 }
 
-/** Returns the end of a text that further lines go on with: a statement without its semicolon, or an open comment. */
+/** Returns the unfinished end of the input: a statement without its semicolon, or an open comment. */
 function unfinished(text: string, parts: readonly SqlPart[]): string {
   const last = parts.at(-1);
   if (last?.isComplete === false) return last.text;
-  // Within a comment a further word begins no statement.
+  // Inside a comment, another word does not start a statement.
   const isComment = splitSql(`${text}word`).length === parts.length;
   return isComment ? text.slice(last === undefined ? 0 : last.offset + last.text.length) : '';
 }
 
-/** Returns the command of a line; null if it is SQL. The words of other shells do what they do there. */
+/** Returns the dot command of a line; null if it is SQL. The help and exit words of other shells work too. */
 function commandIn(line: string): string | null {
   const word = /^\s*(help|exit|quit|\\q)\s*;?\s*$/i.exec(line)?.[1]?.toLowerCase();
   if (word !== undefined) return word === 'help' ? '.help' : '.quit';

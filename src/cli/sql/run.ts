@@ -13,10 +13,10 @@ import type { Mode } from './modes.js';
 import { runPrompt } from './prompt.js';
 import { SqlShell } from './shell.js';
 
-/** The size of the pieces in which files are read, in bytes. */
+/** The chunk size for reading files, in bytes. */
 const PIECE_BYTES = 1024 * 1024;
 
-/** Carries out statements of the command line, of a file or of standard input; at a terminal it prompts for them. */
+/** Executes statements from the command line, a file or standard input. In a terminal it prompts for them. */
 export async function runSql(
   request: ClientRequest,
   { database: name, path, statements, mode }: SqlTask,
@@ -92,13 +92,13 @@ export async function handleSql(request: ClientRequest, task: SqlTask): Promise<
   return 0;
 }
 
-/** Carries out SQL. */
+/** The arguments of `barista sql`. */
 export interface SqlTask {
   readonly kind: 'sql';
   readonly database: string;
-  /** The file with the statements, `-` for standard input; null: none is named. */
+  /** The script file, or `-` for standard input; null if none was given. */
   readonly path: string | null;
-  /** The texts of the command line; null: the statements come from elsewhere. */
+  /** The SQL given on the command line; null if it comes from elsewhere. */
   readonly statements: readonly string[] | null;
   readonly mode: Mode;
 }

@@ -1,6 +1,6 @@
 import type { SqlResult, SqlValue } from '../../client/library.js';
 
-/** Carries out a statement, with integers as `bigint`. */
+/** Executes a statement, and returns integers as `bigint`. */
 export type Query = (statement: string) => Promise<Pick<SqlResult, 'columns' | 'rows'>>;
 
 export interface Table {
@@ -14,18 +14,18 @@ export interface Column {
   readonly name: string;
   /** The declared type; empty if there is none. */
   readonly type: string;
-  /** The place in the primary key, from 1; 0 for others. */
+  /** The position in the primary key, from 1; 0 for other columns. */
   readonly key: number;
 }
 
-/** Leaves out the tables of SQLite itself, and those in which virtual tables keep their content. */
+/** Excludes SQLite's internal tables and the shadow tables of virtual tables. */
 const OWN = `from pragma_table_list as list where list.schema = 'main' and list.type <> 'shadow'
   and list.name not like 'sqlite\\_%' escape '\\'`;
 
-/** The same with the temporary tables of the connection. */
+/** Also includes the connection's temporary tables. */
 const VISIBLE = OWN.replace(`list.schema = 'main'`, `list.schema in ('main', 'temp')`);
 
-/** Returns the names of the tables and views. It works also if one of them is broken, such as a view of a dropped table. */
+/** Returns the names of the tables and views, even if one is broken, such as a view of a dropped table. */
 export async function tableNamesOf(query: Query): Promise<readonly string[]> {
   const { rows } = await query(
     `select iif(list.schema = 'temp', 'temp.', '') || list.name as name ${VISIBLE} order by 1`,
@@ -33,12 +33,12 @@ export async function tableNamesOf(query: Query): Promise<readonly string[]> {
   return rows.map(([name]) => `${name}`);
 }
 
-/** Returns the tables and views, by their names, with the columns that can be written. */
+/** Returns the tables and views, sorted by name, with their writable columns. */
 export function tablesOf(query: Query): Promise<readonly Table[]> {
   return tablesFrom(query, OWN);
 }
 
-/** Returns the table or view that a name means in a statement, which may be a temporary one; null if there is none. */
+/** Resolves a table or view name as a statement would, temporary ones first; null if there is none. */
 export async function tableNamed(query: Query, name: string): Promise<Table | null> {
   const first = `select * from pragma_table_list(${literalOf(name)}) order by schema <> 'temp' limit 1`;
   const [table = null] = await tablesFrom(query, `from (${first}) as list where true`);
@@ -62,7 +62,7 @@ async function tablesFrom(query: Query, from: string): Promise<readonly Table[]>
   return [...tables.values()];
 }
 
-/** Returns the statements that make a table with its indexes and triggers; of all tables if `like` is null. */
+/** Returns the CREATE statements of a table with its indexes and triggers; of all tables if `like` is null. */
 export async function schemaOf(query: Query, like: string | null): Promise<readonly string[]> {
   const wanted = like === null ? '' : `and tbl_name like ${literalOf(like)}`;
   const { rows } = await query(
@@ -85,7 +85,7 @@ export function nameInSql(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;
 }
 
-/** Writes a value so that SQLite reads the same one. */
+/** Formats a value as an SQL literal that round-trips. */
 export function literalOf(value: SqlValue): string {
   if (value === null) return 'NULL';
   if (value instanceof Uint8Array) return `X'${Buffer.from(value).toString('hex')}'`;
@@ -95,7 +95,7 @@ export function literalOf(value: SqlValue): string {
   return finiteReal(value);
 }
 
-/** Writes a finite REAL so that it does not look like an INTEGER. */
+/** Formats a finite REAL so that it does not look like an INTEGER. */
 export function finiteReal(value: number): string {
   return /^-?\d+$/.test(`${value}`) ? `${value}.0` : `${value}`;
 }

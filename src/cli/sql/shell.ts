@@ -19,23 +19,23 @@ export interface ShellOptions {
   readonly group: Pick<Group, 'sql' | 'databases'>;
   readonly database: SqlDatabase;
   readonly timeoutMs: number;
-  /** True to take a text in double quotes that names nothing as a string, as older dumps do. */
+  /** True to treat a double-quoted identifier that matches nothing as a string, as older dumps require. */
   readonly looseQuotes: boolean;
   readonly mode: Mode;
   readonly screen: Screen;
-  /** Resolves when the text has left the process. */
+  /** Resolves when the text is flushed. */
   readonly print: (text: string) => Promise<void>;
-  /** Tells the user something beside the results. */
+  /** Prints a message separately from the results. */
   readonly note: (text: string) => void;
   readonly open: (path: string) => Source;
 }
 
-/** The options of `.import`, which may stand before the words and behind them. */
+/** The options of `.import`, which may come before or after its arguments. */
 const SKIP = /(?<!\S)--?skip\s+(\d+)(?!\S)/;
 const DECIMAL = /(?<!\S)--?decimal[\s=]+(\S+)/;
 const CSV = /(?<!\S)--?csv(?!\S)/;
 
-/** Carries out statements and commands, and prints what they answer. */
+/** Executes statements and dot commands, and prints their results. */
 export class SqlShell {
   readonly #options: ShellOptions;
   readonly #connection: SqlConnection;
@@ -43,7 +43,7 @@ export class SqlShell {
   readonly #kept = new KeptTransaction();
   #form: Form;
   #isTimed = false;
-  /** Ends the command that is carried out. */
+  /** Aborts the current command. */
   #ending = new AbortController();
 
   constructor(options: ShellOptions) {
@@ -58,24 +58,26 @@ export class SqlShell {
     return this.#connection.isInTransaction;
   }
 
-  /** True if each statement is to be carried out by itself, and its time is said. */
+  /** True if each statement is executed separately, and its duration printed. */
   get isTimed(): boolean {
     return this.#isTimed;
   }
 
-  /** Has the open transaction not begin again by itself, since its user may have gone by the rows that it gave. */
+  /**
+   * Disables the automatic retry of the open transaction, since the user may have acted on the rows that it returned.
+   */
   refuseRepeat(): void {
     if (this.isInTransaction) this.#kept.forget();
   }
 
-  /** False if the open transaction was too long to be kept, or must not begin again. */
+  /** False if the open transaction was too long to record, or must not be retried. */
   get canRepeat(): boolean {
     return this.#kept.isWhole;
   }
 
   readonly query: Query = (statement) => this.#connection.query(statement);
 
-  /** Carries out one statement and prints its rows. Returns the number of rows that it changed; null if it has columns. */
+  /** Executes one statement and prints its rows. Returns the number of changed rows; null if it has result columns. */
   async enter(statement: string): Promise<number | null> {
     const since = performance.now();
     let isWhole = false;
@@ -89,17 +91,17 @@ export class SqlShell {
     }
   }
 
-  /** Carries out statements that answer no rows. */
+  /** Executes statements that return no rows. */
   exec(text: string): Promise<void> {
     return this.#keep(text, 'exec', () => this.#connection.exec(text));
   }
 
-  /** Carries out the statements again of a transaction that the group has lost, and prints nothing. */
+  /** Silently replays a transaction that the group has lost. */
   repeatTransaction(): Promise<void> {
     return this.#kept.repeat();
   }
 
-  /** Carries out a command like `.tables`. Returns false if it ends the shell. */
+  /** Executes a dot command such as `.tables`. Returns false if it exits the shell. */
   async command(line: string): Promise<boolean> {
     const [, word = '', rest = ''] = /^([^\s;]+)\s*(.*)$/s.exec(line.trim()) ?? [];
     const name = commandNamed(word);
@@ -110,18 +112,18 @@ export class SqlShell {
     return true;
   }
 
-  /** Waits no longer for the statement or command that is carried out. */
+  /** Stops waiting for the current statement or command. */
   interrupt(): void {
     this.#ending.abort();
     this.#connection.interrupt();
   }
 
-  /** Takes back a transaction that is open. */
+  /** Rolls back the open transaction, if any. */
   close(): Promise<void> {
     return this.#connection.close();
   }
 
-  /** Does the same, and frees the temporary objects. */
+  /** Like `close`, and also frees the temporary objects. */
   end(): Promise<void> {
     return this.#connection.end();
   }
@@ -202,7 +204,7 @@ export class SqlShell {
     }
   }
 
-  /** Throws within a transaction, for which the command would wait. */
+  /** Throws inside a transaction, which the command would wait for. */
   #refuseWithin(name: string): void {
     if (!this.isInTransaction) return;
     const advice = 'End it first: COMMIT; or ROLLBACK;';
@@ -213,7 +215,7 @@ export class SqlShell {
     const { open, note, screen } = this.#options;
     const skip = Number(SKIP.exec(words)?.[1] ?? 0);
     const rest = words.replace(SKIP, '').replace(DECIMAL, '').replace(CSV, '').trim();
-    // The last word is the table, since names of files have spaces more often.
+    // The last word is the table, since file names contain spaces more often.
     const [, path, table] = /^(-|[^-].*)\s+("[^"]+"|'[^']+'|[^\s'"]+)$/.exec(rest) ?? [];
     if (path === undefined || table === undefined) throw lacking('.import', 'FILE TABLE');
     const { separator } = this.#form;
@@ -243,7 +245,7 @@ export class SqlShell {
     if (this.#form.mode === 'table' || this.#form.mode === 'markdown') await learnWidths();
   }
 
-  /** Carries out a step, and remembers it if it stands in a transaction. */
+  /** Executes a step, and records it if it is inside a transaction. */
   async #keep<T>(text: string, how: 'query' | 'exec', work: () => Promise<T>): Promise<T> {
     if (!this.isInTransaction) this.#kept.clear();
     const done = await work();
@@ -251,19 +253,19 @@ export class SqlShell {
     return done;
   }
 
-  /** Prints text of users, without what could steer a terminal. */
+  /** Prints user data, with control characters escaped in a terminal. */
   #print(text: string): Promise<void> {
     return this.#output.print(safe(text, this.#output.screen));
   }
 }
 
-/** Returns the word behind a command, which it needs. */
+/** Returns a command's required argument. */
 function given(command: string, word: string, what: string): string {
   if (word !== '') return word;
   throw lacking(command, what);
 }
 
-/** Returns the file that a command names. A tilde is the home folder, as in other shells. */
+/** Returns a command's file argument, with a leading tilde expanded. */
 function pathIn(command: string, word: string): string {
   return given(command, word, 'FILE').replace(/^~(?=\/)/, homedir);
 }
@@ -291,7 +293,7 @@ function lacking(command: string, what: string): BaristaError {
   return new BaristaError('ERR_OPTION', `${command} requires ${what}`, { advice: `Usage: ${command} ${what}` });
 }
 
-/** Returns the matcher of a pattern of SQL's `like`. */
+/** Converts an SQL `like` pattern to a regular expression. */
 function likeness(pattern: string): RegExp {
   const escaped = pattern.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&');
   return new RegExp(`^${escaped.replaceAll('%', '.*').replaceAll('_', '.')}$`, 'is');

@@ -6,16 +6,16 @@ import { handledBy } from '../kv/client-request.js';
 import { oneOf, RepeatedOption } from '../option-values.js';
 import { MODES, type Mode, NAMES_OF_SQLITE } from './modes.js';
 
-/** The database that is meant if none is named. ReSqlite's clients work on it too. */
+/** The default database. ReSqlite clients use it too. */
 const DATABASE = 'main';
 
 const modeOf = oneOf(MODES);
 const MODE = Object.assign((text: string): Mode => NAMES_OF_SQLITE.get(text) ?? modeOf(text), { choices: MODES });
 
-/** The beginning of a statement or a command, which sqlite3 takes where this shell takes a file. */
+/** Matches the start of a statement or dot command. sqlite3 takes SQL in the position where this shell takes a file. */
 const TEXT =
   /^\s*(?:\.[a-z]|\/\*|(?:alter|analyze|begin|create|delete|drop|explain|insert|pragma|reindex|replace|select|update|vacuum|values|with)\b)/i;
-/** The options of sqlite3 that -c takes for a text. */
+/** The remainders of sqlite3's options -csv, -cmd and -column, which would be parsed as the value of -c. */
 const NOT_TEXTS = ['sv', 'md', 'olumn'];
 
 const HELP = `

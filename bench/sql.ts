@@ -157,7 +157,7 @@ function logRow(table: string, schema: string): Row {
   const database = Database.open(path) as Database;
   const carryOut = (text: string, params: SqlParams | null): Report => {
     const statement = { text, isScript: params === null, parameters: encodeParameters(params ?? []) };
-    return database.carryOut([{ kind: 'run', id: 1, foreignKeys: true, looseQuotes: false, ...statement }]);
+    return database.execute([{ kind: 'run', id: 1, foreignKeys: true, looseQuotes: false, ...statement }]);
   };
   carryOut(schema, null);
   const client = `${hostname()}/${process.pid}/${randomUUID()}`;

@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { Origin } from '../src/base/ids.js';
 import { printable, quoted } from '../src/base/printable.js';
-import type { ToldEvent } from '../src/group/host/events.js';
+import type { WatchedEvent } from '../src/group/host/events.js';
 import type { VersionVector } from '../src/kv/core/version-vector.js';
 import type { Write } from '../src/kv/core/write.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
@@ -25,7 +25,7 @@ export function formatNode(path: string, result: NodeResult): string {
 }
 
 /** `version path`. */
-export function formatChange({ version, path }: ToldEvent): string {
+export function formatChange({ version, path }: WatchedEvent): string {
   return `${version} ${printable(path)}`;
 }
 

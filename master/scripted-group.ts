@@ -4,8 +4,8 @@ import { Failover, UNTIMED } from '../src/base/retry/failover.js';
 import { isUnreachable } from '../src/base/retry/failures.js';
 import { GroupRetry, type MemberResponse } from '../src/base/retry/group-retry.js';
 import { NodeError } from '../src/client/group/node-error.js';
-import type { AgreeRequest, GroupCallName, GroupCalls, GroupStatus, NodeReply } from '../src/group/host/calls.js';
-import type { ToldEvent } from '../src/group/host/events.js';
+import type { GroupCallName, GroupCalls, GroupStatus, NodeReply, ProposeRequest } from '../src/group/host/calls.js';
+import type { WatchedEvent } from '../src/group/host/events.js';
 import type { Space } from '../src/group/machine/group-codec.js';
 import { type NodeChange, pathError } from '../src/group/machine/nodes.js';
 import { isBehind, type Position } from '../src/group/raft/entry.js';
@@ -71,7 +71,7 @@ export class ScriptedGroup {
   #members: readonly string[] = [];
   #leader: string | null = null;
   /** Changes that a server has not acknowledged, with the connection to it. */
-  #late: { readonly admin: Admin; readonly command: AgreeRequest }[] = [];
+  #late: { readonly admin: Admin; readonly command: ProposeRequest }[] = [];
   /** By client, the client time of its last command. */
   readonly #times = new Map<string, number>();
 
@@ -138,10 +138,10 @@ export class ScriptedGroup {
   }
 
   /** Returns the changes that a server knows to be committed, in order. */
-  async agreed(id: string): Promise<readonly ToldEvent[]> {
+  async agreed(id: string): Promise<readonly WatchedEvent[]> {
     const server = await this.#settleWith(id);
-    const changesOf = async (space: Space): Promise<readonly ToldEvent[]> => {
-      const all: ToldEvent[] = [];
+    const changesOf = async (space: Space): Promise<readonly WatchedEvent[]> => {
+      const all: WatchedEvent[] = [];
       for (let after = FIRST; ; ) {
         const watched = { space, path: space === 'keys' ? '' : '/', isDeep: true, after, budgetMs: 0 };
         const reply = await this.#ask(server.admin, 'watchNodes', watched, STATE_MS);

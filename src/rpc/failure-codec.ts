@@ -1,5 +1,5 @@
 import { BaristaError, type ErrorCode, type ErrorReason, isErrorCode, isErrorReason } from '../base/errors.js';
-import { UNFOUNDED } from '../group/host/calls.js';
+import { NOT_INITIALIZED } from '../group/host/calls.js';
 import { TAKES_LONGER } from '../group/machine/sql-values.js';
 import { ExceptionType } from '../net/thrift.js';
 import { type Codec, structOf } from './codec.js';
@@ -26,7 +26,7 @@ export const failure: Codec<BaristaError> = structOf<BaristaError>('Failure')
  */
 function reasonOf(code: ErrorCode, text: string, reason: string | null): ErrorReason | undefined {
   if (reason !== null) return isErrorReason(reason) ? reason : undefined;
-  if (code === 'ERR_GROUP' && text.endsWith(UNFOUNDED)) return 'not-bootstrapped';
+  if (code === 'ERR_GROUP' && text.endsWith(NOT_INITIALIZED)) return 'not-bootstrapped';
   if ((code === 'ERR_SQL_BUSY' || code === 'ERR_OUTCOME') && text === TAKES_LONGER) return 'still-executing';
   return undefined;
 }

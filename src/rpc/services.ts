@@ -1,5 +1,5 @@
 import { assert, fail, type Outcome, succeed } from '../base/outcome.js';
-import type { AgreeRequest, GroupCallName } from '../group/host/calls.js';
+import type { GroupCallName, ProposeRequest } from '../group/host/calls.js';
 import {
   type AuthenticateReply,
   type AuthenticateRequest,
@@ -449,7 +449,7 @@ export const METHODS = {
 export function methodOf(call: CallName | GroupCallName, request: unknown): Method<unknown, unknown> {
   let method: unknown = METHOD_OF.get(call);
   if (call === 'write') method = writeMethodOf(request as Submission<KvOperation>);
-  if (call === 'agree') method = AGREE_METHODS[(request as AgreeRequest).action.kind];
+  if (call === 'agree') method = AGREE_METHODS[(request as ProposeRequest).action.kind];
   return method as Method<unknown, unknown>;
 }
 

@@ -2,10 +2,10 @@ import { randomUUID } from 'node:crypto';
 import { checkValue } from '../../base/checks.js';
 import { BaristaError } from '../../base/errors.js';
 import {
-  type AgreeRequest,
   NAMES_MAX,
   type NodeReply,
   type NodeRequest,
+  type ProposeRequest,
   type ReadNode,
 } from '../../group/host/calls.js';
 import type { Space } from '../../group/machine/group-codec.js';
@@ -92,7 +92,7 @@ export class GroupClient {
     this.check = session?.check ?? (() => undefined);
   }
 
-  async agree(what: string, action: AgreeRequest['action'], deadline: Deadline): Promise<Answer> {
+  async agree(what: string, action: ProposeRequest['action'], deadline: Deadline): Promise<Answer> {
     this.check();
     // One write may stay pending while thousands of others complete, so those continue under a new id. A session cannot
     // change its id.

@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { BaristaError } from '../../base/errors.js';
 import type { NodeReply, NodeRequest } from '../../group/host/calls.js';
-import type { Events, ToldEvent } from '../../group/host/events.js';
+import type { Events, WatchedEvent } from '../../group/host/events.js';
 import type { Space } from '../../group/machine/group-codec.js';
 import { checkOptions, Deadline, decodeValue, type OptionNames } from '../session/arguments.js';
 import { WATCH_SLICE_MS, WATCH_TIMEOUT_MS } from '../session/limits.js';
@@ -212,7 +212,7 @@ class NodeWatch<V> implements GroupWatch<V> {
     this.#caughtUp();
   }
 
-  async *#tell(events: readonly ToldEvent[], upTo: number): AsyncGenerator<GroupEvent<V>> {
+  async *#tell(events: readonly WatchedEvent[], upTo: number): AsyncGenerator<GroupEvent<V>> {
     const latest = new Map(events.map(({ path, index }) => [path, index]));
     const news = events.filter(({ path, index }) => latest.get(path) === index);
     for (let at = 0; at < news.length; at += READS_MAX) {

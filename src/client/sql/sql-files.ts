@@ -5,7 +5,7 @@ import { BaristaError, type ErrorCode, messageOf } from '../../base/errors.js';
 import { fileError, newFileError, systemCodeOf } from '../../base/file-error.js';
 import { type Done, succeed } from '../../base/outcome.js';
 import { isFromNonMember } from '../../base/retry/failures.js';
-import type { SqlCopyPiece } from '../../group/host/calls.js';
+import type { SqlCopyChunk } from '../../group/host/calls.js';
 import type { Deadline } from '../session/arguments.js';
 import type { Pin, Route } from '../session/route.js';
 
@@ -45,7 +45,7 @@ async function copyOnce(
   path: string,
   deadline: Deadline,
 ): Promise<BaristaError | null> {
-  type Answer = { readonly piece: SqlCopyPiece } | { readonly refusal: BaristaError };
+  type Answer = { readonly piece: SqlCopyChunk } | { readonly refusal: BaristaError };
   const pin: Pin = { to: null };
   // The name is unique, since the program may copy to the same path concurrently.
   const part = `${path}.${++begun}.part`;
@@ -58,7 +58,7 @@ async function copyOnce(
       const isRefusal = ({ code }: BaristaError): boolean => copy !== 0 || ELSEWHERE.includes(code);
       const answer = await route.ask<Answer>(
         (connection, timeoutMs, done) => {
-          const answered: Done<SqlCopyPiece> = (outcome) => {
+          const answered: Done<SqlCopyChunk> = (outcome) => {
             if (outcome.ok) done(succeed({ piece: outcome.value }));
             else done(isRefusal(outcome.error) ? succeed({ refusal: outcome.error }) : outcome);
           };

@@ -5,7 +5,7 @@ import type { GroupRecords } from '../raft/member.js';
  * Returns the records that make a member the only one of its group. It keeps its whole log, including uncommitted
  * entries. The membership change gets a new epoch, so no other member's log contains it.
  */
-export function aloneWith(records: GroupRecords, self: MemberNumber, entry: MemberEntry): GroupRecords {
+export function forceSingleMember(records: GroupRecords, self: MemberNumber, entry: MemberEntry): GroupRecords {
   const { state, snapshot, entries } = records;
   const { index } = entries.at(-1) ?? snapshot;
   const epoch = state.epoch + 1;

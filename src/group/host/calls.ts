@@ -7,13 +7,13 @@ import type { Answer } from '../machine/group-state.js';
 import type { Node } from '../machine/nodes.js';
 import type { SqlSessionCall } from '../machine/sql-values.js';
 import type { MemberState } from '../postgres/failover/ports.js';
-import type { MemberNumber, Part } from '../raft/entry.js';
+import type { MemberNumber, MemberRole } from '../raft/entry.js';
 import type { OrderName } from '../raft/order.js';
 import type { Events, WatchedNodes } from './events.js';
 import type { PostgresCommand } from './postgres-command.js';
 
 /** A client's command, to be committed within `budgetMs`. */
-export interface AgreeRequest {
+export interface ProposeRequest {
   readonly client: string;
   readonly clientTime: number;
   readonly answered: number;
@@ -72,7 +72,7 @@ export interface WatchNodesRequest extends WatchedNodes {
 /** A member, and the replica that runs it. */
 export interface GroupMember {
   readonly number: MemberNumber;
-  readonly part: Part;
+  readonly part: MemberRole;
   readonly replica: string;
   readonly address: Address;
 }
@@ -146,7 +146,7 @@ export interface BackupRequest extends Omit<SqlCopyRequest, 'database'> {
   readonly isPostgres?: boolean;
 }
 
-export interface BackupChunk extends SqlCopyPiece {
+export interface BackupChunk extends SqlCopyChunk {
   /** For the snapshot and PostgreSQL: true if a quorum confirmed that it includes every acknowledged write. */
   readonly isConfirmed?: boolean;
   /** Why PostgreSQL cannot be backed up. The chunk is then empty. */
@@ -172,7 +172,7 @@ export interface RescueRequest {
  * Initializes a replica as a member of a new group, or of an existing one whose leader adds it. In that case `members`
  * are the current members.
  */
-export interface FoundRequest {
+export interface InitRequest {
   readonly group: string;
   readonly id: string;
   readonly number: MemberNumber;
@@ -201,7 +201,7 @@ export interface Probe {
 }
 
 /** Raft messages from one member to another. */
-export interface TellRequest {
+export interface RaftRequest {
   readonly id: string;
   readonly sender: MemberNumber;
   readonly receiver: MemberNumber;
@@ -209,7 +209,7 @@ export interface TellRequest {
   readonly probe?: Probe;
 }
 
-export interface TellReply {
+export interface RaftReply {
   /** Raft messages for the caller; empty if there are none yet. */
   readonly messages: Uint8Array;
   readonly probe?: Probe;
@@ -286,7 +286,7 @@ export interface SqlCopyRequest {
   readonly offset: number;
 }
 
-export interface SqlCopyPiece {
+export interface SqlCopyChunk {
   readonly copy: number;
   /** The copy has all changes up to this index of the log. */
   readonly index: number;
@@ -312,14 +312,14 @@ type Call<Request, Reply> = readonly [Request, Reply];
 
 /** Every group call, with its request and its reply. Any member accepts client calls. */
 export interface GroupCalls {
-  readonly agree: Call<AgreeRequest, Answer>;
+  readonly agree: Call<ProposeRequest, Answer>;
   readonly keepSession: Call<{ readonly client: string; readonly budgetMs: number }, void>;
   readonly readNode: Call<NodeRequest, NodeReply>;
   readonly watchNodes: Call<WatchNodesRequest, Events>;
   readonly groupState: Call<undefined, GroupStatus>;
-  readonly found: Call<FoundRequest, void>;
+  readonly found: Call<InitRequest, void>;
   readonly changeMembers: Call<readonly GroupMember[], number>;
-  readonly tell: Call<TellRequest, TellReply>;
+  readonly tell: Call<RaftRequest, RaftReply>;
   readonly confirm: Call<undefined, number>;
   /** Asks the leader to transfer leadership to another voter. */
   readonly handOver: Call<MemberNumber, void>;
@@ -330,7 +330,7 @@ export interface GroupCalls {
   readonly backup: Call<BackupRequest, BackupChunk>;
   readonly controlPostgres: Call<PostgresCommand, void>;
   readonly sql: Call<SqlRequest, SqlReply>;
-  readonly copySql: Call<SqlCopyRequest, SqlCopyPiece>;
+  readonly copySql: Call<SqlCopyRequest, SqlCopyChunk>;
   readonly sqlDatabases: Call<SqlDatabasesRequest, readonly SqlDatabaseState[]>;
 }
 
@@ -346,7 +346,7 @@ export type GroupService = {
 };
 
 /** The end of the error message for an uninitialized group. Clients of release 0.1.0 match it. */
-export const UNFOUNDED = 'is not founded here yet';
+export const NOT_INITIALIZED = 'is not founded here yet';
 
 export const DORMANT_ADVICE =
   'If all members were moved or restored, resume the group from their data: barista group init --at HOST:PORT,HOST:PORT. ' +

@@ -22,14 +22,14 @@ export interface WatchedNodes {
 }
 
 /** A change of a node in the watched space. */
-export type ToldEvent = Omit<IndexedEvent, 'space'>;
+export type WatchedEvent = Omit<IndexedEvent, 'space'>;
 
 export type Events =
   /**
    * `upTo` is the log index from which the watch continues, at any member. `skip` is set if the reply ends within the
    * next entry: it counts the events of that entry that need not be sent again.
    */
-  | { readonly kind: 'events'; readonly events: readonly ToldEvent[]; readonly upTo: number; readonly skip?: number }
+  | { readonly kind: 'events'; readonly events: readonly WatchedEvent[]; readonly upTo: number; readonly skip?: number }
   /** The events after the index have been discarded: reread the nodes, and continue from `upTo`. */
   | { readonly kind: 'missed'; readonly upTo: number };
 
@@ -62,7 +62,7 @@ export class EventHistory {
     if (length === 0 || length < 2 * kept) return;
     // Only whole entries are dropped, so a watch has time to page through a large one.
     const oldest = this.#events[length - kept] as IndexedEvent;
-    for (const event of this.#events.splice(0, this.#placeAfter(oldest.index - 1))) {
+    for (const event of this.#events.splice(0, this.#offsetAfter(oldest.index - 1))) {
       this.#since = event.index;
       this.#characters -= event.path.length;
     }
@@ -74,15 +74,15 @@ export class EventHistory {
    */
   after(index: number, watched: WatchedNodes, skip?: number): Events | null {
     if (index < this.#since) return { kind: 'missed', upTo: this.#upTo };
-    const events: ToldEvent[] = [];
+    const events: WatchedEvent[] = [];
     let bytes = 0;
-    const first = Math.min(this.#placeAfter(index) + (skip ?? 0), this.#placeAfter(index + 1));
+    const first = Math.min(this.#offsetAfter(index) + (skip ?? 0), this.#offsetAfter(index + 1));
     for (let at = first; at < this.#events.length; at++) {
       const event = this.#events[at] as IndexedEvent;
       const upTo = event.index - 1;
       if (events.length >= PAGE_EVENTS) {
         if (event.index !== events.at(-1)?.index) return { kind: 'events', events, upTo };
-        if (skip !== undefined) return { kind: 'events', events, upTo, skip: at - this.#placeAfter(upTo) };
+        if (skip !== undefined) return { kind: 'events', events, upTo, skip: at - this.#offsetAfter(upTo) };
       }
       if (!isWatched(event, watched)) continue;
       events.push({ path: event.path, version: event.version, index: event.index });
@@ -94,7 +94,7 @@ export class EventHistory {
     return events.length === 0 ? null : { kind: 'events', events, upTo: this.#upTo };
   }
 
-  #placeAfter(index: number): number {
+  #offsetAfter(index: number): number {
     return countBefore(this.#events.length, (at) => (this.#events[at] as IndexedEvent).index <= index);
   }
 }

@@ -50,7 +50,7 @@ export class GroupLog {
   readonly #log: WriteAheadLog;
   readonly #pendingBytesMax: number;
   #started: number;
-  #pieces: Uint8Array[] = [];
+  #chunks: Uint8Array[] = [];
   readonly #writer = new ByteWriter(4 * 1024);
 
   private constructor(directory: LogDirectory, log: WriteAheadLog, started: number, pendingBytesMax: number) {
@@ -83,12 +83,12 @@ export class GroupLog {
   persist(batch: Batch, state: MemberState, done: Done<void>): void {
     let whole: Pick<GroupRecords, 'snapshot' | 'data'> | null = null;
     // A lagging member may receive several snapshots in one batch. The entries follow the last one.
-    for (const { snapshot, offset, bytes, isLast } of batch.pieces) {
-      if (offset === 0) this.#pieces = [];
-      this.#pieces.push(bytes);
+    for (const { snapshot, offset, bytes, isLast } of batch.chunks) {
+      if (offset === 0) this.#chunks = [];
+      this.#chunks.push(bytes);
       if (!isLast) continue;
-      whole = { snapshot, data: joined(this.#pieces) };
-      this.#pieces = [];
+      whole = { snapshot, data: joined(this.#chunks) };
+      this.#chunks = [];
     }
     if (whole !== null) return this.begin({ state, ...whole, entries: batch.entries }, done);
     if (batch.state !== null) this.#append('state', (writer) => writeState(writer, state));

@@ -1,7 +1,7 @@
 import { type Done, succeed } from '../../base/outcome.js';
 import type { Cancel, Timers } from '../../base/time.js';
 import type { MemberNumber } from '../raft/entry.js';
-import type { TellReply } from './calls.js';
+import type { RaftReply } from './calls.js';
 
 /**
  * The longest hold in milliseconds. The second applies to a peer that only replies can reach, so that a response can
@@ -9,15 +9,15 @@ import type { TellReply } from './calls.js';
  */
 const HELD_MS = 20;
 const HELD_UNKNOWN_MS = 500;
-const NOTHING: TellReply = { messages: new Uint8Array() };
+const NOTHING: RaftReply = { messages: new Uint8Array() };
 
 interface Held {
-  readonly calls: Done<TellReply>[];
+  readonly calls: Done<RaftReply>[];
   readonly cancel: Cancel;
 }
 
 /** Holds the calls that carry a peer's Raft messages, so that responses can ride on the reply instead of a new call. */
-export class HeldTells {
+export class HeldCalls {
   readonly #timers: Timers;
   readonly #held = new Map<MemberNumber, Held>();
 
@@ -26,7 +26,7 @@ export class HeldTells {
   }
 
   /** `isKnown`: this member can also call the peer. */
-  hold(from: MemberNumber, isKnown: boolean, done: Done<TellReply>): void {
+  hold(from: MemberNumber, isKnown: boolean, done: Done<RaftReply>): void {
     const held = this.#held.get(from);
     if (held !== undefined) return void held.calls.push(done);
     const cancel = this.#timers.after(isKnown ? HELD_MS : HELD_UNKNOWN_MS, () => this.#end(from, NOTHING));
@@ -47,7 +47,7 @@ export class HeldTells {
     for (const from of [...this.#held.keys()]) this.#end(from, NOTHING);
   }
 
-  #end(number: MemberNumber, reply: TellReply): boolean {
+  #end(number: MemberNumber, reply: RaftReply): boolean {
     const held = this.#held.get(number);
     if (held === undefined) return false;
     this.#held.delete(number);

@@ -12,13 +12,13 @@ import { decodeSqlCommit, encodeSqlCommit, isSqlCommit, type SqlCommit } from '.
 import type { SqlState } from '../machine/sql-state.js';
 import type { Entry, MemberEntry, MemberNumber, Members, Position, SnapshotHead } from '../raft/entry.js';
 import { type GroupRecords, MEMBER_LIMITS, Member, type MemberLimits } from '../raft/member.js';
-import type { Message, Piece } from '../raft/message.js';
-import { type Order, RAFT } from '../raft/order.js';
+import type { Message, SnapshotChunk } from '../raft/message.js';
+import { type ElectionPolicy, RAFT } from '../raft/order.js';
 import type { NodeReply, NodeRequest, SqlReply, SqlRequest } from './calls.js';
 import type { Events, WatchedNodes } from './events.js';
 import { KeyExpiry } from './key-expiry.js';
 import { readNodes } from './node-reads.js';
-import type { GroupDatabases, GroupPeers, GroupStorage, SqlAnswering } from './ports.js';
+import type { GroupDatabases, GroupPeers, GroupStorage, SqlHandler } from './ports.js';
 import { isReserved } from './reserved.js';
 import { RunningClock } from './running-clock.js';
 import { SessionTimers } from './session-timers.js';
@@ -52,7 +52,7 @@ const READS_PER_COMMAND = 10;
 const ENTRY_BYTES = 100;
 
 /** While a snapshot is being sent, the log may grow to this multiple of its usual limit. */
-const BRINGING_FACTOR = 4;
+const SNAPSHOT_SEND_FACTOR = 4;
 
 /** If more than this fraction of `bytesKept` is appended while a snapshot is encoded, a second snapshot is taken. */
 const TAIL_SHARE = 1 / 8;
@@ -61,7 +61,7 @@ const TAIL_SHARE = 1 / 8;
 const FREED_SHARE = 1 / 8;
 
 /** The delay before retrying a request that no leader accepted. */
-const TRY_AGAIN_MS = 20;
+const RETRY_MS = 20;
 
 /**
  * The timeout of a forwarded request. By then a leader with a stalled disk has stepped down, and its successor can
@@ -80,7 +80,7 @@ export interface GroupHostParts {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
-  readonly order?: Order;
+  readonly order?: ElectionPolicy;
   readonly limits?: GroupLimits;
   /** Absent: this member stores no SQL databases. */
   readonly databases?: GroupDatabases;
@@ -118,8 +118,8 @@ export class GroupHost {
    * The membership that this member started with. A joining member receives the log from its beginning, where the
    * leader may not be a member yet, and must still be able to respond to it.
    */
-  readonly #founders: Members;
-  #pieces: Uint8Array[] = [];
+  readonly #initialMembers: Members;
+  #chunks: Uint8Array[] = [];
   #bytesSince = 0;
   /** The largest size of the tree and the keys since the last snapshot began. */
   #nodeBytesPeak = 0;
@@ -139,14 +139,14 @@ export class GroupHost {
   /** True if this member has received entries without their data. */
   #lacksData = false;
   /** The number of commands in flight that were forwarded to the leader. */
-  #passedOn = 0;
+  #forwarded = 0;
   #wasLeader = false;
   /** The start time of each flush in flight. */
   readonly #flushing: number[] = [];
   #flushMs = 0;
   #appliedEpoch: number;
   /** The epoch last reported to the databases as led by this member; null if it is not the leader. */
-  #ledIn: number | null = null;
+  #leaderEpoch: number | null = null;
 
   constructor({ found, ...parts }: GroupHostParts) {
     const { self, random, order = RAFT, limits = GROUP_LIMITS } = parts;
@@ -154,7 +154,7 @@ export class GroupHost {
     this.#parts = { ...parts, clock };
     this.#limits = limits;
     this.#snapshot = { snapshot: found.snapshot, data: found.data };
-    this.#founders = found.snapshot.members;
+    this.#initialMembers = found.snapshot.members;
     this.#applied = found.snapshot.index;
     this.#appliedEpoch = found.snapshot.epoch;
     this.#restore(found.snapshot, found.data);
@@ -186,7 +186,7 @@ export class GroupHost {
   }
 
   get isLeader(): boolean {
-    return this.#member.isSettled;
+    return this.#member.hasCommittedInEpoch;
   }
 
   /** False once the member has stopped. */
@@ -231,7 +231,7 @@ export class GroupHost {
   }
 
   /** At the leader: the milliseconds since each follower's last message. */
-  get silences(): ReadonlyMap<MemberNumber, number> {
+  get idleTimes(): ReadonlyMap<MemberNumber, number> {
     const now = this.#parts.clock.now();
     return new Map([...(this.#member.heardAt ?? [])].map(([number, heard]) => [number, Math.max(now - heard, 0)]));
   }
@@ -249,14 +249,14 @@ export class GroupHost {
 
   /** The member's durable state. */
   get records(): GroupRecords {
-    return { ...this.#member.held, data: this.#snapshot.data };
+    return { ...this.#member.durableState, data: this.#snapshot.data };
   }
 
   stop(error = new BaristaError('ERR_CLOSED', 'this member of the group has stopped')): void {
     if (this.#stopped !== null) return;
     this.#stopped = error;
     this.#cancelTick();
-    this.#giveUp(error);
+    this.#failProposals(error);
     for (const [read] of this.#reads.entries()) this.#readDone(read, null);
     for (const { done } of this.#waiting.splice(0)) done(fail(error));
     this.#watches.close(error);
@@ -266,18 +266,18 @@ export class GroupHost {
    * Transfers leadership if this member has it. The default target is the most up-to-date voter, which spares the group
    * an election timeout after a clean shutdown. Returns false if there is no target.
    */
-  handOver(to: MemberNumber | null = null): boolean {
+  transferLeadership(to: MemberNumber | null = null): boolean {
     const matches = [...(this.#member.matches ?? [])].filter(([number]) => this.members.get(number)?.part === 'voter');
     const [best] = matches.sort(([, a], [, b]) => b - a);
     const next = to ?? best?.[0];
-    if (next !== undefined) this.#step(() => this.#member.handOver(next));
+    if (next !== undefined) this.#step(() => this.#member.transferLeadership(next));
     return next !== undefined;
   }
 
   /** Processes Raft messages from a peer. */
-  told(from: MemberNumber, messages: readonly Message[]): void {
+  receive(from: MemberNumber, messages: readonly Message[]): void {
     this.#step((now) => {
-      this.#member.isWaiting = this.#passedOn + this.#waiting.length > 0 || this.#watches.hasWaiters;
+      this.#member.isWaiting = this.#forwarded + this.#waiting.length > 0 || this.#watches.hasWaiters;
       for (const message of messages) this.#member.receive(from, message, now);
     });
   }
@@ -286,15 +286,15 @@ export class GroupHost {
    * Proposes a command, and completes once this member has applied it. After a timeout the command may still commit; a
    * retry with the same client time is applied once.
    */
-  agree(command: Uint8Array, timeoutMs: number, done: Done<Answer>): void {
-    this.#tryAgain(timeoutMs, done, (leftMs, answered) => {
-      if (this.#member.isLeader) return this.#propose(command, answered);
+  propose(command: Uint8Array, timeoutMs: number, done: Done<Answer>): void {
+    this.#retry(timeoutMs, done, (leftMs, answered) => {
+      if (this.#member.isLeader) return this.#proposeAsLeader(command, answered);
       this.#atLeader(answered, (leader) => {
-        this.#passedOn += 1;
-        this.#parts.peers.agree(leader, command, Math.min(leftMs, LEADER_MS), (outcome) => {
-          this.#passedOn -= 1;
+        this.#forwarded += 1;
+        this.#parts.peers.propose(leader, command, Math.min(leftMs, LEADER_MS), (outcome) => {
+          this.#forwarded -= 1;
           if (!outcome.ok) return answered(outcome);
-          this.reach(outcome.value.index, (applied) => answered(applied.ok ? outcome : applied), leftMs);
+          this.waitForApplied(outcome.value.index, (applied) => answered(applied.ok ? outcome : applied), leftMs);
         });
       });
     });
@@ -302,10 +302,10 @@ export class GroupHost {
 
   /** The read barrier: completes once this member has applied every write that was acknowledged before the call. */
   confirm(timeoutMs: number, done: Done<number>): void {
-    this.#tryAgain(timeoutMs, done, (leftMs, answered) => {
+    this.#retry(timeoutMs, done, (leftMs, answered) => {
       const applied: Done<number> = (outcome) => {
         if (!outcome.ok) return answered(outcome);
-        this.reach(outcome.value, (reached) => answered(reached.ok ? outcome : reached), leftMs);
+        this.waitForApplied(outcome.value, (reached) => answered(reached.ok ? outcome : reached), leftMs);
       };
       if (this.#member.isLeader) return this.#confirmHere(applied);
       this.#atLeader(answered, (leader) => this.#parts.peers.confirm(leader, Math.min(leftMs, LEADER_MS), applied));
@@ -313,8 +313,8 @@ export class GroupHost {
   }
 
   /** Records a session heartbeat. */
-  keep(client: string, timeoutMs: number, done: Done<void>): void {
-    this.#tryAgain(timeoutMs, done, (leftMs, answered) => {
+  keepSession(client: string, timeoutMs: number, done: Done<void>): void {
+    this.#retry(timeoutMs, done, (leftMs, answered) => {
       if (!this.#member.isLeader) {
         return this.#atLeader(answered, (leader) =>
           this.#parts.peers.keep(leader, client, Math.min(leftMs, LEADER_MS), answered),
@@ -337,25 +337,25 @@ export class GroupHost {
   }
 
   /** Proposes a membership change. Returns null if this member is not the leader, or another change is in progress. */
-  change(members: Members): number | null {
+  proposeMembers(members: Members): number | null {
     let index: number | null = null;
     this.#step(() => {
-      index = this.#member.change(members)?.index ?? null;
+      index = this.#member.proposeMembers(members)?.index ?? null;
     });
     return index;
   }
 
   /** Proposes a database change that this leader has executed. Completes once it is committed and applied. */
   commit(commit: SqlCommit, done: Done<number>): void {
-    this.#put(encodeSqlCommit(commit), (outcome) => done(outcome.ok ? succeed(outcome.value.index) : outcome));
+    this.#append(encodeSqlCommit(commit), (outcome) => done(outcome.ok ? succeed(outcome.value.index) : outcome));
   }
 
   /** Runs an SQL request at the leader: through `here` if that is this member, and otherwise by forwarding it. */
-  atLeader(request: SqlRequest, here: SqlAnswering, done: Done<SqlReply>): void {
+  atLeader(request: SqlRequest, here: SqlHandler, done: Done<SqlReply>): void {
     let { isAgain } = request;
-    let isUnderWay = false;
-    const told: Done<SqlReply> = (outcome) => {
-      if (outcome.ok || outcome.error.code !== 'ERR_SQL_BUSY' || !isUnderWay) return done(outcome);
+    let mayStillExecute = false;
+    const receive: Done<SqlReply> = (outcome) => {
+      if (outcome.ok || outcome.error.code !== 'ERR_SQL_BUSY' || !mayStillExecute) return done(outcome);
       // This attempt has not started, but an earlier, unanswered one may still execute.
       done(
         fail(
@@ -366,13 +366,13 @@ export class GroupHost {
         ),
       );
     };
-    this.#tryAgain(request.budgetMs, told, (budgetMs, answered) => {
+    this.#retry(request.budgetMs, receive, (budgetMs, answered) => {
       // With a stalled disk the databases learn late that leadership is lost, and would execute changes in vain.
-      const leads = this.#ledIn !== null && this.#member.takesCommands;
+      const leads = this.#leaderEpoch !== null && this.#member.acceptsProposals;
       if (leads) return here(isAgain === request.isAgain ? request : { ...request, isAgain }, answered);
       this.#atLeader(answered, (leader) => {
         this.#parts.peers.sql(leader, { ...request, isAgain, budgetMs }, (outcome) => {
-          isUnderWay ||= !outcome.ok && mayStillCommit(outcome.error.code);
+          mayStillExecute ||= !outcome.ok && mayStillCommit(outcome.error.code);
           answered(outcome);
         });
         isAgain = true;
@@ -382,22 +382,22 @@ export class GroupHost {
 
   /** Serves a read from the leader's state, forwarding it if necessary. */
   readAtLeader(request: NodeRequest, done: Done<NodeReply>): void {
-    this.#tryAgain(request.budgetMs, done, (leftMs, answered) => {
-      if (this.#member.isSettled) return answered(this.read(request));
+    this.#retry(request.budgetMs, done, (leftMs, answered) => {
+      if (this.#member.hasCommittedInEpoch) return answered(this.read(request));
       const budgetMs = Math.min(leftMs, LEADER_MS);
       this.#atLeader(answered, (leader) => this.#parts.peers.read(leader, { ...request, budgetMs }, answered));
     });
   }
 
-  #propose(command: Uint8Array, done: Done<Answer>): void {
+  #proposeAsLeader(command: Uint8Array, done: Done<Answer>): void {
     if (this.#proposed.size >= this.#limits.waitingMax) {
       return done(fail(new BaristaError('ERR_OVERLOADED', `${this.#proposed.size} commands are waiting to commit`)));
     }
-    if (versionOfCommand(command) === 1) return this.#put(command, done);
+    if (versionOfCommand(command) === 1) return this.#append(command, done);
     // The group clock is known only after all entries of earlier leaders are applied.
-    if (this.#ledIn !== this.#member.epoch) return done(fail(NO_LEADER));
+    if (this.#leaderEpoch !== this.#member.epoch) return done(fail(NO_LEADER));
     if (!this.#mayUpgrade()) return done(fail(notUpgraded()));
-    this.#put(this.#expiry.stamp(command, this.#parts.clock.now()), done);
+    this.#append(this.#expiry.stamp(command, this.#parts.clock.now()), done);
   }
 
   /** True if commands of the newest version may enter the log. */
@@ -413,7 +413,7 @@ export class GroupHost {
     }
   }
 
-  #put(command: Uint8Array, done: Done<Answer>): void {
+  #append(command: Uint8Array, done: Done<Answer>): void {
     this.#step(() => {
       const position = this.#member.propose(command);
       if (position === null) done(fail(NO_LEADER));
@@ -439,7 +439,7 @@ export class GroupHost {
   }
 
   /** Retries until the timeout, because a new leader may be elected at any moment. */
-  #tryAgain<T>(timeoutMs: number, done: Done<T>, attempt: (leftMs: number, answered: Done<T>) => void): void {
+  #retry<T>(timeoutMs: number, done: Done<T>, attempt: (leftMs: number, answered: Done<T>) => void): void {
     const { clock, timers } = this.#parts;
     const until = clock.now() + timeoutMs;
     const tryOnce = (): void => {
@@ -450,20 +450,20 @@ export class GroupHost {
         isAnswered = true;
         if (outcome.ok || !isLeaderUnavailable(outcome.error.code)) return done(outcome);
         if (this.#stopped !== null) return done(fail(this.#stopped));
-        if (clock.now() + TRY_AGAIN_MS >= until) done(fail(noLeader(outcome.error)));
-        else timers.after(TRY_AGAIN_MS, tryOnce);
+        if (clock.now() + RETRY_MS >= until) done(fail(noLeader(outcome.error)));
+        else timers.after(RETRY_MS, tryOnce);
       });
     };
     tryOnce();
   }
 
   /** Completes once `index` is applied locally. On a removed or partitioned member that may never happen. */
-  reach(index: number, done: Done<void>, timeoutMs = Number.POSITIVE_INFINITY): void {
+  waitForApplied(index: number, done: Done<void>, timeoutMs = Number.POSITIVE_INFINITY): void {
     if (this.#stopped !== null) done(fail(this.#stopped));
     else if (this.#applied >= index) done(succeed(undefined));
     else {
       this.#waiting.push({ index, done, until: this.#parts.clock.now() + timeoutMs });
-      if (this.#waiting.length === 1) this.#step(() => this.#member.wait());
+      if (this.#waiting.length === 1) this.#step(() => this.#member.requestCommitIndex());
     }
   }
 
@@ -475,7 +475,7 @@ export class GroupHost {
       this.#proposeTimeouts(now);
     });
     this.#watches.sweep();
-    this.#endVainWaits();
+    this.#expireWaiters();
   }
 
   /** Steps the Raft core. Steps of the same event loop turn share one batch. */
@@ -486,53 +486,53 @@ export class GroupHost {
     this.#isWorkDue = true;
     this.#parts.timers.soon(() => {
       this.#isWorkDue = false;
-      if (this.#stopped === null) this.#work();
+      if (this.#stopped === null) this.#processBatches();
     });
   }
 
-  #work(): void {
+  #processBatches(): void {
     // A callback may step the core again.
     if (this.#isWorking) return;
     this.#isWorking = true;
     for (let batch = this.#member.take(); batch !== null && this.#stopped === null; batch = this.#member.take()) {
-      const { number, send, answers, pieces, agreed, reads, lostReads } = batch;
+      const { number, send, responses: answers, chunks: pieces, committed: agreed, reads, lostReads } = batch;
       this.#noteVersions(batch.entries);
-      this.#tell(send);
-      for (const piece of pieces) this.#takePiece(piece);
+      this.#send(send);
+      for (const chunk of pieces) this.#receiveChunk(chunk);
       const { state } = this.#member;
       this.#flushing.push(this.#parts.clock.now());
       this.#store((storage) =>
         storage.persist(batch, state, (outcome) => {
           this.#flushMs = this.#parts.clock.now() - (this.#flushing.shift() as number);
           if (!this.#isStored(outcome)) return;
-          this.#tell(answers);
+          this.#send(answers);
           this.#member.persisted(number);
-          this.#work();
+          this.#processBatches();
         }),
       );
-      this.#tellWhoLeads();
+      this.#reportLeadership();
       for (const entry of agreed) this.#apply(entry);
-      this.#tellWhoLeads();
-      this.#endWaits();
+      this.#reportLeadership();
+      this.#resolveWaiters();
       for (const { read, index } of reads) this.#readDone(read, index);
       for (const read of lostReads) this.#readDone(read, null);
     }
     this.#isWorking = false;
-    this.#tellWhoLeads();
-    if (this.#wasLeader && !this.#member.isLeader) this.#giveUp(NO_LEADER);
+    this.#reportLeadership();
+    if (this.#wasLeader && !this.#member.isLeader) this.#failProposals(NO_LEADER);
     this.#wasLeader = this.#member.isLeader;
     this.#compact();
   }
 
   /** A leader may change databases only after it has applied all entries of earlier epochs. */
-  #tellWhoLeads(): void {
+  #reportLeadership(): void {
     const { isLeader, epoch } = this.#member;
-    const ledIn = isLeader && this.#appliedEpoch === epoch ? epoch : null;
-    if (ledIn === this.#ledIn) return;
-    this.#ledIn = ledIn;
-    if (ledIn !== null) this.#sessions.restart(this.#parts.clock.now());
+    const leaderEpoch = isLeader && this.#appliedEpoch === epoch ? epoch : null;
+    if (leaderEpoch === this.#leaderEpoch) return;
+    this.#leaderEpoch = leaderEpoch;
+    if (leaderEpoch !== null) this.#sessions.restart(this.#parts.clock.now());
     this.#expiry.settle();
-    this.#parts.databases?.lead(ledIn);
+    this.#parts.databases?.lead(leaderEpoch);
   }
 
   /** Queues a disk write after this turn's messages have been sent, so that the followers write in parallel. */
@@ -593,23 +593,23 @@ export class GroupHost {
   }
 
   /** Resolves waiters up to the applied index. */
-  #endWaits(): void {
+  #resolveWaiters(): void {
     const due = this.#waiting.filter(({ index }) => index <= this.#applied);
     if (due.length === 0) return;
     this.#waiting = this.#waiting.filter(({ index }) => index > this.#applied);
     for (const { done } of due) done(succeed(undefined));
   }
 
-  #endVainWaits(): void {
+  #expireWaiters(): void {
     const now = this.#parts.clock.now();
-    const vain = this.#waiting.filter(({ until }) => until <= now);
-    if (vain.length === 0) return;
+    const expired = this.#waiting.filter(({ until }) => until <= now);
+    if (expired.length === 0) return;
     this.#waiting = this.#waiting.filter(({ until }) => until > now);
-    for (const { done } of vain) done(fail(NO_LEADER));
+    for (const { done } of expired) done(fail(NO_LEADER));
   }
 
   /** Fails all pending proposals. They may still commit, and a retry is applied once. */
-  #giveUp(error: BaristaError): void {
+  #failProposals(error: BaristaError): void {
     const proposed = this.#proposed.entries();
     this.#proposed.clear();
     for (const [, { done }] of proposed) done(fail(error));
@@ -617,14 +617,14 @@ export class GroupHost {
 
   /** Proposes the entries that close timed-out sessions and remove expired keys. */
   #proposeTimeouts(now: number): void {
-    if (this.#ledIn !== this.#member.epoch || !this.#member.takesCommands) return;
+    if (this.#leaderEpoch !== this.#member.epoch || !this.#member.acceptsProposals) return;
     for (const end of this.#sessions.takeCommands(now)) this.#member.propose(end);
     // An `expire` command also switches the state to version 2, whose limits stop its growth.
     const expire = this.#expiry.takeCommand(now, this.#state.needsUpgrade && this.#mayUpgrade());
     if (expire !== null) this.#member.propose(expire);
   }
 
-  #tell(envelopes: readonly { readonly to: MemberNumber; readonly message: Message }[]): void {
+  #send(envelopes: readonly { readonly to: MemberNumber; readonly message: Message }[]): void {
     const byMember = new Map<MemberNumber, Message[]>();
     for (const { to, message } of envelopes) {
       const filled = message.kind === 'piece' ? this.#fill(to, message) : message;
@@ -634,17 +634,17 @@ export class GroupHost {
       else messages.push(filled);
     }
     for (const [to, messages] of byMember) {
-      const member = this.members.get(to) ?? this.#member.membersBefore.get(to) ?? this.#founders.get(to);
-      this.#parts.peers.tell(to, member ?? null, messages, this.requiredVersion);
+      const member = this.members.get(to) ?? this.#member.membersBefore.get(to) ?? this.#initialMembers.get(to);
+      this.#parts.peers.send(to, member ?? null, messages, this.requiredVersion);
     }
   }
 
-  #fill(to: MemberNumber, piece: Piece): Piece | null {
+  #fill(to: MemberNumber, chunk: SnapshotChunk): SnapshotChunk | null {
     const { snapshot, data } = this.#snapshot;
-    if (this.members.get(to)?.part === 'witness') return piece;
-    if (snapshot.index !== piece.snapshot.index) return null;
-    const bytes = data.subarray(piece.offset, piece.offset + this.#limits.chunkBytes);
-    return { ...piece, bytes, isLast: piece.offset + bytes.length === data.length };
+    if (this.members.get(to)?.part === 'witness') return chunk;
+    if (snapshot.index !== chunk.snapshot.index) return null;
+    const bytes = data.subarray(chunk.offset, chunk.offset + this.#limits.chunkBytes);
+    return { ...chunk, bytes, isLast: chunk.offset + bytes.length === data.length };
   }
 
   #restore({ index }: SnapshotHead, data: Uint8Array): void {
@@ -656,12 +656,12 @@ export class GroupHost {
   }
 
   /** Collects a snapshot chunk. After the last one it restores the state machine. */
-  #takePiece({ snapshot, offset, bytes, isLast }: Piece): void {
-    if (offset === 0) this.#pieces = [];
-    this.#pieces.push(bytes);
+  #receiveChunk({ snapshot, offset, bytes, isLast }: SnapshotChunk): void {
+    if (offset === 0) this.#chunks = [];
+    this.#chunks.push(bytes);
     if (!isLast) return;
-    const data = joined(this.#pieces);
-    this.#pieces = [];
+    const data = joined(this.#chunks);
+    this.#chunks = [];
     this.#restore(snapshot, data);
     this.#parts.databases?.restore(this.#state.sql.databases(), snapshot.index);
     this.#snapshot = { snapshot, data };
@@ -685,7 +685,7 @@ export class GroupHost {
     const hasShrunk = this.#nodeBytesPeak - nodeBytes >= Math.max(nodeBytes, FREED_SHARE * bytesKept);
     const isDue = hasShrunk || ((entries >= entriesKept || bytes >= bytesKept) && bytes >= data.length);
     if (!isDue || this.#encoding !== null) return;
-    if (this.#member.isBringingSnapshot && bytes < BRINGING_FACTOR * Math.max(bytesKept, data.length)) return;
+    if (this.#member.isSendingSnapshot && bytes < SNAPSHOT_SEND_FACTOR * Math.max(bytesKept, data.length)) return;
     this.#beginSnapshot(false);
   }
 
@@ -711,12 +711,12 @@ export class GroupHost {
       return;
     }
     const { databases } = this.#parts;
-    if (databases === undefined) this.#cut(encoding, value);
-    else databases.flush(encoding.index, encoding.epoch, () => this.#cut(encoding, value));
+    if (databases === undefined) this.#installSnapshot(encoding, value);
+    else databases.flush(encoding.index, encoding.epoch, () => this.#installSnapshot(encoding, value));
   }
 
   /** Compacts the log up to the encoded snapshot, unless one from the leader has replaced it meanwhile. */
-  #cut(encoding: Encoding, value: Uint8Array): void {
+  #installSnapshot(encoding: Encoding, value: Uint8Array): void {
     if (this.#encoding !== encoding || this.#stopped !== null) return;
     // The entries after a snapshot are rewritten with it, which blocks the log. The tail of a large database change
     // would take seconds.

@@ -9,25 +9,25 @@ import { decodeHeader, decodeMessages, encodeMessages, type Header } from '../ra
 import type { OrderName } from '../raft/order.js';
 import { type AddressBook, isSameAddress } from './address-book.js';
 import type {
-  AgreeRequest,
   GroupCallName,
   GroupCalls,
   NodeReply,
   NodeRequest,
   Probe,
+  ProposeRequest,
+  RaftReply,
+  RaftRequest,
   SqlReply,
   SqlRequest,
-  TellReply,
-  TellRequest,
 } from './calls.js';
-import { HeldTells } from './held-tells.js';
+import { HeldCalls } from './held-tells.js';
 import type { GroupHost } from './host.js';
 import { Outbox } from './outbox.js';
 import type { GroupConnection, GroupPeers, Identity } from './ports.js';
 import { Prober, type ProberParts } from './prober.js';
 
 /** The timeout of a call that carries messages to a member, in milliseconds. */
-export const TELL_MS = 2_000;
+export const RAFT_CALL_MS = 2_000;
 
 export interface MemberNetworkParts
   extends Pick<ProberParts, 'isJoining' | 'electionMs' | 'timers' | 'log' | 'linkedAt' | 'locate' | 'save'> {
@@ -45,8 +45,8 @@ export class MemberNetwork implements GroupPeers {
   /** By replica. */
   readonly #connections = new Map<string, { readonly address: Address; readonly connection: GroupConnection }>();
   /** The connections of probes to addresses that are not in use. */
-  readonly #trials = new Set<GroupConnection>();
-  readonly #held: HeldTells;
+  readonly #probeConnections = new Set<GroupConnection>();
+  readonly #held: HeldCalls;
   readonly #outbox: Outbox;
   readonly #prober: Prober;
   /** The peers with a poll in flight. */
@@ -58,13 +58,13 @@ export class MemberNetwork implements GroupPeers {
     const { number: self, contacts, order = 'raft' } = parts.identity;
     this.#parts = parts;
     this.#order = order;
-    this.#held = new HeldTells(parts.timers);
+    this.#held = new HeldCalls(parts.timers);
     this.#outbox = new Outbox(this.#held, (to, member, messages, ended) => this.#deliver(to, member, messages, ended));
     this.#prober = new Prober({
       ...parts,
       self,
       stored: contacts,
-      mayContact: (member) => !this.isApartFrom(member),
+      mayContact: (member) => !this.isUnlinked(member),
       send: (to, member, address, probe, done) => this.#probe(to, member, address, probe, done),
       onHiddenFrom: (peer) => this.#poll(peer),
     });
@@ -84,21 +84,21 @@ export class MemberNetwork implements GroupPeers {
     this.#prober.stop();
     this.#held.release();
     for (const { connection } of this.#connections.values()) connection.close();
-    for (const connection of this.#trials) connection.close();
+    for (const connection of this.#probeConnections) connection.close();
   }
 
   versionOf(number: MemberNumber): number | undefined {
     return this.#prober.versionOf(number);
   }
 
-  tell(to: MemberNumber, member: MemberEntry | null, messages: readonly Message[], version = 1): void {
-    if (member !== null && this.isApartFrom(member)) return;
+  send(to: MemberNumber, member: MemberEntry | null, messages: readonly Message[], version = 1): void {
+    if (member !== null && this.isUnlinked(member)) return;
     const isPolling = this.#prober.reachability.reaches(to) === false && this.#held.has(to);
-    this.#outbox.tell(to, isPolling ? null : member, messages, this.#header(version));
+    this.#outbox.send(to, isPolling ? null : member, messages, this.#header(version));
   }
 
-  agree(leader: MemberEntry, command: Uint8Array, budgetMs: number, done: Done<Answer>): void {
-    this.call('agree', leader, { ...decodeCommand(command), budgetMs } as AgreeRequest, budgetMs, done);
+  propose(leader: MemberEntry, command: Uint8Array, budgetMs: number, done: Done<Answer>): void {
+    this.call('agree', leader, { ...decodeCommand(command), budgetMs } as ProposeRequest, budgetMs, done);
   }
 
   confirm(leader: MemberEntry, budgetMs: number, done: Done<number>): void {
@@ -107,7 +107,7 @@ export class MemberNetwork implements GroupPeers {
 
   sql(leader: MemberEntry, request: SqlRequest, done: Done<SqlReply>): void {
     // The extra time lets the leader report why the request timed out.
-    this.call('sql', leader, request, request.budgetMs + TELL_MS, done);
+    this.call('sql', leader, request, request.budgetMs + RAFT_CALL_MS, done);
   }
 
   read(leader: MemberEntry, request: NodeRequest, done: Done<NodeReply>): void {
@@ -126,7 +126,7 @@ export class MemberNetwork implements GroupPeers {
     done: Done<GroupCalls[Name][1]>,
   ): void {
     const connection = this.connectionTo(to);
-    if (connection === null) return done(fail(apart()));
+    if (connection === null) return done(fail(unlinkedError()));
     connection.call(name, request, timeoutMs, (outcome) => {
       if (outcome.ok || outcome.error.code !== 'ERR_DENIED') return done(outcome);
       // The peer refuses this member, not the client, which must fail over to another member.
@@ -136,7 +136,7 @@ export class MemberNetwork implements GroupPeers {
 
   /** The connection to a member; null if it must not be contacted. */
   connectionTo(member: MemberEntry): GroupConnection | null {
-    if (this.#isClosed || this.isApartFrom(member)) return null;
+    if (this.#isClosed || this.isUnlinked(member)) return null;
     const { replica, address } = this.addresses.resolve(member);
     const known = this.#connections.get(replica);
     if (known !== undefined && isSameAddress(known.address, address)) return known.connection;
@@ -147,12 +147,12 @@ export class MemberNetwork implements GroupPeers {
   }
 
   /** True if members need a link to communicate, and there is none to this member. */
-  isApartFrom(member: MemberEntry): boolean {
+  isUnlinked(member: MemberEntry): boolean {
     return this.#parts.needsLinks && this.#parts.linkedAt(this.addresses.resolve(member).replica) === null;
   }
 
   /** Handles a peer's call. Unless it is a probe, the reply is held so that it can carry messages back. */
-  receive({ sender, messages, probe }: TellRequest, done: Done<TellReply>): void {
+  receive({ sender, messages, probe }: RaftRequest, done: Done<RaftReply>): void {
     const error = this.#takeMessages(sender, messages);
     if (error !== null) return done(fail(error));
     if (probe !== undefined) {
@@ -168,7 +168,7 @@ export class MemberNetwork implements GroupPeers {
 
   #deliver(receiver: MemberNumber, member: MemberEntry, messages: Uint8Array, ended: (isOk: boolean) => void): void {
     const { id, number: sender } = this.#parts.identity;
-    this.call('tell', member, { id, sender, receiver, messages }, TELL_MS, (outcome) => {
+    this.call('tell', member, { id, sender, receiver, messages }, RAFT_CALL_MS, (outcome) => {
       this.#takeReply(receiver, member, outcome);
       if (outcome.ok) this.#prober.reached(receiver);
       ended(outcome.ok);
@@ -178,17 +178,17 @@ export class MemberNetwork implements GroupPeers {
   #probe(receiver: MemberNumber, member: MemberEntry, at: Address, probe: Probe, done: Done<Probe | null>): void {
     const { id, number: sender } = this.#parts.identity;
     const request = { id, sender, receiver, messages: encodeMessages([], this.#header(1)), probe };
-    const replied: Done<TellReply> = (outcome) => {
+    const replied: Done<RaftReply> = (outcome) => {
       this.#takeReply(receiver, member, outcome);
       done(outcome.ok ? succeed(outcome.value.probe ?? null) : outcome);
     };
     const { replica, address } = this.addresses.resolve(member);
-    if (isSameAddress(at, address)) return this.call('tell', member, request, TELL_MS, replied);
-    const trial = this.#parts.reach(replica, at);
-    this.#trials.add(trial);
-    trial.call('tell', request, TELL_MS, (outcome) => {
-      this.#trials.delete(trial);
-      trial.close();
+    if (isSameAddress(at, address)) return this.call('tell', member, request, RAFT_CALL_MS, replied);
+    const connection = this.#parts.reach(replica, at);
+    this.#probeConnections.add(connection);
+    connection.call('tell', request, RAFT_CALL_MS, (outcome) => {
+      this.#probeConnections.delete(connection);
+      connection.close();
       replied(outcome);
     });
   }
@@ -204,8 +204,8 @@ export class MemberNetwork implements GroupPeers {
     });
   }
 
-  #takeReply(from: MemberNumber, member: MemberEntry, outcome: Outcome<TellReply>): void {
-    if (this.#isClosed || this.isApartFrom(member)) return;
+  #takeReply(from: MemberNumber, member: MemberEntry, outcome: Outcome<RaftReply>): void {
+    if (this.#isClosed || this.isUnlinked(member)) return;
     if (outcome.ok && outcome.value.messages.length > 0) this.#takeMessages(from, outcome.value.messages);
     if (!outcome.ok && outcome.error.code === 'ERR_RETIRED') this.#parts.onRetired();
   }
@@ -226,12 +226,12 @@ export class MemberNetwork implements GroupPeers {
     } catch (thrown) {
       return new BaristaError('ERR_PROTOCOL', `malformed Raft messages: ${messageOf(thrown)}`);
     }
-    if (messages.length > 0) this.#host?.told(from, messages);
+    if (messages.length > 0) this.#host?.receive(from, messages);
     return null;
   }
 }
 
 /** The error of a call to a member whose link has been removed. */
-export function apart(): BaristaError {
+export function unlinkedError(): BaristaError {
   return new BaristaError('ERR_CONN', 'there is no link to that member');
 }

@@ -4,7 +4,7 @@ import type { Cancel, Timers } from '../../base/time.js';
 import type { GroupCallName, GroupCalls } from './calls.js';
 import type { GroupConnection } from './ports.js';
 
-export interface PatientCallParts {
+export interface LongCallParts {
   readonly connection: GroupConnection;
   readonly timers: Pick<Timers, 'after'>;
   /** The timeout of the call itself, in milliseconds. */
@@ -17,8 +17,8 @@ export interface PatientCallParts {
  * Makes a call that may take long. Meanwhile it polls the peer's status, and fails the call if a poll gets no reply. As
  * with any call, a reply whose bytes are still arriving does not time out.
  */
-export function callPatiently<Name extends GroupCallName>(
-  { connection, timers, workMs, silenceMs }: PatientCallParts,
+export function callWithLivenessCheck<Name extends GroupCallName>(
+  { connection, timers, workMs, silenceMs }: LongCallParts,
   name: Name,
   request: GroupCalls[Name][0],
   done: Done<GroupCalls[Name][1]>,
@@ -31,13 +31,13 @@ export function callPatiently<Name extends GroupCallName>(
     cancel();
     done(outcome);
   };
-  const heard: Done<never> = (outcome) => {
+  const onPolled: Done<never> = (outcome) => {
     if (!outcome.ok && courseAfter(outcome.error.code) === 'unreached') end(outcome);
-    else if (!isOver) lookLater();
+    else if (!isOver) schedulePoll();
   };
-  const lookLater = (): void => {
-    cancel = timers.after(silenceMs, () => connection.call('groupState', undefined, silenceMs, heard));
+  const schedulePoll = (): void => {
+    cancel = timers.after(silenceMs, () => connection.call('groupState', undefined, silenceMs, onPolled));
   };
-  lookLater();
+  schedulePoll();
   connection.call(name, request, workMs, end as Done<never>);
 }

@@ -13,7 +13,7 @@ import type {
   GroupCalls,
   NodeReply,
   NodeRequest,
-  SqlCopyPiece,
+  SqlCopyChunk,
   SqlCopyRequest,
   SqlDatabaseState,
   SqlDatabasesRequest,
@@ -93,13 +93,13 @@ export interface GroupDatabases {
   /** The databases that are yet to be copied from another member. */
   readonly copying: readonly string[];
   sql(request: SqlRequest, done: Done<SqlReply>): void;
-  copySql(request: SqlCopyRequest, done: Done<SqlCopyPiece>): void;
+  copySql(request: SqlCopyRequest, done: Done<SqlCopyChunk>): void;
   sqlDatabases(request: SqlDatabasesRequest, done: Done<readonly SqlDatabaseState[]>): void;
   close(done: () => void): void;
 }
 
 /** Handles a request locally. */
-export type SqlAnswering = (request: SqlRequest, done: Done<SqlReply>) => void;
+export type SqlHandler = (request: SqlRequest, done: Done<SqlReply>) => void;
 
 /** The member, as its databases see it. */
 export interface DatabaseHost {
@@ -111,14 +111,14 @@ export interface DatabaseHost {
   readonly sql: Pick<SqlState, 'answerTo' | 'databases'>;
   readonly applied: number;
   /** Completes once `index` is applied locally. On a removed or partitioned member that may never happen. */
-  reach(index: number, done: Done<void>, timeoutMs: number): void;
+  waitForApplied(index: number, done: Done<void>, timeoutMs: number): void;
   /**
    * Runs a request at the leader: through `here` if that is this member, and otherwise by forwarding it. Retries across
    * elections.
    */
-  atLeader(request: SqlRequest, here: SqlAnswering, done: Done<SqlReply>): void;
+  atLeader(request: SqlRequest, here: SqlHandler, done: Done<SqlReply>): void;
   /** Transfers leadership if this member has it. Returns false if there is no other voter. */
-  handOver(): boolean;
+  transferLeadership(): boolean;
   /** The number of this member. */
   readonly self: MemberNumber;
   /** Sends a request to every other member that stores data. A failed call yields a null reply. */
@@ -130,7 +130,7 @@ export interface DatabaseHost {
   copySql(
     request: SqlCopyRequest,
     from: MemberNumber | null,
-    done: Done<SqlCopyPiece & { readonly from: MemberNumber }>,
+    done: Done<SqlCopyChunk & { readonly from: MemberNumber }>,
   ): void;
 }
 
@@ -152,11 +152,11 @@ export interface GroupPeers {
    * address is not known yet; then only the reply to one of its calls can carry them. A member that does not read
    * `version` (default: 1) rejects the messages.
    */
-  tell(number: MemberNumber, member: MemberEntry | null, messages: readonly Message[], version?: number): void;
+  send(number: MemberNumber, member: MemberEntry | null, messages: readonly Message[], version?: number): void;
   /** The group version that a member has last reported; undefined if it has never been reached. */
   versionOf(number: MemberNumber): number | undefined;
   /** Forwards a command to the leader. */
-  agree(leader: MemberEntry, command: Uint8Array, timeoutMs: number, done: Done<Answer>): void;
+  propose(leader: MemberEntry, command: Uint8Array, timeoutMs: number, done: Done<Answer>): void;
   /** Asks the leader for the read index: the index that a linearizable read must wait for. */
   confirm(leader: MemberEntry, timeoutMs: number, done: Done<number>): void;
   sql(leader: MemberEntry, request: SqlRequest, done: Done<SqlReply>): void;

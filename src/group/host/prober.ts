@@ -98,20 +98,20 @@ export class Prober {
     for (const number of host.members.keys()) this.#probe(number, false);
     this.#save();
     if (!host.isLeader) return;
-    const { silences, members } = host;
+    const { idleTimes: silences, members } = host;
     const isResponsive = (number: MemberNumber): boolean => (silences.get(number) ?? electionMs) < electionMs;
     const successor = this.reachability.takeSuccessor(members, isResponsive);
     if (successor === null) return;
     const { replica } = this.addresses.resolve(members.get(successor) as MemberEntry);
     log.warn({ peer: replica }, `other members cannot connect to this leader: transferring leadership to ${replica}`);
-    host.handOver(successor);
+    host.transferLeadership(successor);
   }
 
-  /** `hasNews`: if a probe is in flight, another one follows it. */
-  #probe(number: MemberNumber, hasNews: boolean): void {
+  /** `hasUpdate`: if a probe is in flight, another one follows it. */
+  #probe(number: MemberNumber, hasUpdate: boolean): void {
     const member = this.#host?.members.get(number);
     if (member === undefined || number === this.#parts.self || !this.#parts.mayContact(member)) return;
-    this.#send(number, member, this.addresses.resolve(member).address, hasNews);
+    this.#send(number, member, this.addresses.resolve(member).address, hasUpdate);
     if (this.reachability.reaches(number) === false) this.#tryAlternative(number, member);
   }
 
@@ -120,10 +120,10 @@ export class Prober {
     if (address !== null) this.#send(number, member, address, false);
   }
 
-  #send(number: MemberNumber, member: MemberEntry, address: Address, hasNews: boolean, isRetry = false): void {
+  #send(number: MemberNumber, member: MemberEntry, address: Address, hasUpdate: boolean, isRetry = false): void {
     const key = `${number} ${nameAddress(address)}`;
     const isFollowed = this.#inFlight.get(key);
-    this.#inFlight.set(key, isFollowed !== undefined && (isFollowed || hasNews));
+    this.#inFlight.set(key, isFollowed !== undefined && (isFollowed || hasUpdate));
     if (isFollowed !== undefined) return;
     this.#parts.send(number, member, address, { dialed: address, ...this.#ownProbe() }, (outcome) => {
       const isStale = this.#inFlight.get(key) === true;

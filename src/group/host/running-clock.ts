@@ -7,20 +7,20 @@ import type { Clock } from '../../base/time.js';
 export class RunningClock implements Clock {
   readonly #clock: Clock;
   readonly #gapMsMax: number;
-  #looked: number;
+  #lastReading: number;
   #now: number;
 
   constructor(clock: Clock, gapMsMax: number) {
     this.#clock = clock;
     this.#gapMsMax = gapMsMax;
-    this.#looked = clock.now();
-    this.#now = this.#looked;
+    this.#lastReading = clock.now();
+    this.#now = this.#lastReading;
   }
 
   now(): number {
     const now = this.#clock.now();
-    this.#now += Math.min(now - this.#looked, this.#gapMsMax);
-    this.#looked = now;
+    this.#now += Math.min(now - this.#lastReading, this.#gapMsMax);
+    this.#lastReading = now;
     return this.#now;
   }
 }

@@ -13,42 +13,42 @@ import { pathError } from '../machine/nodes.js';
 import { RECORD_KEY } from '../postgres/failover/record.js';
 import type { MemberEntry, MemberNumber } from '../raft/entry.js';
 import type { GroupRecords } from '../raft/member.js';
-import { ORDERS, type OrderName } from '../raft/order.js';
+import { ELECTION_POLICIES, type OrderName } from '../raft/order.js';
 import { membersOf } from './address-book.js';
 import { admit } from './admission.js';
-import { aloneWith, membersIn } from './alone.js';
+import { forceSingleMember, membersIn } from './alone.js';
 import { BackupSource, type PostgresBackupSource } from './backup-source.js';
 import {
-  type AgreeRequest,
   type BackupChunk,
   type BackupRequest,
   DORMANT_ADVICE,
   type DormantState,
-  type FoundRequest,
   type GroupMember,
   type GroupService,
   type GroupStatus,
+  type InitRequest,
+  NOT_INITIALIZED,
   type NodeReply,
   type NodeRequest,
   type PostgresState,
+  type ProposeRequest,
+  type RaftReply,
+  type RaftRequest,
   type RescueRequest,
   type ResumeRequest,
-  type SqlCopyPiece,
+  type SqlCopyChunk,
   type SqlCopyRequest,
   type SqlDatabaseState,
   type SqlDatabasesRequest,
   type SqlReply,
   type SqlRequest,
-  type TellReply,
-  type TellRequest,
-  UNFOUNDED,
   type WatchNodesRequest,
 } from './calls.js';
 import { dormantStateOf, resumedIdentity, resumedRecords } from './dormant.js';
 import type { Events } from './events.js';
 import { GROUP_LIMITS, GroupHost, type GroupLimits } from './host.js';
-import { apart, MemberNetwork, TELL_MS } from './member-network.js';
-import { callPatiently } from './patient-call.js';
+import { MemberNetwork, RAFT_CALL_MS, unlinkedError } from './member-network.js';
+import { callWithLivenessCheck } from './patient-call.js';
 import type {
   DatabaseHost,
   GroupConnection,
@@ -62,7 +62,7 @@ import type { PostgresCommand } from './postgres-command.js';
 import { reservedError } from './reserved.js';
 
 /** The delay before a failed disk is retried, in milliseconds. */
-const TRY_DISK_MS = 2_000;
+const DISK_RETRY_MS = 2_000;
 /** The time that a member may take to prepare a copy of a large database, in milliseconds. */
 const COPY_MS = 600_000;
 
@@ -106,7 +106,7 @@ export class ServedGroup implements GroupService {
   #storage: GroupStorage = IN_MEMORY;
   /** The disk error that has stopped this member; null if there is none. */
   #fault: BaristaError | null = null;
-  #cancelTry: Cancel = () => undefined;
+  #cancelRetry: Cancel = () => undefined;
   /** True while the log of a former membership is being set aside. */
   #isLeaving = false;
   readonly #backups: BackupSource;
@@ -197,7 +197,7 @@ export class ServedGroup implements GroupService {
       const records = resumedRecords(dormant.identity, found, { epoch, members: membersOf(members), index });
       const kept: Done<void> = (outcome) => {
         if (!outcome.ok) return storage.close(() => failed(outcome.error));
-        this.#begin(identity, records, storage, true);
+        this.#startMember(identity, records, storage, true);
         log.info({ group: name }, `group ${name} resumes from the data of this replica`);
         done(outcome);
       };
@@ -216,8 +216,8 @@ export class ServedGroup implements GroupService {
     disk.open((outcome) => {
       if (!outcome.ok) return done(outcome);
       const { found, storage } = outcome.value;
-      if (identity.isToBeAlone === true) return this.#beginAlone(identity, found, storage, done);
-      this.#begin(identity, found, storage);
+      if (identity.isToBeAlone === true) return this.#startAlone(identity, found, storage, done);
+      this.#startMember(identity, found, storage);
       done(succeed(undefined));
     });
   }
@@ -234,8 +234,8 @@ export class ServedGroup implements GroupService {
   close(done: () => void): void {
     const host = this.#host;
     const wasLeader = host?.isLeader === true;
-    this.#cancelTry();
-    host?.handOver();
+    this.#cancelRetry();
+    host?.transferLeadership();
     this.#parts.timers.after(wasLeader ? 100 : 0, () => {
       host?.stop();
       this.#network?.close();
@@ -250,7 +250,7 @@ export class ServedGroup implements GroupService {
     else databases.close(() => storage.close(() => done()));
   }
 
-  found(request: FoundRequest, done: Done<void>): void {
+  found(request: InitRequest, done: Done<void>): void {
     const { group, id, number, members, order = this.#parts.order ?? 'raft' } = request;
     const { name, disk, log } = this.#parts;
     const refuse = (message: string, advice: string): void =>
@@ -279,7 +279,7 @@ export class ServedGroup implements GroupService {
         this.#identity = null;
         return done(outcome);
       }
-      this.#begin(identity, records, outcome.value, true);
+      this.#startMember(identity, records, outcome.value, true);
       log.info({ group, member: number }, `initialized as member ${number} of group ${group}`);
       done(succeed(undefined));
     };
@@ -287,7 +287,7 @@ export class ServedGroup implements GroupService {
     else disk.begin(identity, records, begun);
   }
 
-  #begin(identity: Identity, found: GroupRecords, storage: GroupStorage, isJoining = false): void {
+  #startMember(identity: Identity, found: GroupRecords, storage: GroupStorage, isJoining = false): void {
     const { disk, clock, timers, random, databases, locate, limits = GROUP_LIMITS } = this.#parts;
     this.#identity = identity;
     this.#dormant = null;
@@ -318,18 +318,18 @@ export class ServedGroup implements GroupService {
       clock,
       timers,
       random,
-      order: ORDERS[identity.order ?? 'raft'],
+      order: ELECTION_POLICIES[identity.order ?? 'raft'],
       limits,
-      onBroken: (error) => this.#broke(error),
+      onBroken: (error) => this.#onDiskFailure(error),
     });
     this.#host = host;
     network.start(host);
     databases?.serve({
       commit: (commit, done) => host.commit(commit, done),
       confirm: (timeoutMs, done) => host.confirm(timeoutMs, done),
-      reach: (index, done, timeoutMs) => host.reach(index, done, timeoutMs),
+      waitForApplied: (index, done, timeoutMs) => host.waitForApplied(index, done, timeoutMs),
       atLeader: (request, here, done) => host.atLeader(request, here, done),
-      handOver: () => host.handOver(),
+      transferLeadership: () => host.transferLeadership(),
       self: host.self,
       askOthers: (request, done) => this.#askOthers(host, request, done),
       copySql: (request, from, done) => this.#copyFromOthers(host, request, from, done),
@@ -363,7 +363,7 @@ export class ServedGroup implements GroupService {
     host: GroupHost,
     request: SqlCopyRequest,
     from: MemberNumber | null,
-    done: Done<SqlCopyPiece & { readonly from: MemberNumber }>,
+    done: Done<SqlCopyChunk & { readonly from: MemberNumber }>,
   ): void {
     const { timers, limits: { silenceMs } = GROUP_LIMITS } = this.#parts;
     const lateness = (number: MemberNumber): number =>
@@ -377,8 +377,8 @@ export class ServedGroup implements GroupService {
       const member = number === undefined ? undefined : host.members.get(number);
       if (number === undefined || member === undefined) return done(fail(last));
       const connection = this.#peers.connectionTo(member);
-      if (connection === null) return ask(at + 1, apart());
-      callPatiently({ connection, timers, workMs: COPY_MS, silenceMs }, 'copySql', request, (outcome) => {
+      if (connection === null) return ask(at + 1, unlinkedError());
+      callWithLivenessCheck({ connection, timers, workMs: COPY_MS, silenceMs }, 'copySql', request, (outcome) => {
         if (outcome.ok) {
           this.#withoutCopy.delete(number);
           return done(succeed({ ...outcome.value, from: number }));
@@ -390,21 +390,21 @@ export class ServedGroup implements GroupService {
     ask(0, new BaristaError('ERR_CONN', 'no other member is available'));
   }
 
-  #broke(error: BaristaError): void {
+  #onDiskFailure(error: BaristaError): void {
     const { log, name } = this.#parts;
     log.warn({ code: error.code }, `this member of group ${name} is out of service: ${error.message}`);
     this.#fault = error;
-    this.#tryAgain();
+    this.#retryDisk();
   }
 
   /** Restarts the member once the disk works. The log in memory is unreliable, so it is read again. */
-  #tryAgain(): void {
+  #retryDisk(): void {
     const { disk, timers, log, name } = this.#parts;
     const identity = this.#identity;
     if (disk === null || identity === null) return;
-    this.#cancelTry = timers.after(TRY_DISK_MS, () => {
+    this.#cancelRetry = timers.after(DISK_RETRY_MS, () => {
       const ended: Done<void> = (outcome) => {
-        if (!outcome.ok) return this.#tryAgain();
+        if (!outcome.ok) return this.#retryDisk();
         this.#fault = null;
         log.info({ group: name }, `this member of group ${name} is back in service`);
       };
@@ -434,9 +434,9 @@ export class ServedGroup implements GroupService {
       const kept: Done<void> = (outcome) => {
         if (outcome.ok) {
           this.#identity = next;
-          return this.#beginAlone(next, host.records, this.#storage, done);
+          return this.#startAlone(next, host.records, this.#storage, done);
         }
-        this.#begin(identity, host.records, this.#storage);
+        this.#startMember(identity, host.records, this.#storage);
         done(outcome);
       };
       // Once the identity is stored, a restart completes the rescue.
@@ -445,7 +445,7 @@ export class ServedGroup implements GroupService {
     });
   }
 
-  #beginAlone(
+  #startAlone(
     { isToBeAlone: _, ...identity }: Identity,
     found: GroupRecords,
     storage: GroupStorage,
@@ -453,10 +453,10 @@ export class ServedGroup implements GroupService {
   ): void {
     const { disk } = this.#parts;
     const entry = membersIn(found).get(identity.number) as MemberEntry;
-    const records = aloneWith(found, identity.number, entry);
+    const records = forceSingleMember(found, identity.number, entry);
     const kept: Done<void> = (outcome) => {
-      if (outcome.ok) this.#begin(identity, records, storage);
-      else this.#broke(outcome.error);
+      if (outcome.ok) this.#startMember(identity, records, storage);
+      else this.#onDiskFailure(outcome.error);
       done(outcome);
     };
     storage.begin(records, (begun) => {
@@ -479,7 +479,7 @@ export class ServedGroup implements GroupService {
     log.warn({ group: name }, `group ${name} has continued without this member: add it again with barista group add`);
     this.#identity = null;
     this.#isLeaving = true;
-    this.#cancelTry();
+    this.#cancelRetry();
     this.#fault = null;
     this.#host?.stop();
     this.#host = null;
@@ -508,7 +508,7 @@ export class ServedGroup implements GroupService {
   /** Calls `answer`, or fails if this replica is not a member. */
   #withHost<T>(done: Done<T>, answer: (host: GroupHost) => void): void {
     if (this.#host !== null) return answer(this.#host);
-    const message = `group ${this.#parts.name} ${UNFOUNDED}`;
+    const message = `group ${this.#parts.name} ${NOT_INITIALIZED}`;
     const advice =
       this.#dormant === null
         ? 'Initialize it once with all its replicas: client.initGroup(), or barista group init --at HOST:PORT,HOST:PORT.'
@@ -524,18 +524,18 @@ export class ServedGroup implements GroupService {
     });
   }
 
-  agree({ budgetMs, ...command }: AgreeRequest, done: Done<Answer>, principal?: Principal): void {
+  agree({ budgetMs, ...command }: ProposeRequest, done: Done<Answer>, principal?: Principal): void {
     const admitted = admit(command);
     if (!admitted.ok) return done(admitted);
     this.#withHost(done, (host) => {
       const error = reservedError(command, principal, () => host.nodes('keys').get(RECORD_KEY)?.value);
-      if (error === null) host.agree(admitted.value, budgetMs, done);
+      if (error === null) host.propose(admitted.value, budgetMs, done);
       else done(fail(error));
     });
   }
 
   keepSession({ client, budgetMs }: { readonly client: string; readonly budgetMs: number }, done: Done<void>): void {
-    this.#withHost(done, (host) => host.keep(client, budgetMs, done));
+    this.#withHost(done, (host) => host.keepSession(client, budgetMs, done));
   }
 
   readNode(request: NodeRequest, done: Done<NodeReply>): void {
@@ -571,7 +571,7 @@ export class ServedGroup implements GroupService {
 
   groupState(_: undefined, done: Done<GroupStatus>): void {
     const host = this.#host;
-    const silences = host?.silences;
+    const silences = host?.idleTimes;
     const postgres = this.#parts.postgres?.() ?? null;
     const copying = this.#parts.databases?.copying ?? [];
     const order = this.#identity === null ? this.#parts.order : (this.#identity.order ?? 'raft');
@@ -608,7 +608,7 @@ export class ServedGroup implements GroupService {
 
   changeMembers(members: readonly GroupMember[], done: Done<number>): void {
     this.#withHost(done, (host) => {
-      const index = host.change(this.#peers.addresses.toLog(members, host.members));
+      const index = host.proposeMembers(this.#peers.addresses.toLog(members, host.members));
       if (index !== null) return done(succeed(index));
       const message = host.isLeader
         ? 'another membership change is in progress'
@@ -627,7 +627,7 @@ export class ServedGroup implements GroupService {
         const advice = 'Choose a voter: barista group status lists them.';
         return done(fail(new BaristaError('ERR_GROUP', `member ${to} cannot lead`, { advice })));
       }
-      host.handOver(to);
+      host.transferLeadership(to);
       done(succeed(undefined));
     });
   }
@@ -638,11 +638,11 @@ export class ServedGroup implements GroupService {
     done(fail(new BaristaError('ERR_GROUP', 'this replica runs no PostgreSQL', { advice: 'Ask another member.' })));
   }
 
-  tell(request: TellRequest, done: Done<TellReply>, principal: Principal = ANYBODY): void {
+  tell(request: RaftRequest, done: Done<RaftReply>, principal: Principal = ANYBODY): void {
     const { id, sender, receiver } = request;
     const identity = this.#identity;
     const member = this.#host?.members.get(sender);
-    if (member !== undefined && this.#peers.isApartFrom(member)) return done(fail(apart()));
+    if (member !== undefined && this.#peers.isUnlinked(member)) return done(fail(unlinkedError()));
     if (principal.kind === 'replica' && member !== undefined) {
       const { replica } = this.#peers.addresses.resolve(member);
       if (replica !== givenNameOf(principal.id as ReplicaId)) {
@@ -663,7 +663,7 @@ export class ServedGroup implements GroupService {
   }
 
   confirm(_: undefined, done: Done<number>): void {
-    this.#withHost(done, (host) => host.confirm(TELL_MS, done));
+    this.#withHost(done, (host) => host.confirm(RAFT_CALL_MS, done));
   }
 
   sql(request: SqlRequest, done: Done<SqlReply>): void {
@@ -675,7 +675,7 @@ export class ServedGroup implements GroupService {
     );
   }
 
-  copySql(request: SqlCopyRequest, done: Done<SqlCopyPiece>): void {
+  copySql(request: SqlCopyRequest, done: Done<SqlCopyChunk>): void {
     this.#withDatabases(done, (databases, answered) => databases.copySql(request, answered));
   }
 

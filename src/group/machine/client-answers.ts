@@ -10,7 +10,7 @@ const GAP_MAX = 64;
  * One client's cached results, by client time, for deduplicating retries. Each request adds and removes one: a `Map`
  * would allocate for that, and would iterate over its deleted slots.
  */
-export class ClientAnswers<Answer> {
+export class ResultCache<Answer> {
   readonly #answers = new RingMap<Answer>(SLOTS_MIN);
   /** A lower bound of the cached client times. */
   #first = 0;

@@ -1,5 +1,5 @@
 import { ByteReader, ByteWriter } from '../../base/byte-codec.js';
-import { ClientAnswers } from './client-answers.js';
+import { ResultCache } from './client-answers.js';
 import {
   type ClientCommand,
   decodeCommand,
@@ -54,7 +54,7 @@ export interface IndexedEvent extends NodeEvent {
 
 interface Client {
   /** Results that the client may not have received yet. */
-  readonly answers: ClientAnswers<Answer>;
+  readonly answers: ResultCache<Answer>;
   /** The results up to this client time have been evicted. */
   answered: number;
 }
@@ -66,7 +66,7 @@ export interface OpenSession {
 }
 
 /** The most nodes that are encoded in one step of a snapshot. */
-const NODES_A_STEP = 2_000;
+const NODES_PER_STEP = 2_000;
 
 const DONE: Changed = { kind: 'changed', nodes: [] };
 const FORGOTTEN: Changed = { kind: 'fault', fault: 'forgotten', at: 0, version: 0 };
@@ -81,7 +81,7 @@ export class GroupState {
   /** Least recently active first. */
   #clients = new Map<string, Client>();
   /** The most recently active client. */
-  #heardLast = '';
+  #lastClient = '';
   /** The open sessions, by client. */
   #sessions = new Map<string, OpenSession>();
   /** Change it only by `apply`. */
@@ -149,15 +149,15 @@ export class GroupState {
     if (action.kind === 'end') {
       // A leader names the entry that opened the expired session, because the client may have reopened it since.
       const isOther = clientTime === 0 && answered > 0 && this.#sessions.get(client)?.opened !== answered;
-      return { index, result: DONE, events: isOther ? [] : this.#end(client, index) };
+      return { index, result: DONE, events: isOther ? [] : this.#closeSession(client, index) };
     }
-    const known = this.#heard(client);
+    const known = this.#touchClient(client);
     known.answers.forgetBelow(answered, this.#release);
     known.answered = Math.max(known.answered, answered - 1);
     const before = known.answers.get(clientTime);
     if (before !== undefined) return { ...before, events: [] };
     if (clientTime <= known.answered) return { index, result: FORGOTTEN, events: [] };
-    const { result, events } = this.#carryOut(command, index);
+    const { result, events } = this.#execute(command, index);
     known.answers.add(clientTime, { index, result });
     this.#answerBytes += bytesOf(result);
     if (known.answers.size > ANSWERS_MAX) this.#forgetFirst(known);
@@ -215,13 +215,13 @@ export class GroupState {
     this.#setVersion(version);
     this.#answerBytes = 0;
     this.#sessions = new Map();
-    this.#heardLast = '';
+    this.#lastClient = '';
     this.#clients = new Map(
       readList(reader, () => {
         const [name, timeout] = [reader.newText(), reader.number()];
         if (timeout > 0) this.#sessions.set(name, { timeoutMs: timeout - 1, opened: reader.number() });
         const answered = reader.number();
-        const answers = new ClientAnswers<Answer>();
+        const answers = new ResultCache<Answer>();
         for (let left = reader.number(); left > 0; left--) {
           const [clientTime, index] = [reader.number(), reader.number()];
           const result = readChanged(reader);
@@ -234,7 +234,7 @@ export class GroupState {
     this.sql.restore(reader);
   }
 
-  #carryOut(
+  #execute(
     { client, action }: ClientCommand,
     index: number,
   ): { readonly result: Changed; readonly events: readonly IndexedEvent[] } {
@@ -254,7 +254,7 @@ export class GroupState {
     return DONE;
   }
 
-  #end(client: string, index: number): readonly IndexedEvent[] {
+  #closeSession(client: string, index: number): readonly IndexedEvent[] {
     if (this.#sessions.delete(client)) this.#onSession(client);
     return indexed(this.#spaces.tree.end(client), 'tree', index);
   }
@@ -290,11 +290,11 @@ export class GroupState {
     }
   }
 
-  #heard(name: string): Client {
+  #touchClient(name: string): Client {
     const known = this.#clients.get(name);
-    if (known !== undefined && name === this.#heardLast) return known;
-    this.#heardLast = name;
-    const client = known ?? { answers: new ClientAnswers<Answer>(), answered: 0 };
+    if (known !== undefined && name === this.#lastClient) return known;
+    this.#lastClient = name;
+    const client = known ?? { answers: new ResultCache<Answer>(), answered: 0 };
     this.#clients.delete(name);
     this.#clients.set(name, client);
     if (this.#clients.size <= CLIENTS_MAX) return client;
@@ -349,7 +349,7 @@ function* encodeAll(
     writer.number(paths.length);
     for (const [at, path] of paths.entries()) {
       writeNode(writer, path, nodes[at] as Node, version);
-      if (at % NODES_A_STEP === NODES_A_STEP - 1) yield;
+      if (at % NODES_PER_STEP === NODES_PER_STEP - 1) yield;
     }
   }
   writer.raw(clients);

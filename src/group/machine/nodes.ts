@@ -185,7 +185,7 @@ export class Nodes {
     const nodes: { path: string; version: number }[] = [];
     for (const [at, change] of changes.entries()) {
       try {
-        nodes.push(this.#make(change, session, index, now));
+        nodes.push(this.#applyChange(change, session, index, now));
       } catch (thrown) {
         if (!(thrown instanceof Fault)) throw thrown;
         for (const [path, node] of [...this.#before].reverse()) this.#write(path, node);
@@ -219,16 +219,21 @@ export class Nodes {
     return events;
   }
 
-  #make(change: NodeChange, session: string | null, index: number, now: number): { path: string; version: number } {
+  #applyChange(
+    change: NodeChange,
+    session: string | null,
+    index: number,
+    now: number,
+  ): { path: string; version: number } {
     const { path } = change;
-    const there = this.#nodes.get(path) ?? null;
-    const version = there?.version ?? 0;
+    const existing = this.#nodes.get(path) ?? null;
+    const version = existing?.version ?? 0;
     switch (change.kind) {
       case 'create':
         return this.#create(change, session, index);
       case 'put': {
         if (change.version !== null && change.version !== version) throw new Fault('version', version);
-        if (there !== null) this.#put(path, updated(there, change.value, index));
+        if (existing !== null) this.#put(path, updated(existing, change.value, index));
         else this.#create({ ...change, kind: 'create', isEphemeral: false, isNumbered: false }, session, index);
         if (change.ttlMs !== undefined && !this.#isTree) {
           const expires = Math.min(now + change.ttlMs, Number.MAX_SAFE_INTEGER);
@@ -237,12 +242,12 @@ export class Nodes {
         return { path, version: version + 1 };
       }
       case 'set':
-        if (there === null) throw new Fault('absent', 0);
+        if (existing === null) throw new Fault('absent', 0);
         if (change.version !== null && change.version !== version) throw new Fault('version', version);
-        this.#put(path, updated(there, change.value, index));
+        this.#put(path, updated(existing, change.value, index));
         return { path, version: version + 1 };
       case 'remove':
-        if (there === null) throw new Fault('absent', 0);
+        if (existing === null) throw new Fault('absent', 0);
         if (change.version !== null && change.version !== version) throw new Fault('version', version);
         if (this.#isTree && (path === '/' || this.names(path).next().done !== true))
           throw new Fault('has children', version);
@@ -264,17 +269,17 @@ export class Nodes {
     let { path } = change;
     if (this.#isTree) {
       if (wrongPath(isNumbered ? `${path}0` : path) !== null) throw new Fault('no parent', 0);
-      const above = parentOf(isNumbered ? `${path}0` : path);
-      const parent = this.#nodes.get(above);
+      const parentPath = parentOf(isNumbered ? `${path}0` : path);
+      const parent = this.#nodes.get(parentPath);
       if (parent === undefined) throw new Fault('no parent', 0);
       if (parent.session !== null) throw new Fault('parent is ephemeral', parent.version);
       if (isNumbered) {
         path += String(parent.numbered).padStart(NUMBER_DIGITS, '0');
-        this.#put(above, { ...parent, numbered: parent.numbered + 1 });
+        this.#put(parentPath, { ...parent, numbered: parent.numbered + 1 });
       }
     }
-    const there = this.#nodes.get(path);
-    if (there !== undefined) throw new Fault('exists', there.version);
+    const existing = this.#nodes.get(path);
+    if (existing !== undefined) throw new Fault('exists', existing.version);
     if (this.#nodes.size >= this.countMax) throw new Fault('full', 0);
     const owner = isEphemeral ? session : null;
     this.#put(path, { value, version: 1, created: index, changed: index, session: owner, numbered: 0 });

@@ -27,22 +27,22 @@ export function splitSql(text: string): readonly SqlPart[] {
 
 /** Yields the same statements one at a time. */
 export function* statementsOf(text: string): Generator<SqlPart, undefined> {
-  for (let from = beginningBehind(text, 0); from < text.length; ) {
+  for (let from = nextStatementStart(text, 0); from < text.length; ) {
     const end = endOfStatement(text, from);
     yield { text: text.slice(from, end ?? undefined), offset: from, isComplete: end !== null };
     if (end === null) break;
-    from = beginningBehind(text, end);
+    from = nextStatementStart(text, end);
   }
   return undefined;
 }
 
 /** Returns the first word of a script's first statement in upper case; empty if it does not start with a word. */
 export function firstWordOf(text: string): string {
-  return wordAt(text, beginningBehind(text, 0)).name;
+  return wordAt(text, nextStatementStart(text, 0)).name;
 }
 
 /** The offset of the next statement, after whitespace, comments and empty statements. */
-function beginningBehind(text: string, from: number): number {
+function nextStatementStart(text: string, from: number): number {
   let at = pastBlank(text, from);
   while (text[at] === ';') at = pastBlank(text, at + 1);
   return at;

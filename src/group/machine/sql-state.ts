@@ -1,15 +1,15 @@
 import type { ByteReader, ByteWriter } from '../../base/byte-codec.js';
-import { ClientAnswers } from './client-answers.js';
+import { ResultCache } from './client-answers.js';
 import { readList } from './group-codec.js';
 import type { SqlCommit, SqlOutcome } from './sql-commit.js';
 
 /** The most bytes of cached results. The least recently active client is evicted first. */
-const REMEMBERED_BYTES_MAX = 32 * 1024 * 1024;
+const CACHED_BYTES_MAX = 32 * 1024 * 1024;
 /** The approximate memory overhead of a result, and of a client. */
 const ENTRY_BYTES = 200;
 
 /** A cached result, with the index of the log entry that executed the request. */
-export interface SqlRemembered {
+export interface CachedSqlResult {
   readonly index: number;
   /** Encoded by `encodeAnswer`; null if it was too large to cache. */
   readonly answer: Uint8Array | null;
@@ -17,7 +17,7 @@ export interface SqlRemembered {
 
 interface Client {
   /** Results that the client may not have received yet. */
-  readonly answers: ClientAnswers<SqlRemembered>;
+  readonly answers: ResultCache<CachedSqlResult>;
   /** The results below this client time have been evicted. */
   answered: number;
 }
@@ -32,7 +32,7 @@ export class SqlState {
   /** Least recently active first. */
   #clients = new Map<string, Client>();
   /** The most recently active client. */
-  #heardLast = '';
+  #lastClient = '';
   #bytes = 0;
 
   databases(): ReadonlyMap<string, number> {
@@ -40,7 +40,7 @@ export class SqlState {
   }
 
   /** The cached result of a request; undefined if it was not executed, `forgotten` if that is no longer known. */
-  answerTo(client: string, clientTime: number): SqlRemembered | 'forgotten' | undefined {
+  answerTo(client: string, clientTime: number): CachedSqlResult | 'forgotten' | undefined {
     const known = this.#clients.get(client);
     const remembered = known?.answers.get(clientTime);
     return remembered ?? (known !== undefined && clientTime < known.answered ? 'forgotten' : undefined);
@@ -75,11 +75,11 @@ export class SqlState {
   restore(reader: ByteReader): void {
     this.#databases = new Map(readList(reader, () => [reader.newText(), reader.number()] as const));
     this.#bytes = 0;
-    this.#heardLast = '';
+    this.#lastClient = '';
     this.#clients = new Map(
       readList(reader, () => {
         const [name, answered] = [reader.newText(), reader.number()];
-        const answers = new ClientAnswers<SqlRemembered>();
+        const answers = new ResultCache<CachedSqlResult>();
         this.#bytes += ENTRY_BYTES;
         for (let left = reader.number(); left > 0; left--) {
           const [clientTime, index, isKept] = [reader.number(), reader.number(), reader.number()];
@@ -93,7 +93,7 @@ export class SqlState {
   }
 
   #remember(index: number, { client: name, clientTime, answered, answer }: SqlOutcome): void {
-    const client = this.#heard(name);
+    const client = this.#touchClient(name);
     client.answers.forgetBelow(answered, (forgotten) => {
       this.#bytes -= bytesOf(forgotten);
     });
@@ -102,14 +102,14 @@ export class SqlState {
     const remembered = { index, answer };
     client.answers.add(clientTime, remembered);
     this.#bytes += bytesOf(remembered);
-    while (this.#bytes > REMEMBERED_BYTES_MAX && this.#clients.size > 1) this.#forgetOldest();
+    while (this.#bytes > CACHED_BYTES_MAX && this.#clients.size > 1) this.#forgetOldest();
   }
 
-  #heard(name: string): Client {
+  #touchClient(name: string): Client {
     const known = this.#clients.get(name);
-    if (known !== undefined && name === this.#heardLast) return known;
-    this.#heardLast = name;
-    const client = known ?? { answers: new ClientAnswers<SqlRemembered>(), answered: 0 };
+    if (known !== undefined && name === this.#lastClient) return known;
+    this.#lastClient = name;
+    const client = known ?? { answers: new ResultCache<CachedSqlResult>(), answered: 0 };
     if (!this.#clients.delete(name)) this.#bytes += ENTRY_BYTES;
     this.#clients.set(name, client);
     return client;
@@ -125,6 +125,6 @@ export class SqlState {
   }
 }
 
-function bytesOf({ answer }: SqlRemembered): number {
+function bytesOf({ answer }: CachedSqlResult): number {
   return ENTRY_BYTES + (answer?.length ?? 0);
 }

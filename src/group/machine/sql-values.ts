@@ -154,7 +154,7 @@ export function encodeAnswer(
     writer.stop();
   }
   writer.field(WireType.list, 2);
-  const place = writer.list(WireType.list, 0);
+  const countOffset = writer.list(WireType.list, 0);
   let count = 0;
   for (const row of rows) {
     writer.list(WireType.struct, row.length);
@@ -162,7 +162,7 @@ export function encodeAnswer(
     count += 1;
     if (writer.length > bytesMax) return null;
   }
-  writer.setCount(place, count);
+  writer.setCount(countOffset, count);
   const { changes, lastInsertRowid } = counts();
   writer.field(WireType.i64, 3);
   writer.i64(BigInt(changes));
@@ -173,7 +173,7 @@ export function encodeAnswer(
 }
 
 /** Encodes a result in chunks of whole rows. A chunk ends once it reaches `chunkBytes`. */
-export function* encodePieces(
+export function* encodeChunks(
   columns: readonly SqlColumn[],
   rows: Iterator<readonly SqlValue[]>,
   counts: () => SqlCounts,

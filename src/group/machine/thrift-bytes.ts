@@ -36,7 +36,7 @@ export class ThriftWriter {
   }
 
   field(type: number, id: number): void {
-    this.#room(3);
+    this.#reserve(3);
     this.#bytes[this.#at] = type;
     this.#bytes[this.#at + 1] = 0;
     this.#bytes[this.#at + 2] = id;
@@ -44,37 +44,37 @@ export class ThriftWriter {
   }
 
   stop(): void {
-    this.#room(1);
+    this.#reserve(1);
     this.#bytes[this.#at++] = STOP;
   }
 
   /** Starts a list. Returns the offset for `setCount`. */
   list(type: number, count: number): number {
-    this.#room(5);
+    this.#reserve(5);
     this.#bytes[this.#at] = type;
     this.#view.setInt32(this.#at + 1, count);
     this.#at += 5;
     return this.#at - 4;
   }
 
-  setCount(place: number, count: number): void {
-    this.#view.setInt32(place, count);
+  setCount(offset: number, count: number): void {
+    this.#view.setInt32(offset, count);
   }
 
   i32(value: number): void {
-    this.#room(4);
+    this.#reserve(4);
     this.#view.setInt32(this.#at, value);
     this.#at += 4;
   }
 
   i64(value: bigint): void {
-    this.#room(8);
+    this.#reserve(8);
     this.#view.setBigInt64(this.#at, value);
     this.#at += 8;
   }
 
   double(value: number): void {
-    this.#room(8);
+    this.#reserve(8);
     this.#view.setFloat64(this.#at, value);
     this.#at += 8;
   }
@@ -82,7 +82,7 @@ export class ThriftWriter {
   text(text: string): void {
     const { length } = text;
     if (length <= SHORT) {
-      this.#room(4 + length);
+      this.#reserve(4 + length);
       const start = this.#at + 4;
       let at = 0;
       for (; at < length; at++) {
@@ -100,13 +100,13 @@ export class ThriftWriter {
   }
 
   bytes(bytes: Uint8Array): void {
-    this.#room(4 + bytes.length);
+    this.#reserve(4 + bytes.length);
     this.#view.setInt32(this.#at, bytes.length);
     this.#bytes.set(bytes, this.#at + 4);
     this.#at += 4 + bytes.length;
   }
 
-  #room(bytes: number): void {
+  #reserve(bytes: number): void {
     if (this.#at + bytes <= this.#bytes.length) return;
     const before = this.#bytes.subarray(0, this.#at);
     this.#allocate(Math.max(2 * this.#bytes.length, this.#at + bytes));

@@ -9,7 +9,7 @@ import type { SecureDialer } from '../../net/secure-dialer.js';
 import type { BackupChunk, BackupRequest } from '../host/calls.js';
 import type { Group } from './failover/ports.js';
 import type { PostgresMember } from './member.js';
-import { reach, reachSocket } from './proxy/way-to-primary.js';
+import { connectToPrimary, connectToSocket } from './proxy/way-to-primary.js';
 import { receiveBackup, TablespaceError } from './server/base-backup.js';
 import { CANNOT_CONNECT_NOW, OWN_ROLE, RESPONSE_MS, sessionOptions } from './server/control-connection.js';
 
@@ -68,7 +68,7 @@ export class PostgresBackups {
     const { member, version } = this.#parts;
     this.#starting += 1;
     const primary = await this.#reachPrimary().finally(() => this.#starting--);
-    const socket = primary ?? (member.server.role === null ? null : await reachSocket(member.socket));
+    const socket = primary ?? (member.server.role === null ? null : await connectToSocket(member.socket));
     if (socket === null) return omitted('it has no primary, and does not run at this member');
     // A client must not continue its copy with another one after a restart of this process.
     const copy = randomInt(1, 2 ** 47);
@@ -95,7 +95,9 @@ export class PostgresBackups {
       );
       if (!isCurrent || group.read()?.epoch !== member.epoch) continue;
       const { isPrimary, primary } = member;
-      const socket = await (isPrimary ? reachSocket(member.socket) : primary && reach(primary, 'wal', secure));
+      const socket = await (isPrimary
+        ? connectToSocket(member.socket)
+        : primary && connectToPrimary(primary, 'wal', secure));
       if (socket !== null) return socket;
     }
     return null;
@@ -111,7 +113,7 @@ class BaseBackup {
   readonly #isConfirmed: boolean;
   readonly #onClose: () => void;
   readonly #archive = new PassThrough({ highWaterMark: 256 * 1024 }).on('error', () => undefined);
-  readonly #pieces: AsyncIterator<Buffer> = this.#archive[Symbol.asyncIterator]();
+  readonly #buffers: AsyncIterator<Buffer> = this.#archive[Symbol.asyncIterator]();
   #last: { readonly offset: number; readonly chunk: Promise<BackupChunk> } | null = null;
   /** The offset of the next chunk; null while one is being read, and after the last. */
   #next: number | null = 0;
@@ -170,7 +172,7 @@ class BaseBackup {
     const pieces: Buffer[] = [];
     try {
       for (let size = 0; size < CHUNK_BYTES && !this.isComplete; ) {
-        const piece = await this.#pieces.next();
+        const piece = await this.#buffers.next();
         if (piece.done === true) this.isComplete = true;
         else {
           pieces.push(piece.value);

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 
 /** A member that neither answers nor sends for this many milliseconds loses its connections, and the locks that they hold. */
-const SILENCE_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 
 /** The group, as far as the primary needs it to watch the other members. */
 export interface Peers {
@@ -51,7 +51,7 @@ export class MemberConnections {
     this.#peers.ping(number, (isAlive) => {
       peer.isPinging = false;
       if (isAlive) peer.heardAt = performance.now();
-      else if (askedAt > peer.heardAt + SILENCE_MS) this.#drop(number, peer);
+      else if (askedAt > peer.heardAt + TIMEOUT_MS) this.#drop(number, peer);
     });
   }
 

@@ -8,7 +8,7 @@ import type { GateState } from './failover/term.js';
 import type { Peers } from './member-connections.js';
 import type { MemberGroup } from './member-group.js';
 import type { DirectOptions } from './proxy/direct-port.js';
-import type { Inside } from './proxy/door.js';
+import type { ProxyBackend } from './proxy/door.js';
 import type { Primary } from './proxy/way-to-primary.js';
 import { LocalServer } from './server/local-server.js';
 import type { Workspace } from './server/workspace.js';
@@ -27,7 +27,7 @@ export interface MemberParts {
 }
 
 /** Runs the failover state machine of this replica on real time, and shows its state to the proxy. */
-export class PostgresMember implements Inside {
+export class PostgresMember implements ProxyBackend {
   readonly server: LocalServer;
   readonly #parts: MemberParts;
   #agent: Agent | null = null;

@@ -8,7 +8,7 @@ import { PostgresBackups } from './backups.js';
 import type { MemberState } from './failover/ports.js';
 import { PostgresMember } from './member.js';
 import { MemberGroup, type MemberGroupParts } from './member-group.js';
-import { Door, type DoorSecurity } from './proxy/door.js';
+import { PostgresProxy, type ProxySecurity } from './proxy/door.js';
 import { PostgresControl } from './server/control.js';
 import { type CertificatePaths, HostCertificate } from './server/host-certificate.js';
 import { findInstallation } from './server/installation.js';
@@ -27,7 +27,7 @@ export interface PostgresOptions {
   readonly dataDir: string | null;
 }
 
-interface PostgresParts extends DoorSecurity, MemberGroupParts {
+interface PostgresParts extends ProxySecurity, MemberGroupParts {
   readonly log: Log;
 }
 
@@ -60,20 +60,20 @@ export async function startPostgres(
     direct,
     secure,
     log,
-    endSessions: () => door.endSessions(),
+    endSessions: () => proxy.endSessions(),
   });
-  const door: Door = new Door(member, { secure, access, certificate }, log);
+  const proxy: PostgresProxy = new PostgresProxy(member, { secure, access, certificate }, log);
   const backups = new PostgresBackups({ member, group, secure, version: workspace.installation.version });
   const close = async (): Promise<void> => {
     backups.close();
     await member.stop();
-    door.close();
+    proxy.close();
     group.close();
     workspace.close();
   };
   try {
     await member.server.open();
-    const address = await door.listen(listen);
+    const address = await proxy.listen(listen);
     member.start(address.port);
     assert(member.agent !== null, 'a started member has an agent');
     const commands = new PostgresControl(group, member.agent, log);

@@ -1,13 +1,13 @@
 import type { ByteReader, ByteWriter } from '../../base/byte-codec.js';
-import type { Entry, MemberEntry, Members, Part } from './entry.js';
+import type { Entry, MemberEntry, MemberRole, Members } from './entry.js';
 
-const PARTS: readonly Part[] = ['voter', 'witness', 'learner'];
+const ROLES: readonly MemberRole[] = ['voter', 'witness', 'learner'];
 
 export function writeMembers(writer: ByteWriter, members: Members): void {
   writer.number(members.size);
   for (const [number, { part, name }] of members) {
     writer.number(number);
-    writer.number(PARTS.indexOf(part));
+    writer.number(ROLES.indexOf(part));
     writer.text(name);
   }
 }
@@ -15,7 +15,7 @@ export function writeMembers(writer: ByteWriter, members: Members): void {
 export function readMembers(reader: ByteReader): Members {
   const members = new Map<number, MemberEntry>();
   for (let left = reader.number(); left > 0; left--) {
-    const [number, part] = [reader.number(), PARTS[reader.number()]];
+    const [number, part] = [reader.number(), ROLES[reader.number()]];
     if (part === undefined) throw new RangeError('unknown member role');
     members.set(number, { part, name: reader.newText() });
   }

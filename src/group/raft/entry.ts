@@ -12,10 +12,10 @@ export type MemberNumber = number;
  *   machines.
  * - A `learner` stores the data, and does not count towards a quorum.
  */
-export type Part = 'voter' | 'witness' | 'learner';
+export type MemberRole = 'voter' | 'witness' | 'learner';
 
 export interface MemberEntry {
-  readonly part: Part;
+  readonly part: MemberRole;
   /** The member's address, opaque to Raft. It is in the log because members need it to elect a leader. */
   readonly name: string;
 }
@@ -24,7 +24,7 @@ export interface MemberEntry {
 export type Members = ReadonlyMap<MemberNumber, MemberEntry>;
 
 /** The role of a member; null if there is no such member. */
-export function partOf(members: Members, number: MemberNumber): Part | null {
+export function roleOf(members: Members, number: MemberNumber): MemberRole | null {
   return members.get(number)?.part ?? null;
 }
 

@@ -1,10 +1,10 @@
 import { isSamePosition, type MemberNumber, type Members, type SnapshotHead } from './entry.js';
-import type { Appended, PieceTaken } from './message.js';
+import type { AppendResponse, SnapshotChunkResponse } from './message.js';
 
 /** A follower with this many unacknowledged read rounds is skipped in the next one. */
 const ROUNDS_MAX = 8;
 
-interface Follower {
+interface Progress {
   /** Raft's matchIndex: the highest index known to be replicated on the follower. */
   match: number;
   /** Raft's nextIndex: the next entry to send. */
@@ -28,14 +28,14 @@ interface Follower {
 /** The leader's view of each follower's replication progress. */
 export class Followers {
   readonly #messagesMax: number;
-  readonly #followers = new Map<MemberNumber, Follower>();
+  readonly #followers = new Map<MemberNumber, Progress>();
 
   constructor(messagesMax: number) {
     this.#messagesMax = messagesMax;
   }
 
   /** Tracks exactly these members, except `self`. New ones are probed starting at the index `last`. */
-  follow(members: Members, self: MemberNumber, last: number, now: number): void {
+  track(members: Members, self: MemberNumber, last: number, now: number): void {
     for (const number of this.#followers.keys()) if (!members.has(number)) this.#followers.delete(number);
     for (const number of members.keys()) {
       if (number === self || this.#followers.has(number)) continue;
@@ -63,12 +63,12 @@ export class Followers {
     return this.#followers.get(number)?.round ?? 0;
   }
 
-  isHeard(number: MemberNumber, since: number): boolean {
+  isActiveSince(number: MemberNumber, since: number): boolean {
     return (this.#followers.get(number)?.lastHeardAt ?? Number.NEGATIVE_INFINITY) > since;
   }
 
   /** Records that a follower is alive. */
-  hear(number: MemberNumber, now: number): void {
+  markActive(number: MemberNumber, now: number): void {
     const follower = this.#followers.get(number);
     if (follower !== undefined) follower.lastHeardAt = now;
   }
@@ -83,51 +83,55 @@ export class Followers {
   }
 
   /** True if the follower's window has room for another message with entries. */
-  mayBring(number: MemberNumber): boolean {
+  maySend(number: MemberNumber): boolean {
     const { isProbing, inFlight } = this.#of(number);
     return inFlight.length < (isProbing ? 1 : this.#messagesMax);
   }
 
-  brought(number: MemberNumber, upTo: number): void {
+  sentEntries(number: MemberNumber, upTo: number): void {
     const follower = this.#of(number);
     follower.inFlight.push(upTo);
     if (!follower.isProbing) follower.next = upTo + 1;
   }
 
   /**
-   * The followers that have been sent the entry at `agreed`, but not that commit index. Unless `isDue`, only those that
+   * The followers that have been sent the entry at `commitIndex`, but not that commit index. Unless `isDue`, only those that
    * wait for it.
    */
-  toTell(agreed: number, isDue: boolean): readonly MemberNumber[] {
+  needingCommitIndex(commitIndex: number, isDue: boolean): readonly MemberNumber[] {
     const due: MemberNumber[] = [];
     for (const [number, { sentCommitIndex, next, isWaiting }] of this.#followers) {
-      if (sentCommitIndex < agreed && next > agreed && (isWaiting || isDue)) due.push(number);
+      if (sentCommitIndex < commitIndex && next > commitIndex && (isWaiting || isDue)) due.push(number);
     }
     return due;
   }
 
-  markCommitSent(number: MemberNumber, agreed: number): void {
-    this.#of(number).sentCommitIndex = agreed;
+  markCommitSent(number: MemberNumber, commitIndex: number): void {
+    this.#of(number).sentCommitIndex = commitIndex;
   }
 
-  asked(number: MemberNumber, round: number): void {
+  markRoundSent(number: MemberNumber, round: number): void {
     this.#of(number).sentRound = round;
   }
 
   /** The followers that keep up with the read rounds. Over a slow link more rounds would queue up. */
-  prompt(): readonly MemberNumber[] {
+  responsive(): readonly MemberNumber[] {
     return [...this.#followers].flatMap(([number, { sentRound, round }]) =>
       sentRound - round < ROUNDS_MAX ? [number] : [],
     );
   }
 
-  waits(number: MemberNumber): void {
+  markWaiting(number: MemberNumber): void {
     const follower = this.#followers.get(number);
     if (follower !== undefined) follower.isWaiting = true;
   }
 
   /** Processes an append response. Returns false if it is stale. */
-  answered(number: MemberNumber, { isAccepted, index, before, round, isWaiting }: Appended, now: number): boolean {
+  handleAppendResponse(
+    number: MemberNumber,
+    { isAccepted, index, before, round, isWaiting }: AppendResponse,
+    now: number,
+  ): boolean {
     const follower = this.#followers.get(number);
     if (follower === undefined) return false;
     follower.lastHeardAt = now;
@@ -148,14 +152,14 @@ export class Followers {
     return true;
   }
 
-  #probe(follower: Follower, next: number): void {
+  #probe(follower: Progress, next: number): void {
     follower.next = Math.max(next, follower.match + 1);
     follower.isProbing = true;
     follower.inFlight = [];
   }
 
   /** The offset of the next snapshot chunk to send; null if one that was sent after `lostAt` is in flight. */
-  offsetOf(number: MemberNumber, head: SnapshotHead, now: number, lostAt: number): number | null {
+  nextChunkOffset(number: MemberNumber, head: SnapshotHead, now: number, lostAt: number): number | null {
     const follower = this.#of(number);
     if (follower.snapshot === null || !isSamePosition(follower.snapshot.head, head)) {
       follower.snapshot = { head, offset: 0, sentAt: Number.NEGATIVE_INFINITY };
@@ -166,12 +170,12 @@ export class Followers {
   }
 
   /** True if a follower that has been active after `since` is receiving a snapshot. */
-  isBringing(since: number): boolean {
+  isSendingSnapshot(since: number): boolean {
     return [...this.#followers.values()].some(({ snapshot, lastHeardAt }) => snapshot !== null && lastHeardAt > since);
   }
 
   /** Processes the response to a snapshot chunk. Returns true if there is more to send. */
-  tookPiece(number: MemberNumber, { index, offset }: PieceTaken, now: number): boolean {
+  handleChunkResponse(number: MemberNumber, { index, offset }: SnapshotChunkResponse, now: number): boolean {
     const follower = this.#followers.get(number);
     if (follower === undefined) return false;
     follower.lastHeardAt = now;
@@ -189,7 +193,7 @@ export class Followers {
     return true;
   }
 
-  #of(number: MemberNumber): Follower {
+  #of(number: MemberNumber): Progress {
     const follower = this.#followers.get(number);
     if (follower === undefined) throw new RangeError(`member ${number} is not a tracked follower`);
     return follower;

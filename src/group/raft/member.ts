@@ -7,13 +7,23 @@ import {
   type MemberNumber,
   type Members,
   type Position,
-  partOf,
+  roleOf,
   type SnapshotHead,
 } from './entry.js';
 import { EntryLog } from './entry-log.js';
 import { Followers } from './followers.js';
-import type { Append, Appended, Ask, Envelope, Fetch, Message, Piece, Support, Tail } from './message.js';
-import type { Order } from './order.js';
+import type {
+  Append,
+  AppendResponse,
+  Envelope,
+  Fetch,
+  FetchResponse,
+  Message,
+  SnapshotChunk,
+  VoteRequest,
+  VoteResponse,
+} from './message.js';
+import type { ElectionPolicy } from './order.js';
 
 /*
  * The Raft state machine of one member. Like etcd/raft it has no clock, network or disk: each method is one step, and
@@ -22,9 +32,9 @@ import type { Order } from './order.js';
  * 1. Step: call `receive`, `tick`, `propose`, `read` and the others one at a time, passing the current time.
  * 2. After one or more steps, call `take`. Process batches in order.
  * 3. Send the messages in `send` immediately.
- * 4. Persist: write `state`, truncate the log at `truncateFrom`, append `entries`, store `pieces`, and flush.
- * 5. Then send `answers`, and call `persisted` with the number of the batch.
- * 6. Apply `agreed` to the state machine in order, and serve `reads` once their index is applied.
+ * 4. Persist: write `state`, truncate the log at `truncateFrom`, append `entries`, store `chunks`, and flush.
+ * 5. Then send `responses`, and call `persisted` with the number of the batch.
+ * 6. Apply `committed` to the state machine in order, and serve `reads` once their index is applied.
  *
  * A step that returns false or null has changed nothing.
  */
@@ -57,14 +67,14 @@ export const MEMBER_LIMITS: MemberLimits = {
 };
 
 /** The highest factor by which slow vote responses can stretch the election timeout. */
-const PATIENCE_MAX = 16;
+const TIMEOUT_FACTOR_MAX = 16;
 
 /** A flush that takes this many election timeouts means a stalled disk. A large write may take more than one. */
-const HANGING_ELECTIONS = 3;
+const DISK_STALL_TIMEOUTS = 3;
 
 export interface MemberParts {
   readonly self: MemberNumber;
-  readonly order: Order;
+  readonly order: ElectionPolicy;
   readonly random: Random;
   readonly limits?: MemberLimits;
   /** The persisted state, snapshot and entries. */
@@ -77,14 +87,14 @@ export interface MemberParts {
 }
 
 /** A member's durable state, without the snapshot's data. */
-export interface Compacted {
+export interface DurableState {
   readonly state: MemberState;
   readonly snapshot: SnapshotHead;
   readonly entries: readonly Entry[];
 }
 
 /** A member's durable state, including the snapshot's data. */
-export interface GroupRecords extends Compacted {
+export interface GroupRecords extends DurableState {
   readonly data: Uint8Array;
 }
 
@@ -101,9 +111,9 @@ export interface Batch {
   readonly state: MemberState | null;
   readonly truncateFrom: number | null;
   readonly entries: readonly Entry[];
-  readonly pieces: readonly Piece[];
-  readonly answers: readonly Envelope[];
-  readonly agreed: readonly Entry[];
+  readonly chunks: readonly SnapshotChunk[];
+  readonly responses: readonly Envelope[];
+  readonly committed: readonly Entry[];
   readonly reads: readonly ConfirmedRead[];
   /** Reads that cannot be confirmed, because this member has lost leadership. */
   readonly lostReads: readonly number[];
@@ -112,12 +122,12 @@ export interface Batch {
 type Role = 'follower' | 'candidate' | 'leader';
 
 /** A candidate's election, with the last log position of each member that voted for it. */
-interface Standing {
+interface Campaign {
   readonly epoch: number;
   readonly isPreVote: boolean;
   readonly isTransfer: boolean;
   readonly since: number;
-  readonly supporters: Map<MemberNumber, Position>;
+  readonly votes: Map<MemberNumber, Position>;
   /** The voter whose log is being fetched; null if none is. */
   source: MemberNumber | null;
 }
@@ -131,7 +141,7 @@ interface WaitingReads {
 
 export class Member {
   readonly self: MemberNumber;
-  readonly #order: Order;
+  readonly #policy: ElectionPolicy;
   readonly #random: Random;
   readonly #limits: MemberLimits;
   readonly #log: EntryLog;
@@ -145,7 +155,7 @@ export class Member {
   #now: number;
   #role: Role = 'follower';
   #leader: MemberNumber | null = null;
-  #agreed: number;
+  #commitIndex: number;
   /** The last index handed to the state machine. */
   #applied: number;
   /** The last index on disk. */
@@ -154,20 +164,20 @@ export class Member {
   #deadline: number;
   #heartbeatAt = 0;
   /** True if the commit index is due at all followers, including those that do not wait for it. */
-  #isTellingDue = false;
+  #isCommitBroadcastDue = false;
   /** The time of the last message from the leader. */
-  #heard = Number.NEGATIVE_INFINITY;
+  #leaderHeardAt = Number.NEGATIVE_INFINITY;
   /** Consecutive election timeouts without a leader. */
-  #silences = 0;
+  #timeouts = 0;
   /** Multiplies the election timeout. It grows when votes arrive too late. */
-  #patience = 1;
-  #standing: Standing | null = null;
+  #timeoutFactor = 1;
+  #campaign: Campaign | null = null;
   #followers: Followers | null = null;
   #round = 0;
   /** Reads that arrived after the last round began. */
   #newReads: number[] = [];
   #waitingReads: WaitingReads[] = [];
-  #handingOver: MemberNumber | null = null;
+  #transferee: MemberNumber | null = null;
   /** The snapshot being received, and the offset of its next chunk. */
   #receiving: { readonly snapshot: SnapshotHead; offset: number } | null = null;
 
@@ -175,29 +185,29 @@ export class Member {
   /** Batches that are not on disk yet, each with its last log index. */
   #unflushed: { readonly number: number; readonly since: number; last: number }[] = [];
   /** True if appended entries have yet to be sent to the followers. */
-  #isBringDue = false;
+  #isBroadcastDue = false;
   #send: Envelope[] = [];
-  #answers: Envelope[] = [];
+  #responses: Envelope[] = [];
   #isStateDue = false;
   #truncateFrom: number | null = null;
   #entries: Entry[] = [];
-  #pieces: Piece[] = [];
+  #chunks: SnapshotChunk[] = [];
   #reads: ConfirmedRead[] = [];
   #lostReads: number[] = [];
 
   constructor(parts: MemberParts) {
     this.self = parts.self;
-    this.#order = parts.order;
+    this.#policy = parts.order;
     this.#random = parts.random;
     this.#limits = parts.limits ?? MEMBER_LIMITS;
     this.#state = parts.state;
     this.#log = new EntryLog(parts.snapshot, parts.entries);
     assert(parts.applied >= parts.snapshot.index, 'the applied index is not below the snapshot');
     this.#applied = Math.min(parts.applied, this.#log.last.index);
-    this.#agreed = this.#applied;
+    this.#commitIndex = this.#applied;
     this.#durable = this.#log.last.index;
     this.#now = parts.now;
-    this.#deadline = parts.now + this.#order.pauseMs(this.#limits.electionMs, 0, this.#random);
+    this.#deadline = parts.now + this.#policy.timeoutMs(this.#limits.electionMs, 0, this.#random);
   }
 
   get state(): MemberState {
@@ -230,16 +240,16 @@ export class Member {
     return this.#log.last;
   }
 
-  get agreed(): number {
-    return this.#agreed;
+  get committed(): number {
+    return this.#commitIndex;
   }
 
   /**
    * True once this leader has committed an entry of its own epoch. Until then its commit index may be stale, so it must
    * not serve reads.
    */
-  get isSettled(): boolean {
-    return this.isLeader && this.#log.at(this.#agreed)?.epoch === this.epoch;
+  get hasCommittedInEpoch(): boolean {
+    return this.isLeader && this.#log.at(this.#commitIndex)?.epoch === this.epoch;
   }
 
   /** The match index of each follower; null unless this member is the leader. */
@@ -252,19 +262,19 @@ export class Member {
     return this.#followers?.heardAt() ?? null;
   }
 
-  get held(): Compacted {
+  get durableState(): DurableState {
     const { start, last } = this.#log;
     return { state: this.#state, snapshot: start, entries: this.#log.slice(start.index + 1, last.index) };
   }
 
   /** True while a follower is receiving the snapshot. A new snapshot would restart the transfer. */
-  get isBringingSnapshot(): boolean {
-    return this.#followers?.isBringing(this.#now - this.#limits.electionMs) ?? false;
+  get isSendingSnapshot(): boolean {
+    return this.#followers?.isSendingSnapshot(this.#now - this.#limits.electionMs) ?? false;
   }
 
   /** True if this member is the leader, and is not transferring leadership. */
-  get takesCommands(): boolean {
-    return this.isLeader && this.#handingOver === null;
+  get acceptsProposals(): boolean {
+    return this.isLeader && this.#transferee === null;
   }
 
   /**
@@ -272,7 +282,7 @@ export class Member {
    * proposals.
    */
   propose(command: Uint8Array): Position | null {
-    if (!this.takesCommands) return null;
+    if (!this.acceptsProposals) return null;
     return this.#append(command, null);
   }
 
@@ -280,11 +290,11 @@ export class Member {
    * Proposes a membership change of at most one voter or witness, so that old and new quorums intersect. Returns its
    * position; null while an earlier change is uncommitted.
    */
-  change(members: Members): Position | null {
-    if (!this.isSettled || this.#handingOver !== null || this.#log.changedAt > this.#agreed) return null;
+  proposeMembers(members: Members): Position | null {
+    if (!this.hasCommittedInEpoch || this.#transferee !== null || this.#log.changedAt > this.#commitIndex) return null;
     if (countDifferences(this.members, members) > 1 || !hasVoter(members)) return null;
     const position = this.#append(null, members);
-    this.#followers?.follow(members, this.self, this.#log.last.index, this.#now);
+    this.#followers?.track(members, this.self, this.#log.last.index, this.#now);
     return position;
   }
 
@@ -299,18 +309,18 @@ export class Member {
   }
 
   /** Asks the leader to send the commit index without delay. */
-  wait(): void {
+  requestCommitIndex(): void {
     if (this.isLeader || this.#leader === null) return;
     this.#send.push({ to: this.#leader, message: { kind: 'wait', epoch: this.epoch } });
   }
 
   /** Transfers leadership to a voter. Proposals are rejected until the transfer completes or times out. */
-  handOver(to: MemberNumber): boolean {
-    if (!this.isLeader || to === this.self || partOf(this.members, to) !== 'voter') return false;
+  transferLeadership(to: MemberNumber): boolean {
+    if (!this.isLeader || to === this.self || roleOf(this.members, to) !== 'voter') return false;
     // Repeated calls must not postpone the quorum check.
-    if (this.#handingOver === null) this.#deadline = this.#now + this.#limits.electionMs;
-    this.#handingOver = to;
-    this.#tryHandOver();
+    if (this.#transferee === null) this.#deadline = this.#now + this.#limits.electionMs;
+    this.#transferee = to;
+    this.#maybeSendTimeoutNow();
     return true;
   }
 
@@ -318,7 +328,7 @@ export class Member {
    * Discards the entries up to `index`, which the caller has snapshotted. Returns the records that, with the snapshot,
    * replace the stored log.
    */
-  compact(index: number): Compacted | null {
+  compact(index: number): DurableState | null {
     if (index > Math.min(this.#applied, this.#durable) || index <= this.#log.start.index) return null;
     const snapshot = this.#log.compact(index);
     return { state: this.#state, snapshot, entries: this.#log.slice(index + 1, this.last.index) };
@@ -328,85 +338,86 @@ export class Member {
   tick(now: number): void {
     this.#now = now;
     // A leader with a stalled disk would block the whole group.
-    if (this.isLeader && this.#isHanging) return this.#follow(this.epoch, null);
-    if (this.isLeader) return this.#lead();
+    if (this.isLeader && this.#isDiskStalled) return this.#becomeFollower(this.epoch, null);
+    if (this.isLeader) return this.#tickLeader();
     if (now < this.#deadline) return;
     this.#leader = null;
-    this.#silences += 1;
-    this.#wait();
-    this.#stand(this.#order.hasPreVote, false);
+    this.#timeouts += 1;
+    this.#resetElectionTimer();
+    this.#startCampaign(this.#policy.hasPreVote, false);
   }
 
-  get #isHanging(): boolean {
+  get #isDiskStalled(): boolean {
     const oldest = this.#unflushed[0];
-    return oldest !== undefined && this.#now - oldest.since > HANGING_ELECTIONS * this.#limits.electionMs;
+    return oldest !== undefined && this.#now - oldest.since > DISK_STALL_TIMEOUTS * this.#limits.electionMs;
   }
 
   /** Checks the quorum, and sends heartbeats. */
-  #lead(): void {
+  #tickLeader(): void {
     const followers = this.#followers as Followers;
     if (this.#now >= this.#deadline) {
-      this.#handingOver = null;
+      this.#transferee = null;
       this.#deadline = this.#now + this.#limits.electionMs;
-      if (!this.#isMajority((number) => followers.isHeard(number, this.#now - this.#limits.electionMs))) {
-        return this.#follow(this.epoch, null);
+      if (!this.#hasQuorum((number) => followers.isActiveSince(number, this.#now - this.#limits.electionMs))) {
+        return this.#becomeFollower(this.epoch, null);
       }
     }
-    this.#isTellingDue = true;
+    this.#isCommitBroadcastDue = true;
     if (this.#now < this.#heartbeatAt) return;
     this.#heartbeatAt = this.#now + this.#limits.heartbeatMs;
-    for (const number of followers.numbers()) this.#bring(number, true);
+    for (const number of followers.numbers()) this.#sendAppend(number, true);
   }
 
   receive(from: MemberNumber, message: Message, now: number): void {
     this.#now = now;
     const { kind, epoch } = message;
-    if (kind === 'ask') return this.#asked(from, message);
-    if (kind === 'support' && message.isPreVote) return this.#supported(from, message);
-    if (epoch > this.epoch) this.#follow(epoch, kind === 'append' || kind === 'piece' ? from : null);
+    if (kind === 'ask') return this.#handleVoteRequest(from, message);
+    if (kind === 'support' && message.isPreVote) return this.#handleVoteResponse(from, message);
+    if (epoch > this.epoch) this.#becomeFollower(epoch, kind === 'append' || kind === 'piece' ? from : null);
     if (epoch < this.epoch) {
       // The rejection informs the stale leader of the current epoch.
-      if (kind === 'append' || kind === 'piece') this.#answerAppend(from, { before: { index: 0 }, round: 0 }, false, 0);
+      if (kind === 'append' || kind === 'piece')
+        this.#sendAppendResponse(from, { before: { index: 0 }, round: 0 }, false, 0);
       return;
     }
     switch (kind) {
       case 'support':
-        return this.#supported(from, message);
+        return this.#handleVoteResponse(from, message);
       case 'append':
-        return this.#appendFrom(from, message);
+        return this.#handleAppend(from, message);
       case 'appended':
-        return this.#appended(from, message);
+        return this.#handleAppendResponse(from, message);
       case 'fetch':
-        return this.#fetched(from, message);
+        return this.#handleFetch(from, message);
       case 'tail':
-        return this.#takeTail(from, message);
+        return this.#handleFetchResponse(from, message);
       case 'piece':
-        return this.#takePiece(from, message);
+        return this.#handleSnapshotChunk(from, message);
       case 'pieceTaken':
-        if (this.#followers?.tookPiece(from, message, this.#now) === true) this.#bring(from, false);
+        if (this.#followers?.handleChunkResponse(from, message, this.#now) === true) this.#sendAppend(from, false);
         return;
       case 'alive':
-        this.#followers?.hear(from, this.#now);
+        this.#followers?.markActive(from, this.#now);
         return;
       case 'agreed':
         // Log Matching: all earlier entries are the leader's too.
-        if (this.#log.has(message.position)) this.#agreed = Math.max(this.#agreed, message.position.index);
+        if (this.#log.has(message.position)) this.#commitIndex = Math.max(this.#commitIndex, message.position.index);
         return;
       case 'wait':
-        this.#followers?.waits(from);
+        this.#followers?.markWaiting(from);
         return;
       case 'handOver':
-        if (this.#leader === from) this.#stand(false, true);
+        if (this.#leader === from) this.#startCampaign(false, true);
     }
   }
 
   /** The work produced since the last batch; null if there is none. */
   take(): Batch | null {
-    this.#bringAll();
+    this.#broadcastAppend();
     this.#confirmReads();
-    this.#announce();
-    const agreed = this.#takeAgreed();
-    const lists = [this.#send, this.#entries, this.#pieces, this.#answers, agreed, this.#reads, this.#lostReads];
+    this.#broadcastCommit();
+    const committed = this.#takeCommitted();
+    const lists = [this.#send, this.#entries, this.#chunks, this.#responses, committed, this.#reads, this.#lostReads];
     if (!this.#isStateDue && this.#truncateFrom === null && lists.every(({ length }) => length === 0)) return null;
     const batch: Batch = {
       number: ++this.#batches,
@@ -414,9 +425,9 @@ export class Member {
       state: this.#isStateDue ? this.#state : null,
       truncateFrom: this.#truncateFrom,
       entries: this.#entries,
-      pieces: this.#pieces,
-      answers: this.#answers,
-      agreed,
+      chunks: this.#chunks,
+      responses: this.#responses,
+      committed,
       reads: this.#reads,
       lostReads: this.#lostReads,
     };
@@ -425,8 +436,8 @@ export class Member {
     this.#isStateDue = false;
     this.#truncateFrom = null;
     this.#entries = [];
-    this.#pieces = [];
-    this.#answers = [];
+    this.#chunks = [];
+    this.#responses = [];
     this.#reads = [];
     this.#lostReads = [];
     return batch;
@@ -439,11 +450,11 @@ export class Member {
       this.#durable = Math.max(this.#durable, next.last);
     }
     if (this.isLeader) {
-      this.#agree();
-      this.#isBringDue ||= [...this.members.values()].some(({ part }) => part === 'witness');
+      this.#maybeCommit();
+      this.#isBroadcastDue ||= [...this.members.values()].some(({ part }) => part === 'witness');
     }
     // A sole voter wins as soon as its own vote is on disk.
-    if (this.#standing !== null && this.#unflushed.length === 0) this.#count(this.#standing);
+    if (this.#campaign !== null && this.#unflushed.length === 0) this.#tallyVotes(this.#campaign);
   }
 
   // The log.
@@ -452,7 +463,7 @@ export class Member {
     const { epoch } = this;
     const index = this.#log.last.index + 1;
     this.#extend([{ index, epoch, command, members }]);
-    this.#isBringDue = true;
+    this.#isBroadcastDue = true;
     return { index, epoch };
   }
 
@@ -462,7 +473,7 @@ export class Member {
   }
 
   /** Appends entries that follow a matching position, and truncates conflicting ones. */
-  #takeEntries(entries: readonly Entry[]): void {
+  #mergeEntries(entries: readonly Entry[]): void {
     const first = entries.findIndex((entry) => entry.index > this.#log.start.index && !this.#log.has(entry));
     if (first < 0) return;
     const { index } = entries[first] as Entry;
@@ -471,7 +482,7 @@ export class Member {
   }
 
   #truncate(from: number): void {
-    assert(from > this.#agreed, 'committed entries are never truncated');
+    assert(from > this.#commitIndex, 'committed entries are never truncated');
     this.#log.truncate(from);
     this.#durable = Math.min(this.#durable, from - 1);
     for (const batch of this.#unflushed) batch.last = Math.min(batch.last, from - 1);
@@ -479,39 +490,39 @@ export class Member {
     this.#truncateFrom = Math.min(this.#truncateFrom ?? from, from);
   }
 
-  #takeAgreed(): readonly Entry[] {
-    const upTo = Math.min(this.#agreed, this.#durable);
+  #takeCommitted(): readonly Entry[] {
+    const upTo = Math.min(this.#commitIndex, this.#durable);
     if (upTo <= this.#applied) return [];
-    const agreed = this.#log.slice(this.#applied + 1, upTo);
+    const committed = this.#log.slice(this.#applied + 1, upTo);
     this.#applied = upTo;
-    return agreed;
+    return committed;
   }
 
   // Elections.
 
-  #follow(epoch: number, leader: MemberNumber | null): void {
-    if (epoch > this.epoch) this.#enter({ epoch, votedFor: null });
+  #becomeFollower(epoch: number, leader: MemberNumber | null): void {
+    if (epoch > this.epoch) this.#setState({ epoch, votedFor: null });
     if (this.isLeader) {
       this.#lostReads = [...this.#lostReads, ...this.#newReads, ...this.#waitingReads.flatMap(({ reads }) => reads)];
       this.#newReads = [];
       this.#waitingReads = [];
       this.#followers = null;
-      this.#handingOver = null;
+      this.#transferee = null;
     }
-    if (this.#role !== 'follower' || leader !== null) this.#wait();
+    if (this.#role !== 'follower' || leader !== null) this.#resetElectionTimer();
     this.#role = 'follower';
-    this.#standing = null;
+    this.#campaign = null;
     this.#leader = leader;
   }
 
-  #enter(state: MemberState): void {
+  #setState(state: MemberState): void {
     this.#state = state;
     this.#isStateDue = true;
   }
 
-  #wait(): void {
-    const electionMs = this.#patience * this.#limits.electionMs;
-    this.#deadline = this.#now + this.#order.pauseMs(electionMs, this.#silences, this.#random);
+  #resetElectionTimer(): void {
+    const electionMs = this.#timeoutFactor * this.#limits.electionMs;
+    this.#deadline = this.#now + this.#policy.timeoutMs(electionMs, this.#timeouts, this.#random);
   }
 
   /**
@@ -520,92 +531,93 @@ export class Member {
    */
   get #voters(): Members | null {
     const { members, membersBefore, changedAt } = this.#log;
-    const among = changedAt > this.#agreed && !members.has(this.self) ? membersBefore : members;
-    return partOf(among, this.self) === 'voter' ? among : null;
+    const among = changedAt > this.#commitIndex && !members.has(this.self) ? membersBefore : members;
+    return roleOf(among, this.self) === 'voter' ? among : null;
   }
 
   /** Starts an election, if the membership and the election policy allow it. */
-  #stand(isPreVote: boolean, isTransfer: boolean): void {
+  #startCampaign(isPreVote: boolean, isTransfer: boolean): void {
     const voters = this.#voters;
     if (voters === null) return;
-    const epoch = isTransfer ? this.epoch + 1 : this.#order.epochFor(this.self, this.epoch, this.#silences, voters);
+    const epoch = isTransfer ? this.epoch + 1 : this.#policy.epochFor(this.self, this.epoch, this.#timeouts, voters);
     if (epoch === null) return;
-    if (!isPreVote) this.#enter({ epoch, votedFor: this.self });
+    if (!isPreVote) this.#setState({ epoch, votedFor: this.self });
     this.#role = 'candidate';
     this.#leader = null;
-    const supporters = new Map([[this.self, this.last]]);
-    this.#standing = { epoch, isPreVote, isTransfer, since: this.#now, supporters, source: null };
-    this.#ask(this.#standing);
-    if (isPreVote) this.#count(this.#standing);
+    const votes = new Map([[this.self, this.last]]);
+    this.#campaign = { epoch, isPreVote, isTransfer, since: this.#now, votes, source: null };
+    this.#requestVotes(this.#campaign);
+    if (isPreVote) this.#tallyVotes(this.#campaign);
   }
 
   /** Sends a vote request to each member that has not granted its vote. */
-  #ask({ epoch, isPreVote, isTransfer, supporters }: Standing): void {
+  #requestVotes({ epoch, isPreVote, isTransfer, votes }: Campaign): void {
     for (const [number, { part }] of this.members) {
-      if (part === 'learner' || supporters.has(number)) continue;
+      if (part === 'learner' || votes.has(number)) continue;
       // The candidate's own vote must be on disk before the requests are sent.
-      this.#answers.push({ to: number, message: { kind: 'ask', epoch, isPreVote, isTransfer, last: this.last } });
+      this.#responses.push({ to: number, message: { kind: 'ask', epoch, isPreVote, isTransfer, last: this.last } });
     }
   }
 
-  #asked(from: MemberNumber, { epoch, isPreVote, isTransfer, last }: Ask): void {
-    const hasLeader = this.isLeader || (this.#leader !== null && this.#now - this.#heard < this.#limits.electionMs);
+  #handleVoteRequest(from: MemberNumber, { epoch, isPreVote, isTransfer, last }: VoteRequest): void {
+    const hasLeader =
+      this.isLeader || (this.#leader !== null && this.#now - this.#leaderHeardAt < this.#limits.electionMs);
     // A partitioned or removed member must not disrupt a working leader.
-    const isHeeded = !hasLeader || isTransfer;
-    if (!isPreVote && isHeeded && epoch > this.epoch) this.#follow(epoch, null);
+    const mayDisrupt = !hasLeader || isTransfer;
+    if (!isPreVote && mayDisrupt && epoch > this.epoch) this.#becomeFollower(epoch, null);
     const { votedFor } = this.#state;
-    const isFree = epoch > this.epoch || (epoch === this.epoch && (votedFor === null || votedFor === from));
-    const isGranted = isHeeded && isFree && !(this.#order.rejectsStaleLog && isBehind(last, this.last));
+    const canVote = epoch > this.epoch || (epoch === this.epoch && (votedFor === null || votedFor === from));
+    const isGranted = mayDisrupt && canVote && !(this.#policy.rejectsStaleLog && isBehind(last, this.last));
     if (isGranted && !isPreVote) {
-      this.#enter({ epoch, votedFor: from });
-      this.#wait();
+      this.#setState({ epoch, votedFor: from });
+      this.#resetElectionTimer();
     }
-    const answered = isPreVote && isGranted ? epoch : this.epoch;
-    const message = { kind: 'support', epoch: answered, isPreVote, isGranted, last: this.last } as const;
-    this.#answers.push({ to: from, message });
+    const responseEpoch = isPreVote && isGranted ? epoch : this.epoch;
+    const message = { kind: 'support', epoch: responseEpoch, isPreVote, isGranted, last: this.last } as const;
+    this.#responses.push({ to: from, message });
   }
 
-  #supported(from: MemberNumber, { epoch, isPreVote, isGranted, last }: Support): void {
-    if (!isGranted && epoch > this.epoch) return this.#follow(epoch, null);
-    const standing = this.#standing;
-    if (!isPreVote && this.#leader === null) this.#learnPatience(standing);
-    if (standing === null || !isGranted || epoch !== standing.epoch || isPreVote !== standing.isPreVote) return;
-    standing.supporters.set(from, last);
-    this.#count(standing);
+  #handleVoteResponse(from: MemberNumber, { epoch, isPreVote, isGranted, last }: VoteResponse): void {
+    if (!isGranted && epoch > this.epoch) return this.#becomeFollower(epoch, null);
+    const campaign = this.#campaign;
+    if (!isPreVote && this.#leader === null) this.#adaptElectionTimeout(campaign);
+    if (campaign === null || !isGranted || epoch !== campaign.epoch || isPreVote !== campaign.isPreVote) return;
+    campaign.votes.set(from, last);
+    this.#tallyVotes(campaign);
   }
 
   /**
    * Doubles the election timeout if a vote arrives after its campaign has ended, and halves it if one arrives quickly.
    */
-  #learnPatience(standing: Standing | null): void {
-    const isLate = standing === null || standing.isPreVote;
-    const isSoon = !isLate && this.#now - standing.since < (this.#patience * this.#limits.electionMs) / 8;
-    if (isLate) this.#patience = Math.min(2 * this.#patience, PATIENCE_MAX);
-    else if (isSoon) this.#patience = Math.max(this.#patience / 2, 1);
+  #adaptElectionTimeout(campaign: Campaign | null): void {
+    const isLate = campaign === null || campaign.isPreVote;
+    const isSoon = !isLate && this.#now - campaign.since < (this.#timeoutFactor * this.#limits.electionMs) / 8;
+    if (isLate) this.#timeoutFactor = Math.min(2 * this.#timeoutFactor, TIMEOUT_FACTOR_MAX);
+    else if (isSoon) this.#timeoutFactor = Math.max(this.#timeoutFactor / 2, 1);
   }
 
-  #count(standing: Standing): void {
-    const { supporters, isPreVote, source } = standing;
-    if (source !== null || !this.#isMajority((number) => supporters.has(number))) return;
-    if (isPreVote) return this.#stand(false, false);
+  #tallyVotes(campaign: Campaign): void {
+    const { votes, isPreVote, source } = campaign;
+    if (source !== null || !this.#hasQuorum((number) => votes.has(number))) return;
+    if (isPreVote) return this.#startCampaign(false, false);
     if (this.#unflushed.length > 0 || this.#isStateDue) return;
     let best = this.last;
-    for (const last of supporters.values()) if (isBehind(best, last)) best = last;
-    if (isSamePosition(best, this.last)) return this.#begin();
-    const holder = [...supporters].find(
-      ([number, last]) => isSamePosition(last, best) && partOf(this.members, number) === 'voter',
+    for (const last of votes.values()) if (isBehind(best, last)) best = last;
+    if (isSamePosition(best, this.last)) return this.#becomeLeader();
+    const holder = [...votes].find(
+      ([number, last]) => isSamePosition(last, best) && roleOf(this.members, number) === 'voter',
     );
     // Only a witness reports the most recent log. The member that has those entries must lead.
-    if (holder === undefined) return this.#follow(this.epoch, null);
-    standing.source = holder[0];
-    this.#fetch(holder[0], Math.min(this.last.index, best.index));
+    if (holder === undefined) return this.#becomeFollower(this.epoch, null);
+    campaign.source = holder[0];
+    this.#sendFetch(holder[0], Math.min(this.last.index, best.index));
   }
 
-  #fetch(from: MemberNumber, after: number): void {
+  #sendFetch(from: MemberNumber, after: number): void {
     this.#send.push({ to: from, message: { kind: 'fetch', epoch: this.epoch, after } });
   }
 
-  #fetched(from: MemberNumber, { after }: Fetch): void {
+  #handleFetch(from: MemberNumber, { after }: Fetch): void {
     if (this.#state.votedFor !== from) return;
     const before = this.#log.at(after);
     const entries = before === null ? [] : this.#log.slice(after + 1, this.last.index, this.#limits.messageBytes);
@@ -613,40 +625,40 @@ export class Member {
   }
 
   /** Adopts a voter's log in full: a gap would apply later entries to the wrong state. */
-  #takeTail(from: MemberNumber, { before, entries }: Tail): void {
-    const standing = this.#standing;
-    if (standing === null || standing.source !== from) return;
+  #handleFetchResponse(from: MemberNumber, { before, entries }: FetchResponse): void {
+    const campaign = this.#campaign;
+    if (campaign === null || campaign.source !== from) return;
     // The entries are compacted, so a more up-to-date member must lead.
-    if (before === null) return this.#follow(this.epoch, null);
+    if (before === null) return this.#becomeFollower(this.epoch, null);
     if (!this.#log.has(before)) {
-      if (before.index <= this.#agreed) return this.#follow(this.epoch, null);
-      return this.#fetch(from, before.index - 1);
+      if (before.index <= this.#commitIndex) return this.#becomeFollower(this.epoch, null);
+      return this.#sendFetch(from, before.index - 1);
     }
-    this.#takeEntries(entries);
-    const best = standing.supporters.get(from) as Position;
-    if (!this.#log.has(best)) return this.#fetch(from, entries.at(-1)?.index ?? before.index);
+    this.#mergeEntries(entries);
+    const best = campaign.votes.get(from) as Position;
+    if (!this.#log.has(best)) return this.#sendFetch(from, entries.at(-1)?.index ?? before.index);
     // The adopted log may have changed the membership, and the leader needs a quorum of the new one.
-    standing.source = null;
-    standing.supporters.set(this.self, this.last);
-    if (this.#voters === null) return this.#follow(this.epoch, null);
-    this.#ask(standing);
-    this.#count(standing);
+    campaign.source = null;
+    campaign.votes.set(this.self, this.last);
+    if (this.#voters === null) return this.#becomeFollower(this.epoch, null);
+    this.#requestVotes(campaign);
+    this.#tallyVotes(campaign);
   }
 
   /** Takes office with a no-op entry. Committing it commits all earlier entries. */
-  #begin(): void {
+  #becomeLeader(): void {
     this.#role = 'leader';
     this.#leader = this.self;
-    this.#standing = null;
-    this.#silences = 0;
-    this.#deadline = this.#now + this.#patience * this.#limits.electionMs;
+    this.#campaign = null;
+    this.#timeouts = 0;
+    this.#deadline = this.#now + this.#timeoutFactor * this.#limits.electionMs;
     this.#heartbeatAt = this.#now + this.#limits.heartbeatMs;
     this.#followers = new Followers(this.#limits.messagesMax);
-    this.#followers.follow(this.members, this.self, this.last.index, this.#now);
+    this.#followers.track(this.members, this.self, this.last.index, this.#now);
     this.#append(null, null);
   }
 
-  #isMajority(isCounted: (number: MemberNumber) => boolean): boolean {
+  #hasQuorum(isCounted: (number: MemberNumber) => boolean): boolean {
     let [count, all] = [0, 0];
     for (const [number, { part }] of this.members) {
       if (part === 'learner') continue;
@@ -659,95 +671,109 @@ export class Member {
   // The leader's side.
 
   /** Sends each follower the entries appended since the last batch, in one message. */
-  #bringAll(): void {
-    if (!this.#isBringDue) return;
-    this.#isBringDue = false;
-    for (const number of this.#followers?.numbers() ?? []) this.#bring(number, false);
+  #broadcastAppend(): void {
+    if (!this.#isBroadcastDue) return;
+    this.#isBroadcastDue = false;
+    for (const number of this.#followers?.numbers() ?? []) this.#sendAppend(number, false);
   }
 
-  /** Sends a follower its next entries. With `isSign`, sends a heartbeat if there are none. */
-  #bring(to: MemberNumber, isSign: boolean): void {
+  /** Sends a follower its next entries. With `isHeartbeat`, sends a heartbeat if there are none. */
+  #sendAppend(to: MemberNumber, isHeartbeat: boolean): void {
     const followers = this.#followers as Followers;
     const { epoch } = this;
-    const isWitness = partOf(this.members, to) === 'witness';
+    const isWitness = roleOf(this.members, to) === 'witness';
     // After a power failure a witness must not be the only member with an entry: it would refuse its vote to all
     // others.
     const last = isWitness ? Math.min(this.last.index, this.#durable) : this.last.index;
     for (let isFirst = true; ; isFirst = false) {
       const next = followers.nextOf(to);
       const before = this.#log.at(next - 1);
-      if (before === null || next <= this.#log.start.index) return this.#bringSnapshot(to, isSign);
-      const isDue = next <= last && followers.mayBring(to);
-      if (!isDue && !(isSign && isFirst)) return;
+      if (before === null || next <= this.#log.start.index) return this.#sendSnapshot(to, isHeartbeat);
+      const isDue = next <= last && followers.maySend(to);
+      if (!isDue && !(isHeartbeat && isFirst)) return;
       const found = isDue ? this.#log.slice(next, last, this.#limits.messageBytes) : [];
       const entries = isWitness ? found.map(withoutData) : found;
-      const message: Append = { kind: 'append', epoch, before, entries, agreed: this.#agreed, round: this.#round };
+      const message: Append = {
+        kind: 'append',
+        epoch,
+        before,
+        entries,
+        commitIndex: this.#commitIndex,
+        round: this.#round,
+      };
       this.#send.push({ to, message });
-      followers.asked(to, this.#round);
-      followers.markCommitSent(to, this.#agreed);
-      if (entries.length > 0) followers.brought(to, (entries.at(-1) as Entry).index);
+      followers.markRoundSent(to, this.#round);
+      followers.markCommitSent(to, this.#commitIndex);
+      if (entries.length > 0) followers.sentEntries(to, (entries.at(-1) as Entry).index);
     }
   }
 
   /** Sends the next snapshot chunk. An unacknowledged chunk is sent again after an election timeout. */
-  #bringSnapshot(to: MemberNumber, isSign: boolean): void {
+  #sendSnapshot(to: MemberNumber, isHeartbeat: boolean): void {
     const { epoch } = this;
     const snapshot = this.#log.start;
     const lostAt = this.#now - this.#limits.electionMs;
     const followers = this.#followers as Followers;
-    const offset = followers.offsetOf(to, snapshot, this.#now, lostAt);
+    const offset = followers.nextChunkOffset(to, snapshot, this.#now, lostAt);
     if (offset !== null) {
       // A witness needs no data.
-      const isLast = partOf(this.members, to) === 'witness';
+      const isLast = roleOf(this.members, to) === 'witness';
       this.#send.push({ to, message: { kind: 'piece', epoch, snapshot, offset, bytes: new Uint8Array(), isLast } });
-    } else if (isSign) {
+    } else if (isHeartbeat) {
       const before = { index: snapshot.index, epoch: snapshot.epoch };
-      const message: Append = { kind: 'append', epoch, before, entries: [], agreed: this.#agreed, round: this.#round };
+      const message: Append = {
+        kind: 'append',
+        epoch,
+        before,
+        entries: [],
+        commitIndex: this.#commitIndex,
+        round: this.#round,
+      };
       this.#send.push({ to, message });
-      followers.asked(to, this.#round);
+      followers.markRoundSent(to, this.#round);
     }
   }
 
-  #appended(from: MemberNumber, answer: Appended): void {
+  #handleAppendResponse(from: MemberNumber, answer: AppendResponse): void {
     const followers = this.#followers;
-    if (followers === null || !followers.answered(from, answer, this.#now)) return;
+    if (followers === null || !followers.handleAppendResponse(from, answer, this.#now)) return;
     if (answer.isAccepted) {
-      this.#agree();
-      if (this.#handingOver === from) this.#tryHandOver();
+      this.#maybeCommit();
+      if (this.#transferee === from) this.#maybeSendTimeoutNow();
     }
-    if (this.isLeader) this.#bring(from, false);
+    if (this.isLeader) this.#sendAppend(from, false);
   }
 
   /** Advances the commit index. Only entries of the current epoch commit by counting replicas (Raft, section 5.4.2). */
-  #agree(): void {
+  #maybeCommit(): void {
     const followers = this.#followers as Followers;
-    const held = [...this.members]
+    const durableState = [...this.members]
       .filter(([, { part }]) => part !== 'learner')
       .map(([number]) => (number === this.self ? this.#durable : followers.matchOf(number)))
       .sort((a, b) => b - a);
-    const index = held[Math.floor(held.length / 2)] ?? 0;
-    if (index <= this.#agreed || this.#log.at(index)?.epoch !== this.epoch) return;
-    this.#agreed = index;
+    const index = durableState[Math.floor(durableState.length / 2)] ?? 0;
+    if (index <= this.#commitIndex || this.#log.at(index)?.epoch !== this.epoch) return;
+    this.#commitIndex = index;
     // A removed leader steps down once its removal is committed.
-    if (!this.members.has(this.self) && this.#log.changedAt <= index) this.#follow(this.epoch, null);
+    if (!this.members.has(this.self) && this.#log.changedAt <= index) this.#becomeFollower(this.epoch, null);
   }
 
   /**
    * Sends the commit index immediately to followers that wait for it. The others get it with the next entries or tick.
    */
-  #announce(): void {
-    const position = this.#log.at(this.#agreed);
-    const isDue = this.#isTellingDue;
-    this.#isTellingDue = false;
+  #broadcastCommit(): void {
+    const position = this.#log.at(this.#commitIndex);
+    const isDue = this.#isCommitBroadcastDue;
+    this.#isCommitBroadcastDue = false;
     if (this.#followers === null || position === null) return;
-    for (const to of this.#followers.toTell(position.index, isDue)) {
+    for (const to of this.#followers.needingCommitIndex(position.index, isDue)) {
       this.#followers.markCommitSent(to, position.index);
       this.#send.push({ to, message: { kind: 'agreed', epoch: this.epoch, position } });
     }
   }
 
-  #tryHandOver(): void {
-    const to = this.#handingOver;
+  #maybeSendTimeoutNow(): void {
+    const to = this.#transferee;
     if (to === null || this.#followers?.matchOf(to) !== this.last.index) return;
     this.#send.push({ to, message: { kind: 'handOver', epoch: this.epoch } });
   }
@@ -755,19 +781,19 @@ export class Member {
   /** Releases the reads whose round a quorum has acknowledged, and starts a round for newer reads. */
   #confirmReads(): void {
     const followers = this.#followers;
-    if (followers === null || !this.isSettled) return;
+    if (followers === null || !this.hasCommittedInEpoch) return;
     if (this.#newReads.length > 0 && this.#waitingReads.length === 0) {
       this.#round += 1;
-      this.#waitingReads.push({ round: this.#round, index: this.#agreed, reads: this.#newReads });
+      this.#waitingReads.push({ round: this.#round, index: this.#commitIndex, reads: this.#newReads });
       this.#newReads = [];
       // Slower followers learn of the round from the next heartbeat.
-      for (const number of followers.prompt()) {
-        if (partOf(this.members, number) !== 'learner') this.#bring(number, true);
+      for (const number of followers.responsive()) {
+        if (roleOf(this.members, number) !== 'learner') this.#sendAppend(number, true);
       }
     }
     for (let next = this.#waitingReads[0]; next !== undefined; next = this.#waitingReads[0]) {
       const { round, index, reads } = next;
-      if (!this.#isMajority((number) => followers.roundOf(number) >= round)) return;
+      if (!this.#hasQuorum((number) => followers.roundOf(number) >= round)) return;
       this.#waitingReads.shift();
       for (const read of reads) this.#reads.push({ read, index });
     }
@@ -775,42 +801,42 @@ export class Member {
 
   // The follower's side.
 
-  #appendFrom(from: MemberNumber, message: Append): void {
-    this.#heardLeader(from);
-    const { before, entries, agreed } = message;
+  #handleAppend(from: MemberNumber, message: Append): void {
+    this.#acceptLeader(from);
+    const { before, entries, commitIndex: committed } = message;
     // The response waits for the disk. Meanwhile the leader must not count this follower as unreachable.
-    if (this.#unflushed.length > 0 && !this.#isHanging) {
+    if (this.#unflushed.length > 0 && !this.#isDiskStalled) {
       this.#send.push({ to: from, message: { kind: 'alive', epoch: this.epoch } });
     }
     // Committed entries are identical on all members.
-    const isBelow = before.index < this.#agreed;
+    const isBelow = before.index < this.#commitIndex;
     if (!isBelow && !this.#log.has(before)) {
-      return this.#answerAppend(from, message, false, this.#lastBefore(before.index));
+      return this.#sendAppendResponse(from, message, false, this.#findConflictHint(before.index));
     }
-    const rest = isBelow ? entries.filter(({ index }) => index > this.#agreed) : entries;
-    this.#takeEntries(rest);
-    const upTo = Math.max(entries.at(-1)?.index ?? before.index, isBelow ? this.#agreed : 0);
-    this.#agreed = Math.max(this.#agreed, Math.min(agreed, upTo));
-    this.#answerAppend(from, message, true, upTo);
+    const rest = isBelow ? entries.filter(({ index }) => index > this.#commitIndex) : entries;
+    this.#mergeEntries(rest);
+    const upTo = Math.max(entries.at(-1)?.index ?? before.index, isBelow ? this.#commitIndex : 0);
+    this.#commitIndex = Math.max(this.#commitIndex, Math.min(committed, upTo));
+    this.#sendAppendResponse(from, message, true, upTo);
   }
 
-  #heardLeader(from: MemberNumber): void {
+  #acceptLeader(from: MemberNumber): void {
     assert(!this.isLeader, 'an epoch has at most one leader');
-    this.#follow(this.epoch, from);
-    this.#heard = this.#now;
-    this.#silences = 0;
+    this.#becomeFollower(this.epoch, from);
+    this.#leaderHeardAt = this.#now;
+    this.#timeouts = 0;
   }
 
   /** The highest index at which this log may match the leader's, given a conflict at `index`. */
-  #lastBefore(index: number): number {
+  #findConflictHint(index: number): number {
     if (index > this.last.index) return this.last.index;
     const wrong = this.#log.at(index)?.epoch;
     let at = index - 1;
-    while (at > this.#agreed && this.#log.at(at)?.epoch === wrong) at -= 1;
-    return Math.max(at, this.#agreed);
+    while (at > this.#commitIndex && this.#log.at(at)?.epoch === wrong) at -= 1;
+    return Math.max(at, this.#commitIndex);
   }
 
-  #answerAppend(
+  #sendAppendResponse(
     to: MemberNumber,
     { before, round }: { readonly before: { readonly index: number }; readonly round: number },
     isAccepted: boolean,
@@ -818,25 +844,25 @@ export class Member {
   ): void {
     const { epoch, isWaiting } = this;
     const message = { kind: 'appended', epoch, isAccepted, index, before: before.index, round, isWaiting } as const;
-    this.#answers.push({ to, message });
+    this.#responses.push({ to, message });
   }
 
-  #takePiece(from: MemberNumber, piece: Piece): void {
-    this.#heardLeader(from);
-    const { snapshot, offset, bytes, isLast } = piece;
+  #handleSnapshotChunk(from: MemberNumber, chunk: SnapshotChunk): void {
+    this.#acceptLeader(from);
+    const { snapshot, offset, bytes, isLast } = chunk;
     const answer = (taken: number): void => {
-      this.#answers.push({
+      this.#responses.push({
         to: from,
         message: { kind: 'pieceTaken', epoch: this.epoch, index: snapshot.index, offset: taken },
       });
     };
-    if (snapshot.index <= this.#agreed || this.#log.has(snapshot)) return answer(-1);
+    if (snapshot.index <= this.#commitIndex || this.#log.has(snapshot)) return answer(-1);
     if (this.#receiving === null || !isSamePosition(this.#receiving.snapshot, snapshot)) {
       this.#receiving = { snapshot, offset: 0 };
     }
     const receiving = this.#receiving;
     if (offset !== receiving.offset) return answer(receiving.offset);
-    this.#pieces.push(piece);
+    this.#chunks.push(chunk);
     receiving.offset += bytes.length;
     if (!isLast) return answer(receiving.offset);
     this.#receiving = null;
@@ -844,7 +870,7 @@ export class Member {
     this.#entries = [];
     this.#truncateFrom = null;
     for (const batch of this.#unflushed) batch.last = 0;
-    this.#agreed = snapshot.index;
+    this.#commitIndex = snapshot.index;
     this.#applied = snapshot.index;
     this.#durable = 0;
     answer(-1);
@@ -862,7 +888,7 @@ function hasVoter(members: Members): boolean {
 /** The number of members whose role as a voter or witness differs between two memberships. */
 function countDifferences(before: Members, after: Members): number {
   const counted = (members: Members, number: MemberNumber): string => {
-    const part = partOf(members, number);
+    const part = roleOf(members, number);
     return part === null || part === 'learner' ? 'not counted' : part;
   };
   return [...new Set([...before.keys(), ...after.keys()])].filter(

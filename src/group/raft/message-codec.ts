@@ -85,7 +85,7 @@ function writeRest(writer: ByteWriter, message: Message): void {
     case 'append':
       writePosition(writer, message.before);
       writeEntries(writer, message.entries);
-      writer.number(message.agreed);
+      writer.number(message.commitIndex);
       return writer.number(message.round);
     case 'appended':
       writer.number(Number(message.isAccepted) + 2 * Number(message.isWaiting));
@@ -127,7 +127,7 @@ function readRest(reader: ByteReader, kind: Message['kind'], epoch: number): Mes
     }
     case 'append': {
       const [before, entries] = [readPosition(reader), readEntries(reader)];
-      return { kind, epoch, before, entries, agreed: reader.number(), round: reader.number() };
+      return { kind, epoch, before, entries, commitIndex: reader.number(), round: reader.number() };
     }
     case 'appended': {
       const [flags, index, before, round] = [reader.number(), reader.number(), reader.number(), reader.number()];

@@ -2,21 +2,21 @@ import type { Entry, MemberNumber, Position, SnapshotHead } from './entry.js';
 
 /** The messages between members. Each carries the sender's epoch, or the epoch that it campaigns for. */
 export type Message =
-  | Ask
-  | Support
+  | VoteRequest
+  | VoteResponse
   | Append
-  | Appended
-  | Agreed
+  | AppendResponse
+  | CommitNotice
   | Fetch
-  | Tail
-  | Piece
-  | PieceTaken
-  | HandOver
-  | Wait
+  | FetchResponse
+  | SnapshotChunk
+  | SnapshotChunkResponse
+  | TimeoutNow
+  | CommitRequest
   | Alive;
 
 /** Raft's RequestVote. */
-export interface Ask {
+export interface VoteRequest {
   readonly kind: 'ask';
   readonly epoch: number;
   /** Pre-vote: no epoch changes. */
@@ -26,7 +26,7 @@ export interface Ask {
   readonly last: Position;
 }
 
-export interface Support {
+export interface VoteResponse {
   readonly kind: 'support';
   readonly epoch: number;
   readonly isPreVote: boolean;
@@ -42,12 +42,12 @@ export interface Append {
   /** The position that precedes `entries` in the leader's log. */
   readonly before: Position;
   readonly entries: readonly Entry[];
-  readonly agreed: number;
+  readonly commitIndex: number;
   /** The leader's latest read round. */
   readonly round: number;
 }
 
-export interface Appended {
+export interface AppendResponse {
   readonly kind: 'appended';
   readonly epoch: number;
   /** False if the sender's log has no entry at the position `before`. */
@@ -62,13 +62,13 @@ export interface Appended {
 }
 
 /** Asks the leader to send the commit index without delay. */
-export interface Wait {
+export interface CommitRequest {
   readonly kind: 'wait';
   readonly epoch: number;
 }
 
 /** Announces that the log is committed up to a position. It has no response. */
-export interface Agreed {
+export interface CommitNotice {
   readonly kind: 'agreed';
   readonly epoch: number;
   readonly position: Position;
@@ -82,7 +82,7 @@ export interface Fetch {
 }
 
 /** The response to `Fetch`: the entries after a position. */
-export interface Tail {
+export interface FetchResponse {
   readonly kind: 'tail';
   readonly epoch: number;
   /** Null if that position has been compacted. */
@@ -91,7 +91,7 @@ export interface Tail {
 }
 
 /** Raft's InstallSnapshot: one chunk of a snapshot. The host fills in the bytes from `offset` on. */
-export interface Piece {
+export interface SnapshotChunk {
   readonly kind: 'piece';
   readonly epoch: number;
   readonly snapshot: SnapshotHead;
@@ -100,7 +100,7 @@ export interface Piece {
   readonly isLast: boolean;
 }
 
-export interface PieceTaken {
+export interface SnapshotChunkResponse {
   readonly kind: 'pieceTaken';
   readonly epoch: number;
   readonly index: number;
@@ -109,7 +109,7 @@ export interface PieceTaken {
 }
 
 /** Makes the receiver campaign immediately, to transfer leadership. */
-export interface HandOver {
+export interface TimeoutNow {
   readonly kind: 'handOver';
   readonly epoch: number;
 }

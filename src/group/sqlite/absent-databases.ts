@@ -3,9 +3,9 @@ import type { Cancel } from '../../base/time.js';
 import type { SqlReply, SqlRequest } from '../host/calls.js';
 import type { DatabaseHost } from '../host/ports.js';
 import { DatabaseReaders } from './database-readers.js';
-import { answerPiece, startRead, tooLong } from './database-reads.js';
+import { answerChunk, startRead, tooLong } from './database-reads.js';
 import { JoinedCalls } from './joined-calls.js';
-import { LongAnswers } from './long-answers.js';
+import { LargeResults } from './long-answers.js';
 import { ABSENT_PATH } from './process/messages.js';
 import type { DatabaseSystem } from './system.js';
 
@@ -16,7 +16,7 @@ const IDLE_MS = 1_000;
 export class AbsentDatabases {
   readonly #system: DatabaseSystem;
   readonly #readers: DatabaseReaders;
-  readonly #answers: LongAnswers;
+  readonly #answers: LargeResults;
   readonly #calls: JoinedCalls<SqlReply>;
   #cancelIdle: Cancel = () => undefined;
 
@@ -24,7 +24,7 @@ export class AbsentDatabases {
   constructor(prefix: string, system: DatabaseSystem) {
     this.#system = system;
     this.#readers = new DatabaseReaders(ABSENT_PATH, system, () => false);
-    this.#answers = new LongAnswers(prefix, system.timers);
+    this.#answers = new LargeResults(prefix, system.timers);
     this.#calls = new JoinedCalls(system.timers);
   }
 
@@ -33,8 +33,8 @@ export class AbsentDatabases {
     return this.#answers.has(request);
   }
 
-  answerPiece(request: SqlRequest, done: Done<SqlReply>): boolean {
-    return answerPiece(this.#answers, request, done);
+  answerChunk(request: SqlRequest, done: Done<SqlReply>): boolean {
+    return answerChunk(this.#answers, request, done);
   }
 
   read(request: SqlRequest, { applied }: Pick<DatabaseHost, 'applied'>, done: Done<SqlReply>): void {
@@ -43,7 +43,7 @@ export class AbsentDatabases {
         this.#exitWhenIdle();
         answered(reply);
       });
-      return { end, isUnderWay: () => true, why: tooLong, isKept: false };
+      return { end, isRunning: () => true, timeoutError: tooLong, isKept: false };
     });
   }
 

@@ -7,7 +7,7 @@ import type { Cancel } from '../../base/time.js';
 import { freeBytes } from '../../disk/node/free-bytes.js';
 import { removeLeftover } from '../../disk/node/remove-leftover.js';
 import { writeWhole } from '../../disk/node/write-whole.js';
-import type { SqlCopyPiece, SqlCopyRequest } from '../host/calls.js';
+import type { SqlCopyChunk, SqlCopyRequest } from '../host/calls.js';
 import type { DatabaseHost } from '../host/ports.js';
 import type { DatabaseReaders } from './database-readers.js';
 import type { DatabaseWriter } from './database-writer.js';
@@ -18,19 +18,19 @@ import type { DatabaseSystem } from './system.js';
 /** The delay before a failed copy is retried, in milliseconds. */
 const PAUSE_MS = 1_000;
 /** How often a leader that is still copying its database tries to transfer leadership, in milliseconds. */
-const GIVE_WAY_MS = 10_000;
+const YIELD_MS = 10_000;
 
 /** The disk space to leave free beside a copy, so that the member can keep writing its log. */
 const ROOM_BYTES = 32 * 1024 * 1024;
 
-type Fetched = SqlCopyPiece & { readonly from: number };
-type AskForPiece = (request: SqlCopyRequest, from: number | null, done: Done<Fetched>) => void;
+type Fetched = SqlCopyChunk & { readonly from: number };
+type RequestChunk = (request: SqlCopyRequest, from: number | null, done: Done<Fetched>) => void;
 
 /**
  * Downloads a copy of a database from another member into a file. Returns the last chunk, which has the copy's log
  * index.
  */
-function fetchCopy(database: string, path: string, ask: AskForPiece, done: Done<SqlCopyPiece>): void {
+function fetchCopy(database: string, path: string, ask: RequestChunk, done: Done<SqlCopyChunk>): void {
   let file: number;
   try {
     rmSync(path, { force: true });
@@ -38,7 +38,7 @@ function fetchCopy(database: string, path: string, ask: AskForPiece, done: Done<
   } catch (thrown) {
     return done(fail(toBaristaError(thrown, 'ERR_STORAGE')));
   }
-  const end: Done<SqlCopyPiece> = (outcome) => {
+  const end: Done<SqlCopyChunk> = (outcome) => {
     closeSync(file);
     if (!outcome.ok) removeLeftover(path);
     done(outcome);
@@ -46,17 +46,17 @@ function fetchCopy(database: string, path: string, ask: AskForPiece, done: Done<
   const take = (copy: number, offset: number, from: number | null): void =>
     ask({ database, copy, offset }, from, (outcome) => {
       if (!outcome.ok) return end(outcome);
-      const piece = outcome.value;
-      if (offset === 0 && !hasRoomFor(path, piece.length)) return end(fail(new NoRoom(piece.length)));
+      const chunk = outcome.value;
+      if (offset === 0 && !hasRoomFor(path, chunk.length)) return end(fail(new NoRoom(chunk.length)));
       try {
-        writeWhole(file, piece.bytes, 0, piece.bytes.length, offset);
-        const next = offset + piece.bytes.length;
-        if (next < piece.length) return take(piece.copy, next, piece.from);
+        writeWhole(file, chunk.bytes, 0, chunk.bytes.length, offset);
+        const next = offset + chunk.bytes.length;
+        if (next < chunk.length) return take(chunk.copy, next, chunk.from);
         fsyncSync(file);
       } catch (thrown) {
         return end(fail(toBaristaError(thrown, 'ERR_STORAGE')));
       }
-      end(succeed(piece));
+      end(succeed(chunk));
     });
   take(0, 0, null);
 }
@@ -92,7 +92,7 @@ function isComplete(path: string): boolean {
  * Installs a copy as the file of a closed database. `keepOld` may move the old file first. Returns the reason if the
  * copy is incomplete or the disk fails, and otherwise null.
  */
-function takeCopy(copy: string, path: string, note: FileNote, keepOld: () => void): string | null {
+function installCopy(copy: string, path: string, note: FileNote, keepOld: () => void): string | null {
   try {
     if (note.pages > 0 && !isComplete(copy)) return 'it is not a complete SQLite file';
     keepOld();
@@ -105,7 +105,7 @@ function takeCopy(copy: string, path: string, note: FileNote, keepOld: () => voi
   }
 }
 
-export interface CopyTakingParts {
+export interface DatabaseCopierParts {
   readonly name: string;
   readonly path: string;
   readonly host: DatabaseHost;
@@ -115,49 +115,49 @@ export interface CopyTakingParts {
 }
 
 /** Replaces the local database with a copy from another member, which keeps serving meanwhile. */
-export class CopyTaking {
-  readonly #parts: CopyTakingParts;
+export class DatabaseCopier {
+  readonly #parts: DatabaseCopierParts;
   readonly #writer: DatabaseWriter;
   readonly #readers: DatabaseReaders;
-  #isUnderWay = false;
+  #isInProgress = false;
   /** The size of the last copy that did not fit on the disk; 0 if it did. */
   #needed = 0;
   #isDamaged = false;
   #isLeader = false;
   #isClosed = false;
-  #cancelGivingWay: Cancel = () => undefined;
+  #cancelYield: Cancel = () => undefined;
 
-  constructor(parts: CopyTakingParts, writer: DatabaseWriter, readers: DatabaseReaders) {
+  constructor(parts: DatabaseCopierParts, writer: DatabaseWriter, readers: DatabaseReaders) {
     this.#parts = parts;
     this.#writer = writer;
     this.#readers = readers;
   }
 
-  get isUnderWay(): boolean {
-    return this.#isUnderWay;
+  get isInProgress(): boolean {
+    return this.#isInProgress;
   }
 
   /** `isDamaged`: the file has wrong pages, and is not merely out of date. */
   begin(why: string, isDamaged = false): void {
-    if (this.#isUnderWay) return;
-    this.#isUnderWay = true;
+    if (this.#isInProgress) return;
+    this.#isInProgress = true;
     this.#isDamaged = isDamaged;
     const { name, log } = this.#parts;
     const fields = isDamaged ? { database: name, code: 'ERR_CORRUPT' } : { database: name };
     log.warn(fields, `copying database ${name} from another member: ${why}`);
     this.#readers.restart();
-    this.#giveWay();
+    this.#yieldLeadership();
     this.#writer.pause(() => this.#tryOnce());
   }
 
   lead(isLeader: boolean): void {
     this.#isLeader = isLeader;
-    this.#giveWay();
+    this.#yieldLeadership();
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#cancelGivingWay();
+    this.#cancelYield();
   }
 
   #tryOnce(): void {
@@ -178,7 +178,7 @@ export class CopyTaking {
       };
       // The other member may be just as far behind.
       const isRecent = outcome.ok && index >= this.#writer.expected;
-      const refusal = isRecent ? takeCopy(`${path}-new`, path, note, keepOld) : null;
+      const refusal = isRecent ? installCopy(`${path}-new`, path, note, keepOld) : null;
       if (refusal !== null) log.warn({ database: name }, `a copy of database ${name} cannot be used: ${refusal}`);
       if (!outcome.ok && outcome.error instanceof NoRoom) {
         this.#needed = outcome.error.bytes;
@@ -189,16 +189,16 @@ export class CopyTaking {
       }
       if (!isRecent || refusal !== null) return tryAgain();
       log.info({ database: name, index }, `finished copying database ${name}`);
-      this.#isUnderWay = false;
-      this.#writer.goOn();
+      this.#isInProgress = false;
+      this.#writer.resume();
     });
   }
 
   /** Transfers leadership, because copying a large database takes minutes. */
-  #giveWay(): void {
-    this.#cancelGivingWay();
-    if (!this.#isLeader || !this.#isUnderWay) return;
-    this.#cancelGivingWay = this.#parts.system.timers.after(GIVE_WAY_MS, () => this.#giveWay());
-    this.#parts.host.handOver();
+  #yieldLeadership(): void {
+    this.#cancelYield();
+    if (!this.#isLeader || !this.#isInProgress) return;
+    this.#cancelYield = this.#parts.system.timers.after(YIELD_MS, () => this.#yieldLeadership());
+    this.#parts.host.transferLeadership();
   }
 }

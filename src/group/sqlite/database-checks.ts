@@ -3,7 +3,7 @@ import { type Done, fail, succeed } from '../../base/outcome.js';
 import type { SqlReply, SqlRequest } from '../host/calls.js';
 import type { DatabaseHost } from '../host/ports.js';
 import { decodeAnswer, encodeAnswer, encodeParameters, NO_COUNTS } from '../machine/sql-values.js';
-import { begunAnew } from './proposals.js';
+import { restartedError } from './proposals.js';
 
 /** The number of recent digests that are kept for the other members. */
 const KEPT = 8;
@@ -23,9 +23,9 @@ export interface CheckParts {
   readonly database: string;
   readonly host: DatabaseHost;
   /** Computes the digest of the database at `index`, the last applied entry. */
-  readonly order: (index: number, done: (digest: Digest) => void) => void;
+  readonly computeDigest: (index: number, done: (digest: Digest) => void) => void;
   /** Called with the first differing table when this member disagrees with a majority. */
-  readonly onWrong: (table: string) => void;
+  readonly onMismatch: (table: string) => void;
 }
 
 /**
@@ -61,7 +61,7 @@ export class DatabaseChecks {
 
   /** Fails the started checks, after leadership is lost or the database process has exited. */
   end(): void {
-    for (const { done } of this.#begun.splice(0)) done(fail(begunAnew()));
+    for (const { done } of this.#begun.splice(0)) done(fail(restartedError()));
   }
 
   /** Serves another member's request for the digest at an index. */
@@ -74,7 +74,7 @@ export class DatabaseChecks {
 
   #start(index: number): Check {
     const check: Check = { digest: undefined, waiting: [] };
-    this.#parts.order(index, (digest) => {
+    this.#parts.computeDigest(index, (digest) => {
       check.digest = digest;
       for (const waiting of check.waiting.splice(0)) waiting(digest);
     });
@@ -82,8 +82,8 @@ export class DatabaseChecks {
   }
 
   #compare(index: number, own: Digest, done: Done<SqlReply>): void {
-    const { host, database, onWrong } = this.#parts;
-    const request = { ...ASKED, database, after: index, budgetMs: OTHERS_MS };
+    const { host, database, onMismatch } = this.#parts;
+    const request = { ...DIGEST_REQUEST, database, after: index, budgetMs: OTHERS_MS };
     host.askOthers(request, (others) => {
       const all = [
         { member: host.self, digest: own },
@@ -97,7 +97,7 @@ export class DatabaseChecks {
         return table === null ? [] : [{ member, table }];
       });
       const mine = wrong.find(({ member }) => member === host.self);
-      if (mine !== undefined) onWrong(mine.table);
+      if (mine !== undefined) onMismatch(mine.table);
       const columns = ['member', 'table'].map((name) => ({ name, type: null }));
       const rows = wrong.map(({ member, table }) => [BigInt(member), table]);
       const answer = encodeAnswer(columns, rows, () => NO_COUNTS, ANSWER_BYTES_MAX);
@@ -107,7 +107,7 @@ export class DatabaseChecks {
 }
 
 /** The unused fields of a digest request. */
-const ASKED = {
+const DIGEST_REQUEST = {
   kind: 'digest',
   text: '',
   parameters: encodeParameters([]),

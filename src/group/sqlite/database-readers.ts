@@ -68,7 +68,7 @@ export class DatabaseReaders {
   }
 
   /** Starts the waiting queries. */
-  goOn(): void {
+  resume(): void {
     if (this.#waiting.length > 0) this.#next();
   }
 

@@ -3,24 +3,24 @@ import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
 import type { SqlReply, SqlRequest } from '../host/calls.js';
 import { errcodeOf, NO_ANSWER, TAKES_LONGER } from '../machine/sql-values.js';
 import type { DatabaseReaders } from './database-readers.js';
-import type { LongAnswers } from './long-answers.js';
+import type { LargeResults } from './long-answers.js';
 import { isDiskCode } from './process/disk-fault.js';
 import type { Statement } from './process/messages.js';
-import { begunAnew } from './proposals.js';
+import { restartedError } from './proposals.js';
 
 /** Executes a query whose result reflects the log up to `index`. Returns a function that cancels it. */
 export function startRead(
   request: SqlRequest,
   index: number,
-  { readers, answers }: { readonly readers: DatabaseReaders; readonly answers: LongAnswers },
+  { readers, answers }: { readonly readers: DatabaseReaders; readonly answers: LargeResults },
   done: (reply: Outcome<SqlReply>, commits: number) => void,
 ): () => void {
-  const pieces = request.piece === undefined ? undefined : answers.newFile();
+  const chunkFile = request.piece === undefined ? undefined : answers.newFile();
   let isLong = false;
-  const end = readers.read(statementOf(request, pieces), (answer, commits, isPart) => {
+  const end = readers.read(statementOf(request, chunkFile), (answer, commits, isPart) => {
     if (answer === null) {
       answers.release(request);
-      return done(fail(begunAnew()), 0);
+      return done(fail(restartedError()), 0);
     }
     // The client may have released the result while the process was still producing it.
     if (isLong) return answers.grow(request, !isPart);
@@ -28,7 +28,7 @@ export function startRead(
     if (!isPart && isDiskCode(errcodeOf(answer))) return done(fail(diskFails('this member is full or has failed')), 0);
     isLong = isPart;
     done(
-      pieces !== undefined && isPart ? answers.begin(request, pieces, index, end) : succeed({ index, answer }),
+      chunkFile !== undefined && isPart ? answers.begin(request, chunkFile, index, end) : succeed({ index, answer }),
       commits,
     );
   });
@@ -36,7 +36,7 @@ export function startRead(
 }
 
 /** Serves a chunk of a large result, or releases the result. Returns false for any other request. */
-export function answerPiece(answers: LongAnswers, request: SqlRequest, done: Done<SqlReply>): boolean {
+export function answerChunk(answers: LargeResults, request: SqlRequest, done: Done<SqlReply>): boolean {
   if (request.kind === 'release') {
     answers.release(request);
     done(succeed({ index: 0, answer: NO_ANSWER }));
@@ -50,7 +50,7 @@ export function answerPiece(answers: LongAnswers, request: SqlRequest, done: Don
 
 export function statementOf(
   request: SqlRequest,
-  pieces: string | undefined,
+  chunkFile: string | undefined,
 ): Statement & { readonly kind: 'begin' | 'run' } {
   const { kind, text, parameters, foreignKeys, looseQuotes, session } = request;
   const isScript = kind === 'script';
@@ -61,7 +61,7 @@ export function statementOf(
     parameters,
     foreignKeys,
     looseQuotes,
-    pieces,
+    pieces: chunkFile,
     session,
   };
 }

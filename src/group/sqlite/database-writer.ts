@@ -2,7 +2,7 @@ import { RingMap } from '../../base/ring-map.js';
 import type { SqlCommit } from '../machine/sql-commit.js';
 import { DISK_FAILS } from './process/disk-fault.js';
 import type { FileNote } from './process/file-note.js';
-import type { Order, Report } from './process/messages.js';
+import type { Report, SqlCommand } from './process/messages.js';
 import type { RunningDatabase } from './process/process-handle.js';
 import type { DatabaseSystem } from './system.js';
 
@@ -12,8 +12,8 @@ const CHECKPOINT_BYTES = 64 * 1024 * 1024;
  * A follower batches changes for up to this many milliseconds or bytes, because a batch costs little more than one
  * change. A waiting request flushes the batch early.
  */
-const GATHERED_MS = 500;
-const GATHERED_BYTES = 4 * 1024 * 1024;
+const BATCH_MS = 500;
+const BATCH_BYTES = 4 * 1024 * 1024;
 /** The delay before restarting the process, in milliseconds: normally, and after a disk failure. */
 const PAUSE_MS = 100;
 const DISK_PAUSE_MS = 2_000;
@@ -21,21 +21,21 @@ const DISK_PAUSE_MS = 2_000;
 const CHECKPOINT_PAUSE_MS = 1_000;
 
 /** After readers have blocked a checkpoint for this many milliseconds, new queries wait for it. */
-const CHECKPOINT_PATIENCE_MS = 60_000;
+const CHECKPOINT_STARVED_MS = 60_000;
 
 /** A committed log entry. */
-interface Agreed {
+interface CommittedEntry {
   readonly index: number;
   readonly epoch: number;
   readonly commit: SqlCommit;
 }
 
 /** Receives the result of a command; null if the process exited first. `isPart`: another chunk follows. */
-type Answered = (answer: Uint8Array | null, report: Report, isPart: boolean) => void;
+type OnResult = (answer: Uint8Array | null, report: Report, isPart: boolean) => void;
 
 const NO_REPORT: Report = { done: [], changes: [], commits: 0, isTransaction: false };
 
-export type NewOrder = Order extends infer O ? (O extends Order ? Omit<O, 'id'> : never) : never;
+export type NewCommand = SqlCommand extends infer O ? (O extends SqlCommand ? Omit<O, 'id'> : never) : never;
 
 export interface WriterEvents {
   /** Called with the changes of a report, before its results are delivered. */
@@ -59,7 +59,7 @@ export class DatabaseWriter {
   #process: RunningDatabase | null = null;
   #isOpen = false;
   /** True once the process has been killed. */
-  #isVoid = false;
+  #isKilled = false;
   /** Set while the writer is paused so that its file can be replaced. It is called once the process has exited. */
   #paused: (() => void) | null = null;
   #isStopped = false;
@@ -67,11 +67,11 @@ export class DatabaseWriter {
   #flushed = 0;
   #reached = 0;
   /** The entries after `#flushed`. */
-  #entries: Agreed[] = [];
+  #entries: CommittedEntry[] = [];
   #bytes = 0;
   /** The batch of entries that has not been sent to the process yet. */
-  #gathered: Agreed[] = [];
-  #gatheredBytes = 0;
+  #batch: CommittedEntry[] = [];
+  #batchBytes = 0;
   #isPutDue = false;
   /** The last entry applied to the database. */
   #index = 0;
@@ -83,10 +83,10 @@ export class DatabaseWriter {
    * True until the first commit that starts after the last snapshot. A snapshot may fall between two parts of a commit.
    */
   #lacksBeginning = true;
-  #orders = 0;
-  readonly #pending = new RingMap<Answered>();
+  #lastCommandId = 0;
+  readonly #pending = new RingMap<OnResult>();
   /** Commands that arrived before the process had opened the database. */
-  #held: Order[] = [];
+  #held: SqlCommand[] = [];
   /** The same for digest requests, each with its log index. */
   #digests: { readonly index: number; readonly done: (digest: Uint8Array | null) => void }[] = [];
   #waiting: { readonly index: number; readonly done: () => void }[] = [];
@@ -127,7 +127,7 @@ export class DatabaseWriter {
   }
 
   /** True if the database matches the log up to the last entry, or soon will. */
-  get isWhole(): boolean {
+  get isComplete(): boolean {
     return this.#isOpen && this.#paused === null && !this.#isLacking;
   }
 
@@ -158,14 +158,14 @@ export class DatabaseWriter {
 
   /** True if readers have blocked a checkpoint for too long. No new query may start until it has run. */
   isStarved(now: number): boolean {
-    return this.#refusedAt !== null && now - this.#refusedAt > CHECKPOINT_PATIENCE_MS;
+    return this.#refusedAt !== null && now - this.#refusedAt > CHECKPOINT_STARVED_MS;
   }
 
   /** Reports that the log is compacted up to `index`, the database's last change. */
   expect(index: number): void {
     this.#expected = Math.max(this.#expected, index);
-    this.#lookWhole();
-    if (this.#isOpen && !this.isWhole) this.#events.onLacking(`it lacks entries up to ${index}`);
+    this.#checkComplete();
+    if (this.#isOpen && !this.isComplete) this.#events.onLacking(`it lacks entries up to ${index}`);
   }
 
   /** Reports that the next entries follow a snapshot, not the previous entries. */
@@ -174,7 +174,7 @@ export class DatabaseWriter {
   }
 
   /** Applies a committed entry. `isOwn`: it was executed here, so the database already has it. */
-  apply(entry: Agreed, isOwn: boolean): void {
+  apply(entry: CommittedEntry, isOwn: boolean): void {
     this.#lacksBeginning &&= !entry.commit.isFirst;
     // The tail of a commit is useless: either the file has the whole commit, or a copy is needed.
     if (this.#lacksBeginning) return entry.commit.isLast ? this.expect(entry.index) : undefined;
@@ -182,37 +182,37 @@ export class DatabaseWriter {
     this.#entries.push(entry);
     this.#bytes += entry.commit.changes.length;
     if (entry.index === this.#expected) this.#isLacking = false;
-    if (isOwn) this.#reach(entry.index);
-    else if (this.#isOpen) this.#gather(entry);
+    if (isOwn) this.#markApplied(entry.index);
+    else if (this.#isOpen) this.#addToBatch(entry);
   }
 
-  #gather(entry: Agreed): void {
-    this.#gathered.push(entry);
-    this.#gatheredBytes += entry.commit.changes.length;
-    if (this.#waiting.length > 0 || this.#gatheredBytes >= GATHERED_BYTES) return this.#putGathered();
+  #addToBatch(entry: CommittedEntry): void {
+    this.#batch.push(entry);
+    this.#batchBytes += entry.commit.changes.length;
+    if (this.#waiting.length > 0 || this.#batchBytes >= BATCH_BYTES) return this.#sendBatch();
     if (this.#isPutDue) return;
     this.#isPutDue = true;
-    this.#system.timers.after(GATHERED_MS, () => {
+    this.#system.timers.after(BATCH_MS, () => {
       this.#isPutDue = false;
-      this.#putGathered();
+      this.#sendBatch();
     });
   }
 
-  #putGathered(): void {
-    const gathered = this.#gathered;
-    this.#gathered = [];
-    this.#gatheredBytes = 0;
+  #sendBatch(): void {
+    const gathered = this.#batch;
+    this.#batch = [];
+    this.#batchBytes = 0;
     for (const entry of gathered) this.#put(entry);
   }
 
   /** Sends a command to the process. Returns its id. */
-  order(order: NewOrder, answered: Answered): number {
-    this.#putGathered();
-    return this.#send(order, answered);
+  execute(execute: NewCommand, answered: OnResult): number {
+    this.#sendBatch();
+    return this.#send(execute, answered);
   }
 
-  #send(order: NewOrder, answered: Answered): number {
-    const whole = { id: ++this.#orders, ...order } as Order;
+  #send(execute: NewCommand, answered: OnResult): number {
+    const whole = { id: ++this.#lastCommandId, ...execute } as SqlCommand;
     this.#pending.add(whole.id, answered);
     if (this.#isOpen) this.#process?.send(whole);
     else this.#held.push(whole);
@@ -225,8 +225,8 @@ export class DatabaseWriter {
    */
   digest(index: number, done: (digest: Uint8Array | null) => void): void {
     if (!this.#isOpen && this.#paused === null) this.#digests.push({ index, done });
-    else if (!this.isWhole || index < this.#reached) done(null);
-    else this.order({ kind: 'digest' }, done);
+    else if (!this.isComplete || index < this.#reached) done(null);
+    else this.execute({ kind: 'digest' }, done);
   }
 
   #digestBefore(next: number): void {
@@ -239,8 +239,8 @@ export class DatabaseWriter {
   whenAt(index: number, done: () => void): void {
     const needed = this.#entries.findLast((entry) => entry.index <= index)?.index ?? 0;
     this.#waiting.push({ index: needed, done });
-    this.#putGathered();
-    this.#reach(this.#index);
+    this.#sendBatch();
+    this.#markApplied(this.#index);
   }
 
   /** Calls `done` once the file contains everything up to `index`. Until then a checkpoint is due. */
@@ -258,13 +258,13 @@ export class DatabaseWriter {
     if (!this.mayCheckpoint(now)) return;
     const index = this.last;
     this.#isCheckpointing = true;
-    this.order({ kind: 'checkpoint', index }, (answer) => {
+    this.execute({ kind: 'checkpoint', index }, (answer) => {
       this.#isCheckpointing = false;
       // The process has exited; readers were not the cause.
       if (answer === null) return;
       if (answer[0] === 1) {
         this.#refusedAt = null;
-        return this.#hold(index);
+        return this.#markFlushed(index);
       }
       this.#mayNotCheckpointUntil = now + CHECKPOINT_PAUSE_MS;
       if (this.#isCheckpointUrgent) this.#refusedAt ??= now;
@@ -275,18 +275,18 @@ export class DatabaseWriter {
   restart(): void {
     if (this.#process === null) return this.#drop('SIGKILL');
     // Ignore the reports that are still in flight.
-    this.#isVoid = true;
+    this.#isKilled = true;
     this.#process.kill();
   }
 
-  /** Kills the process, and calls `paused` once the file may be replaced. `goOn` starts the next process. */
+  /** Kills the process, and calls `paused` once the file may be replaced. `resume` starts the next process. */
   pause(paused: () => void): void {
     this.#paused = paused;
     if (this.#process === null) paused();
     else this.restart();
   }
 
-  goOn(): void {
+  resume(): void {
     this.#paused = null;
     this.#start();
   }
@@ -302,12 +302,12 @@ export class DatabaseWriter {
     if (this.#paused !== null || this.#process !== null) return;
     this.#process = this.#system.start(this.#path, 'writer', {
       onReport: (report) => this.#reported(report),
-      onEnd: (why) => this.#ended(why),
+      onEnd: (why) => this.#onExit(why),
     });
   }
 
   #reported(report: Report): void {
-    if (this.#isVoid) return;
+    if (this.#isKilled) return;
     this.#isLogLong = report.isLogLong === true;
     if (!this.#isOpen) return this.#opened(report);
     this.#events.onReport(report);
@@ -323,21 +323,21 @@ export class DatabaseWriter {
     this.#isOpen = true;
     this.#reached = note.reached;
     this.#index = note.flushed;
-    this.#hold(note.flushed);
-    if (!this.isWhole) return this.#events.onLacking(`its file has only the entries up to ${note.flushed}`);
+    this.#markFlushed(note.flushed);
+    if (!this.isComplete) return this.#events.onLacking(`its file has only the entries up to ${note.flushed}`);
     for (const entry of this.#entries) {
       this.#digestBefore(entry.index);
       this.#put(entry);
     }
     this.#digestBefore(Number.POSITIVE_INFINITY);
-    for (const order of this.#held.splice(0)) this.#process?.send(order);
-    this.#reach(this.#index);
+    for (const execute of this.#held.splice(0)) this.#process?.send(execute);
+    this.#markApplied(this.#index);
     this.#events.onAnswered();
   }
 
-  #ended(why: string): void {
+  #onExit(why: string): void {
     this.#process = null;
-    this.#isVoid = false;
+    this.#isKilled = false;
     this.#isOpen = false;
     this.#drop(why);
     if (this.#paused !== null) return this.#paused();
@@ -350,8 +350,8 @@ export class DatabaseWriter {
     this.#isCheckpointing = false;
     this.#refusedAt = null;
     this.#held = [];
-    this.#gathered = [];
-    this.#gatheredBytes = 0;
+    this.#batch = [];
+    this.#batchBytes = 0;
     const lost = this.#pending.entries();
     this.#pending.clear();
     for (const [, answered] of lost) answered(null, NO_REPORT, false);
@@ -359,40 +359,40 @@ export class DatabaseWriter {
     if (!this.#isStopped) this.#events.onEnd(why);
   }
 
-  #put({ index, commit }: Agreed): void {
+  #put({ index, commit }: CommittedEntry): void {
     const { isFirst, isLast, changes } = commit;
     this.#send({ kind: 'put', isFirst, isLast, changes }, (answer) => {
       if (answer === null) return;
       if (answer[0] !== 1 && index > this.#reached)
         return this.#events.onLacking(`entry ${index} does not match its pages`, true);
-      this.#reach(index);
+      this.#markApplied(index);
     });
   }
 
-  #reach(index: number): void {
+  #markApplied(index: number): void {
     this.#index = Math.max(this.#index, index);
     // After a crash the file may have pages of later entries, and is consistent only once all of those are replayed.
-    if (this.#waiting.length === 0 || !this.isWhole || this.#index < this.#reached) return;
+    if (this.#waiting.length === 0 || !this.isComplete || this.#index < this.#reached) return;
     const due = this.#waiting.filter((waiting) => waiting.index <= this.#index);
     this.#waiting = this.#waiting.filter((waiting) => waiting.index > this.#index);
     for (const { done } of due) done();
   }
 
   /** Records that the file contains everything up to `index`. */
-  #hold(index: number): void {
+  #markFlushed(index: number): void {
     this.#flushed = index;
     this.#entries = this.#entries.filter((entry) => entry.index > index);
-    this.#lookWhole();
+    this.#checkComplete();
     this.#bytes = this.#entries.reduce((bytes, { commit }) => bytes + commit.changes.length, 0);
     this.#endFlushes();
   }
 
-  #lookWhole(): void {
+  #checkComplete(): void {
     this.#isLacking = this.#flushed < this.#expected && !this.#entries.some(({ index }) => index === this.#expected);
   }
 
   #endFlushes(): void {
-    if (!this.isWhole) return;
+    if (!this.isComplete) return;
     const next = this.#entries[0]?.index ?? Number.POSITIVE_INFINITY;
     const done = this.#flushes.filter((flush) => flush.index < next);
     this.#flushes = this.#flushes.filter((flush) => flush.index >= next);

@@ -5,14 +5,14 @@ import { BaristaError } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
 import type {
-  SqlCopyPiece,
+  SqlCopyChunk,
   SqlCopyRequest,
   SqlDatabaseState,
   SqlDatabasesRequest,
   SqlReply,
   SqlRequest,
 } from '../host/calls.js';
-import type { DatabaseHost, GroupDatabases, SqlAnswering } from '../host/ports.js';
+import type { DatabaseHost, GroupDatabases, SqlHandler } from '../host/ports.js';
 import { databaseNameError } from '../machine/database-name.js';
 import type { SqlCommit } from '../machine/sql-commit.js';
 import { NO_ANSWER } from '../machine/sql-values.js';
@@ -122,7 +122,7 @@ export class MemberDatabases implements GroupDatabases {
 
   sql(request: SqlRequest, done: Done<SqlReply>): void {
     const host = this.#host;
-    if (host === null) return done(fail(notBegun()));
+    if (host === null) return done(fail(notStarted()));
     const name = request.database;
     const wrong = databaseNameError(name);
     if (wrong !== null) return done(fail(wrong));
@@ -130,30 +130,30 @@ export class MemberDatabases implements GroupDatabases {
     const database = (): MemberDatabase => this.#open(name, host);
     if (request.kind === 'digest') {
       const digest: Done<void> = (reached) => (reached.ok ? database().digest(request, done) : done(reached));
-      return host.reach(request.after, digest, request.budgetMs);
+      return host.waitForApplied(request.after, digest, request.budgetMs);
     }
     const isRead = request.kind === 'read' || (request.kind === 'release' && request.transaction === 0);
     if (!isRead) return host.atLeader(request, (asked, here) => this.#write(asked, host, here), done);
     if (request.at === 'leader') return host.atLeader(request, (asked, here) => this.#read(asked, host, here), done);
-    if (this.#answerPiece(request, done)) return;
+    if (this.#answerChunk(request, done)) return;
     const read = (asked: SqlRequest, here: Done<SqlReply>): Done<unknown> => {
       return (outcome) => (outcome.ok ? this.#read(asked, host, here) : here(outcome));
     };
-    const current: SqlAnswering = (asked, here) => host.confirm(asked.budgetMs, read(asked, here));
-    if (request.at === 'here') host.reach(request.after, read(request, done), request.budgetMs);
-    else if (!this.#exists(name, host) || database().isWhole) current(request, done);
+    const current: SqlHandler = (asked, here) => host.confirm(asked.budgetMs, read(asked, here));
+    if (request.at === 'here') host.waitForApplied(request.after, read(request, done), request.budgetMs);
+    else if (!this.#exists(name, host) || database().isComplete) current(request, done);
     else host.atLeader(request, current, done);
   }
 
   #read(request: SqlRequest, host: DatabaseHost, done: Done<SqlReply>): void {
-    if (this.#answerPiece(request, done)) return;
+    if (this.#answerChunk(request, done)) return;
     if (this.#exists(request.database, host)) this.#open(request.database, host).read(request, done);
     else this.#absent.read(request, host, done);
   }
 
-  #answerPiece(request: SqlRequest, done: Done<SqlReply>): boolean {
+  #answerChunk(request: SqlRequest, done: Done<SqlReply>): boolean {
     const database = this.#absent.has(request) ? undefined : this.#databases.get(request.database);
-    return (database ?? this.#absent).answerPiece(request, done);
+    return (database ?? this.#absent).answerChunk(request, done);
   }
 
   /** Executes a request as the leader. */
@@ -174,7 +174,7 @@ export class MemberDatabases implements GroupDatabases {
     this.#open(name, host).write(request, done);
   }
 
-  copySql(request: SqlCopyRequest, done: Done<SqlCopyPiece>): void {
+  copySql(request: SqlCopyRequest, done: Done<SqlCopyChunk>): void {
     const database = this.#databases.get(request.database);
     if (database !== undefined) return database.copy(request, done);
     const message = `this member has no database ${JSON.stringify(request.database)}`;
@@ -183,7 +183,7 @@ export class MemberDatabases implements GroupDatabases {
 
   sqlDatabases({ prefix, budgetMs }: SqlDatabasesRequest, done: Done<readonly SqlDatabaseState[]>): void {
     const host = this.#host;
-    if (host === null) return done(fail(notBegun()));
+    if (host === null) return done(fail(notStarted()));
     host.confirm(budgetMs, (outcome) => {
       if (!outcome.ok) return done(outcome);
       const names = [...host.sql.databases().keys()].filter((name) => name.startsWith(prefix)).sort();
@@ -272,6 +272,6 @@ export class MemberDatabases implements GroupDatabases {
   }
 }
 
-function notBegun(): BaristaError {
+function notStarted(): BaristaError {
   return new BaristaError('ERR_NO_MAJORITY', 'the member is still starting');
 }

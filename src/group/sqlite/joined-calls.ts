@@ -9,13 +9,13 @@ const ABANDONED_MS = 15_000;
 const KEPT_MS = 10_000;
 
 /** The work behind a call. */
-export interface Begun {
+export interface Work {
   /** Cancels the work, which then fails. */
   readonly end: () => void;
   /** False while the work is queued. Queued work is cancelled when its last waiter times out. */
-  readonly isUnderWay: () => boolean;
+  readonly isRunning: () => boolean;
   /** The error for a waiter that times out. */
-  readonly why: () => BaristaError;
+  readonly timeoutError: () => BaristaError;
   /** True if the work must not be repeated, so its outcome is kept for retries. */
   readonly isKept: boolean;
   /** Returns true while the client may still retry, however late; absent: the outcome expires after `KEPT_MS`. */
@@ -24,13 +24,13 @@ export interface Begun {
 
 interface Call<T> {
   waiting: readonly ((outcome: Outcome<T>) => void)[];
-  begun: Begun | null;
+  work: Work | null;
   outcome: Outcome<T> | null;
   cancel: Cancel;
 }
 
 const NOTHING: Cancel = () => undefined;
-const NOT_BEGUN = new BaristaError('ERR_SQL_BUSY', 'the statement has not started');
+const NOT_STARTED = new BaristaError('ERR_SQL_BUSY', 'the statement has not started');
 
 /** The typical number of calls in flight per client. */
 const FEW = 4;
@@ -72,25 +72,25 @@ export class JoinedCalls<T> {
   }
 
   /** Waits for the call's work, which `begin` starts on the first attempt. Fails after `budgetMs`. */
-  join({ client, clientTime }: CallName, budgetMs: number, done: Done<T>, begin: (done: Done<T>) => Begun): void {
+  join({ client, clientTime }: CallName, budgetMs: number, done: Done<T>, begin: (done: Done<T>) => Work): void {
     const calls = this.#callsOf(client);
     const known = calls.get(clientTime);
     const forget = (): void => void calls.take(clientTime);
     if (known?.outcome != null) return done(known.outcome);
-    const call: Call<T> = known ?? { waiting: [], begun: null, outcome: null, cancel: NOTHING };
+    const call: Call<T> = known ?? { waiting: [], work: null, outcome: null, cancel: NOTHING };
     call.cancel();
     const cancel = this.#timers.after(budgetMs, () => {
       call.waiting = call.waiting.filter((other) => other !== answered);
-      const why = call.begun?.why() ?? NOT_BEGUN;
+      const timeoutError = call.work?.timeoutError() ?? NOT_STARTED;
       if (call.waiting.length === 0) {
-        if (call.begun?.isUnderWay() === true) {
-          call.cancel = this.#timers.after(ABANDONED_MS, () => call.begun?.end());
+        if (call.work?.isRunning() === true) {
+          call.cancel = this.#timers.after(ABANDONED_MS, () => call.work?.end());
         } else {
           forget();
-          call.begun?.end();
+          call.work?.end();
         }
       }
-      done(fail(why));
+      done(fail(timeoutError));
     });
     const answered = (outcome: Outcome<T>): void => {
       cancel();
@@ -99,21 +99,21 @@ export class JoinedCalls<T> {
     call.waiting = [...call.waiting, answered];
     if (known !== undefined) return;
     calls.add(clientTime, call);
-    call.begun = begin((outcome) => this.#finish(call, outcome, forget));
+    call.work = begin((outcome) => this.#finish(call, outcome, forget));
   }
 
   #finish(call: Call<T>, outcome: Outcome<T>, forget: () => void): void {
     call.cancel();
     const { waiting } = call;
     call.waiting = [];
-    if (!outcome.ok || (waiting.length > 0 && call.begun?.isKept !== true)) forget();
+    if (!outcome.ok || (waiting.length > 0 && call.work?.isKept !== true)) forget();
     else {
       call.outcome = outcome;
-      const look = (): void => {
-        if (call.begun?.isWanted?.() === true) call.cancel = this.#timers.after(KEPT_MS, look);
+      const expire = (): void => {
+        if (call.work?.isWanted?.() === true) call.cancel = this.#timers.after(KEPT_MS, expire);
         else forget();
       };
-      call.cancel = this.#timers.after(KEPT_MS, look);
+      call.cancel = this.#timers.after(KEPT_MS, expire);
     }
     for (const answer of waiting) answer(outcome);
   }

@@ -21,7 +21,7 @@ interface Waiting {
 }
 
 /** A result that a database process writes to a file, in chunks. */
-interface LongAnswer {
+interface LargeResult {
   /** The log index that it reflects. */
   readonly index: number;
   readonly path: string;
@@ -29,19 +29,19 @@ interface LongAnswer {
   /** Cancels the statement if it is still executing. */
   readonly end: () => void;
   /** The file offsets of the chunks requested so far, and of the next one. */
-  readonly places: number[];
+  readonly offsets: number[];
   /** The number of chunks in the file. */
   written: number;
-  isWhole: boolean;
+  isComplete: boolean;
   waiting: Waiting[];
   cancel: Cancel;
 }
 
 /** The large results of a database, by request. */
-export class LongAnswers {
+export class LargeResults {
   readonly #path: string;
   readonly #timers: Pick<Timers, 'after'>;
-  readonly #answers = new Map<string, LongAnswer>();
+  readonly #answers = new Map<string, LargeResult>();
   #files = 0;
 
   constructor(path: string, timers: Pick<Timers, 'after'>) {
@@ -70,23 +70,32 @@ export class LongAnswers {
     const key = keyOf(request);
     const [oldest] = this.#answers.keys();
     if (this.#answers.size >= KEPT_MAX && oldest !== undefined) this.#remove(oldest);
-    const begun = { index, path, file: openSync(path, 'r'), end, places: [0], written: 1, isWhole: false, waiting: [] };
-    const answer: LongAnswer = { ...begun, cancel: this.#releaser(key) };
+    const begun = {
+      index,
+      path,
+      file: openSync(path, 'r'),
+      end,
+      offsets: [0],
+      written: 1,
+      isComplete: false,
+      waiting: [],
+    };
+    const answer: LargeResult = { ...begun, cancel: this.#releaser(key) };
     this.#answers.set(key, answer);
-    return this.#pieceOf(answer, 0);
+    return this.#chunkOf(answer, 0);
   }
 
   /** Records that another chunk has been written. */
-  grow(request: Named, isWhole: boolean): void {
+  grow(request: Named, isComplete: boolean): void {
     const answer = this.#answers.get(keyOf(request));
     if (answer === undefined) return;
     answer.written += 1;
-    answer.isWhole = isWhole;
+    answer.isComplete = isComplete;
     const due = answer.waiting.filter(({ piece }) => piece < answer.written);
     answer.waiting = answer.waiting.filter(({ piece }) => piece >= answer.written);
     for (const { piece, done, cancel } of due) {
       cancel();
-      done(this.#pieceOf(answer, piece));
+      done(this.#chunkOf(answer, piece));
     }
   }
 
@@ -100,7 +109,7 @@ export class LongAnswers {
     // Mark as most recently used.
     this.#answers.delete(key);
     this.#answers.set(key, answer);
-    if (piece < answer.written || answer.isWhole) return done(this.#pieceOf(answer, piece));
+    if (piece < answer.written || answer.isComplete) return done(this.#chunkOf(answer, piece));
     const waiting: Waiting = {
       piece,
       done,
@@ -125,7 +134,7 @@ export class LongAnswers {
     if (answer === undefined) return;
     this.#answers.delete(key);
     answer.cancel();
-    if (!answer.isWhole) answer.end();
+    if (!answer.isComplete) answer.end();
     closeSync(answer.file);
     removeLeftover(answer.path);
     for (const { done, cancel } of answer.waiting) {
@@ -134,15 +143,15 @@ export class LongAnswers {
     }
   }
 
-  #pieceOf(answer: LongAnswer, piece: number): Outcome<SqlReply> {
-    const place = answer.places[piece];
-    if (place === undefined || piece >= answer.written) return fail(gone());
+  #chunkOf(answer: LargeResult, piece: number): Outcome<SqlReply> {
+    const offset = answer.offsets[piece];
+    if (offset === undefined || piece >= answer.written) return fail(gone());
     const length = Buffer.alloc(LENGTH_BYTES);
-    readSync(answer.file, length, 0, LENGTH_BYTES, place);
+    readSync(answer.file, length, 0, LENGTH_BYTES, offset);
     const bytes = new Uint8Array(length.readUInt32BE());
-    readSync(answer.file, bytes, 0, bytes.length, place + LENGTH_BYTES);
-    answer.places[piece + 1] = place + LENGTH_BYTES + bytes.length;
-    return succeed({ index: answer.index, answer: bytes, isPart: piece + 1 < answer.written || !answer.isWhole });
+    readSync(answer.file, bytes, 0, bytes.length, offset + LENGTH_BYTES);
+    answer.offsets[piece + 1] = offset + LENGTH_BYTES + bytes.length;
+    return succeed({ index: answer.index, answer: bytes, isPart: piece + 1 < answer.written || !answer.isComplete });
   }
 
   #releaser(key: string): Cancel {

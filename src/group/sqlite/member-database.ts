@@ -4,7 +4,7 @@ import type { Log } from '../../base/log.js';
 import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
 import { RingMap } from '../../base/ring-map.js';
 import type { Cancel } from '../../base/time.js';
-import type { SqlCopyPiece, SqlCopyRequest, SqlReply, SqlRequest } from '../host/calls.js';
+import type { SqlCopyChunk, SqlCopyRequest, SqlReply, SqlRequest } from '../host/calls.js';
 import type { DatabaseHost } from '../host/ports.js';
 import { programOf } from '../machine/program-of.js';
 import type { SqlCommit, SqlOutcome } from '../machine/sql-commit.js';
@@ -16,33 +16,33 @@ import {
   logicError,
   NO_ANSWER,
 } from '../machine/sql-values.js';
-import { CopyTaking } from './copy-taking.js';
+import { DatabaseCopier } from './copy-taking.js';
 import { DatabaseChecks } from './database-checks.js';
 import { DatabaseReaders } from './database-readers.js';
-import { answerPiece, diskFails, startRead, statementOf, tooLong } from './database-reads.js';
-import { DatabaseWriter, type NewOrder } from './database-writer.js';
-import { type Begun, JoinedCalls } from './joined-calls.js';
-import { LongAnswers } from './long-answers.js';
+import { answerChunk, diskFails, startRead, statementOf, tooLong } from './database-reads.js';
+import { DatabaseWriter, type NewCommand } from './database-writer.js';
+import { JoinedCalls, type Work } from './joined-calls.js';
+import { LargeResults } from './long-answers.js';
 import { DISK_FAILS, isDiskCode } from './process/disk-fault.js';
 import type { Report } from './process/messages.js';
-import { begunAnew, Proposals } from './proposals.js';
+import { Proposals, restartedError } from './proposals.js';
 import { ServedCopies } from './served-copies.js';
 import type { DatabaseSystem } from './system.js';
 
 /** A transaction is rolled back after this many milliseconds without a request from its client. */
-const TRANSACTION_SILENCE_MS = 10_000;
+const TRANSACTION_TIMEOUT_MS = 10_000;
 /** A database that has nothing but the state of a session is closed after this time without a request, in milliseconds. */
 const SESSION_IDLE_MS = 3_600_000;
 /** The time that a session's query may continue after its client has stopped reading, in milliseconds. */
 const ABANDONED_QUERY_MS = 2_000;
 const NO_OTHER = 'the leader is full or has failed, and there is no new leader yet';
 /** How often a checkpoint that blocks new queries is retried, in milliseconds. */
-const LOOK_MS = 1_000;
+const CHECKPOINT_RETRY_MS = 1_000;
 /** The interval of automatic consistency checks of a changed database, in milliseconds, and the size limit for them. */
 const CHECK_MS = 3_600_000;
 const CHECKED_BYTES_MAX = 256 * 1024 * 1024;
 /** The size limit of a result that is cached for retries. */
-const REMEMBERED_BYTES_MAX = 16 * 1024;
+const CACHED_BYTES_MAX = 16 * 1024;
 
 /** The result of a drop that deleted a database. Dropping an absent one reports no change. */
 const DROPPED = encodeAnswer([], [], () => ({ changes: 1, lastInsertRowid: 0 }), 1024) as Uint8Array;
@@ -54,7 +54,7 @@ interface Transaction {
   readonly client: string;
   readonly clientTime: number;
   readonly since: number;
-  heard: number;
+  activeAt: number;
   /** Its client has received the results of all requests below this client time. */
   answered: number;
 }
@@ -86,7 +86,7 @@ export class MemberDatabase {
   readonly #running = new RingMap<SqlRequest>();
   readonly #proposals: Proposals;
   /** The number of SQLite commits that the process has reported. */
-  #told = 0;
+  #reportedCommits = 0;
   /** Why the last process exited; empty once its successor has reported. */
   #endedWith = '';
   /** Reads that saw commits which have not been reported yet. */
@@ -95,14 +95,14 @@ export class MemberDatabase {
   /** Requests that wait for a transaction to end, or for a checkpoint. */
   #queue: (() => void)[] = [];
   readonly #copies: ServedCopies;
-  readonly #answers: LongAnswers;
+  readonly #answers: LargeResults;
   /** Copies, checks and drops that wait until the database has no uncommitted changes. */
-  #restDue: (() => void)[] = [];
+  #whenQuiescent: (() => void)[] = [];
   /** True while a drop is proposed and not yet committed. */
-  #isEnding = false;
+  #isDropping = false;
   /** True while the retry of a checkpoint that blocks new queries is scheduled. */
-  #isLookDue = false;
-  readonly #copying: CopyTaking;
+  #isRetryScheduled = false;
+  readonly #copier: DatabaseCopier;
   readonly #checks: DatabaseChecks;
   #cancelCheck: Cancel = () => undefined;
   #checkedAt = 0;
@@ -117,25 +117,25 @@ export class MemberDatabase {
     this.#calls = new JoinedCalls(system.timers);
     this.#readers = new DatabaseReaders(parts.path, system, () => this.#isStarved());
     this.#proposals = new Proposals(parts.name, parts.host, {
-      onAgreed: () => this.#goOn(),
+      onCommitted: () => this.#resume(),
       onLost: () => this.#writer.restart(),
     });
     this.#checks = new DatabaseChecks({
       database: parts.name,
       host: parts.host,
-      order: (index, done) => this.#writer.digest(index, done),
-      onWrong: (table) => this.#copying.begin(`${table} differs from that of the other members`, true),
+      computeDigest: (index, done) => this.#writer.digest(index, done),
+      onMismatch: (table) => this.#copier.begin(`${table} differs from that of the other members`, true),
     });
-    this.#checkInTime();
+    this.#scheduleCheck();
     this.#copies = new ServedCopies(parts.path, system.timers, (path, done) => this.#copyTo(path, done));
-    this.#answers = new LongAnswers(parts.path, system.timers);
+    this.#answers = new LargeResults(parts.path, system.timers);
     this.#writer = new DatabaseWriter(parts.path, parts.expected, system, {
       onReport: (report) => this.#reported(report),
-      onAnswered: () => this.#goOn(),
-      onEnd: (why) => this.#ended(why),
-      onLacking: (why, isDamaged) => this.#copying.begin(why, isDamaged),
+      onAnswered: () => this.#resume(),
+      onEnd: (why) => this.#onExit(why),
+      onLacking: (why, isDamaged) => this.#copier.begin(why, isDamaged),
     });
-    this.#copying = new CopyTaking(parts, this.#writer, this.#readers);
+    this.#copier = new DatabaseCopier(parts, this.#writer, this.#readers);
   }
 
   /** The size of its files. */
@@ -145,20 +145,20 @@ export class MemberDatabase {
   }
 
   /** False while the database is being copied from another member, or its process is starting. */
-  get isWhole(): boolean {
-    return this.#writer.isWhole;
+  get isComplete(): boolean {
+    return this.#writer.isComplete;
   }
 
   /** True if the database has no data and no work, and no request has come for `idleMs`. Closing it then loses nothing. */
   isUnused(idleMs: number): boolean {
-    const isWaiting = this.#transaction !== null || this.#queue.length > 0 || this.#restDue.length > 0;
+    const isWaiting = this.#transaction !== null || this.#queue.length > 0 || this.#whenQuiescent.length > 0;
     const isWorking = !this.#proposals.isEmpty || !this.#readers.isIdle || !this.#answers.isEmpty || this.isCopying;
     const isIdle = this.#now - this.#usedAt >= (this.#hasSessionState ? SESSION_IDLE_MS : idleMs);
     return this.#writer.isBlank && isIdle && !isWaiting && !isWorking;
   }
 
   get isCopying(): boolean {
-    return this.#copying.isUnderWay;
+    return this.#copier.isInProgress;
   }
 
   /** Reports that the log is compacted up to `index`, the database's last change. */
@@ -181,8 +181,8 @@ export class MemberDatabase {
     }
     this.#proposals.end();
     this.#checks.end();
-    this.#goOn();
-    this.#copying.lead(epoch !== null);
+    this.#resume();
+    this.#copier.lead(epoch !== null);
   }
 
   /** Serves another member's request for the table checksums. */
@@ -194,14 +194,14 @@ export class MemberDatabase {
     return this.#parts.system.clock.now();
   }
 
-  #checkInTime(): void {
+  #scheduleCheck(): void {
     this.#cancelCheck = this.#parts.system.timers.after(CHECK_MS, () => {
-      this.#checkInTime();
-      this.#checkByItself();
+      this.#scheduleCheck();
+      this.#checkIfChanged();
     });
   }
 
-  #checkByItself(): void {
+  #checkIfChanged(): void {
     const { last } = this.#writer;
     const isSmall = (statSync(this.#parts.path, { throwIfNoEntry: false })?.size ?? 0) <= CHECKED_BYTES_MAX;
     if (this.#epoch === null || last === this.#checkedAt || !isSmall) return;
@@ -211,11 +211,11 @@ export class MemberDatabase {
 
   /** Starts a consistency check across the members, once all changes are committed. */
   #check(done: Done<SqlReply>): void {
-    this.#restDue.push(() => {
+    this.#whenQuiescent.push(() => {
       this.#checks.begin(done);
-      this.#proposals.add([new Uint8Array()], this.#told, []);
+      this.#proposals.add([new Uint8Array()], this.#reportedCommits, []);
     });
-    this.#goOn();
+    this.#resume();
   }
 
   apply(index: number, epoch: number, commit: SqlCommit): void {
@@ -224,32 +224,32 @@ export class MemberDatabase {
     if (commit.changes.length === 0 && commit.outcomes.length > 0) return;
     if (commit.changes.length === 0) return this.#checks.applied(index, isOwn);
     this.#writer.apply({ index, epoch, commit }, isOwn);
-    if (this.#writer.isCheckpointDue) this.#goOn();
+    if (this.#writer.isCheckpointDue) this.#resume();
   }
 
   flush(index: number, epoch: number, done: () => void): void {
     this.#writer.flush(index, epoch, done);
-    this.#goOn();
+    this.#resume();
   }
 
-  copy(request: SqlCopyRequest, done: Done<SqlCopyPiece>): void {
+  copy(request: SqlCopyRequest, done: Done<SqlCopyChunk>): void {
     this.#copies.answer(request, done);
   }
 
   #copyTo(path: string, done: Done<number>): void {
-    this.#restDue.push(() => {
+    this.#whenQuiescent.push(() => {
       const index = this.#writer.last;
-      if (!this.#writer.isWhole || this.#writer.isTorn) return done(fail(begunAnew()));
-      this.#writer.order({ kind: 'copy', path }, (answer) =>
-        done(answer === null ? fail(begunAnew()) : succeed(index)),
+      if (!this.#writer.isComplete || this.#writer.isTorn) return done(fail(restartedError()));
+      this.#writer.execute({ kind: 'copy', path }, (answer) =>
+        done(answer === null ? fail(restartedError()) : succeed(index)),
       );
     });
-    this.#goOn();
+    this.#resume();
   }
 
   close(done: () => void): void {
     this.#cancelCheck();
-    this.#copying.close();
+    this.#copier.close();
     this.#readers.restart();
     this.#answers.close();
     this.#copies.close();
@@ -257,13 +257,13 @@ export class MemberDatabase {
   }
 
   /** Serves a chunk of a large result that this member holds. Returns false for any other request. */
-  answerPiece(request: SqlRequest, done: Done<SqlReply>): boolean {
-    return answerPiece(this.#answers, request, done);
+  answerChunk(request: SqlRequest, done: Done<SqlReply>): boolean {
+    return answerChunk(this.#answers, request, done);
   }
 
   /** Executes a read-only statement on the local copy. */
   read(request: SqlRequest, done: Done<SqlReply>): void {
-    if (this.answerPiece(request, done)) return;
+    if (this.answerChunk(request, done)) return;
     this.#calls.join(request, request.budgetMs, done, (answered) => {
       let end = (): void => undefined;
       const index = this.#parts.host.applied;
@@ -271,15 +271,15 @@ export class MemberDatabase {
         end = startRead(request, index, { readers: this.#readers, answers: this.#answers }, (reply, commits) => {
           if (!reply.ok) return answered(reply);
           // At the leader the query may have seen uncommitted changes.
-          this.#whenAgreed(commits, (agreed) => answered(agreed.ok ? reply : agreed));
+          this.#whenCommitted(commits, (committed) => answered(committed.ok ? reply : committed));
         });
       });
-      const why = (): BaristaError => (this.isWhole ? tooLong() : this.#notWhole());
-      return { end: () => end(), isUnderWay: () => true, why, isKept: false };
+      const why = (): BaristaError => (this.isComplete ? tooLong() : this.#copyingError());
+      return { end: () => end(), isRunning: () => true, timeoutError: why, isKept: false };
     });
   }
 
-  #notWhole(): BaristaError {
+  #copyingError(): BaristaError {
     const message = `database ${this.#parts.name} is being copied to this member`;
     return new BaristaError('ERR_SQL_BUSY', message, { advice: 'Ask another member.' });
   }
@@ -290,16 +290,16 @@ export class MemberDatabase {
     this.#usedAt = this.#now;
     const remembered = this.#remembered(request);
     if (remembered !== null) return done(remembered);
-    if (this.answerPiece(request, done)) return;
+    if (this.answerChunk(request, done)) return;
     // A commit stays in flight for a while after its transaction has ended locally.
-    const isKnown = transaction === 0 || this.#isOpen(request) || this.#calls.has(request) || isCommitAgain(request);
+    const isKnown = transaction === 0 || this.#isOpen(request) || this.#calls.has(request) || isRetriedCommit(request);
     if (!isKnown) return done(fail(noTransaction()));
     if (this.#transaction !== null && this.#isOpen(request)) {
       // A delayed duplicate of a statement that the client has finished with. Its result may have been discarded.
       if (request.clientTime < this.#transaction.answered) {
         return done(fail(new BaristaError('ERR_OUTCOME', 'the client no longer waits for this statement')));
       }
-      this.#transaction.heard = this.#now;
+      this.#transaction.activeAt = this.#now;
       this.#transaction.answered = Math.max(this.#transaction.answered, request.answered);
     }
     this.#calls.join(request, request.budgetMs, done, (answered) => this.#begin(request, answered));
@@ -320,17 +320,17 @@ export class MemberDatabase {
     return this.#transaction?.client === client && this.#transaction.clientTime === transaction;
   }
 
-  #begin(request: SqlRequest, done: Done<SqlReply>): Begun {
+  #begin(request: SqlRequest, done: Done<SqlReply>): Work {
     let isEnded = false;
     let hasBegun = false;
     const start = (): void => {
       if (isEnded) return;
-      if (this.#epoch === null) return done(fail(begunAnew()));
+      if (this.#epoch === null) return done(fail(restartedError()));
       if (request.transaction === 0 && this.#mustWait()) this.#queue.push(start);
       else {
         // From here on the request may take effect, even if its client times out.
         hasBegun = true;
-        this.#carryOut(request, done);
+        this.#execute(request, done);
       }
     };
     start();
@@ -339,17 +339,17 @@ export class MemberDatabase {
       // Only killing its process interrupts a statement.
       if (this.#running.entries().some(([, running]) => running === request)) this.#writer.restart();
     };
-    const why = (): BaristaError => (hasBegun ? notDone() : this.#whyNot(request));
+    const why = (): BaristaError => (hasBegun ? stillExecuting() : this.#busyError(request));
     const isWanted = (): boolean => this.#isOpen(request) && (this.#transaction?.answered ?? 0) <= request.clientTime;
-    return { end, isUnderWay: () => hasBegun, why, isKept: request.transaction !== 0, isWanted };
+    return { end, isRunning: () => hasBegun, timeoutError: why, isKept: request.transaction !== 0, isWanted };
   }
 
   #mustWait(): boolean {
-    const isPaused = this.#restDue.length > 0 || this.#writer.mayCheckpoint(this.#now);
-    return this.#transaction !== null || this.#proposals.isBehind || this.#isEnding || isPaused;
+    const isPaused = this.#whenQuiescent.length > 0 || this.#writer.mayCheckpoint(this.#now);
+    return this.#transaction !== null || this.#proposals.isBehind || this.#isDropping || isPaused;
   }
 
-  #whyNot({ client }: SqlRequest): BaristaError {
+  #busyError({ client }: SqlRequest): BaristaError {
     const transaction = this.#transaction;
     if (transaction === null) return new BaristaError('ERR_SQL_BUSY', `database ${this.#parts.name} is not ready yet`);
     const seconds = ((this.#now - transaction.since) / 1000).toFixed(1);
@@ -358,44 +358,45 @@ export class MemberDatabase {
     return new BaristaError('ERR_SQL_BUSY', message, { reason });
   }
 
-  #carryOut(request: SqlRequest, done: Done<SqlReply>): void {
+  #execute(request: SqlRequest, done: Done<SqlReply>): void {
     const { kind, client, clientTime } = request;
     const { host } = this.#parts;
     if (kind === 'keep') return done(succeed({ index: 0, answer: NO_ANSWER }));
     if (kind === 'check') return this.#check(done);
     if (kind === 'drop') return this.#drop(request, done);
-    if (isCommitAgain(request) && !this.#isOpen(request)) return this.#settle(request, done);
-    if (kind === 'begin') this.#open({ client, clientTime, since: this.#now, heard: this.#now, answered: 0 });
+    if (isRetriedCommit(request) && !this.#isOpen(request)) return this.#settle(request, done);
+    if (kind === 'begin') this.#open({ client, clientTime, since: this.#now, activeAt: this.#now, answered: 0 });
     const isPrivate = request.transaction !== 0 || request.session !== undefined;
-    const pieces = request.piece !== undefined && isPrivate ? this.#answers.newFile() : undefined;
+    const chunkFile = request.piece !== undefined && isPrivate ? this.#answers.newFile() : undefined;
     let isLong = false;
-    const id = this.#writer.order(orderFor(request, pieces), (answer, report, isPart) => {
+    const id = this.#writer.execute(commandFor(request, chunkFile), (answer, report, isPart) => {
       if (!isPart) this.#running.take(id);
       if (answer === null) {
         this.#answers.release(request);
-        return done(fail(request.transaction === 0 ? begunAnew() : noTransaction()));
+        return done(fail(request.transaction === 0 ? restartedError() : noTransaction()));
       }
       if (isLong) return this.#answers.grow(request, !isPart);
-      if (isPart && pieces !== undefined) {
+      if (isPart && chunkFile !== undefined) {
         isLong = true;
-        const first = this.#answers.begin(request, pieces, 0, () => this.#cancelQuery(id, request));
+        const first = this.#answers.begin(request, chunkFile, 0, () => this.#cancelQuery(id, request));
         if (request.transaction !== 0) return done(first);
         return this.#whenCurrent(report.commits, request.budgetMs, (current) => done(current.ok ? first : current));
       }
       // The session of the transaction is gone.
       if (kind === 'begin' && !report.isTransaction) this.#close();
       // Another member may have disk space. The request has had no effect here.
-      if (request.transaction === 0 && isDiskCode(errcodeOf(answer)) && host.handOver())
+      if (request.transaction === 0 && isDiskCode(errcodeOf(answer)) && host.transferLeadership())
         return done(fail(diskFails(NO_OTHER)));
-      const reply: Done<number> = (agreed) => done(agreed.ok ? succeed({ index: agreed.value, answer }) : agreed);
+      const reply: Done<number> = (committed) =>
+        done(committed.ok ? succeed({ index: committed.value, answer }) : committed);
       if (!report.isTransaction && this.#isOpen(request)) {
         // A conflict may end a transaction before its client does.
-        if (kind !== 'commit' && kind !== 'rollback') this.#writer.order({ kind: 'rollback' }, () => undefined);
+        if (kind !== 'commit' && kind !== 'rollback') this.#writer.execute({ kind: 'rollback' }, () => undefined);
         this.#close();
       }
       // Everything that a transaction sees was committed when it began, and its own commit validates it.
       if (request.transaction !== 0 && report.changes.length === 0) reply(succeed(0));
-      else if (report.changes.length > 0) this.#whenAgreed(report.commits, reply);
+      else if (report.changes.length > 0) this.#whenCommitted(report.commits, reply);
       else if (request.isAgain) this.#remember(request, answer, reply);
       else this.#whenCurrent(report.commits, request.budgetMs, reply);
     });
@@ -417,7 +418,7 @@ export class MemberDatabase {
    * effect later.
    */
   #remember(request: SqlRequest, answer: Uint8Array, done: Done<number>): void {
-    this.#proposals.add([new Uint8Array()], this.#told, [outcomeOf(request, answer)], done);
+    this.#proposals.add([new Uint8Array()], this.#reportedCommits, [outcomeOf(request, answer)], done);
   }
 
   /**
@@ -425,62 +426,62 @@ export class MemberDatabase {
    * execute it; the first outcome in the log wins.
    */
   #settle(request: SqlRequest, done: Done<SqlReply>): void {
-    this.#remember(request, OVER, (agreed) =>
-      done(agreed.ok ? (this.#remembered(request) ?? fail(begunAnew())) : agreed),
+    this.#remember(request, OVER, (committed) =>
+      done(committed.ok ? (this.#remembered(request) ?? fail(restartedError())) : committed),
     );
   }
 
   /** Proposes dropping the database, once all its changes are committed. */
   #drop({ client, clientTime, answered, budgetMs }: SqlRequest, done: Done<SqlReply>): void {
     const { name, host } = this.#parts;
-    this.#restDue.push(() => {
+    this.#whenQuiescent.push(() => {
       if (!host.sql.databases().has(name)) {
         return this.#whenCurrent(0, budgetMs, (index) =>
           done(index.ok ? succeed({ index: index.value, answer: NO_ANSWER }) : index),
         );
       }
-      this.#isEnding = true;
+      this.#isDropping = true;
       const outcomes = [{ client, clientTime, answered, answer: DROPPED }];
       const commit = { database: name, isFirst: true, isLast: true, isDrop: true, outcomes, changes: new Uint8Array() };
       host.commit(commit, (index) => {
-        this.#isEnding = false;
+        this.#isDropping = false;
         done(index.ok ? succeed({ index: index.value, answer: DROPPED }) : index);
-        this.#goOn();
+        this.#resume();
       });
     });
-    this.#goOn();
+    this.#resume();
   }
 
   /** Completes once everything that a request may have seen is committed, and a quorum has confirmed this leader. */
   #whenCurrent(commits: number, timeoutMs: number, done: Done<number>): void {
-    this.#whenAgreed(commits, (agreed) => {
-      if (agreed.ok) this.#parts.host.confirm(timeoutMs, done);
-      else done(agreed);
+    this.#whenCommitted(commits, (committed) => {
+      if (committed.ok) this.#parts.host.confirm(timeoutMs, done);
+      else done(committed);
     });
   }
 
   /** Completes once the database's first `commits` SQLite commits are committed in the log. */
-  #whenAgreed(commits: number, done: Done<number>): void {
-    if (commits > this.#told) {
+  #whenCommitted(commits: number, done: Done<number>): void {
+    if (commits > this.#reportedCommits) {
       this.#ahead.push({ commits, done });
       return;
     }
-    this.#proposals.whenAgreed(commits, done);
+    this.#proposals.whenCommitted(commits, done);
   }
 
   #reported({ done, changes, commits, hasSessionState = false }: Report): void {
     this.#hasSessionState = hasSessionState;
     this.#usedAt = this.#now;
     this.#endedWith = '';
-    const before = this.#told;
-    this.#told = commits;
+    const before = this.#reportedCommits;
+    this.#reportedCommits = commits;
     if (changes.length > 0) {
       const outcomes = done.map(({ id, answer }) => this.#outcomeOf(id, answer)).filter((outcome) => outcome !== null);
       this.#proposals.add(changes, before, outcomes);
     }
     const ahead = this.#ahead;
     this.#ahead = [];
-    for (const read of ahead) this.#whenAgreed(read.commits, read.done);
+    for (const read of ahead) this.#whenCommitted(read.commits, read.done);
   }
 
   #outcomeOf(id: number, answer: Uint8Array): SqlOutcome | null {
@@ -492,45 +493,45 @@ export class MemberDatabase {
 
   #open(transaction: Transaction): void {
     this.#transaction = transaction;
-    const look = (): void => {
+    const checkTimeout = (): void => {
       if (this.#transaction !== transaction) return;
-      if (this.#running.size > 0) transaction.heard = this.#now;
-      const leftMs = transaction.heard + TRANSACTION_SILENCE_MS - this.#now;
-      if (leftMs > 0) this.#parts.system.timers.after(leftMs, look);
-      else this.#giveUp();
+      if (this.#running.size > 0) transaction.activeAt = this.#now;
+      const leftMs = transaction.activeAt + TRANSACTION_TIMEOUT_MS - this.#now;
+      if (leftMs > 0) this.#parts.system.timers.after(leftMs, checkTimeout);
+      else this.#abortTransaction();
     };
-    look();
+    checkTimeout();
   }
 
   /** Rolls back the transaction of a client that has timed out. */
-  #giveUp(): void {
-    this.#writer.order({ kind: 'rollback' }, () => undefined);
+  #abortTransaction(): void {
+    this.#writer.execute({ kind: 'rollback' }, () => undefined);
     this.#close();
   }
 
   #close(): void {
     this.#transaction = null;
-    this.#goOn();
+    this.#resume();
   }
 
   /** True if new queries must wait for a checkpoint. It then schedules another attempt. */
   #isStarved(): boolean {
     const isStarved = this.#writer.isStarved(this.#now);
-    if (!isStarved || this.#isLookDue) return isStarved;
-    this.#isLookDue = true;
-    this.#parts.system.timers.after(LOOK_MS, () => {
-      this.#isLookDue = false;
-      this.#goOn();
+    if (!isStarved || this.#isRetryScheduled) return isStarved;
+    this.#isRetryScheduled = true;
+    this.#parts.system.timers.after(CHECKPOINT_RETRY_MS, () => {
+      this.#isRetryScheduled = false;
+      this.#resume();
     });
     return true;
   }
 
   /** Starts the work that was waiting. */
-  #goOn(): void {
-    this.#readers.goOn();
-    const isAgreed = this.#proposals.isEmpty && this.#running.size === 0 && this.#transaction === null;
-    if (isAgreed) {
-      for (const make of this.#restDue.splice(0)) make();
+  #resume(): void {
+    this.#readers.resume();
+    const isQuiescent = this.#proposals.isEmpty && this.#running.size === 0 && this.#transaction === null;
+    if (isQuiescent) {
+      for (const make of this.#whenQuiescent.splice(0)) make();
       this.#writer.checkpoint(this.#now);
     }
     if (this.#epoch !== null && this.#mustWait()) return;
@@ -539,43 +540,43 @@ export class MemberDatabase {
     for (const start of queue) start();
   }
 
-  #ended(why: string): void {
+  #onExit(why: string): void {
     const { host, log, name } = this.#parts;
     if (why !== 'SIGKILL' && why !== this.#endedWith) {
       log.warn({ database: name }, `the process of database ${name} exited with ${why}`);
     }
     this.#endedWith = why;
     this.#hasSessionState = false;
-    if (why === DISK_FAILS) host.handOver();
+    if (why === DISK_FAILS) host.transferLeadership();
     this.#readers.restart();
-    this.#told = 0;
+    this.#reportedCommits = 0;
     this.#proposals.undo();
     this.#checks.end();
     const ahead = this.#ahead;
     this.#ahead = [];
-    for (const { done } of ahead) done(fail(begunAnew()));
+    for (const { done } of ahead) done(fail(restartedError()));
     this.#close();
   }
 }
 
 /** True for a retried commit, whose earlier attempt may be in flight at another member. */
-function isCommitAgain({ kind, isAgain }: SqlRequest): boolean {
+function isRetriedCommit({ kind, isAgain }: SqlRequest): boolean {
   return kind === 'commit' && isAgain;
 }
 
 function outcomeOf({ client, clientTime, answered }: SqlRequest, answer: Uint8Array): SqlOutcome {
-  return { client, clientTime, answered, answer: answer.length > REMEMBERED_BYTES_MAX ? null : answer };
+  return { client, clientTime, answered, answer: answer.length > CACHED_BYTES_MAX ? null : answer };
 }
 
-function orderFor(request: SqlRequest, pieces: string | undefined): NewOrder {
+function commandFor(request: SqlRequest, chunkFile: string | undefined): NewCommand {
   const { kind, parameters } = request;
   if (kind === 'commit' || kind === 'rollback') return { kind };
-  if (kind !== 'replace') return statementOf(request, pieces);
+  if (kind !== 'replace') return statementOf(request, chunkFile);
   const [bytes] = decodeParameters(parameters).list;
   return { kind, bytes: bytes instanceof Uint8Array ? bytes : new Uint8Array() };
 }
 
-function notDone(): BaristaError {
+function stillExecuting(): BaristaError {
   return new BaristaError('ERR_OUTCOME', 'the statement is still executing');
 }
 

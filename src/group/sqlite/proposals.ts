@@ -4,17 +4,17 @@ import type { DatabaseHost } from '../host/ports.js';
 import type { SqlCommit, SqlOutcome } from '../machine/sql-commit.js';
 
 /** The most bytes of changes in flight. More would delay the heartbeats. */
-const UNDER_WAY_BYTES_MAX = 1024 * 1024;
+const IN_FLIGHT_BYTES_MAX = 1024 * 1024;
 
 /** Changes that this leader has executed, and that are not committed yet. */
-interface Made {
+interface Proposal {
   /** The number of commits in the database before them. */
   readonly before: number;
   readonly waiting: Done<number>[];
 }
 
 interface Part {
-  readonly made: Made;
+  readonly proposal: Proposal;
   readonly commit: SqlCommit;
 }
 
@@ -25,7 +25,7 @@ interface Entry {
 
 export interface ProposalEvents {
   /** Called after each proposed part has committed or failed. */
-  readonly onAgreed: () => void;
+  readonly onCommitted: () => void;
   /** Called when executed changes did not enter the log. The database must roll back. */
   readonly onLost: () => void;
 }
@@ -35,10 +35,10 @@ export class Proposals {
   readonly #database: string;
   readonly #host: DatabaseHost;
   readonly #events: ProposalEvents;
-  #made: Made[] = [];
+  #uncommitted: Proposal[] = [];
   /** Parts that are not in the log yet. */
   #parts: Part[] = [];
-  #bytesUnderWay = 0;
+  #bytesInFlight = 0;
   /**
    * The commit count before the first failed proposal; null if none has failed. While it is set, the process must be
    * restarted.
@@ -55,7 +55,7 @@ export class Proposals {
 
   /** True if all changes are committed. */
   get isEmpty(): boolean {
-    return this.#made.length === 0;
+    return this.#uncommitted.length === 0;
   }
 
   /** True if the log has changes of a process that has exited. They must be replayed before new ones execute. */
@@ -68,22 +68,22 @@ export class Proposals {
    * `done` once they are committed in the log.
    */
   add(changes: readonly Uint8Array[], before: number, outcomes: readonly SqlOutcome[], done?: Done<number>): void {
-    const made: Made = { before, waiting: done === undefined ? [] : [done] };
-    this.#made.push(made);
+    const proposal: Proposal = { before, waiting: done === undefined ? [] : [done] };
+    this.#uncommitted.push(proposal);
     for (const [i, part] of changes.entries()) {
       const isLast = i === changes.length - 1;
       const commit = { isFirst: i === 0, isLast, outcomes: isLast ? outcomes : [], changes: part };
-      this.#parts.push({ made, commit: { database: this.#database, ...commit } });
+      this.#parts.push({ proposal, commit: { database: this.#database, ...commit } });
     }
     this.#send();
   }
 
   /** Completes once the database's first `commits` SQLite commits are committed in the log. */
-  whenAgreed(commits: number, done: Done<number>): void {
-    if (this.#lostFrom !== null && commits > this.#lostFrom) return done(fail(begunAnew()));
-    const made = this.#made.findLast(({ before }) => before < commits);
-    if (made === undefined) done({ ok: true, value: this.#host.applied });
-    else made.waiting.push(done);
+  whenCommitted(commits: number, done: Done<number>): void {
+    if (this.#lostFrom !== null && commits > this.#lostFrom) return done(fail(restartedError()));
+    const proposal = this.#uncommitted.findLast(({ before }) => before < commits);
+    if (proposal === undefined) done({ ok: true, value: this.#host.applied });
+    else proposal.waiting.push(done);
   }
 
   /** Records that the next entry was applied. Returns true if the database already has it. */
@@ -105,45 +105,45 @@ export class Proposals {
   }
 
   #drop(): void {
-    const lost = new Set(this.#parts.map(({ made }) => made));
+    const lost = new Set(this.#parts.map(({ proposal }) => proposal));
     this.#parts = [];
-    this.#made = this.#made.filter((made) => !lost.has(made));
-    for (const { waiting } of lost) for (const done of waiting) done(fail(begunAnew()));
+    this.#uncommitted = this.#uncommitted.filter((proposal) => !lost.has(proposal));
+    for (const { waiting } of lost) for (const done of waiting) done(fail(restartedError()));
   }
 
   #send(): void {
     for (let next = this.#parts[0]; next !== undefined; next = this.#parts[0]) {
       const bytes = next.commit.changes.length;
-      if (this.#bytesUnderWay > 0 && this.#bytesUnderWay + bytes > UNDER_WAY_BYTES_MAX) return;
+      if (this.#bytesInFlight > 0 && this.#bytesInFlight + bytes > IN_FLIGHT_BYTES_MAX) return;
       this.#parts.shift();
       this.#propose(next, bytes);
     }
   }
 
-  #propose({ made, commit }: Part, bytes: number): void {
+  #propose({ proposal, commit }: Part, bytes: number): void {
     const entry: Entry = { isHere: true };
     this.#entries.push(entry);
-    this.#bytesUnderWay += bytes;
-    this.#host.commit(commit, (agreed) => {
-      this.#bytesUnderWay -= bytes;
-      if (!agreed.ok) {
+    this.#bytesInFlight += bytes;
+    this.#host.commit(commit, (committed) => {
+      this.#bytesInFlight -= bytes;
+      if (!committed.ok) {
         // A proposal may fail synchronously, before it has a waiter.
-        this.#lostFrom ??= made.before;
+        this.#lostFrom ??= proposal.before;
         this.#entries = this.#entries.filter((other) => other !== entry);
         this.#drop();
         this.#events.onLost();
       }
-      if (commit.isLast || !agreed.ok) {
-        this.#made = this.#made.filter((other) => other !== made);
-        for (const done of made.waiting.splice(0)) done(agreed);
+      if (commit.isLast || !committed.ok) {
+        this.#uncommitted = this.#uncommitted.filter((other) => other !== proposal);
+        for (const done of proposal.waiting.splice(0)) done(committed);
       }
       this.#send();
-      this.#events.onAgreed();
+      this.#events.onCommitted();
     });
   }
 }
 
 /** The error that makes a client retry, at a new leader or a new process. */
-export function begunAnew(): BaristaError {
+export function restartedError(): BaristaError {
   return new BaristaError('ERR_NO_MAJORITY', 'the database is restarting from its last committed state');
 }

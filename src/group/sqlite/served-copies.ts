@@ -3,9 +3,9 @@ import { BaristaError, toBaristaError } from '../../base/errors.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
 import type { Cancel, Timers } from '../../base/time.js';
 import { removeLeftover, removeLeftovers } from '../../disk/node/remove-leftover.js';
-import type { SqlCopyPiece, SqlCopyRequest } from '../host/calls.js';
+import type { SqlCopyChunk, SqlCopyRequest } from '../host/calls.js';
 
-const PIECE_BYTES = 4 * 1024 * 1024;
+const CHUNK_BYTES = 4 * 1024 * 1024;
 /** A copy is discarded after this many milliseconds without a request. */
 const KEPT_MS = 60_000;
 /** The most copies of a database at a time. Each takes as much room as the database. */
@@ -27,7 +27,7 @@ export class ServedCopies {
   readonly #make: MakeCopy;
   readonly #copies = new Map<number, Copy>();
   #numbers = 0;
-  #underWay = 0;
+  #preparing = 0;
 
   constructor(path: string, timers: Pick<Timers, 'after'>, make: MakeCopy) {
     this.#path = path;
@@ -37,17 +37,17 @@ export class ServedCopies {
     removeLeftovers(`${path}-copy-`);
   }
 
-  answer({ copy, offset }: SqlCopyRequest, done: Done<SqlCopyPiece>): void {
-    if (copy !== 0) return done(this.#pieceOf(copy, offset));
-    if (this.#copies.size + this.#underWay >= COPIES_MAX) {
+  answer({ copy, offset }: SqlCopyRequest, done: Done<SqlCopyChunk>): void {
+    if (copy !== 0) return done(this.#chunkOf(copy, offset));
+    if (this.#copies.size + this.#preparing >= COPIES_MAX) {
       const message = `${COPIES_MAX} copies of the database are already in progress at this member`;
       return done(fail(new BaristaError('ERR_OVERLOADED', message, { advice: 'Try again in a minute.' })));
     }
     const number = ++this.#numbers;
     const path = `${this.#path}-copy-${number}`;
-    this.#underWay += 1;
+    this.#preparing += 1;
     this.#make(path, (made) => {
-      this.#underWay -= 1;
+      this.#preparing -= 1;
       try {
         if (!made.ok) return done(made);
         this.#copies.set(number, { file: openSync(path, 'r'), index: made.value, cancel: this.#remover(number) });
@@ -57,7 +57,7 @@ export class ServedCopies {
         // The unlinked file stays readable while it is open, and cannot outlive this process.
         removeLeftover(path);
       }
-      done(this.#pieceOf(number, 0));
+      done(this.#chunkOf(number, 0));
     });
   }
 
@@ -69,14 +69,14 @@ export class ServedCopies {
     this.#copies.clear();
   }
 
-  #pieceOf(number: number, offset: number): ReturnType<typeof succeed<SqlCopyPiece>> {
+  #chunkOf(number: number, offset: number): ReturnType<typeof succeed<SqlCopyChunk>> {
     const copy = this.#copies.get(number);
     if (copy === undefined) {
       return fail(new BaristaError('ERR_SNAPSHOT', 'that copy has expired', { advice: 'Start a new copy.' }));
     }
     copy.cancel();
     const { size: length } = fstatSync(copy.file);
-    const bytes = new Uint8Array(Math.min(PIECE_BYTES, Math.max(length - offset, 0)));
+    const bytes = new Uint8Array(Math.min(CHUNK_BYTES, Math.max(length - offset, 0)));
     readSync(copy.file, bytes, 0, bytes.length, offset);
     copy.cancel = this.#remover(number);
     return succeed({ copy: number, index: copy.index, length, bytes });

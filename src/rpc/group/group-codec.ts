@@ -1,27 +1,27 @@
 import type {
-  AgreeRequest,
   DormantState,
-  FoundRequest,
   GroupMember,
   GroupStatus,
+  InitRequest,
   MemberAddress,
   MemberProgress,
   NodeReply,
   NodeRequest,
   Probe,
+  ProposeRequest,
+  RaftReply,
+  RaftRequest,
   ReadNode,
   RescueRequest,
   ResumeRequest,
-  TellReply,
-  TellRequest,
   WatchNodesRequest,
 } from '../../group/host/calls.js';
 import { NAMES_MAX } from '../../group/host/calls.js';
-import type { Events, ToldEvent } from '../../group/host/events.js';
+import type { Events, WatchedEvent } from '../../group/host/events.js';
 import type { Space } from '../../group/machine/group-codec.js';
 import type { Answer } from '../../group/machine/group-state.js';
 import type { Changed, NodeChange, NodeFault } from '../../group/machine/nodes.js';
-import type { Part } from '../../group/raft/entry.js';
+import type { MemberRole } from '../../group/raft/entry.js';
 import type { OrderName } from '../../group/raft/order.js';
 import { malformed } from '../../net/field-error.js';
 import {
@@ -62,7 +62,7 @@ const CHANGES_MAX = 128;
 
 const space: Codec<Space> = enumeration<Space>('Space', { tree: ['TREE', 1], keys: ['KEYS', 2] });
 
-const part: Codec<Part> = enumeration<Part>('MemberPart', {
+const part: Codec<MemberRole> = enumeration<MemberRole>('MemberPart', {
   voter: ['VOTER', 1],
   witness: ['WITNESS', 2],
   learner: ['LEARNER', 3],
@@ -144,8 +144,8 @@ const nodeChange: Codec<NodeChange> = unionOf<NodeChange>('NodeChange')
   .arm(6, 'putExpiring', expiringKey, (change): change is Expiring => change.kind === 'put')
   .build();
 
-type AgreeOn<Kind extends AgreeRequest['action']['kind']> = AgreeRequest & {
-  readonly action: Extract<AgreeRequest['action'], { kind: Kind }>;
+type AgreeOn<Kind extends ProposeRequest['action']['kind']> = ProposeRequest & {
+  readonly action: Extract<ProposeRequest['action'], { kind: Kind }>;
 };
 
 export const changeRequest: Codec<AgreeOn<'change'>> = structOf<AgreeOn<'change'>>('ChangeRequest')
@@ -288,7 +288,7 @@ export const watchNodesRequest: Codec<WatchNodesRequest> = recordOf<WatchNodesRe
   skip: optional(6, count),
 });
 
-const nodeEvent: Codec<ToldEvent> = recordOf<ToldEvent>('NodeEvent', {
+const nodeEvent: Codec<WatchedEvent> = recordOf<WatchedEvent>('NodeEvent', {
   path: required(1, key),
   version: required(2, time),
   index: required(3, time),
@@ -347,7 +347,7 @@ export const groupState: Codec<GroupStatus> = recordOf<GroupStatus>('GroupState'
   dormant: optional(17, dormantState),
 });
 
-export const foundRequest: Codec<FoundRequest> = structOf<FoundRequest>('FoundRequest')
+export const foundRequest: Codec<InitRequest> = structOf<InitRequest>('FoundRequest')
   .required(1, 'group', clusterName, (request) => request.group)
   .required(2, 'id', clusterName, (request) => request.id)
   .required(3, 'number', time, (request) => request.number)
@@ -404,7 +404,7 @@ const probe: Codec<Probe> = structOf<Probe>('MemberProbe')
     ...(host === null || port === null ? {} : { dialed: { host, port } }),
   }));
 
-export const tellRequest: Codec<TellRequest> = structOf<TellRequest>('TellRequest')
+export const tellRequest: Codec<RaftRequest> = structOf<RaftRequest>('TellRequest')
   .required(1, 'id', clusterName, (request) => request.id)
   .required(2, 'sender', time, (request) => request.sender)
   .required(3, 'receiver', time, (request) => request.receiver)
@@ -414,7 +414,7 @@ export const tellRequest: Codec<TellRequest> = structOf<TellRequest>('TellReques
     probe === null ? { id, sender, receiver, messages } : { id, sender, receiver, messages, probe },
   );
 
-export const tellReply: Codec<TellReply> = structOf<TellReply>('TellReply')
+export const tellReply: Codec<RaftReply> = structOf<RaftReply>('TellReply')
   .optional(1, 'messages', bytes, ({ messages }) => (messages.length === 0 ? null : messages))
   .optional(2, 'probe', probe, (reply) => reply.probe ?? null)
   .build((messages, probe) => ({ messages: messages ?? new Uint8Array(), ...(probe === null ? {} : { probe }) }));

@@ -1,6 +1,6 @@
 import { WireType } from '../../base/thrift-types.js';
 import type {
-  SqlCopyPiece,
+  SqlCopyChunk,
   SqlCopyRequest,
   SqlDatabaseState,
   SqlDatabasesRequest,
@@ -202,7 +202,7 @@ export const sqlCopyRequest: Codec<SqlCopyRequest> = recordOf<SqlCopyRequest>('S
   offset: required(3, time),
 });
 
-export const sqlCopyPiece: Codec<SqlCopyPiece> = recordOf<SqlCopyPiece>('SqlCopyPiece', {
+export const sqlCopyPiece: Codec<SqlCopyChunk> = recordOf<SqlCopyChunk>('SqlCopyPiece', {
   copy: required(1, time),
   index: required(2, time),
   length: required(3, time),

@@ -3,7 +3,7 @@ import { givenNameOf, type ReplicaId } from '../../base/ids.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
 import type { Principal } from '../../base/principal.js';
 import { printable } from '../../base/printable.js';
-import { type GroupCallName, type GroupService, NO_GROUP, type TellRequest } from '../../group/host/calls.js';
+import { type GroupCallName, type GroupService, NO_GROUP, type RaftRequest } from '../../group/host/calls.js';
 import { type EphemeralNodes, isMet, needsInGroup, onDatabase } from './needs.js';
 import { type Permissions, rechecking, refusalOfUser, revoked, unknownCaller } from './refusals.js';
 
@@ -91,7 +91,7 @@ function isOpenToNonMembers(name: GroupCallName, request: unknown, group: Guarde
   if (name === 'groupState') return !isLimited;
   if (name !== 'tell') return false;
   // Messages for another group are never delivered. The error tells a former member that the group was rescued.
-  if ((request as TellRequest).id !== group.id) return true;
+  if ((request as RaftRequest).id !== group.id) return true;
   // A member that missed a membership change can only catch up from a leader that it does not know yet.
   return !isLimited && !group.knowsLeader;
 }

@@ -5,7 +5,7 @@ import type { Section } from '../../client/bundle/section-index.js';
 import { SNAPSHOT_BYTES_MAX } from '../../group/host/group-log.js';
 import { databaseNameError } from '../../group/machine/database-name.js';
 import { GroupState } from '../../group/machine/group-state.js';
-import { ORDERS, type OrderName } from '../../group/raft/order.js';
+import { ELECTION_POLICIES, type OrderName } from '../../group/raft/order.js';
 import { checkArchive } from './postgres-archive.js';
 import { hasPrimaryRecord } from './primary-record.js';
 import { TarError } from './tar.js';
@@ -80,7 +80,7 @@ export function decodeState(bytes: Uint8Array): GroupState {
 function parseManifest(bytes: Buffer): GroupManifest {
   const { name, id, order, index, isConfirmed, postgres } = JSON.parse(bytes.toString()) as GroupManifest;
   const isValid = typeof name === 'string' && typeof id === 'string' && Number.isSafeInteger(index) && index >= 0;
-  if (!isValid || !Object.hasOwn(ORDERS, order)) throw new TypeError('a field is missing');
+  if (!isValid || !Object.hasOwn(ELECTION_POLICIES, order)) throw new TypeError('a field is missing');
   if (postgres !== undefined && !POSTGRES_OUTCOMES.includes(postgres)) throw new TypeError('a field is invalid');
   return { name, id, order, index, isConfirmed: isConfirmed === true, postgres };
 }

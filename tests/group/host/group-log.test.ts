@@ -41,7 +41,7 @@ test('of two snapshots that come at once the last one counts', async ({ onTestFi
   }));
   const entries = [{ index: 21, epoch: 3, command: new Uint8Array(1), members: null }];
   const { log } = GroupLog.open(new FileLogDirectory(join(folder, 'log')), crc32);
-  await promised((done) => log.persist({ state, truncateFrom: null, pieces, entries }, state, done));
+  await promised((done) => log.persist({ state, truncateFrom: null, chunks: pieces, entries }, state, done));
   await promised((done) => log.close(done));
   const { found } = GroupLog.open(new FileLogDirectory(join(folder, 'log')), crc32);
   expect([found.snapshot.index, [...found.data], found.entries.map(({ index }) => index)]).toEqual([20, [20], [21]]);

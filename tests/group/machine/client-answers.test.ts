@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { ClientAnswers } from '../../../src/group/machine/client-answers.js';
+import { ResultCache } from '../../../src/group/machine/client-answers.js';
 
 test('answers are found and forgotten by client time, also if most client times have no request', () => {
   const time = fc.oneof(fc.nat(40), fc.nat(5_000));
   const step = fc.record({ kind: fc.constantFrom('add', 'add', 'forgetBelow', 'forgetFirst'), time });
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
-      const [answers, model] = [new ClientAnswers(), new Map()];
+      const [answers, model] = [new ResultCache(), new Map()];
       const times = () => [...model.keys()].sort((a, b) => a - b);
       for (const { kind, time } of steps) {
         if (kind === 'add' && !model.has(time)) {

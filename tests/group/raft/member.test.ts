@@ -111,11 +111,11 @@ test('the members change again only when the last change is agreed', () => {
   const member = elected([]);
   member.receive(2, taken(1), 10_000);
   const withLearner = new Map([...MEMBERS, [4, { part: 'learner', name: '4' }]]);
-  expect(member.change(withLearner)?.index).toBe(2);
-  expect(member.change(MEMBERS)).toBeNull();
+  expect(member.proposeMembers(withLearner)?.index).toBe(2);
+  expect(member.proposeMembers(MEMBERS)).toBeNull();
   work(member);
   member.receive(2, taken(2), 10_000);
-  expect(member.change(MEMBERS)?.index).toBe(3);
+  expect(member.proposeMembers(MEMBERS)?.index).toBe(3);
 });
 
 test('a leader that hears no majority resigns, and gives up its reads', () => {
@@ -133,7 +133,7 @@ test('a leader that hears nobody resigns, however often it is asked to let anoth
   const member = elected([]);
   for (let now = 10_000; now <= 12_000; now += 25) {
     member.tick(now);
-    member.handOver(2);
+    member.transferLeadership(2);
     work(member);
   }
   expect(member.isLeader).toBe(false);

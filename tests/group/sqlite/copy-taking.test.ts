@@ -5,7 +5,7 @@ import { DatabaseSync } from '@photostructure/sqlite';
 import { expect, onTestFinished, test } from 'vitest';
 import { SILENT_LOG } from '../../../src/base/log.js';
 import { succeed } from '../../../src/base/outcome.js';
-import { CopyTaking } from '../../../src/group/sqlite/copy-taking.js';
+import { DatabaseCopier } from '../../../src/group/sqlite/copy-taking.js';
 
 /** Has a member whose file reaches up to an entry take a copy as of entry 7. Returns the contents of the files that remain. */
 function afterCopy({ reached, isDamaged = false, cut = 0 }) {
@@ -27,7 +27,7 @@ function afterCopy({ reached, isDamaged = false, cut = 0 }) {
   const system = { timers: { after: () => () => undefined } };
   const writer = { expected: 0, reached, pause: (paused) => paused(), goOn: () => undefined };
   const parts = { name: 'shop', path, host: { copySql }, log: SILENT_LOG, system, setAside };
-  new CopyTaking(parts, writer, { restart: () => undefined }).begin('a test', isDamaged);
+  new DatabaseCopier(parts, writer, { restart: () => undefined }).begin('a test', isDamaged);
   return { file: readFileSync(path).equals(whole) ? 'copy' : readFileSync(path, 'utf8'), aside };
 }
 

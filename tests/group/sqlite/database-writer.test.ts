@@ -54,7 +54,7 @@ test('entries that come before the process has opened its file do not hide that 
   other.writer.expect(3);
   other.started[0].open();
   expect(other.told).toEqual([]);
-  expect(other.writer.isWhole).toBe(true);
+  expect(other.writer.isComplete).toBe(true);
 });
 
 test('a statement that is ended while the file is replaced does not keep the next process from answering', () => {
@@ -63,13 +63,13 @@ test('a statement that is ended while the file is replaced does not keep the nex
   writer.pause(() => told.push('paused'));
   started[0].end();
   const answers = [];
-  writer.order({ kind: 'digest' }, (answer) => answers.push(answer));
+  writer.execute({ kind: 'digest' }, (answer) => answers.push(answer));
   writer.restart();
   expect(answers).toEqual([null]);
   expect(told).toEqual(['end', 'paused', 'end']);
-  writer.goOn();
+  writer.resume();
   started[1].open();
-  writer.order({ kind: 'digest' }, (answer) => answers.push(answer));
+  writer.execute({ kind: 'digest' }, (answer) => answers.push(answer));
   started[1].answer();
   expect(answers).toEqual([null, ANSWER]);
 });
@@ -95,7 +95,7 @@ test('changes of others are put into the database together, before any order, an
   expect(orders.map(({ changes }) => changes[0])).toEqual([1, 2, 3]);
   answer();
   apply(4);
-  writer.order({ kind: 'digest' }, () => undefined);
+  writer.execute({ kind: 'digest' }, () => undefined);
   expect(orders.map(({ kind }) => kind)).toEqual(['put', 'digest']);
   answer();
   apply(5);
@@ -119,7 +119,7 @@ test('a long log of SQLite makes a checkpoint due, for which no reader has to wa
   const [{ orders, open, answer }] = started;
   open();
   apply(1);
-  writer.order({ kind: 'digest' }, () => undefined);
+  writer.execute({ kind: 'digest' }, () => undefined);
   expect(writer.isCheckpointDue).toBe(false);
   answer({ isLogLong: true });
   writer.checkpoint(0);

@@ -28,8 +28,8 @@ test('a statement whose answer was lost counts once for as long as its client ma
         after(100, () => done(succeed(value)));
         return {
           end: () => undefined,
-          isUnderWay: () => true,
-          why: () => null,
+          isRunning: () => true,
+          timeoutError: () => null,
           isKept: true,
           isWanted: () => isWanted,
         };

@@ -6,8 +6,8 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
 import { decodeAnswer, encodeParameters } from '../../../src/group/machine/sql-values.js';
 import { Database } from '../../../src/group/sqlite/process/database.js';
-import { decodeOrders, encodeOrders, frameSplitter } from '../../../src/group/sqlite/process/messages.js';
-import { carryOut } from '../../../src/group/sqlite/process/orders.js';
+import { decodeSqlCommands, encodeSqlCommands, frameSplitter } from '../../../src/group/sqlite/process/messages.js';
+import { executeCommands } from '../../../src/group/sqlite/process/orders.js';
 
 /* The orders of a member, as the process of its database carries them out. */
 
@@ -39,10 +39,10 @@ const putsOf = ({ changes }) =>
 test('the log of SQLite stays short however little each commit changes, also when the leader changes', () => {
   const random = seededRandom(1);
   let [leader, follower] = [open('a.db'), open('b.db')];
-  follower.carryOut(putsOf(leader.carryOut([run('create table t(k integer primary key, v)')])));
+  follower.execute(putsOf(leader.execute([run('create table t(k integer primary key, v)')])));
   for (let index = 1; index <= 400; index++) {
-    const made = leader.carryOut([run(`insert or replace into t values (${random.below(300)}, hex(randomblob(40)))`)]);
-    const taken = follower.carryOut(putsOf(made));
+    const made = leader.execute([run(`insert or replace into t values (${random.below(300)}, hex(randomblob(40)))`)]);
+    const taken = follower.execute(putsOf(made));
     expect(taken.done.map(({ answer }) => answer[0])).toEqual([1]);
     if (made.isLogLong) leader.checkpoint(index, (isDone) => expect(isDone).toBe(true));
     if (taken.isLogLong) follower.checkpoint(index, (isDone) => expect(isDone).toBe(true));
@@ -50,20 +50,20 @@ test('the log of SQLite stays short however little each commit changes, also whe
       expect(statSync(join(folder, `${name}.db-wal`)).size).toBeLessThan(3 * LOG_FRAMES * FRAME_BYTES);
     if (random.below(30) === 0) [leader, follower] = [follower, leader];
   }
-  const [one, other] = [leader, follower].map((database) => database.carryOut([{ kind: 'digest', id: 1 }]).done);
+  const [one, other] = [leader, follower].map((database) => database.execute([{ kind: 'digest', id: 1 }]).done);
   expect(one).toEqual(other);
 });
 
 test('a copy is whole after a transaction that overwrote the log and was rolled back', () => {
   const leader = open('a.db');
-  leader.carryOut([run('create table t(v)'), run("insert into t values ('kept')")]);
+  leader.execute([run('create table t(v)'), run("insert into t values ('kept')")]);
   leader.checkpoint(1, () => undefined);
   // After a digest no page is in memory.
-  leader.carryOut([{ kind: 'digest', id: 1 }]);
+  leader.execute([{ kind: 'digest', id: 1 }]);
   const path = join(folder, 'copy.db');
   // More pages than SQLite keeps in memory.
   const large = run('insert into t values (zeroblob(20000000))');
-  leader.carryOut([{ ...run(''), kind: 'begin' }, large, { kind: 'rollback', id: 1 }, { kind: 'copy', id: 1, path }]);
+  leader.execute([{ ...run(''), kind: 'begin' }, large, { kind: 'rollback', id: 1 }, { kind: 'copy', id: 1, path }]);
   const copy = new DatabaseSync(path);
   expect(copy.prepare('select v from t').all()).toEqual([{ v: 'kept' }]);
   copy.close();
@@ -71,11 +71,11 @@ test('a copy is whole after a transaction that overwrote the log and was rolled 
 
 test('many statements are reported in two halves, in their order', () => {
   const leader = open('a.db');
-  leader.carryOut([run('create table t(v)')]);
+  leader.execute([run('create table t(v)')]);
   const reported = (count) => {
     const reports = [];
     const inserts = Array.from({ length: count }, (_, id) => run('insert into t values (1)', id));
-    carryOut(leader, inserts, (report) => reports.push(report));
+    executeCommands(leader, inserts, (report) => reports.push(report));
     return reports.map(({ done }) => done.map(({ answer }) => decodeAnswer(answer, Number).lastInsertRowid));
   };
   const from = (first, count) => Array.from({ length: count }, (_, i) => first + i);
@@ -86,21 +86,21 @@ test('many statements are reported in two halves, in their order', () => {
 test('orders arrive as they were sent, in few frames, however the stream is cut', () => {
   const put = { kind: 'put', id: 2, isFirst: true, isLast: false, changes: new Uint8Array(5_000_000) };
   const orders = [{ ...run('select "é"'), pieces: '/a' }, put, put, { kind: 'checkpoint', id: 3, index: 7 }, run('x')];
-  const stream = Buffer.concat(encodeOrders(orders));
+  const stream = Buffer.concat(encodeSqlCommands(orders));
   const frames = frameSplitter();
   const arrived = [];
   for (let at = 0; at < stream.length; at += 65_537) arrived.push(...frames.split(stream.subarray(at, at + 65_537)));
   const told = (order) => ({ ...order, changes: order.changes?.length });
-  expect(arrived.map((frame) => decodeOrders(frame).map(told))).toEqual(
+  expect(arrived.map((frame) => decodeSqlCommands(frame).map(told))).toEqual(
     [orders.slice(0, 3), orders.slice(3)].map((some) => some.map(told)),
   );
 });
 
 test('a change that does not fit never reaches the file', () => {
   const [leader, follower] = [open('a.db'), open('b.db')];
-  follower.carryOut(putsOf(leader.carryOut([run('create table t(v)')])));
-  leader.carryOut([run("insert into t values ('missed')")]);
-  const { done } = follower.carryOut(putsOf(leader.carryOut([run("insert into t values ('next')")])));
+  follower.execute(putsOf(leader.execute([run('create table t(v)')])));
+  leader.execute([run("insert into t values ('missed')")]);
+  const { done } = follower.execute(putsOf(leader.execute([run("insert into t values ('next')")])));
   expect(done[0].answer[0]).toBe(0);
   const outcomes = [];
   follower.checkpoint(3, (isDone) => outcomes.push(isDone));
@@ -113,8 +113,8 @@ test('a vacuum returns the space of deleted rows with the checkpoint that it ask
   const [leader, follower] = members;
   const texts = ['create table t(v)', 'insert into t values (randomblob(100000))', 'delete from t', 'vacuum'];
   for (const [i, text] of texts.entries()) {
-    const made = leader.carryOut([run(text)]);
-    const reports = [made, follower.carryOut(putsOf(made))];
+    const made = leader.execute([run(text)]);
+    const reports = [made, follower.execute(putsOf(made))];
     for (const [n, { isLogLong }] of reports.entries()) if (isLogLong) members[n].checkpoint(i + 1, () => undefined);
   }
   const sizes = ['a.db', 'a.db-wal', 'b.db', 'b.db-wal'].map((name) => statSync(join(folder, name)).size);

@@ -6,7 +6,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
 import { encodeParameters } from '../../../src/group/machine/sql-values.js';
 import { Database } from '../../../src/group/sqlite/process/database.js';
-import type { Order } from '../../../src/group/sqlite/process/messages.js';
+import type { SqlCommand } from '../../../src/group/sqlite/process/messages.js';
 import { putChanges, takeChanges } from '../../../src/group/sqlite/process/page-changes.js';
 import { PAGE_BYTES, PageFile } from '../../../src/group/sqlite/process/page-file.js';
 import { searchLength } from '../../support/length.js';
@@ -31,7 +31,7 @@ function open(name: string) {
     let checksum = 0;
     for (const part of parts) {
       const done = putChanges(file, part, checksum);
-      expect(done.isRight).toBe(true);
+      expect(done.isValid).toBe(true);
       checksum = done.checksum;
       if (done.pages === null) continue;
       db.exec('begin immediate');
@@ -101,17 +101,17 @@ test('so are commits that come together, also when one makes the database smalle
   ];
   const statement = { foreignKeys: true, looseQuotes: false, isScript: true, parameters: encodeParameters([]) };
   const run = (text: string) => ({ kind: 'run', id: 1, text, ...statement }) as const;
-  let waiting: Order[] = [];
+  let waiting: SqlCommand[] = [];
   for (const text of [SCHEMA, ...Array.from({ length: 1500 }, () => someChange((limit) => random.below(limit)))]) {
-    const { changes } = leader.carryOut([run(text)]);
+    const { changes } = leader.execute([run(text)]);
     for (const [i, part] of changes.entries())
       waiting.push({ kind: 'put', id: 1, isFirst: i === 0, isLast: i === changes.length - 1, changes: part });
     if (random.below(20) > 0) continue;
-    for (const { answer } of follower.carryOut(waiting).done) expect(answer).toEqual(Uint8Array.of(1));
+    for (const { answer } of follower.execute(waiting).done) expect(answer).toEqual(Uint8Array.of(1));
     waiting = [];
   }
-  follower.carryOut(waiting);
-  const digests = [leader, follower].map((database) => database.carryOut([{ kind: 'digest', id: 1 }]).done);
+  follower.execute(waiting);
+  const digests = [leader, follower].map((database) => database.execute([{ kind: 'digest', id: 1 }]).done);
   expect(digests[0]).toEqual(digests[1]);
   leader.close();
   follower.close();
@@ -123,25 +123,25 @@ test('a copy and a checksum of a database have no part of a commit', () => {
     Database,
   ];
   const statement = { foreignKeys: true, looseQuotes: false, isScript: true, parameters: encodeParameters([]) };
-  const putsFor = (text: string): readonly Order[] => {
-    const { changes } = leader.carryOut([{ kind: 'run', id: 1, text, ...statement }]);
+  const putsFor = (text: string): readonly SqlCommand[] => {
+    const { changes } = leader.execute([{ kind: 'run', id: 1, text, ...statement }]);
     const last = changes.length - 1;
     return changes.map((part, i) => ({ kind: 'put', id: 1, isFirst: i === 0, isLast: i === last, changes: part }));
   };
-  follower.carryOut(putsFor(`${SCHEMA}; insert into t values ('a', hex(zeroblob(40000)))`));
-  const digest = () => follower.carryOut([{ kind: 'digest', id: 1 }]).done;
+  follower.execute(putsFor(`${SCHEMA}; insert into t values ('a', hex(zeroblob(40000)))`));
+  const digest = () => follower.execute([{ kind: 'digest', id: 1 }]).done;
   const before = digest();
   const parts = putsFor("update t set v = hex(randomblob(40000)); delete from pair; insert into t values ('b', 1)");
   expect(parts.length).toBeGreaterThan(10);
-  follower.carryOut(parts.slice(0, -5));
+  follower.execute(parts.slice(0, -5));
   expect(digest()).toEqual(before);
   const path = join(folder, 'copy.db');
-  follower.carryOut([{ kind: 'copy', id: 1, path }]);
+  follower.execute([{ kind: 'copy', id: 1, path }]);
   const copy = new DatabaseSync(path);
   expect(copy.prepare('select v = hex(zeroblob(40000)) as same from t').all()).toEqual([{ same: 1 }]);
   expect(copy.prepare('pragma integrity_check').all()).toEqual([{ integrity_check: 'ok' }]);
   copy.close();
-  for (const { answer } of follower.carryOut(parts.slice(-5)).done) expect(answer).toEqual(Uint8Array.of(1));
+  for (const { answer } of follower.execute(parts.slice(-5)).done) expect(answer).toEqual(Uint8Array.of(1));
   leader.close();
   follower.close();
 });

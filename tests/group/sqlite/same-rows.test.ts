@@ -167,7 +167,7 @@ test('rows, counts and errors are those of plain SQLite, and members have the sa
     const { changes, answers } = grouped(leader, statements);
     for (const [i, part] of changes.entries()) {
       const order = { kind: 'put', id: 1, isFirst: i === 0, isLast: i === changes.length - 1, changes: part };
-      expect(follower.carryOut([order]).done[0].answer[0]).toBe(1);
+      expect(follower.execute([order]).done[0].answer[0]).toBe(1);
     }
     return answers;
   };
@@ -220,7 +220,7 @@ test('what differs from time to time is the same at every member', () => {
     create table more as select random() as r, datetime('now', 'subsec') as at, hex(randomblob(8)) as b`;
   const { changes, answers } = grouped(leader, [[script, null]]);
   expect(answers).toEqual([{ rows: [] }]);
-  follower.carryOut([{ kind: 'put', id: 1, isFirst: true, isLast: true, changes: changes[0] }]);
+  follower.execute([{ kind: 'put', id: 1, isFirst: true, isLast: true, changes: changes[0] }]);
   for (const table of ['chance', 'more']) {
     const { rows } = rowsOf(leader, `select * from ${table}`);
     expect(rows.length).toBeGreaterThan(0);

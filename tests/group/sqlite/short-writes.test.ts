@@ -38,7 +38,7 @@ test('a member has all of a change also where the disk takes it in parts', () =>
   ]) {
     const { changes } = answersTo(leader, text);
     for (const [i, part] of changes.entries()) {
-      follower.carryOut([{ kind: 'put', id: 1, isFirst: i === 0, isLast: i === changes.length - 1, changes: part }]);
+      follower.execute([{ kind: 'put', id: 1, isFirst: i === 0, isLast: i === changes.length - 1, changes: part }]);
     }
   }
   expect(answersTo(follower, 'pragma integrity_check').rows).toEqual([['ok']]);

@@ -16,7 +16,7 @@ test('a database whose first page is of a later entry is whole once all entries 
   const flush = (_, done) => done(null);
   const path = join(folder, 'leader.db');
   const leader = Database.open(path, { flush });
-  const change = (text) => leader.carryOut([statement(text)]).changes;
+  const change = (text) => leader.execute([statement(text)]).changes;
   change('create table t(v)');
   change('insert into t values (1)');
   leader.checkpoint(2, () => undefined);
@@ -30,9 +30,9 @@ test('a database whose first page is of a later entry is whole once all entries 
   writeFileSync(`${member}-note`, JSON.stringify({ flushed: 2, pages, reached: 4 }));
   const database = Database.open(member, { flush });
   for (const [changes] of entries) {
-    database.carryOut([{ kind: 'put', id: 1, isFirst: true, isLast: true, changes }]);
+    database.execute([{ kind: 'put', id: 1, isFirst: true, isLast: true, changes }]);
   }
-  const rowsOf = (text) => decodeAnswer(database.carryOut([statement(text)]).done[0].answer, Number).rows;
+  const rowsOf = (text) => decodeAnswer(database.execute([statement(text)]).done[0].answer, Number).rows;
   expect(rowsOf('select length(v) from t')).toEqual([[1], [100_000]]);
   expect(rowsOf('pragma integrity_check')).toEqual([['ok']]);
   for (const each of [leader, database]) each.close();
@@ -43,7 +43,7 @@ test('so is one whose first page is of two entries, which SQLite alone would ref
   const folder = mkdtempSync(join(tmpdir(), 'barista-torn-'));
   const flush = (_, done) => done(null);
   const leader = Database.open(join(folder, 'leader.db'), { flush });
-  const change = (text) => leader.carryOut([statement(text)]).changes;
+  const change = (text) => leader.execute([statement(text)]).changes;
   change('create table t(v)');
   leader.checkpoint(1, () => undefined);
   const { pages } = leader.note;
@@ -61,9 +61,9 @@ test('so is one whose first page is of two entries, which SQLite alone would ref
     writeFileSync(`${member}-note`, JSON.stringify({ flushed: 1, pages, reached }));
     const database = Database.open(member, { flush });
     const puts = entries.map(([changes]) => ({ kind: 'put', id: 1, isFirst: true, isLast: true, changes }));
-    database.carryOut(puts.slice(0, mix % entries.length));
-    database.carryOut(puts.slice(mix % entries.length));
-    const rowsOf = (text) => decodeAnswer(database.carryOut([statement(text)]).done[0].answer, Number).rows;
+    database.execute(puts.slice(0, mix % entries.length));
+    database.execute(puts.slice(mix % entries.length));
+    const rowsOf = (text) => decodeAnswer(database.execute([statement(text)]).done[0].answer, Number).rows;
     expect(rowsOf('select v, (select count(*) from sqlite_schema) from t')).toEqual([[7, 20]]);
     expect(rowsOf('pragma integrity_check')).toEqual([['ok']]);
     database.close();
@@ -77,15 +77,15 @@ test('so is one whose first checkpoint was never finished', () => {
   const folder = mkdtempSync(join(tmpdir(), 'barista-torn-'));
   const flush = (_, done) => done(null);
   const leader = Database.open(join(folder, 'leader.db'), { flush });
-  const entries = ['create table t(v)', 'insert into t values (7)'].map((text) => leader.carryOut([statement(text)]));
+  const entries = ['create table t(v)', 'insert into t values (7)'].map((text) => leader.execute([statement(text)]));
   const member = join(folder, 'member.db');
   writeFileSync(member, 'a part of the first page');
   writeFileSync(`${member}-note`, JSON.stringify({ flushed: 0, pages: 0, reached: 2 }));
   const database = Database.open(member, { flush });
   for (const { changes } of entries) {
-    database.carryOut([{ kind: 'put', id: 1, isFirst: true, isLast: true, changes: changes[0] }]);
+    database.execute([{ kind: 'put', id: 1, isFirst: true, isLast: true, changes: changes[0] }]);
   }
-  const [{ answer }] = database.carryOut([statement('select v from t')]).done;
+  const [{ answer }] = database.execute([statement('select v from t')]).done;
   expect(decodeAnswer(answer, Number).rows).toEqual([[7]]);
   for (const each of [leader, database]) each.close();
   rmSync(folder, { recursive: true });

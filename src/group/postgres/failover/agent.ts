@@ -137,7 +137,7 @@ export class Agent {
     if (this.#isStopped) return;
     this.#observe();
     if (this.#view !== null) this.#controller.tick(this.#view, this.#record, this.state());
-    this.#renew();
+    this.#renewLease();
     this.poll();
   }
 
@@ -203,16 +203,16 @@ export class Agent {
     // After a rescue the record may be older than the one that this member has seen.
     if (view?.id !== before?.id || view?.self !== before?.self) {
       this.#isSynced = false;
-      this.#enter(0, clock.now());
+      this.#enterEpoch(0, clock.now());
     }
     const record = view === null ? null : group.read();
     // A member that reopens its log applies old records again.
     if (this.#isSynced && (record?.epoch ?? 0) < this.#epoch.number) this.#isSynced = false;
     else this.#record = record;
-    if (record !== null && record.epoch > this.#epoch.number) this.#enter(record.epoch, clock.now());
+    if (record !== null && record.epoch > this.#epoch.number) this.#enterEpoch(record.epoch, clock.now());
   }
 
-  #enter(number: number, since: number): void {
+  #enterEpoch(number: number, since: number): void {
     this.#epoch = { number, since };
     this.#failure = null;
     this.#standby.fence();
@@ -225,7 +225,7 @@ export class Agent {
     this.#parts.endSessions();
   }
 
-  #renew(): void {
+  #renewLease(): void {
     const { group, clock } = this.#parts;
     const [term, askedAt] = [this.#term, clock.now()];
     if (term === null || askedAt < this.#renewedAt + RENEW_MS) return;
@@ -265,7 +265,7 @@ export class Agent {
       else if (this.#term !== null && server.role === 'primary') yield* this.#serve(this.#term, record, view);
       // A primary whose server or process has restarted does not continue: its data may no longer be the most recent.
       else if (this.#term !== null || record.isReady) yield* this.#resign();
-      else yield* this.#takeOver(record, view);
+      else yield* this.#promote(record, view);
     } catch (thrown) {
       if (thrown instanceof BaristaError && thrown.code === 'ERR_TIMEOUT') yield* this.#recoverFromHang();
       throw thrown;
@@ -291,7 +291,7 @@ export class Agent {
     this.#log.info({}, 'the group adopts the database of this member');
   }
 
-  *#takeOver(record: StoredRecord, view: GroupView): Task<void> {
+  *#promote(record: StoredRecord, view: GroupView): Task<void> {
     const { server, clock } = this.#parts;
     const { epoch } = record;
     const { since } = this.#epoch;

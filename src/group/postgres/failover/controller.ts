@@ -5,8 +5,8 @@ import type { Group, GroupView, MemberState } from './ports.js';
 import {
   adopt,
   FAILOVER_VERSION,
-  majorityOf,
   type PrimaryRecord,
+  quorumOf,
   type StoredRecord,
   survivingVoters,
   vacate,
@@ -20,7 +20,7 @@ const ELECTION_POLL_MS = 40;
  * A primary that has not answered for this many ticks is replaced. Ticks are counted instead of milliseconds, because
  * this process may have been suspended itself.
  */
-const SILENT_TICKS = 30;
+const TIMEOUT_TICKS = 30;
 /** A primary that refuses this many connections in a row is replaced immediately. */
 const REFUSALS_MAX = 2;
 /** The milliseconds that a new group waits for all members, before a quorum creates the database. */
@@ -129,7 +129,7 @@ export class FailoverController {
 
   #isLost(number: number): boolean {
     const { refusals, heardAtTick } = this.#peer(number);
-    return refusals >= REFUSALS_MAX || this.#ticks - heardAtTick > SILENT_TICKS;
+    return refusals >= REFUSALS_MAX || this.#ticks - heardAtTick > TIMEOUT_TICKS;
   }
 
   /** Returns the first record. A database that a member already has is adopted, and never replaced by an empty one. */
@@ -137,7 +137,7 @@ export class FailoverController {
     const { voters, self } = view;
     const ready = voters.filter((number) => this.#stateOf(number) !== null);
     const isEarly = now < (this.#leaderSince ?? now) + BOOTSTRAP_MS;
-    if (ready.length < (isEarly ? voters.length : majorityOf(voters))) return null;
+    if (ready.length < (isEarly ? voters.length : quorumOf(voters))) return null;
     const first = {
       epoch: 1,
       primary: self,
@@ -183,7 +183,7 @@ export class FailoverController {
     const candidates = this.#candidates(fenced);
     const formers = fenced.flatMap((number) => this.#stateOf(number)?.formerPosition ?? []);
     const best = bestOf(candidates, preferred);
-    const quorum = record.established === 0 ? 1 : majorityOf(voters);
+    const quorum = record.established === 0 ? 1 : quorumOf(voters);
     if (
       best === null ||
       candidates.length + formers.length < quorum ||

@@ -99,13 +99,13 @@ export function timelineOf({ epoch, history }: PrimaryRecord): number {
   return history.length === 0 ? 1 : epoch;
 }
 
-export function majorityOf(voters: readonly number[]): number {
+export function quorumOf(voters: readonly number[]): number {
   return Math.floor(voters.length / 2) + 1;
 }
 
 /** Returns the voters that remain after a majority of them has left the group, as in a rescue; otherwise `voters` itself. */
 export function survivingVoters(voters: readonly number[], members: readonly number[]): readonly number[] {
   const left = voters.filter((number) => members.includes(number));
-  if (left.length >= majorityOf(voters)) return voters;
+  if (left.length >= quorumOf(voters)) return voters;
   return left.length > 0 ? left : members;
 }

@@ -1,6 +1,6 @@
 import type { Clock } from '../../../base/time.js';
 import type { Group, GroupView, PrimaryConfig, PrimaryStatus, Server } from './ports.js';
-import { majorityOf, type PrimaryRecord, type StoredRecord, survivingVoters } from './record.js';
+import { type PrimaryRecord, quorumOf, type StoredRecord, survivingVoters } from './record.js';
 import { call, type Task } from './task.js';
 import type { History, Lsn } from './timeline.js';
 
@@ -184,5 +184,5 @@ export function configOf({ epoch, voters, secret }: PrimaryRecord, { self }: Gro
 
 /** True if a quorum of the voters has flushed the WAL up to `lsn`. */
 function isStored(lsn: Lsn, { standbys }: PrimaryStatus, { self, voters }: PrimaryConfig): boolean {
-  return voters.filter((number) => number === self || (standbys.get(number) ?? -1) >= lsn).length >= majorityOf(voters);
+  return voters.filter((number) => number === self || (standbys.get(number) ?? -1) >= lsn).length >= quorumOf(voters);
 }

@@ -12,17 +12,17 @@ import type { GateState } from '../failover/term.js';
 import { MemberConnections, type Peers } from '../member-connections.js';
 import { OWN_ROLE } from '../server/control-connection.js';
 import type { HostCertificate } from '../server/host-certificate.js';
-import { type Access, Entrance, MISSING_CERTIFICATE, refuse } from './entrance.js';
+import { type Access, MISSING_CERTIFICATE, refuse, TlsAcceptor } from './entrance.js';
 import { type Opening, readBytes, readOpening } from './first-message.js';
 import { Gate } from './gate.js';
 import { answerMember, authenticateMember } from './member-handshake.js';
-import { type First, type MemberRequest, writeError, writeStartup } from './messages.js';
+import { type FirstMessage, type MemberRequest, writeError, writeStartup } from './messages.js';
 import { ASYNCHRONOUS_COMMIT, Session } from './session.js';
-import { join, KEEPALIVE_MS, type Primary, reach, reachSocket } from './way-to-primary.js';
+import { connectToPrimary, connectToSocket, join, KEEPALIVE_MS, type Primary } from './way-to-primary.js';
 
 /** How long a client waits for a primary. Most failovers take a second or two. */
 const WAIT_MS_MAX = 15_000;
-const TRY_AGAIN_MS = 30;
+const RETRY_MS = 30;
 /** The milliseconds between two checks of the permissions behind open connections, and of the members. */
 const CHECK_MS = 500;
 /** AuthenticationOk: PostgreSQL's first response to a client that needs no password. */
@@ -34,7 +34,7 @@ const CONNECTIONS_MAX = 5_000;
 const OPTION = /(?:^|\s)-(?:c\s*|-)barista\.(\S*)/;
 
 /** This member's PostgreSQL, as the proxy sees it. */
-export interface Inside {
+export interface ProxyBackend {
   /** True once the replica is a member of its group. */
   readonly isMember: boolean;
   /** True while a disk failure keeps the member out of its group. */
@@ -59,14 +59,14 @@ export interface Inside {
 }
 
 /** How connections are secured; absent: they are not. */
-export interface DoorSecurity {
+export interface ProxySecurity {
   readonly secure?: SecureDialer | undefined;
   readonly access?: Access | undefined;
   readonly certificate?: HostCertificate | undefined;
 }
 
 /** A connection with PostgreSQL, and the gate that holds its responses if it is the primary at this member. */
-interface Reached {
+interface UpstreamConnection {
   readonly socket: Socket;
   readonly gate?: Gate;
 }
@@ -75,11 +75,11 @@ interface Reached {
  * The proxy for PostgreSQL's protocol. It routes each client to the current primary, and accepts the connections that
  * other members relay.
  */
-export class Door {
-  readonly #inside: Inside;
+export class PostgresProxy {
+  readonly #backend: ProxyBackend;
   readonly #secure: SecureDialer | undefined;
   /** Null if the server has no certificates. */
-  readonly #entrance: Entrance | null;
+  readonly #tlsAcceptor: TlsAcceptor | null;
   readonly #log: Log;
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
@@ -91,16 +91,17 @@ export class Door {
   readonly #permitted = new Map<Socket, () => boolean>();
   readonly #timer: NodeJS.Timeout;
 
-  constructor(inside: Inside, { secure, access, certificate }: DoorSecurity, log: Log) {
-    this.#inside = inside;
+  constructor(backend: ProxyBackend, { secure, access, certificate }: ProxySecurity, log: Log) {
+    this.#backend = backend;
     this.#secure = secure;
-    this.#entrance = access === undefined && certificate === undefined ? null : new Entrance(access, certificate, log);
+    this.#tlsAcceptor =
+      access === undefined && certificate === undefined ? null : new TlsAcceptor(access, certificate, log);
     this.#log = log;
     this.#gate = new Gate(
-      () => inside.gate,
-      () => inside.hold(),
+      () => backend.gate,
+      () => backend.hold(),
     );
-    this.#members = new MemberConnections(inside.peers);
+    this.#members = new MemberConnections(backend.peers);
     this.#timer = setInterval(() => this.#check(), CHECK_MS).unref();
     this.#server = createServer({ noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEPALIVE_MS }, (socket) =>
       this.#accept(socket),
@@ -150,7 +151,7 @@ export class Door {
   }
 
   async #serve(raw: Socket): Promise<void> {
-    const entrance = this.#entrance;
+    const tlsAcceptor = this.#tlsAcceptor;
     let socket = raw;
     /** The peer, once TLS has identified it. */
     let principal: Principal | null = null;
@@ -159,11 +160,11 @@ export class Door {
       if (opening === null) return void socket.destroy();
       const { first } = opening;
       if (first.kind === 'encryption' || first.kind === 'handshake') {
-        const isWanted = entrance !== null && principal === null && (first.kind === 'handshake' || first.isTls);
+        const isWanted = tlsAcceptor !== null && principal === null && (first.kind === 'handshake' || first.isTls);
         if (first.kind === 'encryption') socket.write(isWanted ? 'S' : 'N');
         else if (!isWanted) throw new Error('this server does not support TLS');
         if (!isWanted) continue;
-        const secure = await entrance.secure(socket, first.kind === 'encryption' || first.isClient);
+        const secure = await tlsAcceptor.secure(socket, first.kind === 'encryption' || first.isClient);
         if (secure === null) return;
         ({ socket, principal } = secure);
         socket.on('error', () => undefined);
@@ -173,19 +174,19 @@ export class Door {
       if (first.kind === 'cancel') return this.#cancel(socket, opening.bytes);
       if (first.kind === 'member') return this.#serveMember(socket, first.request, principal);
       const role = first.parameters.get('user') ?? '';
-      const refusal = role === OWN_ROLE ? OWN_ROLE_REFUSAL : (entrance?.refusalOf(principal, role) ?? null);
+      const refusal = role === OWN_ROLE ? OWN_ROLE_REFUSAL : (tlsAcceptor?.refusalOf(principal, role) ?? null);
       if (refusal !== null) return void socket.end(writeError('28000', refusal.message, refusal.advice));
-      if (entrance?.hasCertificates === true) {
-        this.#permitted.set(socket, () => entrance.refusalOf(principal, role) === null);
+      if (tlsAcceptor?.hasCertificates === true) {
+        this.#permitted.set(socket, () => tlsAcceptor.refusalOf(principal, role) === null);
         socket.on('close', () => this.#permitted.delete(socket));
       }
-      return this.#serveClient(socket, first, opening, entrance?.needsPassword(principal) === true);
+      return this.#serveClient(socket, first, opening, tlsAcceptor?.needsPassword(principal) === true);
     }
   }
 
   async #serveClient(
     socket: Socket,
-    { version, parameters }: Extract<First, { kind: 'startup' }>,
+    { version, parameters }: Extract<FirstMessage, { kind: 'startup' }>,
     { bytes }: Opening,
     needsPassword: boolean,
   ): Promise<void> {
@@ -201,40 +202,40 @@ export class Door {
     const startup = isHere ? writeStartup(version, readOnly) : bytes;
     const until = performance.now() + WAIT_MS_MAX;
     while (!socket.destroyed) {
-      const there = isHere ? await this.#reachHere() : await this.#reachPrimary();
-      if (there !== null) {
-        there.socket.write(startup);
+      const upstream = isHere ? await this.#connectLocal() : await this.#connectPrimary();
+      if (upstream !== null) {
+        upstream.socket.write(startup);
         // Until PostgreSQL has responded, the client can still be routed to the next primary.
-        const first = await readBytes(there.socket, AUTHENTICATED.length, WAIT_MS_MAX);
+        const first = await readBytes(upstream.socket, AUTHENTICATED.length, WAIT_MS_MAX);
         if (first !== null && !(needsPassword && first.equals(AUTHENTICATED))) {
-          there.socket.unshift(first);
-          new Session(socket, there.socket, {
-            gate: there.gate,
+          upstream.socket.unshift(first);
+          new Session(socket, upstream.socket, {
+            gate: upstream.gate,
             isReadOnly: isHere,
             isAsynchronous: isAsynchronous(bytes),
           });
           return;
         }
-        there.socket.destroy();
+        upstream.socket.destroy();
         if (first !== null) {
           const hint = `${MISSING_CERTIFICATE.advice} Or have pg_hba.conf ask for a password.`;
           return void socket.end(writeError('28000', MISSING_CERTIFICATE.message, hint));
         }
       }
-      if (performance.now() > until || this.#inside.hasDiskFault) {
+      if (performance.now() > until || this.#backend.hasDiskFault) {
         return void socket.end(this.#noPrimary(isHere));
       }
-      await pause(TRY_AGAIN_MS);
+      await pause(RETRY_MS);
     }
   }
 
   /** The error for a client that has timed out waiting for a server. */
   #noPrimary(isHere: boolean): Buffer {
-    if (!this.#inside.isMember) {
+    if (!this.#backend.isMember) {
       const hint = 'Initialize the group first, or add the replica to it: see `barista group status`.';
       return writeError('57P03', 'this replica is not a member of a group yet', hint);
     }
-    if (this.#inside.hasDiskFault) {
+    if (this.#backend.hasDiskFault) {
       const hint = 'Connect to another member: `barista group status` names them.';
       return writeError('57P03', 'this member is out of service, because its disk has failed', hint);
     }
@@ -242,21 +243,21 @@ export class Door {
     return writeError('57P03', text, 'A majority of the members must be running: see `barista group status`.');
   }
 
-  async #reachHere(): Promise<Reached | null> {
-    if (this.#inside.isPrimary) return this.#reachPrimary();
-    const socket = this.#inside.isReadable ? await reachSocket(this.#inside.socket) : null;
+  async #connectLocal(): Promise<UpstreamConnection | null> {
+    if (this.#backend.isPrimary) return this.#connectPrimary();
+    const socket = this.#backend.isReadable ? await connectToSocket(this.#backend.socket) : null;
     return socket && { socket };
   }
 
-  async #reachPrimary(): Promise<Reached | null> {
-    const { gate, primary } = this.#inside;
+  async #connectPrimary(): Promise<UpstreamConnection | null> {
+    const { gate, primary } = this.#backend;
     if (gate === 'open') {
       const socket = await this.#openSession();
       return socket && { socket, gate: this.#gate };
     }
     // The primary's own proxy gates the responses.
-    const socket = primary === null ? null : await reach(primary, 'session', this.#secure);
-    if (socket === null || primary?.epoch !== this.#inside.epoch) {
+    const socket = primary === null ? null : await connectToPrimary(primary, 'session', this.#secure);
+    if (socket === null || primary?.epoch !== this.#backend.epoch) {
       socket?.destroy();
       return null;
     }
@@ -265,13 +266,13 @@ export class Door {
 
   /** Connects to the local primary. The session is closed when this member is demoted. */
   async #openSession(): Promise<Socket | null> {
-    const there = this.#inside.gate === 'open' ? await reachSocket(this.#inside.socket) : null;
+    const upstream = this.#backend.gate === 'open' ? await connectToSocket(this.#backend.socket) : null;
     // The gate may have closed meanwhile.
-    if (there === null || this.#inside.gate !== 'open') {
-      there?.destroy();
+    if (upstream === null || this.#backend.gate !== 'open') {
+      upstream?.destroy();
       return null;
     }
-    return this.#registered(there);
+    return this.#registered(upstream);
   }
 
   #registered(session: Socket): Socket {
@@ -280,17 +281,17 @@ export class Door {
   }
 
   async #serveMember(socket: Socket, request: MemberRequest, principal: Principal | null): Promise<void> {
-    const inside = this.#inside;
-    const hasCertificates = this.#entrance?.hasCertificates === true;
+    const backend = this.#backend;
+    const hasCertificates = this.#tlsAcceptor?.hasCertificates === true;
     const certified =
-      principal?.kind === 'replica' ? inside.numberOf(givenNameOf(principal.id as ReplicaId)) : undefined;
+      principal?.kind === 'replica' ? backend.numberOf(givenNameOf(principal.id as ReplicaId)) : undefined;
     const member = hasCertificates ? certified : request.member;
-    const isCurrent = (): boolean => request.epoch === inside.epoch && inside.isPrimary;
+    const isCurrent = (): boolean => request.epoch === backend.epoch && backend.isPrimary;
     const isKnown =
-      member === undefined ? !hasCertificates && inside.secret === undefined : inside.peers.isMember(member);
+      member === undefined ? !hasCertificates && backend.secret === undefined : backend.peers.isMember(member);
     const isAccepted =
-      isKnown && isCurrent() && (await authenticateMember(socket, request, inside.secret)) && isCurrent();
-    const wal = isAccepted && request.wants === 'wal' ? await reachSocket(inside.socket) : null;
+      isKnown && isCurrent() && (await authenticateMember(socket, request, backend.secret)) && isCurrent();
+    const wal = isAccepted && request.wants === 'wal' ? await connectToSocket(backend.socket) : null;
     answerMember(socket, isAccepted && (wal !== null || request.wants === 'session'));
     if (!socket.writable) return void wal?.destroy();
     if (member !== undefined) this.#members.add(member, socket);
@@ -304,10 +305,10 @@ export class Door {
     const opening = await readOpening(socket);
     if (opening?.first.kind === 'cancel') return this.#cancel(socket, opening.bytes);
     const isClient = opening?.first.kind === 'startup' && opening.first.parameters.get('user') !== OWN_ROLE;
-    const there = isClient ? await this.#openSession() : null;
-    if (opening === null || there === null) return void socket.destroy();
-    there.write(opening.bytes);
-    new Session(socket, there, { gate: this.#gate, isRelayed: true, isAsynchronous: isAsynchronous(opening.bytes) });
+    const upstream = isClient ? await this.#openSession() : null;
+    if (opening === null || upstream === null) return void socket.destroy();
+    upstream.write(opening.bytes);
+    new Session(socket, upstream, { gate: this.#gate, isRelayed: true, isAsynchronous: isAsynchronous(opening.bytes) });
   }
 
   /**
@@ -315,11 +316,14 @@ export class Door {
    * ignore it.
    */
   async #cancel(socket: Socket, bytes: Buffer): Promise<void> {
-    const { primary, socket: own } = this.#inside;
-    const places = await Promise.all([reachSocket(own), primary && reach(primary, 'session', this.#secure)]);
+    const { primary, socket: own } = this.#backend;
+    const servers = await Promise.all([
+      connectToSocket(own),
+      primary && connectToPrimary(primary, 'session', this.#secure),
+    ]);
     // A client continues once the connection has closed, and expects the request to have arrived by then.
-    await Promise.all(places.map((place) => place && readBytes(place.on('error', () => undefined).end(bytes), 1)));
-    for (const place of places) place?.destroy();
+    await Promise.all(servers.map((server) => server && readBytes(server.on('error', () => undefined).end(bytes), 1)));
+    for (const server of servers) server?.destroy();
     socket.end();
   }
 }

@@ -16,7 +16,7 @@ export interface Access {
 }
 
 /** Performs the TLS handshakes of the proxy, and authorizes clients. It needs `access`, `certificate` or both. */
-export class Entrance {
+export class TlsAcceptor {
   readonly #access: Access | undefined;
   /** The listeners that present the replica's certificate, and the one with host names. */
   readonly #cluster: SecureListener | null;

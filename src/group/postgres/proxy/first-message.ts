@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { type First, readFirst } from './messages.js';
+import { type FirstMessage, readFirst } from './messages.js';
 
 /** How long a client may take to send its first message, as in PostgreSQL. */
 const FIRST_MS_MAX = 60_000;
@@ -8,7 +8,7 @@ const REPLY_MS_MAX = 5_000;
 
 /** The first message of a connection, parsed and raw. */
 export interface Opening {
-  readonly first: First;
+  readonly first: FirstMessage;
   readonly bytes: Buffer;
 }
 

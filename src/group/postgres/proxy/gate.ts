@@ -1,7 +1,7 @@
 import type { GateState } from '../failover/term.js';
 
 /** The polling interval of a closed gate. */
-const LOOK_MS = 1;
+const POLL_MS = 1;
 
 /** Runs callbacks in order, now or later. `isLost` is true if the response must never reach the client. */
 export type Pass = (run: (isLost: boolean) => void) => void;
@@ -56,7 +56,7 @@ export class Gate {
     const state = this.#held.length === 0 ? 'open' : this.#state();
     if (state === 'held') {
       this.#isScheduled = true;
-      setTimeout(() => this.#turn(), LOOK_MS);
+      setTimeout(() => this.#turn(), POLL_MS);
       return;
     }
     const due = this.#held;

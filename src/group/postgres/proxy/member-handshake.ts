@@ -21,10 +21,10 @@ const PROOF_BYTES = 32;
 /** Performs the member's side. Resolves to true if the primary accepts the request. */
 export async function requestAsMember(
   socket: Socket,
-  wish: MemberRequest,
+  fields: MemberRequest,
   secret: string | undefined,
 ): Promise<boolean> {
-  const request = { ...wish, nonce: randomBytes(NONCE_BYTES).toString('hex') };
+  const request = { ...fields, nonce: randomBytes(NONCE_BYTES).toString('hex') };
   socket.write(writeMemberRequest(request));
   const reply = await readBytes(socket, 1);
   if (secret === undefined) return reply?.equals(ACCEPTED) === true;

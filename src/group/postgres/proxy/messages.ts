@@ -16,7 +16,7 @@ const MEMBER_REQUEST = 0x4241_5249;
 const HANDSHAKE = 0x16;
 
 /** The first message of a connection. */
-export type First =
+export type FirstMessage =
   /** A TLS handshake. PostgreSQL's clients name their protocol in it (ALPN), and members do not. */
   | { readonly kind: 'handshake'; readonly isClient: boolean }
   | { readonly kind: 'encryption'; readonly isTls: boolean }
@@ -34,7 +34,7 @@ export interface MemberRequest {
 }
 
 /** Returns null until the message is complete. Throws if it is malformed. */
-export function readFirst(bytes: Buffer): { readonly first: First; readonly length: number } | null {
+export function readFirst(bytes: Buffer): { readonly first: FirstMessage; readonly length: number } | null {
   if (bytes.length < 8) return null;
   if (bytes[0] === HANDSHAKE) {
     // A TLS record header has five bytes, the last two of which are the length.
@@ -47,7 +47,7 @@ export function readFirst(bytes: Buffer): { readonly first: First; readonly leng
   return { first: firstOf(bytes.readUInt32BE(4), bytes.subarray(8, length)), length };
 }
 
-function firstOf(code: number, content: Buffer): First {
+function firstOf(code: number, content: Buffer): FirstMessage {
   if (code === SSL_REQUEST || code === GSS_REQUEST) return { kind: 'encryption', isTls: code === SSL_REQUEST };
   if (code === CANCEL_REQUEST) return { kind: 'cancel' };
   if (code === MEMBER_REQUEST) {

@@ -6,18 +6,18 @@ const LAST_BYTES_MS_MAX = 30_000;
 /** Reading pauses while this many bytes of a connection are held at the gate. */
 const HELD_BYTES_MAX = 256 * 1024;
 
-const AT_ONCE: Pass = (run) => run(false);
+const IMMEDIATELY: Pass = (run) => run(false);
 
 /** Pipes `from` to `to`, including the close. `onData` sees each chunk before it is sent. */
 export function pump(
   from: Socket,
   to: Socket,
-  { onData, onEnd, pass = AT_ONCE }: { onData?: (chunk: Buffer) => void; onEnd?: () => void; pass?: Pass } = {},
+  { onData, onEnd, pass = IMMEDIATELY }: { onData?: (chunk: Buffer) => void; onEnd?: () => void; pass?: Pass } = {},
 ): void {
   let held = 0;
   /** True once a chunk was dropped. No later chunk may be sent. */
   let isBroken = false;
-  const goOn = (): void => {
+  const resume = (): void => {
     if (held < HELD_BYTES_MAX && !to.writableNeedDrain) from.resume();
   };
   from.on('data', (chunk: Buffer) => {
@@ -29,11 +29,11 @@ export function pump(
       if (to.destroyed || isBroken) return;
       onData?.(chunk);
       if (to.destroyed) return;
-      if (to.write(chunk)) goOn();
+      if (to.write(chunk)) resume();
       else from.pause();
     });
   });
-  to.on('drain', goOn);
+  to.on('drain', resume);
   let isOver = false;
   const end = (): void => {
     if (isOver) return;

@@ -18,8 +18,9 @@ const code = (letter: string): number => letter.charCodeAt(0);
 const [QUERY, PARSE, BIND, EXECUTE, SYNC, CALL, TERMINATE] = [...'QPBESFX'].map(code);
 const [READY, ERROR, IDLE] = [...'ZEI'].map(code);
 
-const AGAIN = 'Reconnect.';
-const ASK = 'Reconnect and check: txid_status(N) returns the outcome of the transaction in which txid_current() was N.';
+const RECONNECT = 'Reconnect.';
+const CHECK_OUTCOME =
+  'Reconnect and check: txid_status(N) returns the outcome of the transaction in which txid_current() was N.';
 
 export interface SessionOptions {
   /** Holds the responses of the primary at this member; absent: the server is a standby, or at another member. */
@@ -39,11 +40,11 @@ export interface SessionOptions {
 export class Session {
   readonly #options: SessionOptions;
   readonly #client: Socket;
-  readonly #there: Socket;
-  readonly #asked = new Frames();
-  readonly #said = new Frames();
+  readonly #server: Socket;
+  readonly #requests = new Frames();
+  readonly #responses = new Frames();
   /** The number of requests that PostgreSQL has not finished. */
-  #due = 0;
+  #pending = 0;
   /** True while a request of several messages is incomplete. */
   #isPartial = false;
   /** True if a pending request may have committed a transaction. */
@@ -59,27 +60,27 @@ export class Session {
   /** True once either side has announced that it closes the connection. */
   #isOver = false;
 
-  constructor(client: Socket, there: Socket, options: SessionOptions) {
+  constructor(client: Socket, server: Socket, options: SessionOptions) {
     const { gate, isRelayed = false, isAsynchronous = false } = options;
     this.#options = options;
     this.#client = client;
-    this.#there = there;
+    this.#server = server;
     this.#asynchronous = isAsynchronous ? 'session' : 'never';
-    pump(client, there, { onData: (chunk) => this.#ask(chunk) });
-    pump(there, client, {
+    pump(client, server, { onData: (chunk) => this.#onRequest(chunk) });
+    pump(server, client, {
       ...(gate === undefined ? {} : { pass: gate.pass }),
-      onData: (chunk) => this.#say(chunk),
+      onData: (chunk) => this.#onResponse(chunk),
       onEnd: () => {
-        if (!this.#isOver && !isRelayed && this.#said.isBetween) client.write(this.#lastWords());
+        if (!this.#isOver && !isRelayed && this.#responses.isBetween) client.write(this.#disconnectError());
       },
     });
-    there.on('close', () => gate?.endAsynchronous(this));
+    server.on('close', () => gate?.endAsynchronous(this));
   }
 
-  #ask(chunk: Buffer): void {
-    this.#asked.push(chunk, (type, content) => {
+  #onRequest(chunk: Buffer): void {
+    this.#requests.push(chunk, (type, content) => {
       if (type === QUERY || type === SYNC || type === CALL) {
-        this.#due += 1;
+        this.#pending += 1;
         this.#isPartial = false;
       } else this.#isPartial = true;
       if (type === TERMINATE) this.#isOver = true;
@@ -110,22 +111,22 @@ export class Session {
   /** Needed only at the primary: a standby rejects writes itself. */
   #refuseWrites(): void {
     this.#isOver = true;
-    this.#there.destroy();
-    if (this.#said.isBetween)
+    this.#server.destroy();
+    if (this.#responses.isBetween)
       this.#client.write(
         writeError('25006', 'a connection with barista.read=here is read-only', 'Connect without that option.'),
       );
   }
 
-  #say(chunk: Buffer): void {
-    this.#said.push(chunk, (type, content) => {
+  #onResponse(chunk: Buffer): void {
+    this.#responses.push(chunk, (type, content) => {
       if (type === ERROR) this.#isOver ||= /\0V(?:FATAL|PANIC)\0/.test(content.toString('latin1'));
       if (type !== READY) return;
       // The first one responds to the startup message, after which requests may already be pipelined.
-      if (this.#isBegun) this.#due = Math.max(this.#due - 1, 0);
+      if (this.#isBegun) this.#pending = Math.max(this.#pending - 1, 0);
       this.#isBegun = true;
       this.#isInTransaction = content[0] !== IDLE;
-      if (this.#due > 0 || this.#isPartial) return;
+      if (this.#pending > 0 || this.#isPartial) return;
       this.#mayCommit = false;
       if (this.#asynchronous === 'never') return;
       this.#options.gate?.endAsynchronous(this);
@@ -133,15 +134,15 @@ export class Session {
     });
   }
 
-  #lastWords(): Buffer {
-    if (!this.#isBegun) return writeError('57P03', 'the connection to PostgreSQL was lost', AGAIN);
+  #disconnectError(): Buffer {
+    if (!this.#isBegun) return writeError('57P03', 'the connection to PostgreSQL was lost', RECONNECT);
     if (this.#options.isReadOnly === true)
-      return writeError('57P01', 'the member that served this read-only connection has stopped', AGAIN);
-    const isBusy = this.#due > 0 || this.#isPartial;
+      return writeError('57P01', 'the member that served this read-only connection has stopped', RECONNECT);
+    const isBusy = this.#pending > 0 || this.#isPartial;
     if (isBusy && (this.#mayCommit || !this.#isInTransaction)) {
-      return writeError('08007', 'the primary was lost, and may have committed the transaction', ASK);
+      return writeError('08007', 'the primary was lost, and may have committed the transaction', CHECK_OUTCOME);
     }
     const what = this.#isInTransaction ? 'the transaction was rolled back' : 'no transaction was open';
-    return writeError('57P01', `the primary was lost: ${what}`, AGAIN);
+    return writeError('57P01', `the primary was lost: ${what}`, RECONNECT);
   }
 }

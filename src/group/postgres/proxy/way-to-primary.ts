@@ -29,7 +29,7 @@ export interface Primary {
 }
 
 /** Connects to the primary at another member. Resolves to null if it is unreachable or refuses. */
-export async function reach(
+export async function connectToPrimary(
   primary: Primary,
   wants: MemberRequest['wants'],
   secure: SecureDialer | undefined,
@@ -67,7 +67,7 @@ export function join(a: Socket, b: Socket): void {
  * The Unix socket through which the local standby reaches the primary. Closing it is the fence that keeps out all WAL
  * of a former primary.
  */
-export class WayToPrimary {
+export class WalRelay {
   readonly #server: Server;
   readonly #secure: SecureDialer | undefined;
   readonly #joined = new Set<Socket>();
@@ -79,7 +79,7 @@ export class WayToPrimary {
     this.#secure = secure;
     this.#server = createServer((socket) => {
       socket.on('error', () => undefined);
-      void this.#lead(socket).catch(() => socket.destroy());
+      void this.#relay(socket).catch(() => socket.destroy());
     });
   }
 
@@ -99,7 +99,7 @@ export class WayToPrimary {
 
   /** Starts relaying to a primary. The standby appears there under `name`. */
   open(primary: Primary, name: string): void {
-    this.#cut();
+    this.#disconnect();
     this.#primary = primary;
     this.#name = name;
   }
@@ -107,7 +107,7 @@ export class WayToPrimary {
   close(): void {
     this.#primary = null;
     this.#refusals = 0;
-    this.#cut();
+    this.#disconnect();
   }
 
   end(): void {
@@ -115,12 +115,12 @@ export class WayToPrimary {
     this.#server.close();
   }
 
-  #cut(): void {
+  #disconnect(): void {
     for (const socket of this.#joined) socket.destroy();
     this.#joined.clear();
   }
 
-  async #lead(socket: Socket): Promise<void> {
+  async #relay(socket: Socket): Promise<void> {
     const primary = this.#primary;
     if (primary === null) {
       this.#refusals += 1;
@@ -132,21 +132,21 @@ export class WayToPrimary {
     const { version, parameters } = opening.first;
     const isFollower = parameters.get('application_name') === FOLLOWER;
     const named = isFollower ? new Map(parameters).set('application_name', this.#name) : parameters;
-    const there = await reach(primary, 'wal', this.#secure);
-    if (there === null || this.#primary !== primary) {
-      there?.destroy();
+    const upstream = await connectToPrimary(primary, 'wal', this.#secure);
+    if (upstream === null || this.#primary !== primary) {
+      upstream?.destroy();
       socket.destroy();
       return;
     }
     this.#joined.add(socket);
     socket.on('close', () => this.#joined.delete(socket));
-    there.write(writeStartup(version, named));
-    join(socket, there);
+    upstream.write(writeStartup(version, named));
+    join(socket, upstream);
   }
 }
 
 /** Connects to a Unix socket. Resolves to null on failure. */
-export async function reachSocket(path: string): Promise<Socket | null> {
+export async function connectToSocket(path: string): Promise<Socket | null> {
   return new Promise((resolve) => {
     const socket = connect(path);
     socket.once('error', () => resolve(null)).once('connect', () => resolve(socket));

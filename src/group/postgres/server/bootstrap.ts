@@ -22,12 +22,12 @@ export async function createDatabase(
   const initdb = async (locale: string): Promise<void> => {
     await directory.clearStaged([]);
     const how = ['-U', OWN_ROLE, '--auth=trust', '-E', 'UTF8', '--data-checksums', `--locale=${locale}`, ...NO_SYNC];
-    await workspace.tool('initdb', ['-D', `${workspace.place}/${STAGED}`, ...how]);
+    await workspace.tool('initdb', ['-D', `${workspace.childPath}/${STAGED}`, ...how]);
   };
   // These locales sort alike on every machine, whatever its libraries are.
   await initdb('C.UTF-8').catch(() => initdb('C'));
   const role = 'create role postgres superuser createdb createrole replication bypassrls login';
-  await runAlone(workspace, STAGED, { fsync: 'off', exit_on_error: 'on' }, [role]);
+  await runSingleUser(workspace, STAGED, { fsync: 'off', exit_on_error: 'on' }, [role]);
   // Members of earlier versions, which copy this file, read the pinned settings through it.
   appendFileSync(
     join(staged, 'postgresql.conf'),
@@ -60,7 +60,7 @@ export async function adoptDatabase(
   const pid = await serverOn(data);
   if (pid !== null) throw refuse(`process ${pid} still runs on ${data}: stop it`);
   const isOwn = existsSync(join(data, PINNED_FILE));
-  workspace.giveAll(data);
+  workspace.chownAll(data);
   chmodSync(data, 0o700);
   if (isOwn && existsSync(join(data, 'standby.signal')) && !existsSync(join(data, 'recovery.signal'))) return;
   if (!isOwn) protectAccess(workspace, log);
@@ -72,7 +72,7 @@ export async function adoptDatabase(
     recovery_target_action: 'promote',
     default_transaction_read_only: 'off',
   };
-  const output = await runAlone(workspace, 'data', settings, [
+  const output = await runSingleUser(workspace, 'data', settings, [
     'create database postgres',
     `create role ${OWN_ROLE} superuser login replication`,
     `select 'usable' || 'role' from pg_catalog.pg_roles where rolname = '${OWN_ROLE}' and rolsuper and rolcanlogin`,
@@ -99,14 +99,14 @@ function protectAccess(workspace: Workspace, log: Log): void {
 }
 
 /** Executes statements in single-user mode. A statement that fails does not stop the others, unless `exit_on_error` is set. */
-function runAlone(
+function runSingleUser(
   workspace: Workspace,
   folder: string,
   settings: Readonly<Record<string, string>>,
   statements: readonly string[],
 ): Promise<string> {
   const words = Object.entries(settings).flatMap(([name, value]) => ['-c', `${name}=${value}`]);
-  return workspace.tool('postgres', ['--single', '-D', `${workspace.place}/${folder}`, ...words, 'template1'], {
+  return workspace.tool('postgres', ['--single', '-D', `${workspace.childPath}/${folder}`, ...words, 'template1'], {
     feed: async (input) => void input.write(`${statements.join('\n')}\n`),
   });
 }

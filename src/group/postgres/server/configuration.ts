@@ -55,7 +55,7 @@ export class Configuration {
 
   /** The settings of the command line that make a server read these files. */
   get files(): Readonly<Record<string, string>> {
-    const data = `${this.#workspace.place}/data`;
+    const data = `${this.#workspace.childPath}/data`;
     return {
       config_file: `${data}/${MAIN_FILE}`,
       data_directory: data,

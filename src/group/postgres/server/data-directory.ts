@@ -139,7 +139,7 @@ export class DataDirectory {
   }
 
   #move(names: readonly string[], from: string, to: string): void {
-    if (mkdirSync(to, { recursive: true, mode: 0o700 }) !== undefined) this.#workspace.give(to);
+    if (mkdirSync(to, { recursive: true, mode: 0o700 }) !== undefined) this.#workspace.chown(to);
     for (const name of names) if (existsSync(join(from, name))) renameSync(join(from, name), join(to, name));
     for (const folder of [from, to]) syncDirectory(folder);
   }

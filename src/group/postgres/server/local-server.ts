@@ -14,7 +14,7 @@ import type {
   StandbyStatus,
   Upstream,
 } from '../failover/ports.js';
-import { FOREIGN, majorityOf } from '../failover/record.js';
+import { FOREIGN, quorumOf } from '../failover/record.js';
 import { type History, type Lsn, parseLsn } from '../failover/timeline.js';
 import { type DirectOptions, DirectPort, scramVerifier, streamingPassword } from '../proxy/direct-port.js';
 import { adoptDatabase, createDatabase } from './bootstrap.js';
@@ -533,7 +533,7 @@ export class LocalServer implements Server {
 
 /** The value of `synchronous_standby_names` with which a quorum of the voters stores each commit. */
 function standbyNamesOf({ voters, self }: PrimaryConfig): string {
-  const count = majorityOf(voters) - Number(voters.includes(self));
+  const count = quorumOf(voters) - Number(voters.includes(self));
   const names = voters.filter((number) => number !== self).map((number) => `"${STANDBY_PREFIX}${number}"`);
   return count === 0 ? '' : `ANY ${count} (${names.join(', ')})`;
 }

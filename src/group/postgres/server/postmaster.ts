@@ -27,7 +27,7 @@ export class Postmaster {
   constructor(workspace: Workspace, port: number, settings: Readonly<Record<string, string | number>>, log: ServerLog) {
     const words = Object.entries({ ...settings, port }).flatMap(([name, value]) => ['-c', `${name}=${value}`]);
     this.socket = workspace.socketOf(port);
-    const child = workspace.spawnServer(['-D', `${workspace.place}/data`, ...words]);
+    const child = workspace.spawnServer(['-D', `${workspace.childPath}/data`, ...words]);
     this.#child = child;
     log.read(child.stderr as Readable);
     this.exited = new Promise((resolve) => {

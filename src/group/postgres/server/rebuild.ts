@@ -67,7 +67,7 @@ export class Rebuild {
       const waldir = walFolders.flatMap((folder) => ['--waldir', join(folder, STAGED_INSIDE)]);
       const source = ['-h', workspace.sockets, '-p', `${RELAY_PORT}`, '-U', OWN_ROLE, '--no-password'];
       const how = ['-X', 'stream', '-c', 'fast', '--no-manifest', ...NO_SYNC, ...mappings, ...waldir];
-      await workspace.tool('pg_basebackup', ['-D', `${workspace.place}/${STAGED}`, ...source, ...how]);
+      await workspace.tool('pg_basebackup', ['-D', `${workspace.childPath}/${STAGED}`, ...source, ...how]);
     } else await this.#receive(staged);
     const links = readdirSync(join(staged, 'pg_tblspc'))
       .map((oid) => join('pg_tblspc', oid))
@@ -115,7 +115,7 @@ export class Rebuild {
   /** Copies the database of the primary without PostgreSQL's own tool. */
   async #receive(staged: string): Promise<void> {
     mkdirSync(staged, { mode: 0o700 });
-    this.#workspace.give(staged);
+    this.#workspace.chown(staged);
     const config = {
       ...this.primary,
       user: OWN_ROLE,
@@ -128,7 +128,7 @@ export class Rebuild {
     try {
       const feed = (archive: Parameters<typeof receiveBackup>[1]): Promise<void> =>
         receiveBackup(client, archive, this.#workspace.installation.version);
-      await this.#workspace.run('tar', ['-x', '-C', `${this.#workspace.place}/${STAGED}`], { feed });
+      await this.#workspace.run('tar', ['-x', '-C', `${this.#workspace.childPath}/${STAGED}`], { feed });
     } finally {
       void client.end().catch(() => undefined);
     }
@@ -156,10 +156,10 @@ export class Rebuild {
     const source = `--source-server=host=${workspace.sockets} port=${RELAY_PORT} user=${OWN_ROLE} dbname=postgres`;
     const env = { PGOPTIONS: sessionOptions(workspace.installation.version) };
     const tablespaces = readdirSync(join(workspace.data, 'pg_tblspc')).map((oid) => `pg_tblspc/${oid}`);
-    await workspace.tool('pg_rewind', ['-D', `${workspace.place}/data`, ...NO_SYNC, source], { env });
+    await workspace.tool('pg_rewind', ['-D', `${workspace.childPath}/data`, ...NO_SYNC, source], { env });
     this.#copyOwnFiles(this.#stash, workspace.data);
     const links = [...tablespaces, 'pg_wal'].filter((link) => existsSync(join(workspace.data, link)));
-    await workspace.sync(links.map((link) => `${workspace.place}/data/${link}/`));
+    await workspace.sync(links.map((link) => `${workspace.childPath}/data/${link}/`));
     rmSync(this.#stash, { recursive: true });
   }
 
@@ -168,7 +168,7 @@ export class Rebuild {
       const target = join(to, name);
       rmSync(target, { recursive: true, force: true });
       cpSync(join(from, name), target, { recursive: true, verbatimSymlinks: true });
-      this.#workspace.giveAll(target);
+      this.#workspace.chownAll(target);
     }
   }
 }

@@ -19,7 +19,7 @@ export async function demandedLimits(
   files: Readonly<Record<string, string>>,
 ): Promise<Limits | null> {
   if (workspace.installation.program('pg_controldata') === null) return null;
-  const data = ['-D', `${workspace.place}/data`];
+  const data = ['-D', `${workspace.childPath}/data`];
   const control = await workspace.tool('pg_controldata', data);
   const words = [...data, ...Object.entries(files).flatMap(([name, value]) => ['-c', `${name}=${value}`])];
   const demands = Object.entries(LIMITS).map(async ([name, label]) => {

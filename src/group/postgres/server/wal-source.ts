@@ -2,7 +2,7 @@ import type { Log } from '../../../base/log.js';
 import type { SecureDialer } from '../../../net/secure-dialer.js';
 import type { Upstream } from '../failover/ports.js';
 import { type DirectPort, streamingPassword } from '../proxy/direct-port.js';
-import { FOLLOWER, type Primary, WayToPrimary } from '../proxy/way-to-primary.js';
+import { FOLLOWER, type Primary, WalRelay } from '../proxy/way-to-primary.js';
 import { quoted } from './configuration.js';
 import { OWN_ROLE } from './control-connection.js';
 import type { Instance } from './instance.js';
@@ -29,7 +29,7 @@ export type LocatePrimary = (upstream: Upstream) => Primary | null;
 export class WalSource {
   /** The `primary_conninfo` that leads to the relay. */
   readonly relayed: string;
-  readonly #relay: WayToPrimary;
+  readonly #relay: WalRelay;
   readonly #workspace: Workspace;
   readonly #direct: DirectPort;
   readonly #locate: LocatePrimary;
@@ -48,7 +48,7 @@ export class WalSource {
     log: Log,
   ) {
     this.relayed = `host=${quoted(workspace.sockets)} port=${RELAY_PORT} user=${OWN_ROLE} application_name=${FOLLOWER}`;
-    this.#relay = new WayToPrimary(secure);
+    this.#relay = new WalRelay(secure);
     this.#workspace = workspace;
     this.#direct = direct;
     this.#locate = locate;

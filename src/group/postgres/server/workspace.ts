@@ -48,7 +48,7 @@ export class Workspace {
   /** Holds the data directory and Barista's files about it. */
   readonly folder: string;
   /** The same folder, as PostgreSQL's programs must name it. */
-  readonly place: string;
+  readonly childPath: string;
   /** A temporary folder for sockets and secrets, which only the user of PostgreSQL can enter. */
   readonly sockets: string;
   readonly #log: Log;
@@ -71,11 +71,11 @@ export class Workspace {
     this.#watchdog.on('error', () => undefined).unref();
     this.#watchdog.stdin.on('error', () => undefined);
     mkdirSync(this.folder, { recursive: true, mode: 0o700 });
-    this.give(this.folder);
-    this.give(this.sockets);
+    this.chown(this.folder);
+    this.chown(this.sockets);
     this.#handle = openSync(this.folder, 'r');
     // The user of PostgreSQL may have no access to the folders above. It needs none to use a descriptor that it inherits.
-    this.place = installation.runsAs !== null && process.platform === 'linux' ? '/proc/self/fd/3' : this.folder;
+    this.childPath = installation.runsAs !== null && process.platform === 'linux' ? '/proc/self/fd/3' : this.folder;
   }
 
   get data(): string {
@@ -87,29 +87,29 @@ export class Workspace {
   }
 
   /** Makes the user of PostgreSQL the owner of a file. */
-  give(path: string): void {
+  chown(path: string): void {
     const { runsAs } = this.installation;
     if (runsAs !== null) chownSync(path, runsAs.uid, runsAs.gid);
   }
 
   /** The same, recursively. */
-  giveAll(path: string): void {
+  chownAll(path: string): void {
     const { runsAs } = this.installation;
     if (runsAs === null) return;
     lchownSync(path, runsAs.uid, runsAs.gid);
-    if (lstatSync(path).isDirectory()) for (const name of readdirSync(path)) this.giveAll(join(path, name));
+    if (lstatSync(path).isDirectory()) for (const name of readdirSync(path)) this.chownAll(join(path, name));
   }
 
   /** Replaces a file of PostgreSQL's user atomically. Bytes that are not UTF-8 are kept as Latin-1. */
   write(path: string, text: string, isFlushed = true): void {
     writeFileSync(`${path}.new`, text, { encoding: 'latin1', mode: 0o600, flush: isFlushed });
-    this.give(`${path}.new`);
+    this.chown(`${path}.new`);
     renameSync(`${path}.new`, path);
   }
 
   /** Starts a server, which does not outlive this process. */
-  spawnServer(words: readonly string[]): ChildProcess {
-    const child = spawn(this.#program('postgres'), words, {
+  spawnServer(args: readonly string[]): ChildProcess {
+    const child = spawn(this.#program('postgres'), args, {
       ...this.#spawnOptions({}),
       stdio: ['ignore', 'ignore', 'pipe', this.#handle],
       // Ctrl-C in Barista's terminal is not meant for PostgreSQL.
@@ -122,19 +122,19 @@ export class Workspace {
   }
 
   /** Runs one of PostgreSQL's programs, and resolves to its output. */
-  tool(name: string, words: readonly string[], options: RunOptions = {}): Promise<string> {
-    return this.run(this.#program(name), words, options);
+  tool(name: string, args: readonly string[], options: RunOptions = {}): Promise<string> {
+    return this.run(this.#program(name), args, options);
   }
 
   /** Makes everything in these folders durable. One `syncfs` is much faster than flushing a thousand files. */
   async sync(folders: readonly string[] = []): Promise<void> {
-    await this.run('sync', process.platform === 'linux' ? ['-f', this.place, ...folders] : []);
+    await this.run('sync', process.platform === 'linux' ? ['-f', this.childPath, ...folders] : []);
   }
 
   /** Runs a program as the user of PostgreSQL, and resolves to its output. */
-  async run(program: string, words: readonly string[], { feed, env = {} }: RunOptions = {}): Promise<string> {
+  async run(program: string, args: readonly string[], { feed, env = {} }: RunOptions = {}): Promise<string> {
     const name = basename(program);
-    const child = spawn(program, words, {
+    const child = spawn(program, args, {
       ...this.#spawnOptions(env),
       stdio: [feed === undefined ? 'ignore' : 'pipe', 'pipe', 'pipe', this.#handle],
     });
@@ -154,9 +154,9 @@ export class Workspace {
     input?.end();
     const exitError = await ended;
     this.#log.debug?.({ ms: Math.round(performance.now() - begun) }, `${name} has exited`);
-    const [output = '', complaint = ''] = outputs;
+    const [output = '', stderr = ''] = outputs;
     if (exitError === null && !feedError) return output;
-    const lines = complaint.trim().split('\n');
+    const lines = stderr.trim().split('\n');
     const cause = lines.find((line) => /\b(?:error|FATAL|PANIC):/.test(line)) ?? lines.at(-1);
     throw new BaristaError('ERR_START', `${name} failed: ${feedError || cause || exitError}`, {
       advice: 'Fix the cause; it is tried again.',

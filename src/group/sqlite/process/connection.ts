@@ -3,8 +3,8 @@ import { firstWordOf, statementsOf } from '../../machine/split-sql.js';
 import {
   decodeParameters,
   encodeAnswer,
+  encodeChunks,
   encodeFailure,
-  encodePieces,
   NO_COUNTS,
   type SqlColumn,
   type SqlCounts,
@@ -23,7 +23,7 @@ import { type Scope, StatementGuard } from './statement-guard.js';
 /** The size limit of a result. It must fit into one message, with room for the envelope. */
 const ANSWER_BYTES_MAX = 15 * 1024 * 1024;
 /** The size at which a chunk of a large result ends. With one more row it still fits into a message. */
-const PIECE_BYTES = 512 * 1024;
+const CHUNK_BYTES = 512 * 1024;
 /** The pages that a writer keeps in memory: 16 MiB. A transaction that changes more writes some of them several times. */
 const CACHED_PAGES = 4096;
 /** The number of closed connections after which garbage is collected. Their statements hold files open until then. */
@@ -38,7 +38,7 @@ const NUL = '\0';
 let closedCount = 0;
 
 /** Receives each chunk of a result except the last. */
-export type TakePiece = (piece: Uint8Array) => void;
+export type OnChunk = (chunk: Uint8Array) => void;
 
 type Row = readonly SqlValue[];
 
@@ -174,13 +174,13 @@ export class Connection {
   }
 
   /**
-   * Executes a client's statements, and returns their result. With `take` it emits a large result in chunks, and
+   * Executes a client's statements, and returns their result. With `onChunk` it emits a large result in chunks, and
    * returns the last. Outside the scope `transaction`, no transaction is open afterwards.
    */
-  run(statement: Statement, scope: Exclude<Scope, 'own'>, take?: TakePiece): Uint8Array {
+  run(statement: Statement, scope: Exclude<Scope, 'own'>, onChunk?: OnChunk): Uint8Array {
     const { text, isScript } = statement;
     if (text.includes(NUL)) return encodeFailure(failureOf('the SQL contains the character U+0000'));
-    const result = this.#inScope(scope, () => (isScript ? this.#runScript(text) : this.#runOne(statement, take)));
+    const result = this.#inScope(scope, () => (isScript ? this.#runScript(text) : this.#runOne(statement, onChunk)));
     const isUnended = scope !== 'transaction' && this.isTransaction;
     if (isUnended) this.own('rollback');
     if (!(result instanceof Uint8Array)) return encodeFailure(result);
@@ -199,7 +199,7 @@ export class Connection {
     }
   }
 
-  #runOne({ text, parameters }: Statement, take?: TakePiece): Uint8Array | SqlFailure {
+  #runOne({ text, parameters }: Statement, onChunk?: OnChunk): Uint8Array | SqlFailure {
     try {
       const { list, named } = decodeParameters(parameters);
       for (const value of list) refuseNul(value);
@@ -207,8 +207,8 @@ export class Connection {
       const values: readonly unknown[] = named === null ? list : [named, ...list];
       const slots = named === null ? `${list.length}` : `${list.length}${JSON.stringify(Object.keys(named))}`;
       const prepared = this.#prepare(text, slots);
-      if (prepared.hasRows && !prepared.isReturning) return this.#rowsOf(prepared, values, take);
-      if (prepared.hasRows) return this.#runReturning(prepared, values, take);
+      if (prepared.hasRows && !prepared.isReturning) return this.#rowsOf(prepared, values, onChunk);
+      if (prepared.hasRows) return this.#runReturning(prepared, values, onChunk);
       const counts = prepared.statement.run(...values);
       return encodeAnswer([], [], () => (prepared.hasCounts ? counts : NO_COUNTS), ANSWER_BYTES_MAX) as Uint8Array;
     } catch (thrown) {
@@ -227,18 +227,18 @@ export class Connection {
     return substitute === null ? prepared : this.#statements.prepare(substitute, slots);
   }
 
-  #rowsOf({ statement, isReturning }: Prepared, values: readonly unknown[], take?: TakePiece): Uint8Array {
+  #rowsOf({ statement, isReturning }: Prepared, values: readonly unknown[], onChunk?: OnChunk): Uint8Array {
     const iterator = statement.iterate(...values) as IterableIterator<Row>;
     try {
-      const rows = begun(iterator);
+      const rows = primed(iterator);
       // The schema may have changed since the statement was prepared. SQLite has noticed by the first row.
       let columns: readonly SqlColumn[] = statement.columns();
       if (this.#counters.isShifted) columns = columns.map(({ name, type }) => ({ name: unshifted(name), type }));
       const counts = (): SqlCounts => (isReturning ? this.#counts() : NO_COUNTS);
       const answer =
-        take === undefined
+        onChunk === undefined
           ? encodeAnswer(columns, rows, counts, ANSWER_BYTES_MAX)
-          : inPieces(columns, rows, counts, take);
+          : inChunks(columns, rows, counts, onChunk);
       if (answer === null) throw new Error(TOO_LONG);
       return answer;
     } finally {
@@ -248,14 +248,14 @@ export class Connection {
   }
 
   /** Executes a change that returns rows. If they turn out to be too many, nothing is changed. */
-  #runReturning(prepared: Prepared, values: readonly unknown[], take?: TakePiece): Uint8Array {
+  #runReturning(prepared: Prepared, values: readonly unknown[], onChunk?: OnChunk): Uint8Array {
     const isWithin = this.isTransaction;
     const { total } = this.#counters.read();
     this.own('savepoint answer');
     let answer: Uint8Array;
     try {
       // Outside a transaction the result is replicated with the commit, so it must be one chunk.
-      answer = this.#rowsOf(prepared, values, isWithin ? take : undefined);
+      answer = this.#rowsOf(prepared, values, isWithin ? onChunk : undefined);
     } catch (thrown) {
       if (isWithin && !this.isTransaction) throw thrown;
       this.own(this.isTransaction ? 'rollback to answer' : 'savepoint answer');
@@ -340,17 +340,17 @@ export class Connection {
 }
 
 /** Emits all chunks of a result but the last, which it returns; null if a row is too large. */
-function inPieces(
+function inChunks(
   columns: readonly SqlColumn[],
   rows: Iterator<Row>,
   counts: () => SqlCounts,
-  take: TakePiece,
+  onChunk: OnChunk,
 ): Uint8Array | null {
   let last: Uint8Array | null = null;
-  for (const piece of encodePieces(columns, rows, counts, PIECE_BYTES)) {
-    if (last !== null) take(last);
-    if (piece.length > ANSWER_BYTES_MAX + PIECE_BYTES) return null;
-    last = piece;
+  for (const chunk of encodeChunks(columns, rows, counts, CHUNK_BYTES)) {
+    if (last !== null) onChunk(last);
+    if (chunk.length > ANSWER_BYTES_MAX + CHUNK_BYTES) return null;
+    last = chunk;
   }
   return last;
 }
@@ -371,7 +371,7 @@ function refuseNul(value: SqlValue | undefined): void {
 }
 
 /** Fetches the first row eagerly, and returns an iterator over all rows. */
-function begun<T>(rows: IterableIterator<T>): IterableIterator<T> {
+function primed<T>(rows: IterableIterator<T>): IterableIterator<T> {
   const first = rows.next();
   return (function* () {
     if (first.done === true) return;

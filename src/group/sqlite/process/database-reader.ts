@@ -1,6 +1,6 @@
 import { closeSync, openSync } from 'node:fs';
 import { ABSENT_PATH, type Done, type Report, type Statement } from './messages.js';
-import { PieceFile } from './piece-file.js';
+import { ChunkFile } from './piece-file.js';
 import { SharedConnections } from './shared-connections.js';
 import { WalIndex } from './wal-index.js';
 
@@ -23,15 +23,15 @@ export class DatabaseReader {
     this.#connections = new SharedConnections(path, true);
   }
 
-  carryOut(order: Statement & { readonly id: number }): Report {
-    return this.#reportOf({ id: order.id, answer: this.#connections.run(order) });
+  execute(command: Statement & { readonly id: number }): Report {
+    return this.#reportOf({ id: command.id, answer: this.#connections.run(command) });
   }
 
   /** Executes a statement, and reports each chunk of its result as it is produced. */
-  carryOutInPieces(order: Statement & { readonly id: number }, report: (report: Report) => void): void {
-    if (order.pieces === undefined) return report(this.carryOut(order));
-    const file = new PieceFile(order.pieces, order.id, (done) => report(this.#reportOf(done)));
-    file.end(this.#connections.run(order, file.add));
+  executeInChunks(command: Statement & { readonly id: number }, report: (report: Report) => void): void {
+    if (command.pieces === undefined) return report(this.execute(command));
+    const file = new ChunkFile(command.pieces, command.id, (done) => report(this.#reportOf(done)));
+    file.end(this.#connections.run(command, file.add));
   }
 
   #reportOf(done: Done): Report {

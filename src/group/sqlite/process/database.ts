@@ -3,12 +3,12 @@ import { DatabaseSync, type DatabaseSyncInstance } from '@photostructure/sqlite'
 import { type FileLock, lockFile } from '../../../disk/node/file-lock.js';
 import { writeWhole } from '../../../disk/node/write-whole.js';
 import { encodeAnswer, encodeFailure, logicError, NO_ANSWER, NO_COUNTS } from '../../machine/sql-values.js';
-import type { Connection, TakePiece } from './connection.js';
+import type { Connection, OnChunk } from './connection.js';
 import { type FileNote, lengthenFile, readNote, writeNote } from './file-note.js';
-import type { ConnectionOptions, Order, Report, Statement } from './messages.js';
+import type { ConnectionOptions, Report, SqlCommand, Statement } from './messages.js';
 import { PART_BYTES, putChanges, replaceAll, takeChanges } from './page-changes.js';
 import { type FlushFile, hideFirstPage, PAGE_BYTES, PAGES_AT, PageFile } from './page-file.js';
-import { PieceFile } from './piece-file.js';
+import { ChunkFile } from './piece-file.js';
 import { LOST, type Session, SessionConnections } from './session-connections.js';
 import { SharedConnections } from './shared-connections.js';
 import { digestTables } from './table-digests.js';
@@ -26,8 +26,8 @@ const LOG_FRAMES = 16 * 1024;
 /** Statements that may share a transaction with those of other clients. */
 const SHARING = /^\s*(?:insert|update|delete|replace)\b/i;
 
-type Run = Extract<Order, { readonly text: string }>;
-type Put = Extract<Order, { readonly kind: 'put' }>;
+type Run = Extract<SqlCommand, { readonly text: string }>;
+type Put = Extract<SqlCommand, { readonly kind: 'put' }>;
 
 export interface DatabaseOptions {
   readonly flush: FlushFile;
@@ -60,7 +60,7 @@ export class Database {
   /** The most pages that the database had since the last checkpoint. */
   #pagesPeak = 0;
   /** True after a checksum mismatch. Those pages must not reach the file, which would then pass as consistent. */
-  #isWrong = false;
+  #hasMismatch = false;
   /** True if the last commit was replicated from another member. */
   #follows = false;
   #transaction: Connection | null = null;
@@ -99,7 +99,7 @@ export class Database {
     this.#keeper.exec('begin immediate; commit');
     this.#file = new PageFile(path, this.#note.pages);
     this.#isFirstHidden = first !== null;
-    if (first !== null) this.#file.keep(1, first);
+    if (first !== null) this.#file.cache(1, first);
   }
 
   get note(): FileNote {
@@ -124,15 +124,15 @@ export class Database {
   }
 
   /** Executes commands in order. All their commits go into one report. */
-  carryOut(orders: readonly Order[]): Report {
+  execute(commands: readonly SqlCommand[]): Report {
     const done: { readonly id: number; readonly answer: Uint8Array }[] = [];
-    for (let at = 0; at < orders.length; ) {
-      const order = orders[at] as Order;
-      const together = this.#together(orders, at);
-      if (order.kind === 'put') this.#put(together as readonly Put[], done);
-      else if (together.length > 1) this.#runTogether(together as readonly Run[], done);
-      else done.push({ id: order.id, answer: this.#answer(order) });
-      at += together.length;
+    for (let at = 0; at < commands.length; ) {
+      const command = commands[at] as SqlCommand;
+      const batch = this.#nextBatch(commands, at);
+      if (command.kind === 'put') this.#put(batch as readonly Put[], done);
+      else if (batch.length > 1) this.#runBatch(batch as readonly Run[], done);
+      else done.push({ id: command.id, answer: this.#answer(command) });
+      at += batch.length;
     }
     const changes = [...this.#replaced, ...takeChanges(this.#file, this.#options.partBytes)];
     this.#replaced = [];
@@ -141,12 +141,12 @@ export class Database {
   }
 
   /** Executes a statement, and reports each chunk of its result as it is produced. */
-  carryOutInPieces(order: Run, path: string, report: (report: Report) => void): void {
-    const file = new PieceFile(path, order.id, (done) => {
+  executeInChunks(command: Run, path: string, report: (report: Report) => void): void {
+    const file = new ChunkFile(path, command.id, (done) => {
       const changes = done.isPart === true ? [] : takeChanges(this.#file, this.#options.partBytes);
       report({ done: [done], changes, ...this.state });
     });
-    file.end(this.#run(order, file.add));
+    file.end(this.#run(command, file.add));
   }
 
   /**
@@ -154,8 +154,8 @@ export class Database {
    * possible now.
    */
   checkpoint(index: number, done: (isDone: boolean) => void): void {
-    if (this.#isWrong) return done(false);
-    if (index > this.#note.reached) this.#noteDown({ ...this.#note, reached: index });
+    if (this.#hasMismatch) return done(false);
+    if (index > this.#note.reached) this.#saveNote({ ...this.#note, reached: index });
     // SQLite restarts the WAL with its next commit, and overwriting a file is much cheaper than extending one.
     const isReused = !this.#follows && !this.#hasShrunk && this.#file.capacity <= 2 * this.#options.logFrames;
     const [result] = this.#keeper.prepare(`pragma wal_checkpoint(${isReused ? 'passive' : 'truncate'})`).all() as {
@@ -168,7 +168,7 @@ export class Database {
     this.#file.checkpointed();
     this.#file.flush(this.#options.flush, (error) => {
       if (error !== null) throw error;
-      if (index > this.#note.flushed) this.#noteDown({ ...this.#note, flushed: index, pages });
+      if (index > this.#note.flushed) this.#saveNote({ ...this.#note, flushed: index, pages });
       done(true);
     });
   }
@@ -185,49 +185,53 @@ export class Database {
     if (this.#lock !== 'unknown') this.#lock.release();
   }
 
-  #noteDown(note: FileNote): void {
+  #saveNote(note: FileNote): void {
     writeNote(this.#path, note);
     this.#note = note;
   }
 
   /** The commands from `at` on that execute as one batch. */
-  #together(orders: readonly Order[], at: number): readonly Order[] {
-    const first = orders[at] as Order;
+  #nextBatch(commands: readonly SqlCommand[], at: number): readonly SqlCommand[] {
+    const first = commands[at] as SqlCommand;
     let end = at + 1;
-    if (first.kind === 'put') while (orders[end]?.kind === 'put') end += 1;
+    if (first.kind === 'put') while (commands[end]?.kind === 'put') end += 1;
     if (first.kind === 'run' && this.#transaction === null && isSharing(first)) {
-      for (let next = orders[end]; next !== undefined && isSharing(next) && isAlike(next, first); next = orders[end])
+      for (
+        let next = commands[end];
+        next !== undefined && isSharing(next) && isAlike(next, first);
+        next = commands[end]
+      )
         end += 1;
     }
-    return orders.slice(at, end);
+    return commands.slice(at, end);
   }
 
-  #answer(order: Order): Uint8Array {
-    switch (order.kind) {
+  #answer(command: SqlCommand): Uint8Array {
+    switch (command.kind) {
       case 'run':
-        return this.#run(order);
+        return this.#run(command);
       case 'begin':
-        return this.#begin(order);
+        return this.#begin(command);
       case 'commit':
       case 'rollback':
-        return this.#end(order.kind);
+        return this.#end(command.kind);
       case 'replace':
-        return this.#takePiece(order.bytes);
+        return this.#appendReplacement(command.bytes);
       case 'digest':
         return this.#digest();
       case 'copy':
-        this.#file.copyTo(order.path);
+        this.#file.copyTo(command.path);
         return DONE;
       default:
         return NOT_DONE;
     }
   }
 
-  #begin(order: Run): Uint8Array {
+  #begin(command: Run): Uint8Array {
     this.#file.abandon();
-    const session = order.session === undefined ? undefined : this.#sessions.acquire(order, order.session);
+    const session = command.session === undefined ? undefined : this.#sessions.acquire(command, command.session);
     if (session === null) return LOST;
-    const connection = session?.connection ?? this.#shared.acquire(order, null);
+    const connection = session?.connection ?? this.#shared.acquire(command, null);
     // A session may have set `query_only`, under which a transaction can only read.
     if (session === undefined || connection.tryOwn('begin immediate') !== null)
       connection.own(session === undefined ? 'begin immediate' : 'begin');
@@ -236,18 +240,20 @@ export class Database {
     return NO_ANSWER;
   }
 
-  #run(statement: Statement, take?: TakePiece): Uint8Array {
+  #run(statement: Statement, onChunk?: OnChunk): Uint8Array {
     const { session } = statement;
     const transaction = this.#transaction;
     if (transaction === null) {
       // A leader that failed in the middle of a commit may have left a part of it.
       this.#file.abandon();
-      return session === undefined ? this.#shared.run(statement, take) : this.#sessions.run(statement, session, take);
+      return session === undefined
+        ? this.#shared.run(statement, onChunk)
+        : this.#sessions.run(statement, session, onChunk);
     }
     if (session?.needsState === true && session.id !== this.#session?.id) return LOST;
     // A conflict with `or rollback` aborts the transaction, and later statements must not autocommit.
     if (!transaction.isTransaction) return encodeFailure(OVER);
-    return transaction.run(statement, 'transaction', take);
+    return transaction.run(statement, 'transaction', onChunk);
   }
 
   #end(how: 'commit' | 'rollback'): Uint8Array {
@@ -273,13 +279,13 @@ export class Database {
   }
 
   #digest(): Uint8Array {
-    this.#file.forgetKept();
+    this.#file.clearCache();
     const rows = [...digestTables(this.#keeper, this.#file)].map(([name, sum]) => [name, BigInt(sum)]);
     const columns = ['name', 'checksum'].map((name) => ({ name, type: null }));
     return encodeAnswer(columns, rows, () => NO_COUNTS, Number.POSITIVE_INFINITY) as Uint8Array;
   }
 
-  #takePiece(bytes: Uint8Array): Uint8Array {
+  #appendReplacement(bytes: Uint8Array): Uint8Array {
     if (this.#transaction === null) return encodeFailure(OVER);
     const file = openSync(this.#replacementPath, this.#replacement === 0 ? 'w' : 'r+');
     try {
@@ -332,7 +338,7 @@ export class Database {
   }
 
   /** Executes the statements of several clients in one transaction, which is much cheaper. */
-  #runTogether(runs: readonly Run[], done: { readonly id: number; readonly answer: Uint8Array }[]): void {
+  #runBatch(runs: readonly Run[], done: { readonly id: number; readonly answer: Uint8Array }[]): void {
     this.#file.abandon();
     const connection = this.#shared.acquire(runs[0] as Run, runs[0] as Run);
     if (connection.allowsSharing) connection.own('begin immediate');
@@ -350,7 +356,7 @@ export class Database {
     }
   }
 
-  #put(orders: readonly Put[], done: { readonly id: number; readonly answer: Uint8Array }[]): void {
+  #put(commands: readonly Put[], done: { readonly id: number; readonly answer: Uint8Array }[]): void {
     // Another member has been the leader meanwhile, and the clients of these sessions may have continued there.
     if (this.#transaction === null) this.#sessions.close();
     let count: number | null = null;
@@ -359,14 +365,14 @@ export class Database {
       this.#publish(count);
       count = null;
     };
-    for (const { id, isFirst, isLast, changes } of orders) {
+    for (const { id, isFirst, isLast, changes } of commands) {
       // A multi-part commit becomes visible atomically, or never if its leader failed before the last part.
       if (isFirst && !isLast) publish();
       if (isFirst && count === null) this.#file.abandon();
       const put = putChanges(this.#file, changes, isFirst ? 0 : this.#checksum);
       this.#checksum = put.checksum;
-      this.#isWrong ||= !put.isRight && !this.#isTorn;
-      done.push({ id, answer: put.isRight ? DONE : NOT_DONE });
+      this.#hasMismatch ||= !put.isValid && !this.#isTorn;
+      done.push({ id, answer: put.isValid ? DONE : NOT_DONE });
       if (put.pages === null) continue;
       const before: number = count ?? this.#file.count;
       count = put.pages;
@@ -379,8 +385,8 @@ export class Database {
 
 const OVER = logicError('the transaction was rolled back');
 
-function isSharing(order: Order): order is Run {
-  return order.kind === 'run' && !order.isScript && order.session === undefined && SHARING.test(order.text);
+function isSharing(command: SqlCommand): command is Run {
+  return command.kind === 'run' && !command.isScript && command.session === undefined && SHARING.test(command.text);
 }
 
 function isAlike(a: ConnectionOptions, b: ConnectionOptions): boolean {

@@ -26,7 +26,7 @@ export interface Statement extends ConnectionOptions {
   readonly session?: SqlSessionCall | undefined;
 }
 
-export type Order =
+export type SqlCommand =
   /** `run` executes statements. `begin` opens a transaction for the following ones, until `commit` or `rollback`. */
   | ({ readonly kind: 'run' | 'begin'; readonly id: number } & Statement)
   | { readonly kind: 'commit' | 'rollback'; readonly id: number }
@@ -69,7 +69,7 @@ export interface Report {
   readonly hasSessionState?: boolean;
 }
 
-const KINDS: readonly Order['kind'][] = [
+const KINDS: readonly SqlCommand['kind'][] = [
   'run',
   'begin',
   'commit',
@@ -85,36 +85,36 @@ const KINDS: readonly Order['kind'][] = [
 const WRITER = new ByteWriter(64 * 1024);
 
 /** The size at which a frame of commands ends. */
-const ORDERS_BYTES = 8 * 1024 * 1024;
+const FRAME_BYTES = 8 * 1024 * 1024;
 
 /** Encodes commands into frames. The process executes each frame as one batch, however many reads deliver it. */
-export function encodeOrders(orders: readonly Order[]): readonly Uint8Array[] {
+export function encodeSqlCommands(commands: readonly SqlCommand[]): readonly Uint8Array[] {
   const frames: Uint8Array[] = [];
-  for (let at = 0; at < orders.length; ) {
+  for (let at = 0; at < commands.length; ) {
     frames.push(
       framed((writer) => {
-        while (at < orders.length && writer.length < ORDERS_BYTES) writeOrder(writer, orders[at++] as Order);
+        while (at < commands.length && writer.length < FRAME_BYTES) writeCommand(writer, commands[at++] as SqlCommand);
       }),
     );
   }
   return frames;
 }
 
-function writeOrder(writer: ByteWriter, order: Order): void {
-  writer.number(KINDS.indexOf(order.kind));
-  writer.number(order.id);
-  if (order.kind === 'run' || order.kind === 'begin') {
-    writer.number(Number(order.isScript) + 2 * Number(order.foreignKeys) + 4 * Number(order.looseQuotes));
-    writer.text(order.pieces ?? '');
-    writer.text(order.text);
-    writer.bytes(order.parameters);
-    writeSession(writer, order.session);
-  } else if (order.kind === 'put') {
-    writer.number(Number(order.isFirst) + 2 * Number(order.isLast));
-    writer.bytes(order.changes);
-  } else if (order.kind === 'replace') writer.bytes(order.bytes);
-  else if (order.kind === 'checkpoint') writer.number(order.index);
-  else if (order.kind === 'copy') writer.text(order.path);
+function writeCommand(writer: ByteWriter, command: SqlCommand): void {
+  writer.number(KINDS.indexOf(command.kind));
+  writer.number(command.id);
+  if (command.kind === 'run' || command.kind === 'begin') {
+    writer.number(Number(command.isScript) + 2 * Number(command.foreignKeys) + 4 * Number(command.looseQuotes));
+    writer.text(command.pieces ?? '');
+    writer.text(command.text);
+    writer.bytes(command.parameters);
+    writeSession(writer, command.session);
+  } else if (command.kind === 'put') {
+    writer.number(Number(command.isFirst) + 2 * Number(command.isLast));
+    writer.bytes(command.changes);
+  } else if (command.kind === 'replace') writer.bytes(command.bytes);
+  else if (command.kind === 'checkpoint') writer.number(command.index);
+  else if (command.kind === 'copy') writer.text(command.path);
 }
 
 function writeSession(writer: ByteWriter, session: SqlSessionCall | undefined): void {
@@ -137,15 +137,15 @@ function readSession(reader: ByteReader): SqlSessionCall | undefined {
 }
 
 /** Decodes the commands of a frame. They share its memory. */
-export function decodeOrders(bytes: Uint8Array): readonly Order[] {
+export function decodeSqlCommands(bytes: Uint8Array): readonly SqlCommand[] {
   const reader = new ByteReader(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length));
-  const orders: Order[] = [];
-  while (reader.remaining > 0) orders.push(readOrder(reader));
-  return orders;
+  const commands: SqlCommand[] = [];
+  while (reader.remaining > 0) commands.push(readCommand(reader));
+  return commands;
 }
 
-function readOrder(reader: ByteReader): Order {
-  const kind = KINDS[reader.number()] as Order['kind'];
+function readCommand(reader: ByteReader): SqlCommand {
+  const kind = KINDS[reader.number()] as SqlCommand['kind'];
   const id = reader.number();
   switch (kind) {
     case 'run':

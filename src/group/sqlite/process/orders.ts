@@ -1,34 +1,42 @@
 import type { Database } from './database.js';
-import type { Order, Report } from './messages.js';
+import type { Report, SqlCommand } from './messages.js';
 
 /** A batch of this many statements or more is executed in two halves. */
 const HALVED_FROM = 48;
 
 /** Executes commands in order. Those between two checkpoints share a report. */
-export function carryOut(database: Database, orders: readonly Order[], report: (report: Report) => void): void {
-  let together: Order[] = [];
-  for (const order of orders) {
-    const pieces = order.kind === 'run' ? order.pieces : undefined;
-    if (order.kind !== 'checkpoint' && pieces === undefined) {
-      together.push(order);
+export function executeCommands(
+  database: Database,
+  commands: readonly SqlCommand[],
+  report: (report: Report) => void,
+): void {
+  let batch: SqlCommand[] = [];
+  for (const command of commands) {
+    const pieces = command.kind === 'run' ? command.pieces : undefined;
+    if (command.kind !== 'checkpoint' && pieces === undefined) {
+      batch.push(command);
       continue;
     }
-    carryOutTogether(database, together, report);
-    together = [];
-    if (order.kind === 'run' && pieces !== undefined) database.carryOutInPieces(order, pieces, report);
-    if (order.kind !== 'checkpoint') continue;
-    database.checkpoint(order.index, (isDone) => report(reportOf(database, order.id, Uint8Array.of(isDone ? 1 : 0))));
+    executeBatch(database, batch, report);
+    batch = [];
+    if (command.kind === 'run' && pieces !== undefined) database.executeInChunks(command, pieces, report);
+    if (command.kind !== 'checkpoint') continue;
+    database.checkpoint(command.index, (isDone) =>
+      report(reportOf(database, command.id, Uint8Array.of(isDone ? 1 : 0))),
+    );
   }
-  carryOutTogether(database, together, report);
+  executeBatch(database, batch, report);
 }
 
 /**
  * Reports a large batch in two halves, so that the first replicates while the second executes. Otherwise all clients
  * would move in lockstep, and each process would wait for all the others.
  */
-function carryOutTogether(database: Database, orders: readonly Order[], report: (report: Report) => void): void {
-  const half = orders.length >= HALVED_FROM && orders.every(({ kind }) => kind === 'run') ? orders.length >> 1 : 0;
-  for (const some of [orders.slice(0, half), orders.slice(half)]) if (some.length > 0) report(database.carryOut(some));
+function executeBatch(database: Database, commands: readonly SqlCommand[], report: (report: Report) => void): void {
+  const half =
+    commands.length >= HALVED_FROM && commands.every(({ kind }) => kind === 'run') ? commands.length >> 1 : 0;
+  for (const some of [commands.slice(0, half), commands.slice(half)])
+    if (some.length > 0) report(database.execute(some));
 }
 
 /** The first report of a writer: the file's note, as the result of command 0. */

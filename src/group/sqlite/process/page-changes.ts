@@ -26,7 +26,7 @@ const WAL_MODE = 2;
 /** Shared by all commits, to amortize allocation. */
 const WRITER = new ByteWriter(PART_BYTES);
 
-function begunWriter(): ByteWriter {
+function resetWriter(): ByteWriter {
   // Discard what a failed read of a commit may have left.
   WRITER.take();
   return WRITER;
@@ -35,7 +35,7 @@ function begunWriter(): ByteWriter {
 /** Returns the changes that SQLite has committed since the last call, in parts; none if there are none. */
 export function takeChanges(file: PageFile, partBytes = PART_BYTES): readonly Uint8Array[] {
   const parts: Uint8Array[] = [];
-  const writer = begunWriter();
+  const writer = resetWriter();
   let checksum = 0;
   const isChanged = file.take((page, before, after) => {
     if (writer.length >= partBytes) parts.push(writer.cut());
@@ -62,7 +62,7 @@ export function replaceAll(
   try {
     const pages = fstatSync(other).size / PAGE_BYTES;
     const parts: Uint8Array[] = [];
-    const writer = begunWriter();
+    const writer = resetWriter();
     const before = Buffer.alloc(PAGE_BYTES);
     let checksum = 0;
     for (let page = 1; page <= pages; page++) {
@@ -105,20 +105,20 @@ export function putChanges(file: PageFile, changes: Uint8Array, checksum: number
     const page = reader.number();
     if (page === 0) {
       const pages = reader.number();
-      return { pages, isRight: reader.word() === sum, checksum: 0 };
+      return { pages, isValid: reader.word() === sum, checksum: 0 };
     }
     const content = file.edit(page);
     readRanges(reader, content);
     sum = crc32(content, sum);
   }
-  return { pages: null, isRight: true, checksum: sum };
+  return { pages: null, isValid: true, checksum: sum };
 }
 
 interface ChangesPut {
   /** The page count after the commit; null if another part follows. */
   readonly pages: number | null;
   /** False on a checksum mismatch: the changes were made in a database with different content. */
-  readonly isRight: boolean;
+  readonly isValid: boolean;
   readonly checksum: number;
 }
 

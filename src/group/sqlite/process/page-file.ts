@@ -26,11 +26,11 @@ const VERSION = 3_007_000;
 const TREE_AT = 100;
 const EMPTY_LEAF = 13;
 /** The most pages of a commit that are staged in memory. */
-const GATHERED_MAX = 4096;
+const STAGED_MAX = 4096;
 /** The number of frames per read or write. */
 const FRAMES_AT_ONCE = 64;
 /** The size of the page cache. Consecutive commits mostly change the same pages. */
-const KEPT_PAGES = 4096;
+const CACHED_PAGES = 4096;
 
 /** Flushes an open file, as `fsync` does. */
 export type FlushFile = (file: number, done: (error: Error | null) => void) => void;
@@ -52,16 +52,16 @@ export class PageFile {
   #checkpointed = 0;
   readonly #before = Buffer.alloc(PAGE_BYTES);
   /** The buffer for batched frame reads and writes. */
-  readonly #together = Buffer.alloc(FRAMES_AT_ONCE * FRAME_BYTES);
+  readonly #frameBuffer = Buffer.alloc(FRAMES_AT_ONCE * FRAME_BYTES);
   /** A direct-mapped cache of page contents, and the page number in each slot. */
-  readonly #kept = Buffer.alloc(KEPT_PAGES * PAGE_BYTES);
-  readonly #keptPages = new Uint32Array(KEPT_PAGES);
+  readonly #cache = Buffer.alloc(CACHED_PAGES * PAGE_BYTES);
+  readonly #cachedPages = new Uint32Array(CACHED_PAGES);
   #seen: WalState;
   /**
    * The staged pages of the commit being appended. `#written` and `#writtenAt` have those already in the WAL, and their
    * frames.
    */
-  readonly #gathered = new Map<number, Buffer>();
+  readonly #staged = new Map<number, Buffer>();
   /** Page buffers for reuse. */
   readonly #spare: Buffer[] = [];
   #written: number[] = [];
@@ -110,14 +110,14 @@ export class PageFile {
     const pages = this.#index.pagesOf(first, state.frames);
     const last = new Map<number, number>();
     for (const [i, page] of pages.entries()) last.set(page, first + i);
-    if (state.pages < this.#seen.pages) this.forgetKept();
+    if (state.pages < this.#seen.pages) this.clearCache();
     for (const [i, page] of pages.entries()) {
-      const place = i % FRAMES_AT_ONCE;
-      if (place === 0) this.#readFrames(first + i, Math.min(pages.length - i, FRAMES_AT_ONCE));
+      const slot = i % FRAMES_AT_ONCE;
+      if (slot === 0) this.#readFrames(first + i, Math.min(pages.length - i, FRAMES_AT_ONCE));
       if (last.get(page) !== first + i || page > state.pages) continue;
-      const after = this.#contentAt(place);
-      each(page, this.#keptContent(page) ?? this.read(page, this.#before), after);
-      this.keep(page, after);
+      const after = this.#contentAt(slot);
+      each(page, this.#cachedContent(page) ?? this.read(page, this.#before), after);
+      this.cache(page, after);
     }
     this.#note(pages, first);
     this.#seen = state;
@@ -125,32 +125,32 @@ export class PageFile {
   }
 
   #readFrames(first: number, count: number): void {
-    readSync(this.#wal, this.#together, 0, count * FRAME_BYTES, placeOf(first));
+    readSync(this.#wal, this.#frameBuffer, 0, count * FRAME_BYTES, offsetOf(first));
   }
 
   /** The page in a slot of the frame buffer. */
-  #contentAt(place: number): Buffer {
-    const begin = place * FRAME_BYTES + FRAME_HEADER_BYTES;
-    return this.#together.subarray(begin, begin + PAGE_BYTES);
+  #contentAt(slot: number): Buffer {
+    const begin = slot * FRAME_BYTES + FRAME_HEADER_BYTES;
+    return this.#frameBuffer.subarray(begin, begin + PAGE_BYTES);
   }
 
   /** Clears the cache, so that the next reads come from the files and reveal any damage. */
-  forgetKept(): void {
-    this.#keptPages.fill(0);
+  clearCache(): void {
+    this.#cachedPages.fill(0);
   }
 
   /** Caches this content as the base for the page's next changes, whatever the files contain. */
-  keep(page: number, content: Buffer): void {
-    const place = page % KEPT_PAGES;
-    this.#keptPages[place] = page;
-    content.copy(this.#kept, place * PAGE_BYTES);
+  cache(page: number, content: Buffer): void {
+    const slot = page % CACHED_PAGES;
+    this.#cachedPages[slot] = page;
+    content.copy(this.#cache, slot * PAGE_BYTES);
   }
 
   /** Reads a page into `content`, including staged changes. Returns null if there is no such page. */
   read(page: number, content: Buffer): Buffer | null {
-    const gathered = this.#gathered.get(page);
+    const staged = this.#staged.get(page);
     const written = this.#writtenAt.get(page);
-    if (gathered !== undefined) gathered.copy(content);
+    if (staged !== undefined) staged.copy(content);
     else if (written !== undefined) this.#readFrame(written, content);
     else return this.readCommitted(page, content);
     return content;
@@ -160,7 +160,7 @@ export class PageFile {
   readCommitted(page: number, content: Buffer): Buffer | null {
     const frame = this.#frames.get(page);
     if (page > this.#seen.pages) return null;
-    const kept = this.#keptContent(page);
+    const kept = this.#cachedContent(page);
     if (kept !== null) content.set(kept);
     else if (frame !== undefined) this.#readFrame(frame, content);
     else if (readSync(this.#data, content, 0, PAGE_BYTES, (page - 1) * PAGE_BYTES) < PAGE_BYTES) return null;
@@ -168,16 +168,16 @@ export class PageFile {
   }
 
   /** A page as of the last commit, from the cache; null on a miss. */
-  #keptContent(page: number): Buffer | null {
-    const place = page % KEPT_PAGES;
-    if (this.#keptPages[place] !== page || page > this.#seen.pages) return null;
-    return this.#kept.subarray(place * PAGE_BYTES, (place + 1) * PAGE_BYTES);
+  #cachedContent(page: number): Buffer | null {
+    const slot = page % CACHED_PAGES;
+    if (this.#cachedPages[slot] !== page || page > this.#seen.pages) return null;
+    return this.#cache.subarray(slot * PAGE_BYTES, (slot + 1) * PAGE_BYTES);
   }
 
   /** Stages a page for the next commit, and takes ownership of `content`. */
   put(page: number, content: Buffer): void {
-    if (this.#gathered.size >= GATHERED_MAX && !this.#gathered.has(page)) this.#write(0);
-    this.#gathered.set(page, content);
+    if (this.#staged.size >= STAGED_MAX && !this.#staged.has(page)) this.#write(0);
+    this.#staged.set(page, content);
   }
 
   /**
@@ -185,8 +185,8 @@ export class PageFile {
    * is zeroed.
    */
   edit(page: number): Buffer {
-    const gathered = this.#gathered.get(page);
-    if (gathered !== undefined) return gathered;
+    const staged = this.#staged.get(page);
+    if (staged !== undefined) return staged;
     const content = this.#spare.pop() ?? Buffer.alloc(PAGE_BYTES);
     if (this.read(page, content) === null) content.fill(0);
     this.put(page, content);
@@ -195,11 +195,11 @@ export class PageFile {
 
   /** Makes the staged pages visible to readers. The caller holds the write lock. */
   commit(count: number): void {
-    if (this.#gathered.size === 0) return;
-    if (count < this.#seen.pages) this.forgetKept();
+    if (this.#staged.size === 0) return;
+    if (count < this.#seen.pages) this.clearCache();
     // The cache is stale for the pages that a large commit has already written.
-    for (const page of this.#written) this.#keptPages[page % KEPT_PAGES] = 0;
-    for (const [page, content] of this.#gathered) if (page <= count) this.keep(page, content);
+    for (const page of this.#written) this.#cachedPages[page % CACHED_PAGES] = 0;
+    for (const [page, content] of this.#staged) if (page <= count) this.cache(page, content);
     this.#write(count);
     const before = this.#seen;
     const pages = this.#written;
@@ -211,14 +211,14 @@ export class PageFile {
 
   /** Discards the pages staged since the last commit. */
   abandon(): void {
-    if (this.#gathered.size === 0 && this.#written.length === 0) return;
-    this.#ungather();
+    if (this.#staged.size === 0 && this.#written.length === 0) return;
+    this.#releaseStaged();
     this.#forget();
   }
 
-  #ungather(): void {
-    for (const content of this.#gathered.values()) if (this.#spare.length < GATHERED_MAX) this.#spare.push(content);
-    this.#gathered.clear();
+  #releaseStaged(): void {
+    for (const content of this.#staged.values()) if (this.#spare.length < STAGED_MAX) this.#spare.push(content);
+    this.#staged.clear();
   }
 
   #forget(): void {
@@ -272,7 +272,7 @@ export class PageFile {
   }
 
   #readFrame(frame: number, content: Buffer): void {
-    readSync(this.#wal, content, 0, PAGE_BYTES, placeOf(frame) + FRAME_HEADER_BYTES);
+    readSync(this.#wal, content, 0, PAGE_BYTES, offsetOf(frame) + FRAME_HEADER_BYTES);
   }
 
   /**
@@ -281,17 +281,17 @@ export class PageFile {
    */
   #write(count: number): void {
     if (this.#written.length === 0) this.#begin();
-    let left = this.#gathered.size;
-    let place = 0;
-    const together = this.#together;
+    let left = this.#staged.size;
+    let slot = 0;
+    const together = this.#frameBuffer;
     const write = (): void => {
-      const first = this.#seen.frames + this.#written.length - place + 1;
-      writeWhole(this.#wal, together, 0, place * FRAME_BYTES, placeOf(first));
-      place = 0;
+      const first = this.#seen.frames + this.#written.length - slot + 1;
+      writeWhole(this.#wal, together, 0, slot * FRAME_BYTES, offsetOf(first));
+      slot = 0;
     };
-    for (const [page, content] of this.#gathered) {
+    for (const [page, content] of this.#staged) {
       left -= 1;
-      const frame = together.subarray(place * FRAME_BYTES, (place + 1) * FRAME_BYTES);
+      const frame = together.subarray(slot * FRAME_BYTES, (slot + 1) * FRAME_BYTES);
       frame.writeUInt32BE(page, 0);
       frame.writeUInt32BE(left === 0 ? count : 0, 4);
       this.#seen.salt.copy(frame, 8);
@@ -302,11 +302,11 @@ export class PageFile {
       frame.writeUInt32BE(this.#checksum[1], 20);
       this.#written.push(page);
       this.#writtenAt.set(page, this.#seen.frames + this.#written.length);
-      place += 1;
-      if (place === FRAMES_AT_ONCE) write();
+      slot += 1;
+      if (slot === FRAMES_AT_ONCE) write();
     }
-    if (place > 0) write();
-    this.#ungather();
+    if (slot > 0) write();
+    this.#releaseStaged();
   }
 
   #begin(): void {
@@ -358,6 +358,6 @@ function logHeader(salt: Buffer): { readonly header: Buffer; readonly checksum: 
   return { header, checksum };
 }
 
-function placeOf(frame: number): number {
+function offsetOf(frame: number): number {
   return WAL_HEADER_BYTES + (frame - 1) * FRAME_BYTES;
 }

@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { DISK_FAILS, DISK_STATUS } from './disk-fault.js';
-import { decodeReport, encodeOrders, frameSplitter, type Order, type Report } from './messages.js';
+import { decodeReport, encodeSqlCommands, frameSplitter, type Report, type SqlCommand } from './messages.js';
 
 /** The entry point of the process, next to this file in the build. */
 const PROGRAM = new URL('./sql-process.js', import.meta.url);
@@ -18,7 +18,7 @@ export interface ProcessEvents {
 /** A process that has a database open. */
 export interface RunningDatabase {
   /** Sends a command, batched with the others of this event loop turn. */
-  send(order: Order): void;
+  send(command: SqlCommand): void;
   /** Kills the process immediately. */
   kill(): void;
 }
@@ -28,7 +28,7 @@ export type StartDatabase = (path: string, part: 'writer' | 'reader', events: Pr
 export class SqlProcess implements RunningDatabase {
   readonly #child: ChildProcess;
   /** The commands of this event loop turn. */
-  #orders: Order[] = [];
+  #commands: SqlCommand[] = [];
 
   constructor(path: string, part: 'writer' | 'reader', { onReport, onEnd }: ProcessEvents) {
     const program = fileURLToPath(import.meta.url.endsWith('.ts') ? BUILT_PROGRAM : PROGRAM);
@@ -47,13 +47,13 @@ export class SqlProcess implements RunningDatabase {
     );
   }
 
-  send(order: Order): void {
-    this.#orders.push(order);
-    if (this.#orders.length > 1) return;
+  send(command: SqlCommand): void {
+    this.#commands.push(command);
+    if (this.#commands.length > 1) return;
     process.nextTick(() => {
-      const orders = this.#orders;
-      this.#orders = [];
-      for (const frame of encodeOrders(orders)) this.#child.stdin?.write(frame);
+      const commands = this.#commands;
+      this.#commands = [];
+      for (const frame of encodeSqlCommands(commands)) this.#child.stdin?.write(frame);
     });
   }
 

@@ -1,5 +1,5 @@
 import { encodeFailure, SESSION_LOST, type SqlSessionCall, withSessionState } from '../../machine/sql-values.js';
-import { Connection, type TakePiece } from './connection.js';
+import { Connection, type OnChunk } from './connection.js';
 import type { ConnectionOptions, Statement } from './messages.js';
 
 /** The most sessions of a database. Beyond it the least recently used one is closed, preferably one without state. */
@@ -32,17 +32,17 @@ export class SessionConnections {
   }
 
   /** Executes a call outside a transaction. An empty script ends the session. */
-  run(statement: Statement, call: SqlSessionCall, take?: TakePiece): Uint8Array {
+  run(statement: Statement, call: SqlSessionCall, onChunk?: OnChunk): Uint8Array {
     const last = this.#sessions.get(call.id)?.last;
     if (last?.sequence === call.sequence) return last.answer;
     const session = this.acquire(statement, call);
     if (session === null) return LOST;
     let isLong = false;
-    const takeNoted = (piece: Uint8Array): void => {
+    const takeNoted = (chunk: Uint8Array): void => {
       isLong = true;
-      take?.(piece);
+      onChunk?.(chunk);
     };
-    const result = session.connection.run(statement, 'call', take && takeNoted);
+    const result = session.connection.run(statement, 'call', onChunk && takeNoted);
     session.connection.publishSchemaEdit(true);
     const answer = this.release(session, result);
     session.last = isLong || answer.length > KEPT_BYTES_MAX ? null : { sequence: call.sequence, answer };

@@ -1,5 +1,5 @@
 import { firstWordOf, statementsOf } from '../../machine/split-sql.js';
-import { Connection, type TakePiece } from './connection.js';
+import { Connection, type OnChunk } from './connection.js';
 import type { ConnectionOptions, Statement } from './messages.js';
 
 /**
@@ -17,9 +17,9 @@ export class SharedConnections {
   }
 
   /** Executes a call outside a transaction. */
-  run(statement: Statement, take?: TakePiece): Uint8Array {
+  run(statement: Statement, onChunk?: OnChunk): Uint8Array {
     const connection = this.acquire(statement, statement);
-    const answer = connection.run(statement, hasOnlyPragmas(statement.text) ? 'pragmas' : 'call', take);
+    const answer = connection.run(statement, hasOnlyPragmas(statement.text) ? 'pragmas' : 'call', onChunk);
     connection.publishSchemaEdit(true);
     this.release(connection);
     return answer;

@@ -4,8 +4,8 @@ import { Worker } from 'node:worker_threads';
 import { Database } from './database.js';
 import { DatabaseReader, READER_OPENED } from './database-reader.js';
 import { DISK_STATUS, isOfDisk } from './disk-fault.js';
-import { decodeOrders, encodeReport, frameSplitter, type Order, type Report } from './messages.js';
-import { carryOut, openedReport } from './orders.js';
+import { decodeSqlCommands, encodeReport, frameSplitter, type Report, type SqlCommand } from './messages.js';
+import { executeCommands, openedReport } from './orders.js';
 
 /*
  * The entry point of a database process, which keeps long statements from blocking the member. It reads commands from
@@ -36,18 +36,18 @@ function report(done: Report): void {
 }
 
 /** Executes as one batch the commands that arrived during the previous batch. */
-function takeOrders(work: (orders: readonly Order[]) => void): void {
+function readCommands(work: (commands: readonly SqlCommand[]) => void): void {
   const frames = frameSplitter();
-  let waiting: Order[] = [];
+  let waiting: SqlCommand[] = [];
   const workNow = (): void => {
-    const orders = waiting;
+    const commands = waiting;
     waiting = [];
-    work(orders);
+    work(commands);
   };
   process.stdin.on('data', (data: Buffer) => {
     for (const frame of frames.split(data)) {
       if (waiting.length === 0) setImmediate(workNow);
-      waiting = waiting.concat(decodeOrders(frame));
+      waiting = waiting.concat(decodeSqlCommands(frame));
     }
   });
   // Closing the database would checkpoint pages that the group has not committed.
@@ -63,14 +63,14 @@ function write(): void {
     setTimeout(write, LOCKED_PAUSE_MS);
     return;
   }
-  takeOrders((orders) => carryOut(database, orders, report));
+  readCommands((commands) => executeCommands(database, commands, report));
   report(openedReport(database));
 }
 
 function read(): void {
   const reader = new DatabaseReader(path);
-  takeOrders((orders) => {
-    for (const order of orders) if (order.kind === 'run') reader.carryOutInPieces(order, report);
+  readCommands((commands) => {
+    for (const command of commands) if (command.kind === 'run') reader.executeInChunks(command, report);
   });
   report(READER_OPENED);
 }

@@ -105,10 +105,10 @@ export class WalIndex {
   pagesOf(first: number, last: number): readonly number[] {
     const pages: number[] = [];
     for (let next = first; next <= last; next = first + pages.length) {
-      const { numbersAt, place, frames } = blockOf(next);
-      const count = Math.min(last - next + 1, frames - place + 1);
+      const { numbersAt, position, frames } = blockOf(next);
+      const count = Math.min(last - next + 1, frames - position + 1);
       const numbers = new Uint32Array(count);
-      readSync(this.#file, numbers, 0, 4 * count, numbersAt + 4 * (place - 1));
+      readSync(this.#file, numbers, 0, 4 * count, numbersAt + 4 * (position - 1));
       for (const number of numbers) pages.push(number);
     }
     return pages;
@@ -116,19 +116,19 @@ export class WalIndex {
 
   /** Adds frames to the block of the first one, as many as it has room for. Returns their number. */
   #add(frame: number, pages: readonly number[]): number {
-    const { begin, numbersAt, place, frames } = blockOf(frame);
-    if (place === 1) this.#clear(numbersAt, begin + BLOCK_BYTES);
+    const { begin, numbersAt, position, frames } = blockOf(frame);
+    if (position === 1) this.#clear(numbersAt, begin + BLOCK_BYTES);
     if (this.#hashOf !== begin) {
       this.#hashOf = begin;
       readSync(this.#file, this.#hash, 0, HASH_BYTES, begin + HASH_AT);
     }
-    const added = Uint32Array.from(pages.slice(0, frames - place + 1));
-    writeWhole(this.#file, added, 0, added.byteLength, numbersAt + 4 * (place - 1));
+    const added = Uint32Array.from(pages.slice(0, frames - position + 1));
+    writeWhole(this.#file, added, 0, added.byteLength, numbersAt + 4 * (position - 1));
     let [lowest, highest] = [HASH_SLOTS, 0];
     for (const [i, page] of added.entries()) {
       let slot = (page * HASH_FACTOR) % HASH_SLOTS;
       while (this.#hash[slot] !== 0) slot = (slot + 1) % HASH_SLOTS;
-      this.#hash[slot] = place + i;
+      this.#hash[slot] = position + i;
       lowest = Math.min(lowest, slot);
       highest = Math.max(highest, slot);
     }
@@ -146,10 +146,10 @@ export class WalIndex {
 
 /** Locates a frame: the offsets of its block and of the block's page numbers, and its 1-based position among them. */
 function blockOf(frame: number) {
-  if (frame <= FIRST_FRAMES) return { begin: 0, numbersAt: HEADERS_BYTES, place: frame, frames: FIRST_FRAMES };
+  if (frame <= FIRST_FRAMES) return { begin: 0, numbersAt: HEADERS_BYTES, position: frame, frames: FIRST_FRAMES };
   const block = 1 + Math.floor((frame - FIRST_FRAMES - 1) / FRAMES);
   const begin = block * BLOCK_BYTES;
-  return { begin, numbersAt: begin, place: frame - FIRST_FRAMES - (block - 1) * FRAMES, frames: FRAMES };
+  return { begin, numbersAt: begin, position: frame - FIRST_FRAMES - (block - 1) * FRAMES, frames: FRAMES };
 }
 
 function wordsOf(header: Buffer): Uint32Array {

@@ -1,7 +1,7 @@
 import { anyTextOf, bytesOf } from '../../../base/byte-codec.js';
 import type { BaristaError } from '../../../base/errors.js';
 import type { Random } from '../../../base/random.js';
-import type { AgreeRequest, NodeReply } from '../../../group/host/calls.js';
+import type { NodeReply, ProposeRequest } from '../../../group/host/calls.js';
 import type { Answer } from '../../../group/machine/group-state.js';
 import type { NodeChange } from '../../../group/machine/nodes.js';
 import type { GroupChangeEvent, GroupPart, GroupReadEvent, GroupSpace } from '../../check/group/events.js';
@@ -95,7 +95,7 @@ export class GroupClient {
   }
 
   /** Proposes a command. Unless it is abandoned, it is retried until it succeeds, which checks liveness. */
-  #agree(parts: readonly GroupPart[], action: AgreeRequest['action']): void {
+  #agree(parts: readonly GroupPart[], action: ProposeRequest['action']): void {
     const { host, calls, observer, random } = this.#parts;
     this.#clientTime += 1;
     const clientTime = this.#clientTime;

@@ -1,7 +1,7 @@
 import { pickOf, type Random } from '../../../base/random.js';
 import type { GroupMember, GroupStatus } from '../../../group/host/calls.js';
 import { GROUP_LIMITS, type GroupLimits } from '../../../group/host/host.js';
-import type { MemberNumber, Part } from '../../../group/raft/entry.js';
+import type { MemberNumber, MemberRole } from '../../../group/raft/entry.js';
 import type { Recorder } from '../recorder.js';
 import type { Scheduler } from '../scheduler.js';
 import type { SimMachine } from '../sim-machine.js';
@@ -146,7 +146,7 @@ export class GroupOperator {
   #found(): void {
     const machines = this.#parts.machines().filter(({ id }) => this.#wanted.has(id));
     if (machines.length === 0 || machines.some(({ group }) => group === null)) return;
-    const members = machines.map((machine) => this.#memberOn(machine, this.#wanted.get(machine.id) as Part));
+    const members = machines.map((machine) => this.#memberOn(machine, this.#wanted.get(machine.id) as MemberRole));
     this.#founders = members;
     this.#foundAgain(members);
   }
@@ -159,7 +159,7 @@ export class GroupOperator {
     }
   }
 
-  #memberOn({ id, host }: SimMachine, part: Part): GroupMember {
+  #memberOn({ id, host }: SimMachine, part: MemberRole): GroupMember {
     this.#numbers += 1;
     return { number: this.#numbers, part, replica: id, address: host.address };
   }

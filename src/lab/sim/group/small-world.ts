@@ -3,7 +3,7 @@ import type { Entry, MemberNumber, Members, SnapshotHead } from '../../../group/
 import { MEMBER_LIMITS, Member, type MemberLimits, type MemberState } from '../../../group/raft/member.js';
 import type { Envelope, Message } from '../../../group/raft/message.js';
 import { encodeMessages } from '../../../group/raft/message-codec.js';
-import type { Order } from '../../../group/raft/order.js';
+import type { ElectionPolicy } from '../../../group/raft/order.js';
 
 /*
  * Model-checks a group of three members, up to a number of events: reordered and lost messages, timeouts, proposals,
@@ -65,7 +65,7 @@ export interface SmallWorldStart extends MemberState {
 }
 
 export interface SmallWorldOptions {
-  readonly order: Order;
+  readonly order: ElectionPolicy;
   /** The limit on each kind of event in a run. */
   readonly most: Used;
   /** The initial state of each member; absent: empty. */
@@ -301,7 +301,7 @@ class Player {
   agreed: readonly Agreed[];
   #now = 0;
 
-  constructor({ self, start, agreed }: Life, order: Order) {
+  constructor({ self, start, agreed }: Life, order: ElectionPolicy) {
     this.records = start;
     this.agreed = agreed;
     const common = { self, order, random: NO_CHANCE, limits: LIMITS, snapshot: START, applied: 0, now: 0 };
@@ -328,7 +328,7 @@ class Player {
     for (let batch = this.member.take(); batch !== null; batch = this.member.take()) {
       this.sent.push(...batch.send);
       if (isCut) return;
-      const { state, truncateFrom, entries, agreed, answers, number } = batch;
+      const { state, truncateFrom, entries, committed: agreed, responses: answers, number } = batch;
       if (state !== null || truncateFrom !== null || entries.length > 0) {
         const kept = this.records.entries.filter(({ index }) => index < (truncateFrom ?? Number.POSITIVE_INFINITY));
         this.records = { state: state ?? this.records.state, entries: [...kept, ...entries] };

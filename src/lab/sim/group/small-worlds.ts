@@ -1,9 +1,9 @@
-import { MULTI_PAXOS, type Order, RAFT, VIEWSTAMPED } from '../../../group/raft/order.js';
+import { type ElectionPolicy, MULTI_PAXOS, RAFT, VIEWSTAMPED } from '../../../group/raft/order.js';
 import type { GroupOrder } from '../plan.js';
 import type { SmallWorldOptions, SmallWorldStart } from './small-world.js';
 
 /** The election policies for the search. Pre-vote is off: it changes no state, and would double the events. */
-export const SEARCHED_ORDERS: Readonly<Record<GroupOrder, Order>> = {
+export const SEARCHED_ORDERS: Readonly<Record<GroupOrder, ElectionPolicy>> = {
   raft: { ...RAFT, hasPreVote: false },
   vr: { ...VIEWSTAMPED, hasPreVote: false },
   paxos: MULTI_PAXOS,

@@ -1,4 +1,4 @@
-import type { Events, ToldEvent } from '../../../group/host/events.js';
+import type { Events, WatchedEvent } from '../../../group/host/events.js';
 import type { GroupChangeEvent } from '../../check/group/events.js';
 
 /** One reply to a watch, for the log indexes after `after`, up to `upTo`. */
@@ -7,7 +7,7 @@ interface Look {
   readonly path: string;
   readonly after: number;
   readonly upTo: number;
-  readonly told: readonly ToldEvent[];
+  readonly told: readonly WatchedEvent[];
 }
 
 /** Checks that watches of the tree receive each change once, in order, also when they move between members. */

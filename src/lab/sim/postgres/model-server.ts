@@ -10,7 +10,7 @@ import type {
   StandbyStatus,
   Upstream,
 } from '../../../group/postgres/failover/ports.js';
-import { majorityOf } from '../../../group/postgres/failover/record.js';
+import { quorumOf } from '../../../group/postgres/failover/record.js';
 import type { History, Lsn } from '../../../group/postgres/failover/timeline.js';
 import type { Environment } from './environment.js';
 import { type Database, SEGMENT_RECORDS, type WalRecord } from './wal.js';
@@ -128,7 +128,7 @@ export class ModelServer implements Server {
     const { voters, self } = running.config;
     const isStored = ({ lsn }: WalRecord): boolean =>
       voters.filter((number) => number === self || (running.flushed.get(number) ?? 0) >= lsn).length >=
-      majorityOf(voters);
+      quorumOf(voters);
     const last = running.waiting.findLast(isStored);
     if (last === undefined) return;
     running.waiting = running.waiting.filter(({ lsn }) => lsn > last.lsn);

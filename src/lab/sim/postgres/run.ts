@@ -1,6 +1,6 @@
 import { messageOf } from '../../../base/errors.js';
 import { pickOf } from '../../../base/random.js';
-import { majorityOf } from '../../../group/postgres/failover/record.js';
+import { quorumOf } from '../../../group/postgres/failover/record.js';
 import { Machine } from './machine.js';
 import { SEGMENT_RECORDS } from './wal.js';
 import { FailoverWorld } from './world.js';
@@ -140,7 +140,7 @@ function absentees(world: FailoverWorld): readonly Machine[] {
   const { record, voters } = world.group.committed;
   if (record === null || !record.established || !isSettled(world)) return [];
   const hasNone = ({ number, data }: Machine): boolean => voters.includes(number) && data?.system !== record.system;
-  const spare = voters.length - majorityOf(voters) - world.machines.filter(hasNone).length;
+  const spare = voters.length - quorumOf(voters) - world.machines.filter(hasNone).length;
   const drawn = Array.from({ length: Math.max(spare, 0) }, () => world.machine(pickOf(voters, world.random)));
   return [...new Set(drawn)];
 }

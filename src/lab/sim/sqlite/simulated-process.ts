@@ -8,14 +8,14 @@ import { DatabaseReader, READER_OPENED } from '../../../group/sqlite/process/dat
 import { DISK_FAILS, SQLITE_FULL } from '../../../group/sqlite/process/disk-fault.js';
 import {
   ABSENT_PATH,
-  decodeOrders,
-  encodeOrders,
+  decodeSqlCommands,
   encodeReport,
+  encodeSqlCommands,
   frameSplitter,
-  type Order,
   type Report,
+  type SqlCommand,
 } from '../../../group/sqlite/process/messages.js';
-import { carryOut, openedReport } from '../../../group/sqlite/process/orders.js';
+import { executeCommands, openedReport } from '../../../group/sqlite/process/orders.js';
 import { type ProcessEvents, type RunningDatabase, reportsTo } from '../../../group/sqlite/process/process-handle.js';
 
 /** The longest duration of a step in milliseconds: usually, and once in `SLOW_ONE_OF` times. */
@@ -44,7 +44,7 @@ export class SimulatedProcess implements RunningDatabase {
   readonly #take: (data: Buffer) => void;
   readonly #orders = frameSplitter();
   #open: Database | DatabaseReader | null = null;
-  #waiting: Order[] = [];
+  #waiting: SqlCommand[] = [];
   #isOver = false;
   /** The reports, and the exit notification, in flight to the member. */
   #steps: (() => void)[] = [];
@@ -55,10 +55,10 @@ export class SimulatedProcess implements RunningDatabase {
     this.#later(() => this.#begin());
   }
 
-  send(order: Order): void {
+  send(order: SqlCommand): void {
     const isFirst = this.#waiting.length === 0;
-    for (const message of this.#orders.split(Buffer.concat(encodeOrders([order]))))
-      this.#waiting.push(...decodeOrders(message));
+    for (const message of this.#orders.split(Buffer.concat(encodeSqlCommands([order]))))
+      this.#waiting.push(...decodeSqlCommands(message));
     if (isFirst && this.#open !== null) this.#later(() => this.#work());
   }
 
@@ -99,12 +99,12 @@ export class SimulatedProcess implements RunningDatabase {
     this.#waiting = [];
     const open = this.#open;
     if (open instanceof Database && this.#parts.isFull()) this.#refuse(orders, open);
-    else if (open instanceof Database) carryOut(open, orders, (report) => this.#report(report));
-    else for (const order of orders) if (order.kind === 'run') this.#report((open as DatabaseReader).carryOut(order));
+    else if (open instanceof Database) executeCommands(open, orders, (report) => this.#report(report));
+    else for (const order of orders) if (order.kind === 'run') this.#report((open as DatabaseReader).execute(order));
   }
 
   /** Simulates a full disk: SQLite rejects a statement, and any other write makes the process exit. */
-  #refuse(orders: readonly Order[], { state }: Database): void {
+  #refuse(orders: readonly SqlCommand[], { state }: Database): void {
     if (orders.every(({ kind }) => kind === 'run') && this.#parts.random.below(2) === 0) {
       return this.#report({ done: orders.map(({ id }) => ({ id, answer: FULL })), changes: [], ...state });
     }

@@ -12,25 +12,25 @@ import { linkBoth, type Server, startServer, statusOf, sync, unlink } from './se
 import { startWorker } from './worker.js';
 
 /*
- * A fresh replica, durable, takes all that another one holds, over loopback; beside what the others take for the same keys
- * and values from another process (PouchDB: from another database on LevelDB in one process, the fastest it offers). All
- * end with what came on disk and synced, but for PouchDB, which does not sync.
+ * The time for a fresh durable replica to fetch all data from another over loopback. The other systems fetch the same
+ * keys and values from another process (PouchDB: from another LevelDB database in the same process, its fastest
+ * option). All finish with the data synced to disk, except PouchDB, which does not sync.
  */
 
 const RUNS = 5;
 const SIZES = [100_000, 1_000_000];
-/** The others are measured up to here; beyond, their rate here stands beside Barista's. */
+/** The other systems are measured up to this size. Larger rows reuse their rate at this size. */
 const PEER_KEYS_MAX: Readonly<Record<CrdtName | 'pouchdb', number>> = {
   yjs: 1_000_000,
   loro: 1_000_000,
   automerge: 100_000,
   pouchdb: 10_000,
 };
-/** As many as a part of a checkpoint has. */
+/** The size of one part of a checkpoint. */
 const LMDB_BATCH = 8_192;
 const CRDTS: readonly CrdtName[] = ['yjs', 'loro', 'automerge'];
 
-/** What cannot be less: the key, the value, and a length for each of both. */
+/** The lower bound: the key, the value, and a length for each. */
 const BYTES_MIN = KEY_BYTES + VALUE_BYTES + 4;
 
 async function freshReplica(source: Server, id: string): Promise<readonly [Server, number]> {
@@ -100,7 +100,7 @@ async function peerRows(measure: string, ours: readonly number[], size: number):
   return rows;
 }
 
-/** What LMDB itself takes, in one process and without a network: the same keys and values, in synced batches. */
+/** The baseline of LMDB alone, in one process without a network: the same keys and values, in synced batches. */
 async function lmdbRates(keys: number): Promise<number[]> {
   const rates: number[] = [];
   for (let run = 0; run < RUNS; run++) {
@@ -121,7 +121,7 @@ async function lmdbRates(keys: number): Promise<number[]> {
   return rates;
 }
 
-/** Bytes on the wire for each write that is missing, both directions, of a pull of all there is and of a few. */
+/** Bytes on the wire per missing write, in both directions, for a full pull and for a small one. */
 async function wireRows(source: Server, size: number): Promise<Row[]> {
   const proxy = await startProxy(source.address);
   const replica = await startServer({ id: 'w', dataDir: freshPath('w') });

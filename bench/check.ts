@@ -8,15 +8,15 @@ import { type Row, report, seconds } from './measure.js';
 import { freshPath } from './scratch.js';
 
 /*
- * A recorded history is checked, from its file: one of a store that is correct, and far simpler than Barista. The time an
- * operation should not depend on how many there are.
+ * The time to check a recorded history file. The history comes from a correct store that is far simpler than Barista.
+ * The time per operation should not depend on the history's length.
  */
 
 const SIZES = [10_000, 100_000, 1_000_000];
 const REPLICAS = 5;
 const CLIENTS = 20;
 const KEYS = 1_000;
-/** How many operations there are between one state of a replica and its next. */
+/** The number of operations between two recorded states of a replica. */
 const STATE_EVERY = 5_000;
 const GUARANTEES = ['read-your-writes', 'monotonic-reads', 'writes-follow-reads', 'monotonic-writes'] as const;
 
@@ -32,11 +32,11 @@ interface Site {
   readonly name: string;
   readonly store: Map<string, Entry>;
   readonly seen: Map<string, number>;
-  /** How many entries of the common log it has taken. */
+  /** The number of entries of the common log that it has applied. */
   taken: number;
 }
 
-/** Sites that take over a common log now and then; clients that go on to where all they know is known. */
+/** Sites periodically apply a common log. Clients move only to sites that have all their dependencies. */
 function* makeHistory(operations: number): Generator<HistoryEvent> {
   const random = seededRandom(1);
   const log: Entry[] = [];
@@ -52,7 +52,7 @@ function* makeHistory(operations: number): Generator<HistoryEvent> {
     if (site.taken < client.known || random.below(10) === 0) take(site, log);
     const head = { client: client.name, key, begin: now, end: now, replica: site.name };
     if (random.below(2) === 0) {
-      // Everything here is known there before it is written, so that the common log is in the order of the stamps.
+      // The site catches up before it writes, so that the common log is in stamp order.
       take(site, log);
       client.clientTime += 1;
       const value = random.below(10) === 0 ? null : `value-${now}`;
@@ -82,7 +82,7 @@ function take(site: Site, log: readonly Entry[]): void {
   }
 }
 
-/** The base store is all there is: every write up to the last is folded. */
+/** Only a snapshot: every write is compacted. */
 function showOf(site: Site, at: number): Extract<HistoryEvent, { type: 'state' }> {
   const base = Math.max(0, ...site.seen.values());
   const present = [...site.store.values()].flatMap(({ key, value, stamp }) => {
@@ -96,7 +96,7 @@ function vectorOf({ seen }: Site): Vector {
   return Array.from(seen, ([replica, time]) => [time, replica, 1] as const);
 }
 
-/** Clients of a group, each of whose operations takes effect at one moment: changes, batches, reads of all kinds and lists. */
+/** A linearizable history of group clients: changes, batches, lists and all kinds of reads. */
 function* makeGroupHistory(operations: number): Generator<GroupHistoryEvent> {
   const random = seededRandom(1);
   const keys = new Map<string, { readonly value: string; readonly version: number }>();

@@ -4,13 +4,16 @@ import { type Crdt, type CrdtName, type Entry, newCrdt } from './crdts.js';
 import { keyOf, valueFor } from './load.js';
 import { serveWorker } from './worker.js';
 
-/** Run in a process of its own: it has one document, and does with it what it is asked. */
+/** A request to the worker process, which holds one document. */
 export type CrdtAsk =
-  /** Sets the keys up to `keys`, a thousand a transaction, which is kinder to it than one each; then all of them again. */
+  /**
+   * Sets `keys` keys and then overwrites them, a thousand per transaction, which favours the CRDT over one per
+   * transaction.
+   */
   | { readonly kind: 'fill'; readonly name: CrdtName; readonly keys: number; readonly rounds: number }
-  /** Gives every update to whoever connects. */
+  /** Sends all updates to each client that connects. */
   | { readonly kind: 'serve' }
-  /** Fetches them into a new document, and keeps them in `file`, synced. */
+  /** Fetches the updates into a new document, and saves and syncs them in `file`. */
   | { readonly kind: 'fetch'; readonly name: CrdtName; readonly port: number; readonly file: string }
   | { readonly kind: 'measure' };
 

@@ -1,6 +1,9 @@
 import { peerPackage } from './peers.js';
 
-/* Documents that merge, each a map of keys to bytes, behind one face. Their own types are not here: they may be absent. */
+/*
+ * One interface over several CRDT libraries, each as a map of keys to bytes. Their own types are not imported, since
+ * they may not be installed.
+ */
 
 export type CrdtName = 'yjs' | 'loro' | 'automerge';
 
@@ -15,10 +18,10 @@ export type Entry = readonly [key: string, value: Uint8Array];
 export interface Crdt {
   /** In one transaction. */
   set(entries: readonly Entry[]): void;
-  /** Every update, for a document that has none. */
+  /** All updates, for an empty document. */
   updates(): Uint8Array;
   apply(updates: Uint8Array): void;
-  /** As it is kept. */
+  /** The storage format. */
   save(): Uint8Array;
   readonly size: number;
 }

@@ -7,21 +7,18 @@ import { BinaryWriter } from '../src/net/thrift.js';
 import { METHODS, type Method } from '../src/rpc/services.js';
 import { eachFrame } from './round-trips.js';
 
-/*
- * Clients that behave as they come: fast ones, slow ones and silent ones. They speak over raw sockets, so that
- * thousands of them fit beside the server on one machine.
- */
+/* Fast, slow and idle clients. They use raw sockets, so that thousands fit on the server's machine. */
 
 const LARGE_BYTES = 100_000;
 const LARGE_KEY = 'crowd-large';
 /** How often a slow client sends or reads a little, in milliseconds. */
 const SLOW_MS = 250;
 const SLOW_BYTES = 2_048;
-/** The number of large values that a slow client asks for at once. */
+/** The number of large values that a slow client requests concurrently. */
 const ASKED = 20;
 
 export interface Crowd {
-  /** How many of the connections the server has ended. */
+  /** The number of connections that the server has closed. */
   readonly ended: () => number;
   close(): void;
 }
@@ -59,7 +56,10 @@ export function callOnce(address: Address, frame: Buffer): Promise<Buffer> {
   });
 }
 
-/** Opens as many silent connections as slow ones: half of the first made a call, half of the second only read slowly. */
+/**
+ * Opens equal numbers of idle and slow connections. Half of the idle ones make one call first; half of the slow ones
+ * only read slowly.
+ */
 export async function openCrowd(address: Address, count: number): Promise<Crowd> {
   await callOnce(address, putFrame(LARGE_KEY, LARGE_BYTES, 1));
   const sockets: Socket[] = [];
@@ -107,7 +107,7 @@ function sendsSlowly(socket: Socket, i: number): NodeJS.Timeout {
   }, SLOW_MS);
 }
 
-/** Asks for many large values at once, and reads a little at a time. */
+/** Requests many large values concurrently, and reads a little at a time. */
 function readsSlowly(socket: Socket): NodeJS.Timeout {
   socket.pause();
   const asked = Buffer.concat(Array.from({ length: ASKED }, () => getFrame(LARGE_KEY)));
@@ -115,7 +115,10 @@ function readsSlowly(socket: Socket): NodeJS.Timeout {
   return setInterval(() => void socket.read(SLOW_BYTES), SLOW_MS);
 }
 
-/** Round trips of clients that each have one call under way, and pause between them. Resolves with their milliseconds. */
+/**
+ * Measures clients that each have one call in flight, with pauses between calls. Resolves with the round-trip times in
+ * milliseconds.
+ */
 export async function fastClients(address: Address, count: number, pauseMs: number, durationMs: number) {
   const times: number[] = [];
   let failed = 0;
@@ -156,7 +159,7 @@ export async function fastClients(address: Address, count: number, pauseMs: numb
   return { times, failed };
 }
 
-/** How many calls were answered and refused, and what came after them. */
+/** The numbers of served and rejected calls, and the state afterwards. */
 export interface Flood {
   readonly answered: number;
   readonly refused: number;
@@ -164,8 +167,8 @@ export interface Flood {
 }
 
 /**
- * Makes `perSecond` reads of 200 keys over 40 connections, answered or not. Null: each connection makes the next when it
- * has its answer. Resolves when none is left.
+ * Sends `perSecond` reads of 200 keys over 40 connections, without waiting for replies. With null, each connection
+ * waits for its previous reply. Resolves when none is in flight.
  */
 export async function flood(address: Address, perSecond: number | null, durationMs: number): Promise<Flood> {
   const keys = Array.from({ length: 200 }, (_, i) => `key ${i}`);

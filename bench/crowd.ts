@@ -8,14 +8,14 @@ import { freshPath, killed, minded } from './scratch.js';
 import { procBytes, startServer } from './servers.js';
 
 /*
- * Fast clients beside 2,000 others that are slow or silent, and the rest of a server that is asked for three
- * times what it can do. The crowd has a process of its own.
+ * The latency of fast clients among 2,000 slow or idle ones, and the behaviour of a server under three times its
+ * capacity. The crowd runs in its own process.
  */
 
 const CROWD = 2_000;
 const FAST = 32;
 const PAUSE_MS = 20;
-/** Round by round, so that what else the machine does falls on all alike. */
+/** Sides alternate in rounds, so that background load affects all equally. */
 const ROUNDS = 3;
 const ALONE_MS = 10_000;
 const CROWDED_MS = 20_000;

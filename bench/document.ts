@@ -3,14 +3,18 @@ import { fileURLToPath } from 'node:url';
 import type { Row } from './measure.js';
 
 /*
- * `npm run bench -- document` puts the last results into two pages, and leaves a table whose results are not there. In docs/internals/measurements.md the table of a measurement stands between
- * the line `<!-- bench NAME -->` and the next `<!-- end -->`. docs/PERFORMANCE.md has a few rows, between `<!-- headlines -->` and `<!-- end -->`.
+ * `npm run bench -- document` writes the latest results into two pages, and leaves tables without results unchanged. In
+ * docs/internals/measurements.md each benchmark's table is between `<!-- bench NAME -->` and the next `<!-- end -->`.
+ * docs/PERFORMANCE.md has a few rows, between `<!-- headlines -->` and `<!-- end -->`.
  */
 
 const ALL = fileURLToPath(new URL('../../docs/internals/measurements.md', import.meta.url));
 const FEW = fileURLToPath(new URL('../../docs/PERFORMANCE.md', import.meta.url));
 
-/** The rows of docs/PERFORMANCE.md: how each is called there, the measurement, how its row begins, and how the peers begin that stand beside it. */
+/**
+ * The rows of docs/PERFORMANCE.md: the label, the benchmark, the prefix of its row, and the prefixes of the peers to
+ * compare with.
+ */
 const HEADLINES: readonly (readonly [label: string, name: string, measure: string, peers: readonly string[]])[] = [
   ['durable puts, 64 in flight', 'durable', 'durable puts, 64 in flight', ['sqlite', 'lmdb']],
   ['durable puts, one at a time', 'durable', 'durable puts, 1 in flight', ['sqlite', 'lmdb']],

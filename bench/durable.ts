@@ -13,7 +13,7 @@ import { median, type Row, rateRow, report, seconds } from './measure.js';
 import { notInstalled, peerPackage } from './peers.js';
 
 const RUNS = 5;
-/** Not counted: the code is compiled in them. */
+/** Not measured: they let the JIT compile the code. */
 const WARM_UPS = 1;
 const PUTS = 100_000;
 const SINGLE_PUTS = 1_000;
@@ -29,7 +29,7 @@ function keyOf(i: number): string {
   return `key-${String(i % KEYS).padStart(12, '0')}`;
 }
 
-/** The core over durable storage, answering through the gate as the driver does. */
+/** The core over durable storage, replying through the gate as the driver does. */
 function openLibrary(name: string) {
   const directory = DataDirectory.open<KvOperation>(join(folder, name), IDENTITY, 1, kvOperationCodec);
   const { storage } = directory;
@@ -63,7 +63,7 @@ async function inFlight(count: number, total: number, one: (i: number) => Promis
   await Promise.all(Array.from({ length: count }, worker));
 }
 
-/** Appends the same bytes and syncs, one sync for all that wait. */
+/** Appends the same bytes, with one sync for all pending writes. */
 function openBare(name: string) {
   const descriptor = openSync(join(folder, name), 'a');
   const record = new Uint8Array(16 + 100 + 30);
@@ -97,7 +97,7 @@ type Sqlite = new (
   close(): void;
 };
 
-/** One transaction, synced, for all puts that wait. */
+/** One synced transaction for all pending puts. */
 function openSqlite(Database: Sqlite, name: string) {
   const database = new Database(join(folder, name));
   database.pragma('journal_mode = WAL');

@@ -5,7 +5,7 @@ import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { connect as connectSecurely } from 'node:tls';
 
-// In a process of its own, as a replica is.
+// Runs in its own process, like a replica.
 const SERVER = `
 const pem = process.argv[1] === undefined ? null : JSON.parse(process.argv[1])
 const answer = (socket) => socket.setNoDelay(true).on('data', (bytes) => socket.write(bytes)).on('error', () => {})
@@ -20,8 +20,8 @@ export interface Echo {
 }
 
 /**
- * A raw server that sends back what it gets, and a connection to it: over TCP; over TLS with the certificate of replica a
- * in the folder `certificates`.
+ * Starts a raw echo server and connects to it: over TCP, or over TLS with the certificate of replica a in the directory
+ * `certificates`.
  */
 export async function startEcho(certificates: string | null = null): Promise<Echo> {
   const read = (name: string): string => readFileSync(join(certificates ?? '', name), 'utf8');

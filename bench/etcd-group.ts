@@ -4,10 +4,13 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { hasServer, notInstalled } from './peers.js';
 import { freePort, freshPath, killed, minded } from './scratch.js';
 
-/* Members of etcd in processes of their own, asked by gRPC over plain HTTP/2, which costs a client less than a library. */
+/*
+ * etcd members in their own processes, called by gRPC over plain HTTP/2, which costs the client less than a library
+ * would.
+ */
 
 export interface EtcdGroup {
-  /** Both answer when a majority has confirmed it, as etcd does unless told otherwise. */
+  /** Both calls wait for a quorum, which is etcd's default. */
   readonly put: (key: string, value: Uint8Array) => Promise<void>;
   readonly get: (key: string) => Promise<void>;
   close(): Promise<void>;
@@ -20,7 +23,7 @@ interface Member {
   readonly at: string;
 }
 
-/** The group, or why there is none. */
+/** Returns the group, or the reason why it is unavailable. */
 export async function startEtcdGroup(size: number): Promise<EtcdGroup | string> {
   if (!hasServer('etcd')) return notInstalled('etcd');
   const ports: { readonly name: string; readonly clients: string; readonly peers: string }[] = [];

@@ -8,7 +8,7 @@ import { freshPath } from './scratch.js';
 import { type Server, startServer } from './servers.js';
 
 /*
- * `barista load` and `barista dump` with a file of many keys, from the start of the command to its end, beside the same keys put by a program that keeps
+ * The end-to-end time of `barista load` and `barista dump` for a file of many keys, compared with a program that keeps
  * 512 puts in flight.
  */
 

@@ -12,17 +12,17 @@ import { freshPath } from './scratch.js';
 import { type Server, startServer } from './servers.js';
 
 /*
- * Agreed puts and gets of three members with a data directory each, asked at the leader: barista by its library; etcd over
- * gRPC; a server that appends and syncs the same bytes for all that wait, and asks nobody; and three such servers that do what
- * a group must, and no more. A client of the leader waits for two round trips, one to the leader and one from there to a
- * follower. So there is also a program that is the leader itself, which waits for one.
+ * Puts and linearizable gets at the leader of three durable members. It compares Barista's library, etcd over gRPC, an
+ * unreplicated server that appends and syncs the same bytes, and three such servers that do the minimum for
+ * replication. A client waits for two round trips: to the leader, and from there to a follower. So it also measures a
+ * program that embeds the leader, and waits for one.
  */
 
 const IN_FLIGHT = [1, 64, 1_000];
 const KEYS = 10_000;
-/** With one put in flight it takes thousands until all that runs is compiled. */
+/** With one put in flight, JIT warm-up takes thousands of them. */
 const WARM_UP_MS = 5_000;
-/** The bytes of a put on the wire, there and back. */
+/** The request and reply sizes of a put. */
 const PUT_BYTES = [190, 40] as const;
 const BARE = 'the same of three processes that do nothing else';
 
@@ -46,7 +46,7 @@ const start = (id: string): Promise<Server> =>
   startServer({ id, dataDir: freshPath(id), options: ['--group', 'bench'] });
 const at = ({ address: { host, port } }: Server): string => `${host}:${port}`;
 
-/** Founds a group of these replicas, or asks it, as the command does. */
+/** Administers a group of these replicas, as the command line does. */
 const groupOf = (replicas: readonly Pick<Server, 'address'>[]): GroupWork =>
   new GroupWork({ at: replicas.map(({ address }) => address), timeoutMs: 10_000, tls: null });
 
@@ -72,7 +72,7 @@ async function startBarista(): Promise<Running> {
   };
 }
 
-/** Starts a group of which this process leads. */
+/** Starts a group whose leader is in this process. */
 async function startLeader(): Promise<Running> {
   const followers = await Promise.all(['e', 'f'].map(start));
   const leader = await openReplica({ id: 'd', listen: 0, dataDir: freshPath('d'), group: 'bench', cluster: 'bench' });
@@ -103,7 +103,7 @@ async function main(): Promise<void> {
   const bare = await startRaw(...PUT_BYTES, freshPath('raw-leader'), true, ports);
   const sides = new Map<string, Side>([['barista', barista]]);
   if (typeof etcd !== 'string') sides.set('etcd', calls(etcd.put, etcd.get));
-  // Every key is there before it is asked for, also on a slow disk.
+  // Every key must exist before it is read, even on a slow disk.
   for (const side of sides.values()) await roundTrips(KEYS, 64, side.put);
   const rows: Row[] = [];
   for (const kind of ['put', 'get'] as const) {

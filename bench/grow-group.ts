@@ -1,7 +1,7 @@
 import { connect, type Group } from '../src/client/library.js';
 import { startServer } from './servers.js';
 
-/* The cost of a group's operations beside a growing amount of other clients' data. Each result is in microseconds per operation. */
+/* The cost of a group's operations as other clients' data grows. Each result is in microseconds per operation. */
 
 const SLOW = { timeoutMs: 120_000 };
 const BATCH = 125;

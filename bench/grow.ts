@@ -8,8 +8,8 @@ import { bytesOnDisk, freshPath } from './scratch.js';
 import { linkBoth, type Server, startServer } from './servers.js';
 
 /*
- * What grows with what: each thing at one size and at ten times that, beside a run with nothing else to do. What is in proportion to the
- * change shows a ratio near 1 for each write, read or page.
+ * Scaling: each operation at one size and at ten times that size, on an otherwise idle replica. If its cost does not
+ * depend on the size, the ratio per write, read or page is near 1.
  */
 
 const DOCUMENT_BYTES = 100_000;
@@ -17,15 +17,15 @@ const PUTS = 200;
 const HISTORY_WRITES = 5_000;
 const RING = 3;
 const RING_WRITES = 20;
-/** Of values, for each length, and of how many keys at most. */
+/** The total value bytes for each value length, and the maximum number of keys. */
 const STORED_BYTES = 100_000_000;
 const STORED_KEYS = 100_000;
-/** How often another client reads a small key meanwhile. */
+/** The interval at which another client reads a small key meanwhile. */
 const READ_MS = 5;
 
 const rows: Row[] = [];
 
-/** What it is at both sizes, and how many times as much at the larger. */
+/** A row with the figure at both sizes, and their ratio. */
 function row(measure: string, small: number, large: number, unit: string): void {
   const show = (value: number): string => `${value < 10 ? value.toFixed(2) : value.toFixed(0)} ${unit}`;
   rows.push({ measure, barista: show(large), beside: show(small), ratio: (large / small).toFixed(2) });
@@ -43,7 +43,7 @@ async function withClient<T>(servers: readonly Server[], work: (client: Client) 
   }
 }
 
-/** How long the slowest hundredth of another client's reads takes while `work` goes on, in milliseconds. */
+/** The 99th percentile latency of another client's reads while `work` runs, in milliseconds. */
 async function beside<T>(
   server: Server,
   work: () => Promise<T>,
@@ -69,7 +69,7 @@ async function beside<T>(
   });
 }
 
-/** A document that a session writes anew each time. */
+/** A document that one session rewrites repeatedly. */
 async function rewritten(puts: number): Promise<{ disk: number; memory: number; slowMs: number }> {
   const dataDir = freshPath('document');
   const server = await startServer({ id: 'a', dataDir });
@@ -84,7 +84,7 @@ async function rewritten(puts: number): Promise<{ disk: number; memory: number; 
   return { disk: bytesOnDisk(dataDir), memory: rss, slowMs };
 }
 
-/** One key with so many writes, each by a session of its own: its history, and its conflicts. */
+/** The history and conflicts of one key with `writes` writes, each from its own session. */
 async function told(writes: number) {
   const server = await startServer({ id: 'a', dataDir: null });
   await withClient([server], async (client) => {
@@ -113,7 +113,7 @@ async function told(writes: number) {
   return { history, conflicts };
 }
 
-/** How long it takes until a write is known to be on every replica of a ring. */
+/** The time until a write is known to be on every replica of a ring. */
 async function replicated(replicas: number): Promise<number> {
   const ring = await Promise.all(
     Array.from({ length: replicas }, (_, i) => startServer({ id: `r${i}`, dataDir: null, antiEntropy: '1s' })),
@@ -136,7 +136,8 @@ async function replicated(replicas: number): Promise<number> {
 }
 
 /**
- * Bytes on disk for each byte of keys and values: the most while every key is written, and then overwritten, in no order; and after an orderly end.
+ * Bytes on disk per byte of keys and values: the peak while all keys are written and overwritten in random order, and
+ * after a clean shutdown.
  */
 async function stored(valueBytes: number): Promise<{ readonly most: number; readonly atEnd: number }> {
   const dataDir = freshPath('keys');

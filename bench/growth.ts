@@ -9,9 +9,9 @@ import { compact, linkBoth, startServer, sync } from './servers.js';
 import { startWorker } from './worker.js';
 
 /*
- * What is kept after every key was overwritten ten times: on disk, and resident in memory beyond what the process held
- * when it was empty; beside the bytes that live, keys and last values. In Barista by one client, whose older writes can go
- * at once, and by eleven clients, one a round, whose older writes wait until every replica holds what replaced them.
+ * Space use after every key was overwritten ten times, on disk and in resident memory above the empty process, compared
+ * with the live bytes. Barista is measured with one client, whose overwritten writes are pruned immediately, and with
+ * eleven clients, one per round, whose overwritten writes stay until every replica has their replacements.
  */
 
 const KEYS = 20_000;
@@ -35,7 +35,7 @@ async function ours(clientOf: (round: number) => string): Promise<Kept> {
   for (let round = 0; round <= OVERWRITES; round++) await fill(a.connection, clientOf(round), 0, KEYS);
   await sync(b, a);
   await sync(a, b);
-  // Both hold everything and know it of each other: from here on what was overwritten may go.
+  // Both replicas have everything and know that the other does, so overwritten writes can now be compacted.
   await compact([a, b]);
   const { rss, heapUsed } = await a.memory();
   await a.end();

@@ -5,9 +5,9 @@ import { freshPath } from './scratch.js';
 import { linkBoth, type Server, startServer, sync } from './servers.js';
 
 /*
- * Increments of one key, accepted by five replicas and exchanged until all of them show the sum: what one costs in all, by how many
- * the log has already; beside puts of as many keys in the same logs, exchanged as they are, and beside the same when the log was
- * short. All replicas are processes of their own with storage in memory, so that no disk is measured.
+ * The total cost per increment of one key, accepted by five replicas and synced until all show the sum, by log length.
+ * It is compared with puts of distinct keys in the same logs, and with a short log. The replicas are separate processes
+ * with in-memory storage, so no disk is measured.
  */
 
 const REPLICAS = 5;
@@ -21,7 +21,7 @@ const TIMEOUT_MS = 600_000;
 const HOT = 'hot';
 const BY_ONE: KvOperation = { kind: 'increment', by: 1 };
 
-/** Makes so many calls, many in flight. */
+/** Makes `count` calls, many in flight. */
 function all(count: number, call: (i: number, done: (error: Error | null) => void) => void): Promise<void> {
   return new Promise((resolve, reject) => {
     let [next, left] = [0, count];
@@ -56,7 +56,7 @@ function putKeys(server: Server, count: number): Promise<void> {
   });
 }
 
-/** Round a ring and back: all hold the same then. */
+/** Syncs around the ring and back, after which all replicas have the same writes. */
 async function exchange(servers: readonly Server[]): Promise<void> {
   for (const [i, server] of servers.entries()) if (i > 0) await sync(server, servers[i - 1] as Server);
   for (const [i, server] of [...servers].reverse().entries()) {
@@ -76,7 +76,7 @@ async function main(): Promise<void> {
   const servers: Server[] = [];
   for (let i = 0; i < REPLICAS; i++) servers.push(await startServer({ id: `r${i}`, dataDir: null }));
   for (const [i, server] of servers.entries()) if (i > 0) await linkBoth(servers[i - 1] as Server, server);
-  // Code that has run for a while is not the code that began.
+  // Warm up the JIT.
   for (const server of servers) await increment(server, WARM_UP, 'warm');
   for (const server of servers) await putKeys(server, WARM_UP);
   await exchange(servers);
@@ -126,7 +126,7 @@ async function main(): Promise<void> {
   report('hot', [...rows, ...(await fromDisk())]);
 }
 
-/** What a replica that was started again, and has all of it on disk only, takes to give the increments of one key to another. */
+/** The time for a restarted replica, with its log only on disk, to send the increments of one key to another. */
 async function fromDisk(): Promise<readonly Row[]> {
   const times: number[] = [];
   for (const count of LOGS) {

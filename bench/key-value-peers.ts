@@ -7,7 +7,7 @@ import { hasPackage, hasServer, notInstalled, peerPackage } from './peers.js';
 import { type Call, gatheredWriter } from './round-trips.js';
 import { freePort, freshPath, killed, minded } from './scratch.js';
 
-/* Other key-value servers, in processes of their own, each put on disk before it is answered. */
+/* Other key-value servers, in their own processes. Each syncs a put to disk before acknowledging it. */
 
 export interface KeyValuePeer {
   readonly get: (key: string) => Call;
@@ -15,14 +15,14 @@ export interface KeyValuePeer {
   close(): Promise<void>;
 }
 
-/** The peer, or why there is none. */
+/** The peer, or the reason why it is unavailable. */
 export type MaybePeer = KeyValuePeer | string;
 
 const START_MS_MAX = 20_000;
 
 // --------------------------------------------------------------------------------------------------------------- Redis
 
-/** The append-only file is synced before each answer, once for all that were read together. */
+/** The append-only file is synced before each reply, once for all commands that were read together. */
 export async function startRedis(): Promise<MaybePeer> {
   if (!hasServer('redis-server')) return notInstalled('redis-server');
   const dir = freshPath('redis');
@@ -57,7 +57,7 @@ function respCommand(...words: readonly (string | Uint8Array)[]): Buffer {
   return Buffer.concat([Buffer.from(`*${words.length}\r\n`), ...parts]);
 }
 
-/** Answers are simple or bulk strings. */
+/** Replies are simple or bulk strings. */
 function respSender(socket: Socket): (command: Buffer, done: () => void) => void {
   const waiting: (() => void)[] = [];
   const write = gatheredWriter(socket);
@@ -76,7 +76,7 @@ function respSender(socket: Socket): (command: Buffer, done: () => void) => void
   };
 }
 
-/** Where the first answer ends; 0 if it is not whole yet. */
+/** The end offset of the first reply; 0 if it is incomplete. */
 function respEnd(bytes: Buffer): number {
   const line = bytes.indexOf('\r\n') + 2;
   if (line < 2) return 0;
@@ -97,7 +97,7 @@ interface EtcdClient {
   close(): void;
 }
 
-/** One member, so that it waits for no other; gets are answered from what it holds, as a replica answers them. */
+/** A single member, so that it waits for no other. Gets are served locally, as by a replica. */
 export async function startEtcd(): Promise<MaybePeer> {
   if (!hasServer('etcd')) return notInstalled('etcd');
   if (!hasPackage('etcd3')) return notInstalled('etcd3');

@@ -5,10 +5,10 @@ import { bytesOnDisk, freshPath } from './scratch.js';
 import { compact, linkBoth, procBytes, type Server, startServer, statusOf, sync } from './servers.js';
 
 /*
- * More keys than the heap holds: five million under 256 MB, put through a connection, found again after kill -9, read,
- * pulled by a second replica that has no more room, folded by both, and their base store taken over by a third. Rates
- * beside the rates of the first hundredths, when all was small.
- * `BARISTA_BENCH_KEYS=1000000 npm run bench -- large` takes another number of keys.
+ * More keys than fit in the heap: five million under 256 MB. They are put over a connection, recovered after kill -9,
+ * read, pulled by a second replica with the same heap, compacted by both, and sent as a snapshot to a third. Rates are
+ * compared with those of the first few percent, when the store was small. `BARISTA_BENCH_KEYS=1000000 npm run bench --
+ * large` changes the number of keys.
  */
 
 const KEYS = Number(process.env['BARISTA_BENCH_KEYS'] ?? 5_000_000);
@@ -58,7 +58,7 @@ async function main(): Promise<void> {
   const dataDir = freshPath('a');
   const first = await startServer({ id: 'a', dataDir, ...SPEC });
   const start = Math.round(KEYS / 100);
-  // Compiled by then.
+  // The JIT has warmed up by then.
   await fill(first.connection, 'c', 0, start);
   const early = start / (await seconds(() => fill(first.connection, 'c', start, start)));
   const gets = await getRate(first, start);

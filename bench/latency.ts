@@ -11,14 +11,14 @@ import { freshPath } from './scratch.js';
 import { linkBoth, type Server, startServer } from './servers.js';
 
 /*
- * A put at one replica, visible at its neighbour: from the request until a read there that needs the write finds it, read
- * again and again. Both are durable and exchange writes by themselves. Beside one raw round trip that ends in one sync.
+ * The replication latency of a put: from the request until a polling read at the neighbour finds it. Both replicas are
+ * durable and sync automatically. The baseline is one raw round trip with one sync.
  */
 
 const ROUNDS = 5;
 const PUTS = 200;
 const TIMEOUT_MS = 10_000;
-/** About as long as a put and its answer. */
+/** About the size of a put and its reply. */
 const FRAME_BYTES = 200;
 
 interface Seen {
@@ -44,7 +44,7 @@ function needingRead(server: Server, key: string, stamp: AcceptStamp): Promise<R
   return promised((done) => server.connection.read({ key, needs }, TIMEOUT_MS, done));
 }
 
-/** Frames between the two for one put, of each kind of exchange. */
+/** The frames between the two replicas per put, by kind. */
 async function framesPerPut(): Promise<string> {
   const a = await startServer({ id: 'a', dataDir: freshPath('a'), antiEntropy: '10m' });
   const b = await startServer({ id: 'b', dataDir: freshPath('b'), antiEntropy: '10m' });

@@ -16,7 +16,7 @@ export function keyOf(i: number): string {
   return `key-${String(i).padStart(KEY_BYTES - 4, '0')}`;
 }
 
-/** No two alike, so that nothing is won by storing them once. */
+/** All values differ, so that deduplication gains nothing. */
 export function valueFor(i: number): Uint8Array {
   const value = new Uint8Array(VALUE_BYTES).fill(120);
   const view = new DataView(value.buffer);
@@ -27,7 +27,7 @@ export function valueFor(i: number): Uint8Array {
 
 let clientTime = 0;
 
-/** A put under a client time that no other has. */
+/** A put with a unique client time. */
 export function putRequest(client: string, key: string, value: Uint8Array): WriteRequest<KvOperation> {
   clientTime += 1;
   return { client: client as ClientId, clientTime, key, operation: { kind: 'put', value }, after: 0, needs: null };

@@ -19,7 +19,7 @@ const COMPILED_AFTER = 200_000;
 const STABILIZE_EVERY = 1_000;
 const MERGE_SIZES = [8_000, 16_000, 32_000, 64_000];
 
-/** The command as users have it, which scripts/bundle.mjs makes. */
+/** The released command, as bundled by scripts/bundle.mjs. */
 const COMMAND = fileURLToPath(new URL('../src/bin/main.cjs', import.meta.url));
 
 const OPTIONS: ClusterOptions = {
@@ -51,7 +51,7 @@ async function withCluster<T>(use: (cluster: Cluster) => Promise<T>): Promise<T>
   }
 }
 
-/** As the master runs a script: the same lexer, runner and printing, from bytes. */
+/** Runs a script as the master does: from bytes, with the same lexer, runner and output. */
 async function runLines(cluster: Cluster, lines: readonly string[]): Promise<void> {
   const bytes = new TextEncoder().encode(`${lines.join('\n')}\n`);
   async function* chunks(): AsyncGenerator<Uint8Array> {
@@ -82,8 +82,7 @@ function randomOperations(seed: number, stabilizeEvery: number): string[] {
 }
 
 /**
- * The first operations of a fresh cluster, whose processes have yet to compile what they run; then as many again; and as
- * many once all of it is compiled.
+ * Measures the first operations of a fresh cluster, the same number again, and once more after the JIT has warmed up.
  */
 async function operations(): Promise<Row[]> {
   const echo = await startEcho();
@@ -126,13 +125,14 @@ async function operations(): Promise<Row[]> {
   return rows;
 }
 
-/** The least that a replica does as it starts: it holds a lifeline, listens, and says so. */
+/** The minimum that a replica does at startup: hold a lifeline, listen, and announce it. */
 const ONLY_LISTENS = `process.stdin.on('end', () => process.exit()).resume();
 require('node:net').createServer().listen(0, '127.0.0.1', () => process.stdout.write('listens'));`;
 
 /**
- * A script that starts replicas, from the command to its end. Beside it: as many Node processes started at once, in the
- * environment of the replicas. Bare ones are what the machine takes for them alone, and ones that only listen the limit.
+ * The end-to-end time of a script that starts replicas. The baselines start as many Node processes concurrently, in the
+ * replicas' environment: empty ones show the cost of the processes alone, and ones that only listen give the lower
+ * bound.
  */
 async function startUp(replicas: number): Promise<Row[]> {
   const joins = Array.from({ length: replicas }, (_, i) => `joinServer ${i}\n`);
@@ -162,7 +162,7 @@ async function startUp(replicas: number): Promise<Row[]> {
   }));
 }
 
-/** Two partitions of two replicas write apart, N each; then the cut is healed and the cluster stabilized. */
+/** Two partitions of two replicas write N keys each. Then the partition heals and the cluster is stabilized. */
 async function merges(): Promise<Row[]> {
   const perWrite: number[] = [];
   const rows: Row[] = [];

@@ -2,7 +2,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { cpus, release, type } from 'node:os';
 import { fileURLToPath } from 'node:url';
 
-/** One row of a result: a figure, what it stands beside, and their ratio. */
+/** One result row: a figure, its baseline, and their ratio. */
 export interface Row {
   readonly measure: string;
   readonly barista: string;
@@ -17,7 +17,7 @@ export function median(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? upper : ((sorted[middle - 1] ?? Number.NaN) + upper) / 2;
 }
 
-/** Compares rates that were measured round by round, each as so many in a `unit` of time. */
+/** Compares rates that were measured in alternating rounds, each per `unit` of time. */
 export function rateRow(
   measure: string,
   ours: readonly number[],
@@ -61,7 +61,7 @@ export function printRows(rows: readonly Row[]): void {
   }
 }
 
-/** Prints the rows, and keeps them with the date and the machine in bench/results/. */
+/** Prints the rows, and saves them with the date and the machine in bench/results/. */
 export function report(name: string, rows: readonly Row[]): void {
   printRows(rows);
   const machine = `${cpus().length} x ${cpus()[0]?.model ?? 'unknown'}, ${type()} ${release()}, Node ${process.version}`;

@@ -4,8 +4,8 @@ import { freshPath } from './scratch.js';
 import { copyOf, linkBoth, type Server, startServer, statusOf, sync } from './servers.js';
 
 /*
- * Both sides of a cut wrote the same keys; then it is healed, and each takes over what the other has. Every key then has
- * two writes. The time a write should not depend on how many there are.
+ * Both sides of a partition write the same keys. It then heals and they sync, so every key has two writes. The time per
+ * write should not depend on their number.
  */
 
 const SIZES = [10_000, 100_000, 1_000_000];

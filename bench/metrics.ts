@@ -3,7 +3,7 @@ import { median, report } from './measure.js';
 import { type Call, roundTripRate } from './round-trips.js';
 import { startServer } from './servers.js';
 
-/* The cost for a server of counting its calls for `--metrics-port`, beside one that nobody watches. */
+/* The overhead of counting calls for `--metrics-port`, compared with a server without it. */
 
 const ROUNDS = 15;
 const ROUND_MS = 500;

@@ -11,10 +11,9 @@ import { freshPath } from './scratch.js';
 import { type Server, startServer } from './servers.js';
 
 /*
- * Gets and durable puts over one connection, each server in a process of its own: a replica with a data directory; one
- * that speaks TLS; raw
- * sockets that send the same bytes, find the frames and, for a put, append and sync them; Redis with `appendfsync
- * always`; and etcd, one member, over gRPC.
+ * Gets and durable puts over one connection, each server in its own process: a durable replica; one with TLS; raw
+ * sockets that send the same bytes, split frames and, for a put, append and sync them; Redis with `appendfsync always`;
+ * and single-member etcd over gRPC.
  */
 
 const IN_FLIGHT = [1, 64];
@@ -59,7 +58,10 @@ function keyValue({ get, put, close }: KeyValuePeer): Side {
   };
 }
 
-/** Raw sockets that send as many bytes as Barista does, each way; `gathers`: all of one turn together, as Barista does. */
+/**
+ * Raw sockets that send as many bytes as Barista does each way. `gathers` coalesces the writes of one event loop turn,
+ * as Barista does.
+ */
 async function raw(server: Server, gathers: boolean): Promise<Side> {
   const proxy = await startProxy(server.address);
   const connection = new ReplicaConnection({ address: proxy.address });
@@ -85,7 +87,7 @@ async function raw(server: Server, gathers: boolean): Promise<Side> {
   };
 }
 
-/** How much of its messages a bare echo loses to TLS with one in flight: nobody can lose less on Node. */
+/** The throughput that a bare echo loses to TLS with one message in flight: the minimum overhead on Node. */
 async function bareTls(certificates: string): Promise<Row> {
   const sides = [await startEcho(certificates), await startEcho()] as const;
   const rates: [number[], number[]] = [[], []];
@@ -122,7 +124,7 @@ async function main(): Promise<void> {
     if (typeof peer === 'string') absent.set(name, peer);
     else sides.set(name, keyValue(peer));
   }
-  // Every key is there before it is asked for.
+  // Every key must exist before it is read.
   for (const side of sides.values()) await roundTrips(KEYS, 64, side.put);
   const rows: Row[] = [];
   for (const kind of ['get', 'put'] as const) {

@@ -3,13 +3,13 @@ import { keyOf, VALUE_BYTES, valueFor } from './load.js';
 import { peerPackage } from './peers.js';
 import { serveWorker } from './worker.js';
 
-/** Run in a process of its own: a file of keys and values that is opened at the first question. */
+/** A request to the worker process, which opens its key-value file at the first one. */
 export interface OpenAsk {
   readonly kind: 'lmdb' | 'sqlite';
   readonly path: string;
   /** Keys to write first, durably; null: none. */
   readonly write: { readonly from: number; readonly count: number } | null;
-  /** A key to read then. */
+  /** A key to read afterwards. */
   readonly read: string;
 }
 

@@ -8,13 +8,13 @@ import { type Server, startServer } from './servers.js';
 import { startWorker } from './worker.js';
 
 /*
- * From nothing to the first get, after kill -9, with a million keys: a replica as a process; beside a process that opens an
- * LMDB or an SQLite file with the same keys and values, which was ended as roughly.
+ * The time from process start to the first get after kill -9, with a million keys. It is compared with a process that
+ * opens an LMDB or SQLite file with the same data after the same kind of crash.
  */
 
 const KEYS = 1_000_000;
 const RUNS = 5;
-/** Written before each kill, so that there is something to recover: more than a checkpoint leaves at times. */
+/** Written before each kill, so that there is something to recover. This is more than a checkpoint sometimes leaves. */
 const MORE_WRITES = 50_000;
 
 async function ours(): Promise<number[]> {
@@ -33,7 +33,7 @@ async function ours(): Promise<number[]> {
       }),
     );
     server = opened[0] as Server;
-    // So that the next run begins with a replica that has begun to write.
+    // The next run must start from a replica that was writing.
     await put(server.connection, 'c', keyOf(0), valueFor(0));
   }
   await server.kill();

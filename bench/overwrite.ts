@@ -4,8 +4,8 @@ import { freshPath } from './scratch.js';
 import { startServer } from './servers.js';
 
 /*
- * Durable puts on keys that have a value already, by the client that wrote it, whose older write then goes, and by another
- * client, whose does not; beside puts on new keys. A put should cost the same whatever was there.
+ * Durable puts on existing keys, compared with puts on new keys. They come from the original client, whose older write
+ * is then pruned, and from another client, where it is not. A put should cost the same in all cases.
  */
 
 const KEYS = 100_000;

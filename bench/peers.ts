@@ -3,8 +3,8 @@ import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 
 /*
- * What Barista is measured beside. None of it is needed to build or run Barista: packages have a package.json of their
- * own in bench/peers, servers are looked for on the PATH, and a row whose peer is not there says so.
+ * The systems that Barista is compared with. None is needed to build or run Barista: packages have their own
+ * package.json in bench/peers, servers are looked up on the PATH, and a row whose peer is missing says so.
  */
 
 const require = createRequire(fileURLToPath(new URL('../../bench/peers/package.json', import.meta.url)));
@@ -43,7 +43,7 @@ export function hasServer(command: string): boolean {
   }
 }
 
-/** What stands in the row of a peer that is not installed. */
+/** The row text for a peer that is not installed. */
 export function notInstalled(name: string): string {
   return `${name} is not installed: ${INSTALL_SERVERS[name] ?? INSTALL_PACKAGES}`;
 }

@@ -5,8 +5,8 @@ import { printRows, type Row, report } from './measure.js';
 import { compareSides, IS_SHORT, type Side, startPostgresPeers } from './postgres-peers.js';
 
 /*
- * Transactions of pgbench, which is TPC-B's mix, in a group of three: on the direct port, and through the proxies. Beside it,
- * plain PostgreSQL with two standbys, also through a process that only copies bytes. All on the disk of this machine.
+ * pgbench (TPC-B's mix) on a group of three, on the direct port and through the proxies. It is compared with plain
+ * PostgreSQL with two standbys, directly and through a process that only copies bytes. All use this machine's disk.
  */
 
 const CLIENTS = [1, 8];

@@ -10,7 +10,7 @@ import type { Installation } from '../src/group/postgres/server/installation.js'
 import { type Row, rateRow } from './measure.js';
 import { freePort, freshPath, killed, minded } from './scratch.js';
 
-/* The databases that measurements of PostgreSQL compare. All are on the disk of this machine. */
+/* The databases that the PostgreSQL benchmarks compare. All use this machine's disk. */
 
 const CLI = fileURLToPath(new URL('../src/bin/main.cjs', import.meta.url));
 const RELAY = fileURLToPath(new URL('./relay.js', import.meta.url));
@@ -21,10 +21,10 @@ const run = promisify(execFile);
 export const IS_SHORT = process.env['BARISTA_BENCH_SHORT'] === '1';
 
 const STANDBYS = ['standby_1', 'standby_2'];
-/** The most milliseconds until they stream. */
+/** The timeout for the standbys to start streaming, in milliseconds. */
 const STREAMING_MS = 60_000;
 
-/** The ways to a database, as the rows name them. */
+/** The routes to a database, as the rows name them. */
 const SIDES = {
   direct: 'direct port',
   proxy: 'proxy',
@@ -66,13 +66,13 @@ export async function startPostgresPeers(installation: Installation): Promise<Po
   const { cluster, ...barista } = await startBarista();
   const ports = new Map(Object.entries({ ...barista, replicated, relayed }) as [Side, number][]);
   const end = async (): Promise<void> => {
-    // SIGQUIT is PostgreSQL's immediate shutdown, which ends its children too.
+    // SIGQUIT is PostgreSQL's immediate shutdown, which stops its children too.
     await Promise.all([killed(cluster, 'SIGTERM'), killed(relay), ...servers.map((one) => killed(one, 'SIGQUIT'))]);
   };
   return { ports, databases: [barista.direct, replicated], end };
 }
 
-/** Measures all sides round by round, so that other load falls on all alike. The first round warms up. */
+/** Measures the sides in alternating rounds, so that background load affects all equally. The first round warms up. */
 export async function compareSides(
   measure: string,
   sides: readonly Side[],
@@ -110,7 +110,7 @@ async function untilStreaming(port: number): Promise<void> {
   }
 }
 
-/** A PostgreSQL without Barista, which takes clients at a port of this machine. */
+/** Starts a PostgreSQL without Barista, on a local port. */
 async function startPlain(
   { program, runsAs }: Installation,
   name: string,

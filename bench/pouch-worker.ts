@@ -2,12 +2,12 @@ import { keyOf, valueFor } from './load.js';
 import { peerPackage } from './peers.js';
 import { serveWorker } from './worker.js';
 
-/** Run in a process of its own: two PouchDB databases on LevelDB, and replication from one to the other. */
+/** A request to the worker process, which replicates between two PouchDB databases on LevelDB. */
 export type PouchAsk =
   | { readonly kind: 'fill'; readonly path: string; readonly keys: number }
   | { readonly kind: 'replicate'; readonly path: string };
 
-/** How long it took in seconds, and how many documents are there. */
+/** The duration in seconds, and the number of documents. */
 export interface PouchAnswer {
   readonly seconds: number;
   readonly keys: number;
@@ -24,7 +24,7 @@ interface PouchDatabase {
   readonly replicate: { to(target: PouchDatabase, options: object): Promise<unknown> };
 }
 
-/** Its own default is 100; larger batches than this bring nothing more. */
+/** PouchDB's default is 100. Batches larger than this are no faster. */
 const BATCH = 1_000;
 
 const module = peerPackage<PouchClass | { readonly default: PouchClass }>('pouchdb-core') as PouchClass;
@@ -56,7 +56,7 @@ serveWorker<PouchAsk, PouchAnswer>(async (ask) => {
   return { seconds, keys };
 });
 
-/** As many bytes as everyone's values, as text, since documents are JSON. */
+/** A value of the common size, as a string, since documents are JSON. */
 function valueText(i: number): string {
   return Buffer.from(valueFor(i)).toString('base64').slice(0, valueFor(i).length);
 }

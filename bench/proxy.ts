@@ -2,7 +2,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import type { Address } from '../src/base/address.js';
 import { eachFrame } from './round-trips.js';
 
-/** What went through a proxy. */
+/** The traffic through a proxy. */
 export interface Traffic {
   bytesTo: number;
   bytesFrom: number;
@@ -12,12 +12,12 @@ export interface Traffic {
 
 export interface Proxy {
   readonly address: Address;
-  /** What went to the target and came from it since the last call. */
+  /** The traffic in both directions since the last call. */
   take(): Traffic;
   close(): void;
 }
 
-/** Hands on what comes, and counts it. Frames are counted whole, each with its length before it. */
+/** Forwards and counts traffic. Frames are counted with their length prefix. */
 export async function startProxy(target: Address): Promise<Proxy> {
   let traffic = noTraffic();
   const sockets = new Set<Socket>();

@@ -7,8 +7,8 @@ import { type Call, eachFrame, gatheredWriter } from './round-trips.js';
 import { killed, minded } from './scratch.js';
 
 /*
- * What the machine itself takes: a server that finds the frames, appends each to a file and syncs it (once for all that
- * came together) before it answers, if it was given a file, and no more. In a process of its own, as a replica is.
+ * The machine's baseline: a server that only splits frames and replies. If given a file, it first appends each frame
+ * and syncs, once for all that arrived together. It runs in its own process, like a replica.
  */
 
 export interface Raw {
@@ -18,9 +18,9 @@ export interface Raw {
 }
 
 /**
- * Requests and replies have these lengths, the four bytes of the frame included. `file`: null to answer at once. `gathers`:
- * what is sent in one turn leaves together. `followers`: the ports of servers of the same kind, each with a file, which get
- * all requests too; the answer waits for the first of them.
+ * Requests and replies have these lengths, including the four-byte prefix. `file`: null to reply immediately.
+ * `gathers`: coalesce the writes of one event loop turn. `followers`: the ports of similar durable servers that receive
+ * all requests too; the reply waits for the first of them.
  */
 export async function startRaw(
   requestBytes: number,
@@ -71,7 +71,7 @@ function answerAtOnce(reply: Buffer, gathers: boolean): Answer {
   };
 }
 
-/** One sync for all that wait, and one write for all that are answered together. */
+/** One sync for all pending requests, and one write for all their replies. */
 function answerDurably(reply: Buffer, file: string, followers: readonly number[]): Answer {
   const descriptor = openSync(file, 'a');
   const send = followers.length === 0 ? () => undefined : sender(followers);
@@ -97,7 +97,7 @@ function answerDurably(reply: Buffer, file: string, followers: readonly number[]
   };
 }
 
-/** Sends frames to all these servers. Resolves when the first of them has answered all. */
+/** Sends frames to all these servers. Resolves when the first has acknowledged them all. */
 function sender(ports: readonly number[]): (frames: readonly Buffer[]) => Promise<void> {
   let sent = 0;
   let agreed = 0;

@@ -7,12 +7,12 @@ import { MemoryStorage } from '../src/kv/storage/memory.js';
 import { median, type Row, report } from './measure.js';
 
 /*
- * One key with a long history of merges, into which writes come late, to stand a hundred places before the end, or in the middle; after
- * each the key is read, so that all that stands after it is run again. Beside the fold of the whole history, which needs nothing
- * to be kept. In memory, without a network: what is measured is the evaluation.
+ * One key with a long history of merges receives late writes, ordered a hundred positions before the end or in the
+ * middle. The key is read after each, which re-executes all later merges. The baseline folds the whole history without
+ * any cache. This runs in memory without a network, so it measures only evaluation.
  *
- * And orders that are taken if the table is there, with receipts for those that are: ten of each for a table. One table turns out late not to
- * have been there; what rests on it is read. Beside that, the fold of all.
+ * It also measures dependencies across keys: ten orders per table that apply if the table exists, each with a receipt.
+ * A late write removes one table, and its dependents are read. The baseline folds everything.
  */
 
 const SIZES = [1_000, 10_000, 100_000];
@@ -23,7 +23,7 @@ const RULES = { order: stampOrder('higher'), machine: kvMachine, retryWindow: 0 
 const KEY = 'room';
 const SELF = originOf('a' as ReplicaId, 1);
 
-/** A bid that is rarely the highest: what most merges do is to look. */
+/** A bid that is rarely the highest, so most merges only read. */
 function bid(i: number): KvOperation {
   const value = new TextEncoder().encode(`${(i * 7_919) % 1_000}`);
   return { kind: 'merge', procedure: 'highest@1', value, expects: null };
@@ -38,7 +38,7 @@ interface Measured {
 function measured(size: number): Measured {
   const storage = new MemoryStorage<KvOperation>(kvOperationCodec);
   const log = new WriteLog(storage, RULES);
-  // Every other accept time is left for what comes late.
+  // Every other accept time is left for late writes.
   for (let i = 1; i <= size; i++) {
     const client = `c${i % 8}` as ClientId;
     log.accept([{ origin: SELF, acceptTime: 2 * i, client, clientTime: i, key: KEY, operation: bid(i) }], 0);
@@ -68,12 +68,12 @@ function measured(size: number): Measured {
 
 const PER_TABLE = 10;
 
-/** The operation that reads another key: the value, if that is there. */
+/** A merge that writes its value if another key exists. */
 function resting(on: string): KvOperation {
   return { kind: 'merge', procedure: 'if-there@1', value: new TextEncoder().encode('v'), expects: null, reads: [on] };
 }
 
-/** A late write to one of the tables, and reads of what rests on it; and reads of all where nothing is known yet. */
+/** Times a late write to one table with reads of its dependents, and reads of all keys with a cold cache. */
 function measuredAcross(orders: number): { readonly late: number; readonly whole: number } {
   const storage = new MemoryStorage<KvOperation>(kvOperationCodec);
   const open = () => new WriteLog(storage, RULES, { isWhole: true });

@@ -1,8 +1,8 @@
 import { connect, createServer, type Socket } from 'node:net';
 
 /*
- * A process that only copies bytes between its clients and a port of this machine: the least that a server costs which
- * stands before another one. Argument: the port. Tells its own by a message.
+ * A process that only copies bytes between its clients and a local port: the minimum cost of a proxy. It takes the
+ * target port as its argument, and reports its own in a message.
  */
 
 const port = Number(process.argv[2]);

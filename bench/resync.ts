@@ -6,18 +6,18 @@ import { freshPath } from './scratch.js';
 import { linkBoth, type Server, stabilize, startServer, sync } from './servers.js';
 
 /*
- * What it costs two replicas that hold the same writes to stay in step, however many those are: a hundred new writes, or
- * nothing at all. Beside the same at the smallest size, which should be no less, and a raw round trip.
+ * The cost of syncing two up-to-date replicas, with a hundred new writes or none, by store size. It is compared with
+ * the smallest size, which should cost the same, and with a raw round trip.
  */
 
 const SIZES = [10_000, 100_000, 1_000_000];
 const RUNS = 21;
-/** Of what takes no longer than a few messages: each is a matter of when a core wakes. */
+/** The number of runs for operations of a few messages, whose times depend on when a core wakes. */
 const SHORT_RUNS = 1_000;
-/** Not counted: the code is compiled in them. */
+/** Not measured: they let the JIT compile the code. */
 const WARM_UPS = 3_000;
 const NEW_WRITES = 100;
-/** As long as a pull that asks and is told nothing. */
+/** The size of an empty pull. */
 const FRAME_BYTES = 200;
 
 interface Times {
@@ -25,7 +25,7 @@ interface Times {
   readonly nothing: number;
 }
 
-/** The command itself is a round trip to the replica: what it takes without a neighbour to ask. */
+/** The time of the command's own round trip, without a neighbour to pull from. */
 function commandSeconds(to: Server): Promise<number> {
   return seconds(async () => void (await stabilize(to, [])));
 }
@@ -45,7 +45,7 @@ async function timesAt(size: number): Promise<Times> {
     nothing.push(await seconds(() => sync(b, a)));
   }
   for (let run = 0; run < RUNS; run++) {
-    // Spread over all the keys, so that most of them are not at hand in memory.
+    // Spread over all keys, so that most are not cached in memory.
     const step = Math.floor(size / NEW_WRITES);
     const writes = Array.from({ length: NEW_WRITES }, (_, i) =>
       put(a.connection, 'c', keyOf(i * step + run), valueFor(i)),

@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 /** Makes one round trip. */
 export type Call = (done: () => void) => void;
 
-/** The frames of `chunk`, which hold `pending` from before; what is left of them. */
+/** Passes on each complete frame of `pending` followed by `chunk`, and returns the remainder. */
 export function eachFrame(pending: Buffer, chunk: Buffer, use: (frame: Buffer) => void): Buffer {
   let rest = pending.length === 0 ? chunk : Buffer.concat([pending, chunk]);
   while (rest.length >= 4 && rest.length >= 4 + rest.readInt32BE(0)) {
@@ -14,7 +14,7 @@ export function eachFrame(pending: Buffer, chunk: Buffer, use: (frame: Buffer) =
   return rest;
 }
 
-/** Round trips a second with so many calls always in flight. */
+/** Round trips per second with `inFlight` calls in flight. */
 export function roundTripRate(call: Call, inFlight: number, durationMs: number): Promise<number> {
   return new Promise((resolve) => {
     const startedAt = performance.now();
@@ -23,7 +23,7 @@ export function roundTripRate(call: Call, inFlight: number, durationMs: number):
     let over = false;
     const next = (): void => {
       answered++;
-      // The clock is looked at now and then, so that it costs nobody anything.
+      // Read the clock only occasionally, so that it does not affect the result.
       if ((answered & 63) === 0 && performance.now() - startedAt >= durationMs) over = true;
       if (!over) call(next);
       else if (--open === 0) resolve((answered / (performance.now() - startedAt)) * 1000);
@@ -43,7 +43,7 @@ export async function roundTripRates(
 ): Promise<ReadonlyMap<string, readonly number[]>> {
   const measured = new Map<string, number[]>([...sides.keys()].map((name) => [name, []]));
   for (const call of sides.values()) await roundTripRate(call, inFlight, warmUpMs);
-  // Round by round, so that what else the machine does falls on all alike.
+  // Sides alternate in rounds, so that background load affects all equally.
   for (let round = 0; round < ROUNDS; round++) {
     for (const [name, call] of sides) measured.get(name)?.push(await roundTripRate(call, inFlight, ROUND_MS));
   }
@@ -57,7 +57,7 @@ export async function roundTripSeconds(call: Call): Promise<number> {
   return (performance.now() - startedAt) / 1000;
 }
 
-/** Writes to `socket`; what is written in one turn leaves together, as Barista's client has it. */
+/** Writes to `socket`, coalescing the writes of one event loop turn as Barista's client does. */
 export function gatheredWriter(socket: Socket): (bytes: Buffer) => void {
   let unsent: Buffer[] = [];
   return (bytes) => {
@@ -72,7 +72,7 @@ export function gatheredWriter(socket: Socket): (bytes: Buffer) => void {
   };
 }
 
-/** So many round trips, at most `inFlight` at a time. */
+/** Makes `count` round trips, at most `inFlight` at a time. */
 export async function roundTrips(count: number, inFlight: number, call: Call): Promise<void> {
   let left = count;
   const worker = async (): Promise<void> => {

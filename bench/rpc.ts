@@ -12,8 +12,8 @@ import { median, type Row, report } from './measure.js';
 import { type Call, eachFrame, roundTripRate } from './round-trips.js';
 
 /*
- * Round trips of one `get` over TCP on this machine, the server in a process of its own: raw sockets that send the same
- * bytes and do no more than find the frames, Barista's transport and codec, and the stock Thrift runtime.
+ * Round trips of one `get` over local TCP, with the server in its own process. It compares raw sockets that send the
+ * same bytes and only split frames, Barista's transport and codec, and the stock Thrift runtime.
  */
 
 const KINDS = ['raw', 'ours', 'stock'] as const;
@@ -68,7 +68,7 @@ function stockClass(name: string): StockStruct {
 
 const SERVERS: Record<Kind, () => Promise<number>> = {
   raw: () => {
-    // As long as a reply of the other two.
+    // The same size as a reply of the other two.
     const reply = Buffer.alloc(4 + 170);
     reply.writeInt32BE(170);
     const server = createServer({ noDelay: true }, (socket) => {
@@ -167,7 +167,7 @@ async function main(): Promise<void> {
   for (const inFlight of IN_FLIGHT) {
     const rates = new Map<Kind, number[]>(KINDS.map((kind) => [kind, []]));
     for (const { call } of clients.values()) await roundTripRate(call, inFlight, WARM_UP_MS);
-    // Round by round, so that what else the machine does falls on all alike.
+    // Sides alternate in rounds, so that background load affects all equally.
     for (let round = 0; round < ROUNDS; round++) {
       for (const [kind, { call }] of clients) rates.get(kind)?.push(await roundTripRate(call, inFlight, ROUND_MS));
     }

@@ -1,4 +1,7 @@
-/** `npm run bench`: all measurements; `npm run bench -- master`: one; `-- document`: their results into docs/. */
+/**
+ * `npm run bench` runs all benchmarks, `npm run bench -- master` runs one, and `-- document` writes the results into
+ * docs/.
+ */
 const BENCHES = [
   'master',
   'rpc',
@@ -29,7 +32,7 @@ const BENCHES = [
   'release',
 ];
 
-/** Only when named: it takes many minutes and gigabytes, or measures nothing. */
+/** Run only when named, because they take many minutes and gigabytes, or measure nothing. */
 const BY_NAME = ['idle', 'large', 'sql-large', 'document'];
 
 const wanted = process.argv.slice(2);

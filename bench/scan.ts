@@ -5,9 +5,9 @@ import { median, type Row, report, seconds } from './measure.js';
 import { freshPath } from './scratch.js';
 
 /*
- * A million keys, read from the first to the last by a scan of the library in the process of its replica, which holds one state
- * for all pages; beside the same keys and values read so from an LMDB file alone. Both were opened anew after they were written.
- * `BARISTA_BENCH_KEYS=100000 npm run bench -- scan` takes another number of keys.
+ * A snapshot scan of a million keys through an embedded replica, compared with reading the same data from LMDB
+ * directly. Both are reopened after writing. `BARISTA_BENCH_KEYS=100000 npm run bench -- scan` changes the number of
+ * keys.
  */
 
 const KEYS = Number(process.env['BARISTA_BENCH_KEYS'] ?? 1_000_000);

@@ -4,9 +4,7 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-/*
- * What a measurement leaves on the machine, and takes away again however it ends: a folder, and the processes it started.
- */
+/* The temporary directory and child processes of a benchmark, which are cleaned up however it exits. */
 
 let folder: string | null = null;
 const children = new Set<ChildProcess>();
@@ -18,21 +16,21 @@ process.once('exit', () => {
 });
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(1));
 
-/** A name in the folder of this run that nothing has yet. */
+/** An unused path in this run's directory. */
 export function freshPath(name: string): string {
   folder ??= mkdtempSync(join(tmpdir(), 'barista-bench-'));
   folders += 1;
   return join(folder, `${folders}-${name}`);
 }
 
-/** Sees to it that `child` ends with this process. */
+/** Ensures that `child` is killed when this process exits. */
 export function minded<Child extends ChildProcess>(child: Child): Child {
   children.add(child);
   child.once('exit', () => children.delete(child));
   return child;
 }
 
-/** Ends it at once; done when it is gone. */
+/** Kills the child, and resolves when it has exited. */
 export async function killed(child: ChildProcess, signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return;
   await new Promise<void>((resolve) => {
@@ -41,7 +39,7 @@ export async function killed(child: ChildProcess, signal: NodeJS.Signals = 'SIGK
   });
 }
 
-/** What the files below `path` take on the disk, holes not counted. */
+/** The disk usage of the files below `path`, excluding holes. */
 export function bytesOnDisk(path: string): number {
   const stat = statSync(path);
   if (!stat.isDirectory()) return stat.blocks * 512;

@@ -11,14 +11,14 @@ import { optionsOfReplica } from '../src/net/tls/folder.js';
 import { ReplicaConnection } from '../src/rpc/client.js';
 import { freshPath, killed, minded } from './scratch.js';
 
-/* Replicas as processes of their own, started by the command that operators use. */
+/* Replicas in their own processes, started by the command that operators use. */
 
 const CLI = fileURLToPath(new URL('../src/cli/main.js', import.meta.url));
 
-/** Long enough for whatever is measured: a pull of millions of writes. */
+/** Long enough for any benchmark, such as a pull of millions of writes. */
 const PATIENCE_MS = 3_600_000;
 
-/** Lets a server tell how much memory it holds once the garbage is gone. */
+/** Lets a server report its memory use after a garbage collection. */
 const MEMORY_PROBE = `data:text/javascript,process.on('message', () => { gc(); process.send(process.memoryUsage()) })`;
 
 export interface ServerSpec {
@@ -27,11 +27,11 @@ export interface ServerSpec {
   readonly dataDir: string | null;
   /** True if `dataDir` is a copy of another one. */
   readonly isCopy?: boolean;
-  /** How often it asks its neighbours; `off` unless said otherwise, so that nothing goes on beside what is measured. */
+  /** The sync interval. Default: `off`, so that no background work affects the measurement. */
   readonly antiEntropy?: string;
-  /** For how long writes are kept in the log after every member holds them; 10 minutes unless said otherwise. */
+  /** How long the log retains writes that every member has. Default: 10 minutes. */
   readonly retryWindow?: string;
-  /** A folder of certificates, for a server that speaks TLS. */
+  /** The certificate directory, for a server with TLS. */
   readonly certificates?: string;
   /** Further options of the server. */
   readonly options?: readonly string[];
@@ -47,9 +47,9 @@ export interface Server {
   readonly pid: number;
   readonly connection: ReplicaConnection;
   readonly child: ChildProcess;
-  /** As `kill -9` does it. */
+  /** Sends SIGKILL. */
   kill(): Promise<void>;
-  /** Lets it make everything durable and close its files. */
+  /** Shuts it down cleanly. */
   end(): Promise<void>;
   /** After a garbage collection. */
   memory(): Promise<NodeJS.MemoryUsage>;
@@ -107,7 +107,7 @@ async function listening(child: ChildProcess, id: string): Promise<Address> {
   throw new Error(`server ${id} ended before it listened`);
 }
 
-/** Its log, but for pulls that met the neighbour before it had heard of the link. */
+/** Forwards its log, except for pulls that reached the neighbour before the link did. */
 function passOn(child: ChildProcess): void {
   if (child.stderr === null) return;
   createInterface(child.stderr).on('line', (line) => {
@@ -115,7 +115,7 @@ function passOn(child: ChildProcess): void {
   });
 }
 
-/** Links both ways, each to where the other can be reached. */
+/** Links two servers in both directions. */
 export async function linkBoth(a: Server, b: Server, bSeesA: Address = a.address): Promise<void> {
   await link(a, b.id, b.address);
   await link(b, a.id, bSeesA);
@@ -133,12 +133,12 @@ export function statusOf(server: Server): Promise<Status> {
   return promised((done) => server.connection.status(PATIENCE_MS, done));
 }
 
-/** `to` pulls until `from` has nothing left for it; done when all of it is durable. */
+/** Makes `to` pull everything from `from`, and resolves when it is durable. */
 export async function sync(to: Server, from: Server): Promise<void> {
   failUnlessDone(await stabilize(to, [from.id]));
 }
 
-/** Has the servers tell each other what they hold, and fold what all of them do. */
+/** Makes the servers exchange their vectors, and compact the writes that all of them have. */
 export async function compact(servers: readonly Server[]): Promise<void> {
   for (let round = 0; round < 3; round++) {
     for (const server of servers) failUnlessDone(await stabilize(server, null, true));
@@ -168,7 +168,7 @@ export function copyOf(dataDir: string): string {
   return copy;
 }
 
-/** Of /proc/PID/status: the most that was ever resident, mapped files and all; or what of it is now the process's own. */
+/** Reads /proc/PID/status: the peak resident size including mapped files, or the current anonymous memory. */
 export function procBytes(pid: number, name: 'VmHWM' | 'RssAnon'): number {
   const line = readFileSync(`/proc/${pid}/status`, 'utf8').match(new RegExp(`^${name}:\\s+(\\d+) kB$`, 'm'));
   return Number(line?.[1] ?? Number.NaN) * 1024;

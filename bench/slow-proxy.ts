@@ -2,9 +2,9 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import type { Address } from '../src/base/address.js';
 
-/** What a link hands on at a time. */
+/** The bytes that a link forwards at a time. */
 const PACKET_BYTES = 1_400;
-/** So much waits before the link; the rest stays with whoever sends it. */
+/** The size of the link's queue. The rest is held back at the sender. */
 const QUEUE_BYTES = 4_200;
 
 export interface SlowProxy {
@@ -12,7 +12,7 @@ export interface SlowProxy {
   close(): void;
 }
 
-/** Hands on so many bytes a second each way, over all connections together, each `delayMs` after it went through. */
+/** Forwards `bytesPerSecond` each way, shared by all connections, with a delay of `delayMs`. */
 export async function startSlowProxy(target: Address, bytesPerSecond: number, delayMs: number): Promise<SlowProxy> {
   const sockets = new Set<Socket>();
   const carrier = (): ((from: Socket, to: Socket) => void) => {

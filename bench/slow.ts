@@ -5,8 +5,8 @@ import { linkBoth, startServer, statusOf, sync } from './servers.js';
 import { startSlowProxy } from './slow-proxy.js';
 
 /*
- * A fresh replica, durable, takes all that another one holds over a link that is slow, and one that delays as well; beside the time that
- * keys and values alone need at that rate.
+ * The time for a fresh durable replica to fetch all data over a slow link, with and without latency. The baseline is
+ * the time that the keys and values alone need at that rate.
  */
 
 const LINKS = [
@@ -15,7 +15,7 @@ const LINKS = [
   { bytesPerSecond: 200_000, delayMs: 0 },
   { bytesPerSecond: 20_000, delayMs: 1_000 },
 ];
-/** How long keys and values alone are on their way. */
+/** The transfer time of the keys and values alone. */
 const SECONDS = 30;
 const BYTES_MIN = KEY_BYTES + VALUE_BYTES + 4;
 

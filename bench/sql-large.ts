@@ -9,8 +9,8 @@ import { freshPath } from './scratch.js';
 import { type Server, startServer } from './servers.js';
 
 /*
- * An SQL database at ten times the usual size: its time and memory, whether the group keeps its leader, and how long the
- * statements and keys of others take meanwhile. The sizes are those of the environment, if it names some.
+ * An SQL database at ten times the usual size: its time and memory, whether the group keeps its leader, and the latency
+ * of other clients' statements and keys meanwhile. Environment variables can override the sizes.
  */
 
 const sizeOf = (name: string, usual: number): number => Number(process.env[name] ?? usual);
@@ -24,7 +24,7 @@ const PATIENT = { timeoutMs: 3_600_000 };
 const SAMPLE_MS = 100;
 const PROBE_MS = 20;
 
-/** The memory that processes have to themselves, in bytes: that of the server, and that of its databases. */
+/** The private memory, in bytes, of the server and of its database processes. */
 function memoryOf(pid: number): readonly [number, number] {
   const own = (one: number): number => {
     try {

@@ -17,17 +17,17 @@ import { freshPath } from './scratch.js';
 import { type Server, startServer } from './servers.js';
 
 /*
- * An SQL database of three members with a data directory each, beside plain SQLite in this process, which flushes each
- * transaction too. Where several clients wait, SQLite gets one transaction for all of them. One insert at a time is also
- * beside three processes that only append its bytes to a file, flush that, and pass them on to a follower.
+ * An SQL database on three durable members, compared with plain SQLite in this process, which also syncs each
+ * transaction. With concurrent clients, SQLite gets one transaction for all of them. Sequential inserts are also
+ * compared with three processes that only append the bytes, sync them, and forward them to a follower.
  */
 
 const IN_FLIGHT = [1, 64, 1_000];
-/** With one insert in flight it takes thousands until all that runs is compiled. */
+/** With one insert in flight, JIT warm-up takes thousands of them. */
 const WARM_UP_MS = 5_000;
-/** About the bytes of an insert into the log of the group, and those of its answer. */
+/** The approximate sizes of an insert's log entry and of its reply. */
 const INSERT_BYTES = [1_400, 60] as const;
-/** The rows that are inserted before anything is measured, so that all processes run compiled code. */
+/** The rows inserted before measuring, to warm up the JIT in all processes. */
 const WARM_UP_ROWS = 30_000;
 const DUMP_ROWS = 200_000;
 const LOAD = 15_000;
@@ -35,7 +35,7 @@ const LOGGED_ROWS = 20_000;
 const ROUNDS = 5;
 /** The milliseconds within which followers have written the pages of the last change. */
 const REST_MS = 1_000;
-/** A dump goes out in parts of about this many characters. */
+/** A dump is sent in parts of about this many characters. */
 const PART_LENGTH = 1_000_000;
 const PATIENT = { timeoutMs: 600_000 };
 
@@ -48,7 +48,7 @@ const nameOf = (number: number): string => `item ${(number * 7_919) % 1_000_003}
 interface Sides {
   readonly db: SqlDatabase;
   readonly plain: InstanceType<typeof DatabaseSync>;
-  /** Has three processes store the bytes of an insert. */
+  /** Stores the bytes of an insert at three raw processes. */
   readonly bare: Call;
 }
 
@@ -84,7 +84,7 @@ async function insertRows(sides: Sides, inFlight: number): Promise<readonly Row[
   return rateRows(`insert, ${inFlight} in flight`, await roundTripRates(calls, inFlight, WARM_UP_MS));
 }
 
-/** A dump as sqlite3 writes it, without the lines around it. */
+/** A dump as sqlite3 writes it, without its header and trailer. */
 function dump(): readonly string[] {
   const parts = ['create table dumped(id integer primary key, name text, note text);\n'];
   for (let i = 0; i < DUMP_ROWS; i++) {
@@ -92,7 +92,7 @@ function dump(): readonly string[] {
     if ((parts.at(-1) as string).length + line.length > PART_LENGTH) parts.push('');
     parts[parts.length - 1] += line;
   }
-  // A text that was put together is copied into one piece by whoever takes it first, which is no work of theirs.
+  // V8 flattens a concatenated string on first use, which must not count against either side.
   return parts.map((part) => Buffer.from(part).toString());
 }
 
@@ -110,7 +110,7 @@ function dumpRow({ db, plain }: Sides): Promise<Row> {
   });
 }
 
-/** The time of the first run in which the group keeps its leader. A busy machine may take that from it. */
+/** The time of the first run in which the group keeps its leader. A busy machine may cause an election. */
 async function secondsOfOne(work: () => Promise<void>): Promise<number> {
   for (;;) {
     try {
@@ -121,7 +121,7 @@ async function secondsOfOne(work: () => Promise<void>): Promise<number> {
   }
 }
 
-/** A load of statements, of which `writes` in a hundred write. */
+/** A mix of statements, of which `writes` percent write. */
 function loadRow({ db, plain }: Sides, name: string, writes: number): Promise<Row> {
   const statements = Array.from({ length: LOAD }, (_, i) =>
     i % 100 < writes
@@ -133,7 +133,7 @@ function loadRow({ db, plain }: Sides, name: string, writes: number): Promise<Ro
   return timeRow(`${LOAD.toLocaleString('en')} statements, ${name}`, ours, () => plain.exec(text));
 }
 
-/** Times both sides in turn, each once the members have come to rest. */
+/** Times both sides in turn, each after the members are idle. */
 async function timeRow(
   measure: string,
   ours: (round: number) => Promise<void>,
@@ -151,7 +151,7 @@ async function timeRow(
   return { measure, barista: ms(here), beside: `sqlite ${ms(there)}`, ratio };
 }
 
-/** The bytes that the log of the group takes for a row that is inserted alone, beside those of SQLite's own log. */
+/** The bytes of the group's log for a single-row insert, compared with those of SQLite's WAL. */
 function logRow(table: string, schema: string): Row {
   const path = freshPath('logged');
   const database = Database.open(path) as Database;

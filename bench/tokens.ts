@@ -3,8 +3,8 @@ import { keyOf } from './load.js';
 import { type Row, report } from './measure.js';
 
 /*
- * How long the token of a session is that has put so many keys, at one replica and going round five; beside what it would take to
- * name each key with the stamp that it needs.
+ * The size of a session token by the number of keys written, at one replica and rotating over five. The baseline lists
+ * each key with the stamp that it needs.
  */
 
 const TOUCHED = [1, 10, 1_000, 100_000];

@@ -1,6 +1,6 @@
 import type pg from 'pg';
 
-/** The conditions that hold between the tables of TPC-C whatever ran (clause 3.3.2 of its specification). Each query returns what breaks one. */
+/** TPC-C's consistency conditions (clause 3.3.2 of its specification). Each query returns the rows that violate one. */
 const CONDITIONS: readonly string[] = [
   `select * from warehouse
   where w_ytd is distinct from (select sum(d_ytd) from district where d_w_id = w_id)`,
@@ -39,7 +39,7 @@ const CONDITIONS: readonly string[] = [
   left join DELIVERED on (o_w_id, o_d_id, o_c_id) = (c_w_id, c_d_id, c_id)
   where c_balance is distinct from coalesce(delivered, 0) - paid`,
 
-  // The specification has this for the first rows alone. From then on each delivery is counted at its customer.
+  // The specification states this only for the initial rows. After that, each delivery is counted at its customer.
   `select * from district
   where (select count(*) from orders where o_w_id = d_w_id and o_d_id = d_id)
     - (select count(*) from new_order where no_w_id = d_w_id and no_d_id = d_id)

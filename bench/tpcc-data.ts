@@ -1,7 +1,7 @@
 import type pg from 'pg';
 import type { Random } from '../src/base/random.js';
 
-/* The tables of TPC-C, and the rows that they begin with (clauses 1.3 and 4.3 of its specification, revision 5.11). */
+/* The tables of TPC-C and their initial rows (clauses 1.3 and 4.3 of its specification, revision 5.11). */
 
 export interface Scale {
   readonly warehouses: number;
@@ -52,12 +52,12 @@ create index orders_by_customer on orders (o_w_id, o_d_id, o_c_id, o_id);`;
 const SYLLABLES = ['BAR', 'OUGHT', 'ABLE', 'PRI', 'PRES', 'ESE', 'ANTI', 'CALLY', 'ATION', 'EING'];
 const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789';
 
-/** Draws a whole number from `min` to `max`. */
+/** Draws an integer from `min` to `max`. */
 export function between(random: Random, min: number, max: number): number {
   return min + random.below(max - min + 1);
 }
 
-/** Draws numbers of which some come much more often than others (clause 2.1.6). `c` is a constant of the run. */
+/** NURand, the non-uniform distribution of clause 2.1.6. `c` is a constant of the run. */
 export function uneven(random: Random, a: number, c: number, min: number, max: number): number {
   return (((random.below(a + 1) | between(random, min, max)) + c) % (max - min + 1)) + min;
 }
@@ -78,7 +78,7 @@ function letters(random: Random, min: number, max: number, from = LETTERS): stri
   return text;
 }
 
-/** Every tenth of these texts has ORIGINAL in it, somewhere. */
+/** One in ten of these strings contains ORIGINAL. */
 function brandText(random: Random): string {
   const text = letters(random, 26, 50);
   if (random.below(10) > 0) return text;
@@ -119,7 +119,7 @@ async function insert(client: pg.ClientBase, table: string, rows: Rows): Promise
   if (batch.length > 0) await client.query(text, [JSON.stringify(batch)]);
 }
 
-/** Makes the tables and fills them. */
+/** Creates and fills the tables. */
 export async function populate(client: pg.ClientBase, scale: Scale, random: Random): Promise<void> {
   await client.query(TABLES);
   await insert(client, 'item', items(scale, random));

@@ -3,11 +3,11 @@ import type { Random } from '../src/base/random.js';
 import { between, DISTRICTS, lastName, type Scale, uneven } from './tpcc-data.js';
 
 /*
- * The five transactions of TPC-C (clause 2 of its specification), in their standard mix. They read all that a terminal shows,
- * but nobody is there to see it.
+ * The five transactions of TPC-C (clause 2 of its specification), in their standard mix. They read everything that a
+ * terminal would display.
  */
 
-/** The constants of the uneven numbers, for one run. */
+/** The NURand constants of a run. */
 const C = { name: 123, customer: 259, item: 7911 };
 
 /** The deck from which a terminal takes its next transaction (clause 5.2.4.2). */
@@ -23,7 +23,7 @@ interface Place {
   readonly district: number;
 }
 
-/** A transaction that was carried out. `order` is the number that a new order has in its district. */
+/** An executed transaction. `order` is a new order's number in its district. */
 export type Done = Place & { readonly kind: (typeof DECK)[number]; readonly order?: number };
 
 /** Prepares a statement, which is planned once for each connection. */
@@ -52,7 +52,7 @@ const readItems = statement<{ i_id: number; i_price: string }>(
   'read-items',
   'select i_id, i_price, i_name, i_data from item where i_id = any($1::int[])',
 );
-/** Locks the rows in one order, so that no two orders wait for each other. */
+/** Locks the rows in a fixed order, to avoid deadlocks between orders. */
 const readStock = Array.from({ length: DISTRICTS }, (_, n) =>
   statement<{ s_w_id: number; s_i_id: number; s_quantity: number; info: string }>(
     `read-stock-${n + 1}`,
@@ -118,7 +118,7 @@ const readLines = statement(
   where ol_w_id = $1 and ol_d_id = $2 and ol_o_id = $3`,
 );
 
-/** Lets deliveries of a warehouse run one after the other, so that each finds the oldest orders. */
+/** Serializes the deliveries of a warehouse, so that each finds the oldest orders. */
 const queueDelivery = statement('queue-delivery', 'select pg_advisory_xact_lock($1)');
 const takeOldest = statement<{ no_d_id: number; no_o_id: number }>(
   'take-oldest',
@@ -152,7 +152,7 @@ const countLow = statement(
   where d_w_id = $1 and d_id = $2 and s_quantity < $3`,
 );
 
-/** A terminal in a district of a warehouse. It works without the pauses of the people who would sit there. */
+/** A terminal in a district of a warehouse, without keying or think times. */
 export class Terminal {
   readonly #scale: Scale;
   readonly #home: Place;
@@ -165,7 +165,7 @@ export class Terminal {
     this.#random = random;
   }
 
-  /** Carries out the next transaction. Returns null if it was an order for an item that does not exist. */
+  /** Executes the next transaction. Returns null for an order of an item that does not exist. */
   async next(client: pg.ClientBase): Promise<Done | null> {
     if (this.#deck.length === 0) this.#deck = [...DECK];
     const [kind = 'new order'] = this.#deck.splice(this.#random.below(this.#deck.length), 1);
@@ -190,7 +190,7 @@ export class Terminal {
     const count = between(random, 5, 15);
     const isMistaken = random.below(100) === 0;
     const lines = Array.from({ length: count }, (_, n) => ({
-      // Nothing has the last number.
+      // No item has the last number.
       item: isMistaken && n === count - 1 ? this.#scale.items + 1 : uneven(random, 8191, C.item, 1, this.#scale.items),
       supply: random.below(100) === 0 ? this.#otherWarehouse() : warehouse,
       quantity: between(random, 1, 10),
@@ -264,7 +264,7 @@ export class Terminal {
     const customer = await find(client, payer, who);
     await payAsCustomer(client, payer.warehouse, payer.district, customer, amount, warehouse, district);
     const [{ d_name } = { d_name: '' }] = await payDistrict(client, warehouse, district, amount);
-    // All payments of a warehouse meet here, so this comes last.
+    // All payments of a warehouse contend for this row, so update it last.
     const [{ w_name } = { w_name: '' }] = await payWarehouse(client, warehouse, amount);
     const text = `${w_name}    ${d_name}`;
     await addPayment(client, customer, payer.district, payer.warehouse, district, warehouse, amount, text);
@@ -304,7 +304,7 @@ export class Terminal {
     return uneven(this.#random, 1023, C.customer, 1, this.#scale.customers);
   }
 
-  /** Names a customer as people do: mostly by the last name. */
+  /** Selects a customer, usually by last name. */
   #customer(): number | string {
     return this.#random.below(100) < 60 ? lastName(this.#random, this.#scale, C.name) : this.#customerNumber();
   }
@@ -317,7 +317,7 @@ export class Terminal {
   }
 }
 
-/** Returns the number of a customer. With a last name it is the one in the middle of all who have it. */
+/** Returns a customer's number. For a last name it is the median of the customers with that name. */
 async function find(client: pg.ClientBase, { warehouse, district }: Place, who: number | string): Promise<number> {
   if (typeof who === 'number') return who;
   const found = await customersNamed(client, warehouse, district, who);

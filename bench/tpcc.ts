@@ -8,8 +8,8 @@ import { DISTRICTS, populate, type Scale } from './tpcc-data.js';
 import { Terminal } from './tpcc-terminal.js';
 
 /*
- * New orders of TPC-C in a group of three, on the direct port and through the proxies, beside plain PostgreSQL with two
- * standbys. The terminals do not pause, so a few of them keep two small warehouses busy.
+ * TPC-C new orders on a group of three, on the direct port and through the proxies, compared with plain PostgreSQL with
+ * two standbys. The terminals do not pause, so a few of them keep two small warehouses busy.
  */
 
 const SCALE: Scale = { warehouses: 2, customers: 600, items: 20_000 };
@@ -21,7 +21,7 @@ async function connect(port: number): Promise<pg.Client> {
   return client;
 }
 
-/** Has each client work for a while. Returns the new orders a minute. */
+/** Runs all clients for a while. Returns the new orders per minute. */
 async function work(terminals: ReadonlyMap<pg.Client, Terminal>, seconds: number): Promise<number> {
   const begun = performance.now();
   let orders = 0;

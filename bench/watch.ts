@@ -9,22 +9,22 @@ import { freshPath } from './scratch.js';
 import { linkBoth, type Server, startServer } from './servers.js';
 
 /*
- * From a durable put at one replica until a watcher is told of it: at that replica, and at its neighbour; beside one raw
- * round trip that ends in one sync. One put until the last of 1,000 watchers is told, beside 1,000 raw round trips that are
- * in flight together. And durable puts on other keys while 1,000 watchers wait, beside the same without them. All watchers
- * are in one process, which is not that of the replica.
+ * The latency from a durable put to its watch event, at the same replica and at its neighbour, compared with one raw
+ * round trip with one sync. Also the time until the last of 1,000 watchers is notified, compared with 1,000 concurrent
+ * raw round trips, and durable puts on other keys with and without 1,000 idle watchers. All watchers share one process,
+ * separate from the replica's.
  */
 
 const ROUNDS = 5;
 const PUTS = 100;
 const WATCHERS = 1_000;
-/** Of one client; a connection has at most twice as many calls served at a time. */
+/** Per client. A replica serves at most twice as many concurrent calls per connection. */
 const WATCHERS_EACH = 250;
 const TIMEOUT_MS = 60_000;
 const RATE_MS = 1_000;
-/** About as long as a put and its answer. */
+/** About the size of a put and its reply. */
 const FRAME_BYTES = 200;
-/** Until the next request of each watch is at the replica. */
+/** The time for each watch's next request to reach the replica. */
 const SETTLE_MS = 50;
 
 type Changes = AsyncIterator<Change<string>>;
@@ -39,7 +39,7 @@ function clientOf(server: Server): Promise<Client> {
   return connect({ endpoints: [nameAddress(server.address)] });
 }
 
-/** From the put until it is told. */
+/** The time from the put until its event is delivered. */
 async function tell(server: Server, changes: readonly Changes[], i: number): Promise<number> {
   const told = Promise.all(changes.map((each) => each.next()));
   await delay(changes.length > 1 ? SETTLE_MS : 2);
@@ -51,7 +51,7 @@ async function tell(server: Server, changes: readonly Changes[], i: number): Pro
   return took;
 }
 
-/** As text: that is what the watches are told. */
+/** Watches decode values as text. */
 function textFor(i: number): Uint8Array {
   return new TextEncoder().encode(String(i).padStart(valueFor(i).length, 'x'));
 }
@@ -65,7 +65,7 @@ async function latencyRows(a: Server, b: Server): Promise<Row[]> {
   for (let round = -1; round < ROUNDS; round++) {
     const times = { here: [] as number[], there: [] as number[], raw: [] as number[] };
     for (let n = 0; n < PUTS; n++) {
-      // Each watch is told of every put, and is measured with every other.
+      // Each watch receives every put, and is measured on every second one.
       const skipped = there.next();
       times.here.push(await tell(a, [here], i++));
       await skipped;
@@ -111,7 +111,7 @@ async function fanOutRows(server: Server): Promise<Row[]> {
   ];
 }
 
-/** What watchers cost whose keys do not change. */
+/** The cost of watchers whose keys do not change. */
 async function idleRows(server: Server): Promise<Row[]> {
   let next = 0;
   const rate = (): Promise<number> =>

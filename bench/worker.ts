@@ -1,7 +1,7 @@
 import { fork } from 'node:child_process';
 import { minded } from './scratch.js';
 
-/* Work that gets a process of its own, so that no heap, thread or warm code of another measurement tells on it. */
+/* Runs work in its own process, so that the heap, threads and JIT state of other benchmarks do not affect it. */
 
 export interface Worker<Ask, Answer> {
   ask(question: Ask): Promise<Answer>;
@@ -26,7 +26,7 @@ export function startWorker<Ask, Answer>(file: string, flags: readonly string[] 
   };
 }
 
-/** Answers one question after another until the parent is gone. */
+/** Serves requests in sequence until the parent exits. */
 export function serveWorker<Ask, Answer>(answer: (question: Ask) => Promise<Answer>): void {
   process.on('disconnect', () => process.exit());
   process.on('message', (question) => {

@@ -1,5 +1,6 @@
 #!/usr/bin/env node
-// Puts the command line and the library together in few files, dist/src/bin: replicas and programs start in half the time then. Does nothing if these are newer than all that they are made of.
+// Bundles the command line and the library into a few files in dist/src/bin, which halves the startup time of replicas
+// and programs. Does nothing if the bundles are newer than their inputs.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -11,7 +12,8 @@ import { fileURLToPath } from 'node:url';
 const EACH_COMMAND_LOADS = ['commander', 'fastest-levenshtein'];
 const AT_END = "process.on('exit', save)";
 const root = fileURLToPath(new URL('..', import.meta.url));
-// As deep as the library's own files, whose neighbours programs find from it: `../cli/main.js`, `../../../package.json`.
+// At the same depth as the library's own files, because programs resolve paths from it: `../cli/main.js`,
+// `../../../package.json`.
 const outdir = join(root, 'dist/src/bin');
 const made = changedAt(join(outdir, 'main-code.cache'));
 const isDue = ['src', 'master', 'package-lock.json', 'scripts/bundle.mjs'].some(
@@ -32,7 +34,7 @@ if (isDue) {
     logLevel: 'warning',
   };
   const split = { ...options, chunkNames: '[name]-[hash]', splitting: true };
-  // What programs import: all parts share their classes.
+  // The library's entry points, which share their classes.
   await build({
     ...split,
     entryPoints: {
@@ -42,20 +44,23 @@ if (isDue) {
       drizzle: 'src/client/orm/drizzle.ts',
     },
   });
-  // Programs, which find each other by their names in this folder.
+  // Executables, which find each other by name in this directory.
   await build({
     ...split,
     entryPoints: ['src/cli/lab/sim-worker.ts', 'src/server/check-table.ts', 'src/group/sqlite/process/sql-process.ts'],
     entryNames: '[name]',
   });
-  // Programs that run from a code cache: the whole command line; and a replica of a master that keeps its data in memory, and has only the ready merge procedures. Many of these are started at once, so it lacks the storage on disks and all that needs it.
+  // Programs that run from a code cache: the whole command line, and a master's in-memory replica with only the
+  // built-in merge procedures. Many of the latter start concurrently, so it omits disk storage and everything that
+  // depends on it.
   const cached = {
     ...options,
     packages: 'bundle',
     format: 'cjs',
     outExtension: { '.js': '.cjs' },
     define: { ...options.define, 'import.meta.url': '__fileUrl' },
-    // The shorter the code, the sooner it is read. Names stay for the stacks of errors: `keepNames` would define a property of each closure as it is made.
+    // Shorter code loads faster. Identifiers are kept for stack traces; `keepNames` would instead define a property on
+    // each closure at creation.
     minifyWhitespace: true,
     minifySyntax: true,
     lineLimit: 200,
@@ -84,11 +89,14 @@ if (isDue) {
     outExtension: cached.outExtension,
     entryPoints: { main: loader, replica: loader },
   });
-  // Without the caches all works, and starts slower.
+  // Without the caches everything works, but starts more slowly.
   await cacheCode().catch((thrown) => console.warn(`no code cache could be made: ${thrown.message}`));
 }
 
-/** Has modules of Node that few commands need loaded at the first call of one of their functions. Their classes cannot be extended, nor their functions promisified. */
+/**
+ * Defers loading rarely used Node modules until one of their functions is first called. Their classes then cannot be
+ * extended, nor their functions promisified.
+ */
 function loadLate({ onResolve, onLoad }) {
   const filter = /^node:(?:crypto|dns|fs\/promises|module|tls|url|v8|worker_threads|zlib)$/;
   // The calls of `require` below load the module itself.
@@ -100,7 +108,7 @@ function loadLate({ onResolve, onLoad }) {
       typeof value === 'function' && name !== 'default' ? [name] : [],
     );
     const functions = names.map(
-      // Node's own TLS lacks a function if a certificate has loaded a part of it before.
+      // Node's TLS module lacks a function if a certificate has loaded part of it first.
       (name) => `export function ${name}(...args) {
         ${name === 'X509Certificate' ? "require('node:tls');" : ''}
         const called = require('${path}').${name};
@@ -111,14 +119,17 @@ function loadLate({ onResolve, onLoad }) {
   });
 }
 
-/** Leaves packages in their own files, but for those that every command loads. */
+/** Keeps packages external, except those that every command loads. */
 function leavePackages({ onResolve }) {
   onResolve({ filter: /^[^./]/ }, ({ path, kind }) =>
     kind === 'entry-point' || EACH_COMMAND_LOADS.includes(path) ? undefined : { path, external: true },
   );
 }
 
-/** Makes a program a function that src/cli/cached.ts calls, which also imports modules for it: code from a cache cannot. */
+/**
+ * Wraps a program as a function for src/cli/cached.ts, which also imports modules on its behalf, since cached code
+ * cannot.
+ */
 function wrap(path) {
   const code = readFileSync(path, 'latin1').replaceAll(/\bimport\((?!\))/g, '__load(');
   writeFileSync(path, `(function (module, require, __load, __filename, __fileUrl) {${code}\n})`, 'latin1');
@@ -137,7 +148,7 @@ function leaveOut({ onResolve, onLoad }) {
   }));
 }
 
-/** Has the programs do what is done most, and save what was compiled for it. */
+/** Exercises the programs' common paths, and saves the compiled code. */
 async function cacheCode() {
   const [a, b] = await Promise.all([listening('a', AT_END), listening('b', '')]);
   try {
@@ -146,7 +157,7 @@ async function cacheCode() {
     for (const words of [`put key other --at ${b.at}`, `link b=${b.at} --at ${a.at}`])
       await ended(run('main', '', words));
   } finally {
-    // A replica that runs on would keep the build from ending.
+    // A replica that keeps running would keep the build from exiting.
     await Promise.all([ended(a.replica), ended(b.replica)]);
   }
   await ended(
@@ -164,21 +175,21 @@ async function listening(id, saving) {
   return { replica, at: `127.0.0.1:${JSON.parse(said).port}` };
 }
 
-/** Runs a program that saves its code cache, with all functions that were compiled by then, also in earlier runs. */
+/** Runs a program that saves its code cache, with all functions compiled so far, including in earlier runs. */
 function run(name, saving, words) {
-  // V8 refuses a cache that was made under other flags than those of a start.
+  // V8 rejects a cache that was built with flags other than those at startup.
   const program = `
     require('node:v8').setFlagsFromString = () => undefined;
     const { cachePath, module, script } = require(${JSON.stringify(join(outdir, `${name}.cjs`))});
     const save = () => require('node:fs').writeFileSync(cachePath, Buffer.concat([Buffer.from(process.version.padEnd(16)), script.createCachedData()]));
     ${saving};`;
-  // The user's own settings say nothing of these servers.
+  // The user's own settings must not apply to these servers.
   const env = Object.fromEntries(Object.entries(process.env).filter(([each]) => !each.startsWith('BARISTA_')));
   const args = ['-e', program, name, ...words.split(' ')];
   return spawn(process.execPath, args, { env, stdio: ['pipe', 'pipe', 'inherit'] });
 }
 
-/** Gives a program the rest of its input, with which it ends. */
+/** Sends a program its remaining input, after which it exits. */
 async function ended(program, input = '') {
   program.stdout.resume();
   program.stdin.end(input);
@@ -186,7 +197,7 @@ async function ended(program, input = '') {
   if (status !== 0) throw new Error(`${program.spawnargs.join(' ')} ended with status ${status}`);
 }
 
-/** When a file, or anything in a folder, changed last. */
+/** The latest modification time of a file, or of anything in a directory. */
 function lastChange(path) {
   const stats = statSync(path);
   if (!stats.isDirectory()) return stats.mtimeMs;

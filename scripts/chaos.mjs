@@ -2,8 +2,8 @@ import { spawn } from 'node:child_process';
 import { parseArgs } from 'node:util';
 
 /*
- * `npm run chaos -- --minutes 60 --seed 3`: the test of tests/system/chaos for as long as one likes. It is run by Vitest, which
- * has it end whatever it started.
+ * `npm run chaos -- --minutes 60 --seed 3` runs the test in tests/system/chaos for any duration. It runs under Vitest,
+ * which makes the test stop every process that it started.
  */
 
 const USAGE = `usage: npm run chaos -- [--minutes N | --seconds N] [--seed N] [--rate N] [--keep]
@@ -60,6 +60,6 @@ const vitest = spawn(
     env: { ...process.env, ...settings },
   },
 );
-// Ctrl-C reaches the whole group: Vitest ends first, this waits for it.
+// Ctrl-C reaches the whole process group. Wait for Vitest to exit first.
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => vitest.kill(signal));
 vitest.on('exit', (code, signal) => process.exit(signal === null ? code : 1));

@@ -3,8 +3,8 @@ import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 
-// npm run fuzz -- --frames 10000000 --seed 7: mutated frames against the codec, the core and a real replica;
-// --frame HEX: one that was found, again.
+// `npm run fuzz -- --frames 10000000 --seed 7` sends mutated frames to the codec, the core and a real replica. `--frame
+// HEX` replays one frame.
 
 const { values } = parseArgs({
   options: { frames: { type: 'string', default: '1000000' }, seed: { type: 'string' }, frame: { type: 'string' } },

@@ -1,5 +1,5 @@
-// Writes docs/reference/errors.md and the advice of the Python client from the catalogue of errors. With --check changes nothing, and fails if what is
-// committed differs. Needs what `npm run build` makes.
+// Generates docs/reference/errors.md and the Python client's advice from the error catalogue. With --check it changes
+// nothing, and fails if the committed files differ. Requires `npm run build`.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { CATALOGUE, REASONS } from '../dist/src/base/error-catalogue.js';

@@ -1,6 +1,7 @@
 /**
- * Installs Barista as the README says, each way in an empty folder, and runs the README's program there: `node scripts/try-install.mjs [git] [pack]`.
- * It takes the commands and the program from the README, and prints how long each took. From git it installs the last commit. The package must be built.
+ * `node scripts/try-install.mjs [git] [pack]` installs Barista in each way that the README describes, in an empty
+ * directory, and runs the README's program there. It takes the commands and the program from the README, and prints how
+ * long each took. From git it installs the last commit. The package must be built.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -23,7 +24,7 @@ const program = block(/^import /m);
 const [, printed] = /^It prints `(.*?)`/m.exec(readme);
 
 const home = mkdtempSync(join(tmpdir(), 'barista-install-'));
-// npm and git keep their settings, and npm its cache, though the home is another.
+// npm and git keep their settings, and npm its cache, although HOME differs.
 const gitConfig = process.env.GIT_CONFIG_GLOBAL ?? join(homedir(), '.gitconfig');
 const npm = (name) => execFileSync('npm', ['config', 'get', name], { encoding: 'utf8' }).trim();
 const env = {

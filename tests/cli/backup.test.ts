@@ -130,9 +130,9 @@ test('what cannot be restored changes nothing', async () => {
   for (const [words, said] of [
     [['cut', '--data-dir', data], /^barista: ERR_BUNDLE: .*cut: .*it is cut off/],
     [['text', '--data-dir', data], /^barista: ERR_BUNDLE: .*no bundle/],
-    [['part', '--data-dir', data], /^barista: ERR_BUNDLE_GAP: .*part has only what was new since/],
-    [['missing', '--data-dir', data], /^barista: ERR_BUNDLE: cannot read .*it is not there/],
-    [['whole', '--data-dir', used], /^barista: ERR_OPTION: .*used is not empty: it has notes/],
+    [['part', '--data-dir', data], /^barista: ERR_BUNDLE_GAP: .*part is incremental/],
+    [['missing', '--data-dir', data], /^barista: ERR_BUNDLE: cannot read .*no such file or directory/],
+    [['whole', '--data-dir', used], /^barista: ERR_OPTION: .*used is not empty: it contains notes/],
     [['whole'], /^barista: ERR_OPTION: restore requires TIME@ID#INCARNATION/],
   ]) {
     const [name, ...rest] = words;

@@ -374,7 +374,7 @@ describe('put, get and delete', () => {
   test('do not take a directory for a value', async () => {
     const { exitCode, stderr } = await inShell('"$@" < .', ['put', 'k', '-', '--at', NOBODY]);
     expect(exitCode).toBe(2);
-    expect(stderr).toMatch(/^barista: ERR_OPTION: cannot read standard input: it is a folder$/m);
+    expect(stderr).toMatch(/^barista: ERR_OPTION: cannot read standard input: it is a directory$/m);
   });
 
   test('try replicas in the order they are named', async () => {
@@ -467,7 +467,7 @@ describe('put, get and delete', () => {
     hang();
     expect(await barista(['put', 'k', 'v', '--timeout', '200ms', '--at', at])).toMatchObject({
       status: 1,
-      error: expect.stringContaining(`${at} did not answer put within 200 ms`),
+      error: expect.stringContaining(`${at} did not respond to put within 200 ms`),
     });
     expect((await barista(['increment', 'k', '--timeout', '200ms', '--at', at])).error).toContain(
       'check with `barista history "k"` before you retry',
@@ -624,13 +624,13 @@ describe('link and unlink', () => {
     expect(await said('increment', 'name')).toMatchObject({
       status: 0,
       out: '',
-      error: 'barista: no effect on "name": "espresso" is no whole number within 2^53 - 1\n',
+      error: 'barista: no effect on "name": "espresso" is not a safe integer\n',
     });
-    expect((await said('batch', 'put other 9007199254740990', 'setAdd name x')).error).toContain('no set');
+    expect((await said('batch', 'put other 9007199254740990', 'setAdd name x')).error).toContain('not a set');
     expect(await said('increment', 'other')).toMatchObject(done());
-    expect((await said('increment', 'other')).error).toContain('beyond 2^53 - 1');
+    expect((await said('increment', 'other')).error).toContain('exceed 2^53 - 1');
     expect((await said('merge', 'new', '{a:1}', '--with', 'json-merge-patch@1')).error).toContain(
-      'the value is no JSON',
+      'the value is not the JSON',
     );
   });
 

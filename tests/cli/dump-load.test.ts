@@ -208,11 +208,11 @@ onlyShort('a dump outlasts the state that it began with', async () => {
 
 onlyShort.each([
   [['load', 'missing.csv'], 2, 'missing.csv'],
-  [['load', '.'], 2, 'it is a folder'],
+  [['load', '.'], 2, 'it is a directory'],
   [['load', ''], 2, 'the file name is empty'],
-  [['dump', '/dev/null/x'], 1, 'a part of the path is a file, not a folder'],
+  [['dump', '/dev/null/x'], 1, 'a component of the path is not a directory'],
   [['dump', '/dev/null'], 2, '/dev/null is not a file'],
-  [['dump', 'no/such/folder'], 1, 'there is no folder no/such'],
+  [['dump', 'no/such/folder'], 1, 'directory no/such does not exist'],
   [['load', '--encoding', 'latin-x'], 2, 'windows-1252'],
   [['load', '--separator', 'ab'], 2, 'Expected one character'],
 ])('what cannot be is refused: %j', async (words, status, error) => {

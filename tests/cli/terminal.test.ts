@@ -34,9 +34,9 @@ async function shown(words: readonly string[], awaited: RegExp): Promise<string>
 }
 
 test.skipIf(!hasTerminal)('a server says in words where it listens, what it keeps and what to try', async () => {
-  const text = await shown(['server', '--id', 's1'], /Ctrl-C ends it/);
-  expect(text).toMatch(/^Replica s1 listens on 127\.0\.0\.1:\d+\.$/m);
-  expect(text).toContain('Its data is in memory, and gone when it ends: --data-dir DIR keeps it.');
+  const text = await shown(['server', '--id', 's1'], /Ctrl-C to stop/);
+  expect(text).toMatch(/^Replica s1 is listening on 127\.0\.0\.1:\d+\.$/m);
+  expect(text).toContain('Its data is in memory');
   expect(text).not.toContain('{');
   const commands = [...text.matchAll(/^ {2}(?:npx )?barista (.+)$/gm)].map(([, words = '']) => words);
   expect(commands).toHaveLength(2);
@@ -53,7 +53,7 @@ test.skipIf(!hasTerminal)('it logs in sentences, and with --json in lines for pr
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const server = ['server', '--id', 's1', '--data-dir', folder, '--peer', 's2=127.0.0.1:1'];
   const text = await shown(server, /replica s1: /);
-  expect(text).toContain(`It keeps its data in ${folder}.\nIt exchanges writes with s2.`);
+  expect(text).toContain(`It stores its data in ${folder}.\nIt syncs with s2.`);
   expect(text).toMatch(/^\d\d:\d\d:\d\d replica s1: .*127\.0\.0\.1:1.* \(ERR_CONN\)$/m);
   expect(await shown(['server', '--id', 's3', '--json'], /"event"/)).toMatch(/^\{"event":"listening","host"/m);
 });

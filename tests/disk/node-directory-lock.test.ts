@@ -64,7 +64,7 @@ describe('the lock of a directory', () => {
   test('is held by one at a time, and comes back when it is released', () => {
     for (let round = 1; round <= 3; round++) {
       const lock = lockDirectory(path);
-      expect(() => lockDirectory(path)).toThrow(locked(`${path} is locked: this process already uses it`));
+      expect(() => lockDirectory(path)).toThrow(locked(`${path} is locked by this process`));
       expect(() => lockDirectory(path)).toThrow(
         expect.objectContaining({ advice: expect.stringContaining('close it') }),
       );
@@ -76,7 +76,7 @@ describe('the lock of a directory', () => {
 
   test('names the process that holds it', async () => {
     const child = await holder();
-    expect(() => lockDirectory(path)).toThrow(locked(`${path} is locked: process ${child.pid} uses it`));
+    expect(() => lockDirectory(path)).toThrow(locked(`${path} is locked by process ${child.pid}`));
     child.kill('SIGSTOP');
     expect(() => lockDirectory(path)).toThrow(expect.objectContaining({ code: 'ERR_LOCKED' }));
   });
@@ -98,7 +98,7 @@ describe('the lock of a directory', () => {
 
   test.runIf(process.platform === 'linux')('is seen where an earlier version holds it, while that runs', async () => {
     const child = await earlierHolder();
-    expect(() => lockDirectory(path)).toThrow(locked(`${path} is locked: process ${child.pid} uses it`));
+    expect(() => lockDirectory(path)).toThrow(locked(`${path} is locked by process ${child.pid}`));
     child.kill('SIGKILL');
     await once(child, 'exit');
     lockDirectory(path).release();
@@ -139,7 +139,7 @@ describe('the lock of a directory', () => {
     });`;
     const worker = new Worker(source, { eval: true });
     await once(worker, 'message');
-    expect(() => lockDirectory(path)).toThrow(locked(`${path} is locked: this process already uses it`));
+    expect(() => lockDirectory(path)).toThrow(locked(`${path} is locked by this process`));
     await worker.terminate();
     lockDirectory(path).release();
   });
@@ -155,7 +155,7 @@ describe('the lock of a directory', () => {
       '--kill-child',
     ]);
     await once(child.stdout as NodeJS.EventEmitter, 'data');
-    expect(() => lockDirectory(path)).toThrow(locked(`${path} is locked: another container or thread uses it`));
+    expect(() => lockDirectory(path)).toThrow(locked(`${path} is locked by another container or thread`));
     const other = run(`try { lockDirectory(path); } catch (error) { console.log(error.code); }`, [
       'unshare',
       ...unshare,
@@ -185,7 +185,7 @@ describe('the lock of a directory', () => {
     expect(() => lockDirectory(join(path, 'absent'))).toThrow(
       expect.objectContaining({
         code: 'ERR_STORAGE',
-        message: `cannot lock ${join(path, 'absent')}: it is not there`,
+        message: `cannot lock ${join(path, 'absent')}: no such file or directory`,
       }),
     );
   });

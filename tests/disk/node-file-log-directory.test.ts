@@ -110,12 +110,12 @@ describe('a directory of files', () => {
     mkdirSync(join(path, 'folder'));
     writeFileSync(join(path, 'file'), '');
     const refusals: readonly (readonly [() => unknown, string])[] = [
-      [() => directory.open('folder'), `cannot open ${join(path, 'folder')}: it is a folder`],
-      [() => directory.read('absent'), `cannot read ${join(path, 'absent')}: it is not there`],
-      [() => directory.truncate('absent', 0), `cannot cut ${join(path, 'absent')}: it is not there`],
+      [() => directory.open('folder'), `cannot open ${join(path, 'folder')}: it is a directory`],
+      [() => directory.read('absent'), `cannot read ${join(path, 'absent')}: no such file or directory`],
+      [() => directory.truncate('absent', 0), `cannot truncate ${join(path, 'absent')}: no such file or directory`],
       [
         () => directory.open('file/x'),
-        `cannot open ${join(path, 'file/x')}: a part of the path is a file, not a folder`,
+        `cannot open ${join(path, 'file/x')}: a component of the path is not a directory`,
       ],
       [() => new FileLogDirectory(join(path, 'file/x')), `cannot make the directory ${join(path, 'file/x')}: `],
     ];

@@ -442,7 +442,7 @@ describe('damage', () => {
     bytes.set([0xff, 0xff, 0xff, 0xff], SEGMENT_HEADER_BYTES + 1);
     directory.store(name, bytes);
     expect(refusal(() => open(directory)).message).toBe(
-      'log-00000001, offset 28: no group of records begins here, or its header is damaged',
+      'log-00000001, offset 28: the group header is missing or corrupt',
     );
   });
 
@@ -452,9 +452,9 @@ describe('damage', () => {
       directory.remove(name);
       return refusal(() => open(directory, OPTIONS, firstSegment)).message;
     };
-    expect(lacks('log-00000001')).toBe('log-00000001, offset 0: this segment of the log is missing');
-    expect(lacks('log-00000002')).toBe('log-00000002, offset 0: this segment of the log is missing');
-    expect(lacks('log-00000001', 7)).toBe('log-00000007, offset 0: this segment of the log is missing');
+    expect(lacks('log-00000001')).toBe('log-00000001, offset 0: this log segment is missing');
+    expect(lacks('log-00000002')).toBe('log-00000002, offset 0: this log segment is missing');
+    expect(lacks('log-00000001', 7)).toBe('log-00000007, offset 0: this log segment is missing');
     const empty = new FaultyDirectory(1);
     expect(refusal(() => open(empty, OPTIONS, 2))).toMatchObject({ code: 'ERR_CORRUPT' });
   });
@@ -466,14 +466,14 @@ describe('damage', () => {
     for (const group of ['v', 'w', 'x', 'y', 'z']) flushed(log, group.repeat(90), `${group}2`.repeat(30), group);
     directory.store('log-00000002', other.contents('log-00000002'));
     expect(refusal(() => open(directory)).message).toBe(
-      'log-00000002, offset 20: this segment follows another than the one before it',
+      'log-00000002, offset 20: the previous segment does not match the checksum recorded in this one',
     );
     directory.store('log-00000002', directory.contents('log-00000001'));
     expect(refusal(() => open(directory)).message).toBe(
-      'log-00000002, offset 12: this is segment 1 under the name of another',
+      'log-00000002, offset 12: the header says segment 1, which does not match the file name',
     );
     directory.store('log-00000002', bytesOf('something else entirely, and long enough'));
-    expect(refusal(() => open(directory)).message).toBe('log-00000002, offset 0: this is no segment of a Barista log');
+    expect(refusal(() => open(directory)).message).toBe('log-00000002, offset 0: not a Barista log segment');
   });
 
   test('a segment that lost its last groups is refused', () => {
@@ -482,7 +482,7 @@ describe('damage', () => {
     const group = (bytes.length - SEGMENT_HEADER_BYTES) / 2;
     directory.store('log-00000001', bytes.slice(0, SEGMENT_HEADER_BYTES + group));
     expect(refusal(() => open(directory)).message).toBe(
-      `log-00000002, offset 16: the segment before this was ${bytes.length} bytes long when this began, and is now ${bytes.length - group}`,
+      `log-00000002, offset 16: the previous segment should be ${bytes.length} bytes long, but is ${bytes.length - group}`,
     );
   });
 

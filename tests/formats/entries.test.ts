@@ -131,7 +131,7 @@ test.each([
   ['key,value\n,b\n', 'ERR_INVALID_KEY line 2: the key is empty'],
   [
     `key,value\na,${'x'.repeat(2 ** 20 + 1)}\n`,
-    'ERR_INVALID_VALUE line 2: the value takes 1,048,577 bytes, and a value has at most 1,048,576',
+    'ERR_INVALID_VALUE line 2: the value is 1,048,577 bytes, and the limit is 1,048,576',
   ],
   ['id,name\n1,espresso\n', 'ERR_SYNTAX line 1: no header names the columns "key" and "value": "id,name"'],
   ['key,base64\na,/w=!\n', 'ERR_SYNTAX line 2: its base64 is invalid'],

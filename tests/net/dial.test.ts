@@ -71,7 +71,7 @@ test('a host that refuses at every address names the reasons', async () => {
   named('127.0.0.1', '127.0.0.2');
   await expect(connected(port)).rejects.toMatchObject({
     code: 'ERR_CONN',
-    message: `no connection to a-name:${port}: nobody listens at 127.0.0.1; nobody listens at 127.0.0.2`,
+    message: `cannot connect to a-name:${port}: connection refused at 127.0.0.1; connection refused at 127.0.0.2`,
   });
 });
 

@@ -59,7 +59,7 @@ describe('a connection that went silent', () => {
     expect(
       await errorOf((timeoutMs, done) => replica.read({ key: 'k', needs: null }, timeoutMs, done), 1_000),
     ).toMatchObject({ code: 'ERR_TIMEOUT' });
-    expect(await held).toMatchObject({ code: 'ERR_CONN', message: expect.stringContaining('nothing was heard') });
+    expect(await held).toMatchObject({ code: 'ERR_CONN', message: expect.stringContaining('no data received') });
     expect(await get(replica, 'k', 1_000)).toEqual({ kind: 'absent' });
     expect(link.connections).toBe(2);
   });

@@ -121,7 +121,7 @@ describe('a master', () => {
     const { master } = startMaster('--timeout', '100ms');
     say(master, 'joinServer bar', 'joinClient ana bar', 'pause bar', 'put ana k v');
     master.stdin.end();
-    expect((await master).stderr).toContain('server bar did not answer put');
+    expect((await master).stderr).toContain('server bar did not respond to put');
   });
 
   test('a replica that hangs without its doing delays the others no longer than a pull may take', async () => {

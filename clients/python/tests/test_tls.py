@@ -33,7 +33,7 @@ class TlsTest(unittest.TestCase):
     def test_plain_text_is_told_what_to_do(self) -> None:
         with connect(self.at, timeout=20.0) as session, self.assertRaises(BaristaError) as raised:
             session.get("k")
-        self.assertRegex(str(raised.exception), rf"{self.at} speaks TLS: name --tls-ca")
+        self.assertRegex(str(raised.exception), rf"{self.at} requires TLS: specify --tls-ca")
 
     def test_a_replica_without_tls_is_named(self) -> None:
         with connect(os.environ["BARISTA_A"], tls=self.alice, timeout=20.0) as session:

@@ -141,8 +141,8 @@ describe('a signed bundle', () => {
   });
 
   test.each([
-    ['of another authority of that name', () => new TestAuthority(CLUSTER).options('replica', 'a'), 'comes from'],
-    ['of another cluster', () => authority.options('replica', 'a', undefined, 'shop'), 'is of cluster shop'],
+    ['of another authority of that name', () => new TestAuthority(CLUSTER).options('replica', 'a'), 'was issued by'],
+    ['of another cluster', () => authority.options('replica', 'a', undefined, 'shop'), 'is for cluster shop'],
   ])('is refused with a certificate %s', async (_, options, message) => {
     await exported(options());
     await refused(message);
@@ -155,8 +155,8 @@ describe('a signed bundle', () => {
     await exported(brief);
     expect((await imported()).offers).toHaveLength(1);
     vi.setSystemTime(Date.now() + 2 * DAY_MS);
-    await refused('ended on');
-    expect(() => loadSigner(brief, Date.now())).toThrow('nobody takes a signature of replica a');
+    await refused('expired on');
+    expect(() => loadSigner(brief, Date.now())).toThrow('cannot sign as replica a');
     expect(() => loadSigner(authority.options('replica', 'a'), Date.now() - 3 * DAY_MS)).toThrow('is not valid before');
   });
 
@@ -167,12 +167,12 @@ describe('a signed bundle', () => {
     await exported({ cert: chain, key: keyText(own) });
     expect((await imported()).outcome.signer).toEqual({ kind: 'user', name: 'ann' });
     await exported({ cert: `${own.certificate}`, key: keyText(own) });
-    await refused('comes from "O=test, CN=ship authority"');
+    await refused('was issued by "O=test, CN=ship authority"');
     // A user is no authority.
     const user = authority.issue('user', 'eve');
     const forged = issue(CLUSTER, { kind: 'replica', name: 'a' }, Date.now() + DAY_MS, user);
     await exported({ cert: `${forged.certificate}${user.certificate}`, key: keyText(forged) });
-    await refused('comes from');
+    await refused('was issued by');
   });
 
   test('cannot be exchanged between the check and the import', async () => {

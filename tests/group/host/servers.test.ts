@@ -36,9 +36,9 @@ test('a group is founded once, agrees, outlives its leader, and replaces a membe
   expect(await barista('tree', 'set', '/config', 'blue', '--if-version', '7')).toContain('has another version, 1');
 
   // A member is removed only if the one that takes its place can be reached, and nobody waits for a group that is not there.
-  expect(await barista('group', 'replace', 'a', '--by', '127.0.0.1:1')).toContain('no connection to 127.0.0.1:1');
+  expect(await barista('group', 'replace', 'a', '--by', '127.0.0.1:1')).toContain('cannot connect to 127.0.0.1:1');
   expect((await status()).members).toHaveLength(3);
-  expect(await barista('group', 'remove', 'a', '--at', '127.0.0.1:1')).toContain('no connection to 127.0.0.1:1');
+  expect(await barista('group', 'remove', 'a', '--at', '127.0.0.1:1')).toContain('cannot connect to 127.0.0.1:1');
 
   const { leader } = await status();
   servers.kill(leader);

@@ -83,7 +83,7 @@ test('others are refused, and hear what to do', async () => {
     hint: 'Connect as that user: user=ann.',
   });
   await expect(run(first, 'user-ben', 'ben', 'select 1')).rejects.toMatchObject({
-    message: 'user ben has no rights here',
+    message: 'user ben has no permissions',
     hint: expect.stringContaining('barista user add ben --read'),
   });
 });

@@ -55,13 +55,13 @@ describe('why an operation does not apply', () => {
   });
 
   test.each<readonly [KvOperation, string, string | null]>([
-    [{ kind: 'increment', by: 1 }, 'espresso', '"espresso" is no whole number within 2^53 - 1'],
-    [{ kind: 'increment', by: 2 }, '9007199254740990', 'with 2 more, 9007199254740990 would be beyond 2^53 - 1'],
+    [{ kind: 'increment', by: 1 }, 'espresso', '"espresso" is not a safe integer'],
+    [{ kind: 'increment', by: 2 }, '9007199254740990', 'adding 2 to 9007199254740990 would exceed 2^53 - 1'],
     [{ kind: 'increment', by: -2 }, '9007199254740990', null],
-    [{ kind: 'append', bytes: bytes('x') }, 'x'.repeat(2 ** 20), 'the value would be longer than 1 MiB'],
-    [{ kind: 'setAdd', member: 'x' }, '[1]', '"[1]" is no set, a JSON array of texts'],
-    [merge('highest@1', 'seven'), '7', 'the value is no number, which highest@1 takes'],
-    [merge('add-to-list@1', '7'), '{"a":1}', '"{\\"a\\":1}" is no JSON array, which add-to-list@1 takes'],
+    [{ kind: 'append', bytes: bytes('x') }, 'x'.repeat(2 ** 20), 'the value would exceed 1 MiB'],
+    [{ kind: 'setAdd', member: 'x' }, '[1]', '"[1]" is not a set (a JSON array of strings)'],
+    [merge('highest@1', 'seven'), '7', 'the value is not the number that highest@1 requires'],
+    [merge('add-to-list@1', '7'), '{"a":1}', '"{\\"a\\":1}" is not the JSON array that add-to-list@1 requires'],
     [merge('highest@1', '7'), '9', null],
   ])('%o, %s: %s', (operation, text, why) => {
     expect(misfitOf(operation, bytes(text))).toBe(why);

@@ -220,7 +220,7 @@ describe('what stands on disk', () => {
           try {
             read();
           } catch (thrown) {
-            const message = expect.stringMatching(/^what is stored under "k" cannot be read: /);
+            const message = expect.stringMatching(/^the entry of key "k" cannot be read: /);
             expect(thrown).toMatchObject({ code: 'ERR_CORRUPT', message, cause: expect.any(RangeError) });
           }
         }

@@ -147,7 +147,7 @@ describe('a data directory', () => {
   ] as const)('is refused to a replica with %j', async (change, code, what) => {
     await visit();
     for (const takeNew of [false, true]) {
-      expect(() => open(path, change, 9, takeNew)).toThrow(refusal(code, `${path} holds a replica with ${what}`));
+      expect(() => open(path, change, 9, takeNew)).toThrow(refusal(code, `${path} belongs to a replica with ${what}`));
     }
   });
 
@@ -162,7 +162,7 @@ describe('a data directory', () => {
     const data = open(path, {}, 7);
     data.renew(12);
     expect([data.incarnation, data.founded]).toEqual([12, 7]);
-    expect(() => data.renew(12)).toThrow('12 does not follow 12');
+    expect(() => data.renew(12)).toThrow('12 is not greater than 12');
     await close(data);
     const again = open();
     expect([again.incarnation, again.founded]).toEqual([12, 7]);
@@ -174,7 +174,7 @@ describe('a data directory', () => {
     async (text) => {
       await visit();
       writeFileSync(join(path, 'replica.json'), text);
-      const message = `${join(path, 'replica.json')} is not what was written there`;
+      const message = `${join(path, 'replica.json')} is corrupt`;
       expect(() => open()).toThrow(refusal('ERR_CORRUPT', message));
     },
   );
@@ -202,7 +202,7 @@ describe('a data directory', () => {
   test('of another version says which', async () => {
     await visit();
     editIdentity((stored) => ({ ...stored, format: 1 }));
-    expect(() => open()).toThrow(refusal('ERR_CORRUPT', /replica\.json is of format 1, this version reads 3$/));
+    expect(() => open()).toThrow(refusal('ERR_CORRUPT', /replica\.json has format 1, but this version reads 3$/));
   });
 
   test('names the file and the place of damage in its log', async () => {
@@ -264,7 +264,7 @@ describe('a copy of a data directory', () => {
     const at = join(folder, 'copy');
     expect(await visit(at, { id: 'b' }, 20, true)).toBe(20);
     expect(await visit(at, { id: 'b' })).toBe(20);
-    expect(() => open(at)).toThrow(refusal('ERR_IDENTITY', /holds a replica with id b, not a$/));
+    expect(() => open(at)).toThrow(refusal('ERR_IDENTITY', /belongs to a replica with id b, not a$/));
   });
 
   test('that was made while the original was in use is not locked by it', async () => {
@@ -272,7 +272,7 @@ describe('a copy of a data directory', () => {
     shell(`cp -r . ${copy}`);
     const at = join(folder, 'copy');
     expect(() => open(at)).toThrow(copied(at));
-    expect(() => open()).toThrow(refusal('ERR_LOCKED', /this process already uses it$/));
+    expect(() => open()).toThrow(refusal('ERR_LOCKED', /locked by this process$/));
     await close(data);
   });
 

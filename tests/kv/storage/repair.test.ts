@@ -195,7 +195,7 @@ describe('a damaged log', () => {
     const flushed = await fill(seededRandom(2), 60);
     const [, lost = '', ...later] = segments();
     rmSync(join(path, 'log', lost));
-    expect(openingFails().message).toBe(`${join(path, 'log', lost)}, offset 0: this segment of the log is missing`);
+    expect(openingFails().message).toBe(`${join(path, 'log', lost)}, offset 0: this log segment is missing`);
     const report = repair(true);
     expect(report.repaired?.aside.map((file) => file.split('/').at(-1))).toEqual(later);
     const kept = flushed.filter(({ segment }) => segment < lost);
@@ -229,9 +229,9 @@ describe('a damaged log', () => {
       await promised<void>((done) => log.flush(done));
     }
     await promised<void>((done) => log.close(() => done({ ok: true, value: undefined })));
-    expect(openingFails().message).toMatch(new RegExp(`^${path}: a record of the log cannot be read: `));
+    expect(openingFails().message).toMatch(new RegExp(`^${path}: a log record cannot be read: `));
     const { damage, segments: seen } = repair(false).log;
-    expect(damage?.what).toMatch(new RegExp(`^${segments().at(-1)}, offset ${sound}: a record of the log`));
+    expect(damage?.what).toMatch(new RegExp(`^${segments().at(-1)}, offset ${sound}: a log record`));
     expect(seen.at(-1)?.soundBytes).toBe(sound);
     repair(true);
     expect((await found()).state).toBe(flushed.at(-1)?.state);
@@ -265,9 +265,9 @@ describe('a damaged table', () => {
     const logs = segments();
     expect(logs[0]).not.toBe('log-00000001');
     writeFileSync(table(), Buffer.alloc(16_384, 7));
-    expect(openingFails().message).toBe(`${table()}, offset 0: this is no meta page of LMDB`);
+    expect(openingFails().message).toBe(`${table()}, offset 0: not an LMDB meta page`);
     const report = repairData(path, false);
-    expect(report.table).toEqual({ kind: 'damaged', what: 'data.mdb, offset 0: this is no meta page of LMDB' });
+    expect(report.table).toEqual({ kind: 'damaged', what: 'data.mdb, offset 0: not an LMDB meta page' });
     expect(report.log.segments.every(({ soundBytes }) => soundBytes === 0)).toBe(true);
     const aside = repairData(path, true).repaired?.aside ?? [];
     expect(aside.map((file) => file.split('/').at(-1))).toEqual([...logs, 'table']);
@@ -285,9 +285,7 @@ describe('a damaged table', () => {
     await fill(seededRandom(10), 60, CHECKPOINT_BYTES);
     rmSync(join(path, 'table'), { recursive: true });
     const before = contents();
-    expect(repairData(path, false).log.damage?.what).toMatch(
-      /^log-00000001, offset 0: this segment of the log is missing$/,
-    );
+    expect(repairData(path, false).log.damage?.what).toMatch(/^log-00000001, offset 0: this log segment is missing$/);
     expect(contents()).toEqual(before);
     repairData(path, true);
     expect((await found()).state).toBe(EMPTY);
@@ -342,14 +340,14 @@ describe('a damaged table', () => {
     async (name) => {
       await fill(seededRandom(15), 60, CHECKPOINT_BYTES);
       flipText(`${name}\0`);
-      await expectDamaged(`${table()}: of 3 databases only 2 are known by their names`);
+      await expectDamaged(`${table()}: only 2 of 3 databases have known names`);
     },
   );
 
   test('that lost what it says of the whole is left as it is', async () => {
     await fill(seededRandom(16), 60, CHECKPOINT_BYTES);
     flipText('meta', (page) => !page.includes('meta\0'));
-    await expectDamaged('the checkpoint has only its keys');
+    await expectDamaged('the checkpoint has keys but no metadata');
   });
 
   test('that lost the beginning of its tree is left as it is', async () => {
@@ -357,7 +355,7 @@ describe('a damaged table', () => {
     const bytes = readFileSync(table());
     for (const meta of [0, PAGE_BYTES]) bytes.writeBigUInt64LE(2n ** 64n - 1n, meta + MAIN_ROOT);
     writeFileSync(table(), bytes);
-    await expectDamaged('data.mdb, offset 0: a tree has entries, and begins nowhere');
+    await expectDamaged('data.mdb, offset 0: a tree has entries but no root page');
   });
 
   test('is told from one that a crash kept from being made', async () => {
@@ -443,7 +441,7 @@ describe('what cannot be repaired', () => {
 
   test('is no data directory, and is left as it is', () => {
     for (const at of [folder, join(folder, 'absent')]) {
-      const message = `${at} is no data directory of a replica: it has no replica.json`;
+      const message = `${at} is not a data directory: it has no replica.json`;
       expect(() => repairData(at, true)).toThrow(expect.objectContaining({ code: 'ERR_STORAGE', message }));
     }
     expect(readdirSync(folder)).toEqual([]);

@@ -133,7 +133,7 @@ describe.skipIf(!hasOpenssl)('with certificates of OpenSSL', () => {
       [`status ${asAnn} issuing.crt`, 'ERR_TLS'],
       ['status --tls-cert leaf.crt --tls-key issuing/user-ann.key --tls-ca other.crt', 'ERR_TLS'],
     ]) {
-      expect((await barista(words)).error).toMatch(new RegExp(`${code}.*intermediate authority`));
+      expect((await barista(words)).error).toMatch(new RegExp(`${code}.*intermediate CA`));
     }
   });
 });

@@ -75,11 +75,11 @@ describe('a server with certificates', () => {
     for (let again = 0; again < 3; again++) {
       expect(await readError(connectTo(address))).toMatchObject({
         code: 'ERR_TLS',
-        message: expect.stringContaining(`127.0.0.1:${address.port} speaks TLS: name --tls-ca`),
+        message: expect.stringContaining(`127.0.0.1:${address.port} requires TLS: specify --tls-ca`),
       });
     }
     expect(principals).toEqual([]);
-    expect(logged).toEqual([expect.stringContaining('speaks TLS')]);
+    expect(logged).toEqual([expect.stringContaining('requires TLS')]);
   });
 
   test('takes no TLS older than 1.3', async () => {
@@ -92,7 +92,7 @@ describe('a server with certificates', () => {
     });
     const [error] = await once(socket, 'error');
     expect(error.message).toMatch(/protocol version/i);
-    await vi.waitFor(() => expect(logged).toEqual([expect.stringContaining('older TLS than 1.3')]));
+    await vi.waitFor(() => expect(logged).toEqual([expect.stringContaining('does not support TLS 1.3')]));
   });
 
   test('ends a handshake that stalls', async () => {
@@ -113,7 +113,7 @@ describe('a server with certificates', () => {
     [
       'that has ended',
       () => authority.options('user', 'alice', Date.now() - 60_000),
-      /certificate of user alice ended on .+ UTC, and the clock of replica 1 says .+ UTC/,
+      /certificate of user alice expired on .+ UTC, and the clock of replica 1 says .+ UTC/,
     ],
     [
       'of nobody in particular',
@@ -138,9 +138,7 @@ describe('a server with certificates', () => {
     vi.useFakeTimers({ toFake: ['Date'], now: Date.now() - 3 * DAY_MS });
     expect(await readError(replica)).toMatchObject({
       code: 'ERR_TLS',
-      message: expect.stringMatching(
-        /not valid before .+ UTC, and the clock of .+ says .+ UTC. Set that clock, which is probably behind/,
-      ),
+      message: expect.stringMatching(/not valid before .+ UTC, and the clock of .+ says .+ UTC. Correct that clock/),
     });
   });
 
@@ -154,9 +152,7 @@ describe('a server with certificates', () => {
     const whole = readFileSync(cert);
     writeFileSync(cert, whole.subarray(0, 200));
     await read();
-    expect(logged).toEqual([
-      expect.stringMatching(/those from before stay in use: .+1.crt holds a part of PEM, which is cut off/),
-    ]);
+    expect(logged).toEqual([expect.stringMatching(/the previous ones stay in use: .+1.crt contains truncated PEM/)]);
     const next = new TestAuthority('shop', 'next authority');
     next.write(folder, 'replica', '1');
     await read(next.ca);
@@ -170,33 +166,25 @@ describe('a client', () => {
     [
       'of another authority',
       () => new TestAuthority('shop', 'another').options('replica', '1'),
-      /certificate of replica 1 comes from "O=shop, CN=another", and user alice trusts "O=shop, CN=shop authority"/,
+      /certificate of replica 1 was issued by "O=shop, CN=another", but user alice trusts "O=shop, CN=shop authority"/,
     ],
     [
       'that has ended',
       () => authority.options('replica', '1', Date.now() - 60_000),
-      /certificate of replica 1 ended on .+ UTC, and the clock of user alice says/,
+      /certificate of replica 1 expired on .+ UTC, and the clock of user alice says/,
     ],
-    [
-      'of a user',
-      () => authority.options('user', 'ben'),
-      /shows the certificate of user ben, where that of a replica is due/,
-    ],
+    ['of a user', () => authority.options('user', 'ben'), /certificate of user ben, not that of a replica/],
     [
       'of another cluster',
       () => authority.options('replica', '1', undefined, 'bar'),
-      /certificate of replica 1 is of cluster bar, and that of user alice of shop/,
+      /certificate of replica 1 is for cluster bar, but that of user alice is for shop/,
     ],
-    [
-      'of another replica',
-      () => authority.options('replica', '3'),
-      /has the certificate of replica 3, not of replica 1/,
-    ],
+    ['of another replica', () => authority.options('replica', '3'), /certificate of replica 3, not of replica 1/],
   ])('refuses a server with a certificate %s', async (_, options, message) => {
     const { address, principals } = await secureServer(options());
     const error = await readError(connectTo(address, { secure: secureDialer(alice), expects: '1' }));
     expect(error).toMatchObject({ code: 'ERR_TLS', message: expect.stringMatching(message) });
-    expect(error.message).toContain(`no connection to 127.0.0.1:${address.port}`);
+    expect(error.message).toContain(`cannot connect to 127.0.0.1:${address.port}`);
     expect(principals).toEqual([]);
   });
 
@@ -205,11 +193,11 @@ describe('a client', () => {
     await get(connectTo(address, { secure: secureDialer(alice), expects: '1~2' }), 'k');
   });
 
-  test('hears at once that a server does not speak TLS', async () => {
+  test('hears at once that a server does not use TLS', async () => {
     const { address } = await startServer();
     expect(await readError(connectTo(address, { secure: secureDialer(alice) }))).toMatchObject({
       code: 'ERR_TLS',
-      message: `127.0.0.1:${address.port} does not speak TLS`,
+      message: `127.0.0.1:${address.port} does not use TLS`,
     });
   });
 
@@ -219,7 +207,7 @@ describe('a client', () => {
     const { port } = old.address() as AddressInfo;
     const error = await readError(connectTo({ host: '127.0.0.1', port }, { secure: secureDialer(alice) }));
     old.close();
-    expect(error).toMatchObject({ code: 'ERR_TLS', message: `127.0.0.1:${port} speaks an older TLS than 1.3` });
+    expect(error).toMatchObject({ code: 'ERR_TLS', message: `127.0.0.1:${port} does not support TLS 1.3` });
   });
 
   test('gives up a server that does not go on with the handshake', async () => {

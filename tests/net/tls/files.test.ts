@@ -67,31 +67,31 @@ describe('certificates are read', () => {
 describe('a wrong file is named, with what it holds:', () => {
   const other = authority.issue('replica', '2');
   test.each([
-    ['a key in place of a certificate', { cert: key, key, ca }, /cert holds a private key, where a certificate is due/],
-    ['no key', { cert, ca }, /cert holds a certificate and no private key/],
+    ['a key in place of a certificate', { cert: key, key, ca }, /cert contains a private key; expected a certificate/],
+    ['no key', { cert, ca }, /cert contains a certificate but no private key/],
     [
       'a certificate in place of the key',
       { cert, key: cert, ca },
-      /key holds a certificate, where a private key is due/,
+      /key contains a certificate; expected a private key/,
     ],
     [
       'the key of another',
       { cert, key: keyText(other), ca },
-      /key in .+key does not belong to the certificate of replica 1 in .+cert/,
+      /key in .+key does not match the certificate of replica 1 in .+cert/,
     ],
     [
       'no authority',
       { cert, key, ca: cert },
-      /ca holds the certificate of replica 1, which is no authority; "O=shop, CN=shop authority" issued it/,
+      /ca contains the certificate of replica 1, which is not a CA; .+ "O=shop, CN=shop authority"/,
     ],
-    ['nothing', { cert: '', key, ca }, /cert holds nothing/],
-    ['a part', { cert: cert.slice(0, 200), key, ca }, /cert holds a part of PEM, which is cut off/],
+    ['nothing', { cert: '', key, ca }, /cert contains nothing/],
+    ['a part', { cert: cert.slice(0, 200), key, ca }, /cert contains truncated PEM/],
     [
       'damage',
       { cert: cert.replace(/\n.{20}/, `\n${'A'.repeat(20)}`), key, ca },
-      /cert holds a certificate that cannot be read/,
+      /cert contains an unreadable certificate/,
     ],
-    ['another text', { cert: 'hello', key, ca }, /cert holds no PEM/],
+    ['another text', { cert: 'hello', key, ca }, /cert contains no PEM/],
     [
       'another binary',
       { cert: Buffer.from([0x30, 0x82, 1, 2, 3]), key, ca },
@@ -109,11 +109,9 @@ describe('a wrong file is named, with what it holds:', () => {
   });
 
   test('one that is not there, and options of a wrong type', () => {
-    expect(() => loadCredentials({ ca: '/no/ca.crt' })).toThrow('cannot read /no/ca.crt: it is not there');
-    expect(() => loadCredentials({ ca: 7 as never })).toThrow(
-      'ca is the path of a file, or PEM as text, and not number',
-    );
-    expect(() => loadCredentials({ cert, key })).toThrow('that of their authority');
+    expect(() => loadCredentials({ ca: '/no/ca.crt' })).toThrow('cannot read /no/ca.crt: no such file or directory');
+    expect(() => loadCredentials({ ca: 7 as never })).toThrow('ca must be a file path or a PEM string, not number');
+    expect(() => loadCredentials({ cert, key })).toThrow('no CA certificate');
   });
 });
 
@@ -153,8 +151,8 @@ describe('a folder of certificates', () => {
     initFolder(folder, 'shop', [{ kind: 'replica', name: '1' }], 30);
     const content = () => readdirSync(folder).map((name) => readFileSync(join(folder, name), 'latin1'));
     const before = content();
-    expect(() => initFolder(folder, 'shop', [{ kind: 'replica', name: '2' }], 30)).toThrow('has an authority already');
-    expect(() => addToFolder(folder, { kind: 'replica', name: '1' }, 30)).toThrow('is there already');
+    expect(() => initFolder(folder, 'shop', [{ kind: 'replica', name: '2' }], 30)).toThrow('already contains a CA');
+    expect(() => addToFolder(folder, { kind: 'replica', name: '1' }, 30)).toThrow('already exists');
     expect(content()).toEqual(before);
   });
 

@@ -37,18 +37,18 @@ test('a replica without certificates gets nothing, and both sides say why', asyn
   const a = await replica('a');
   const plain = await openReplica({ id: 'p', cluster: 'shop', listen: 0, peers: [a.at], antiEntropyMs: 50 });
   opened.push(plain);
-  await vi.waitFor(() => expect(a.logged).toContainEqual(expect.stringContaining('speaks TLS')), 20_000);
+  await vi.waitFor(() => expect(a.logged).toContainEqual(expect.stringContaining('requires TLS')), 20_000);
   expect((await plain.status()).unmet).toEqual([a.at]);
 });
 
 test('a replica does not start with the certificate of another, of another cluster, or of a user', async () => {
   await expect(openReplica({ id: 'a', tls: authority.options('replica', 'a') })).rejects.toThrow(
-    'replica a is to be of cluster default, and its certificate is of cluster shop',
+    'replica a is configured for cluster default, but its certificate is for cluster shop',
   );
   await expect(replica('b', authority.options('replica', 'a'))).rejects.toThrow(
     'was given the certificate of replica a',
   );
   await expect(replica('b', alice)).rejects.toThrow('replica b was given the certificate of user alice');
-  await expect(replica('b', { ca: authority.ca })).rejects.toThrow('replica b needs a certificate');
+  await expect(replica('b', { ca: authority.ca })).rejects.toThrow('replica b needs its own certificate');
   await expect(replica('b', { ca: authority.ca, crt: 'x' } as never)).rejects.toThrow('did you mean "cert"?');
 });

@@ -19,7 +19,7 @@ describe('a user', () => {
     const shop = new Shop();
     const hub = await shop.open('hub');
     const ann = shop.connect(hub, ['user', 'ann']);
-    await expect(write(ann, 'menu/tea')).rejects.toMatchObject({ ...DENIED, message: 'user ann has no rights here' });
+    await expect(write(ann, 'menu/tea')).rejects.toMatchObject({ ...DENIED, message: 'user ann has no permissions' });
     await shop.grant(hub, 'user', 'ann', { grants: { read: ['menu/', 'order/1'], write: ['menu/'] } });
     await write(ann, 'menu/tea', put('green'));
     expect(await read(ann, 'menu/tea')).toBe('green');
@@ -31,7 +31,7 @@ describe('a user', () => {
       [scan(ann, 'menu/', 'menu1'), 'read', 'all keys from "menu/" before "menu1"'],
       [promised((done) => ann.readMany({ keys: ['menu/tea', 'plan'], needs: null }, 5_000, done)), 'read', '"plan"'],
     ]) {
-      const message = `user ann may not ${role} ${where}: that needs the role ${role} there`;
+      const message = `user ann may not ${role} ${where}: that requires the ${role} role`;
       await expect(call).rejects.toMatchObject({ ...DENIED, message });
     }
     expect((await scan(ann, 'menu/', endOfPrefix('menu/'))).entries).toHaveLength(1);

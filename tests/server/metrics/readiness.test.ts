@@ -21,17 +21,17 @@ test.each([
   ['no peer can be reached', { peers: [{ ...NEVER, isTried: true, error: 'ERR_CONN' }] }, {}, null],
   ['one of its peers has answered', { peers: [PEER, { ...NEVER, peer: 'other' }] }, {}, null],
   ['it lacks a little', { peers: [{ ...PEER, left: 10_000 }] }, {}, null],
-  ['it has asked nobody yet', { peers: [NEVER] }, {}, 'it has just started, and asks hub what it missed'],
+  ['it has asked nobody yet', { peers: [NEVER] }, {}, 'it has just started, and has not synced with hub yet'],
   [
     'it lacks much',
     { peers: [PEER, { ...PEER, peer: 'far', left: 10_001 }] },
     {},
-    'it fetches what it missed: about 10001 more writes of replica far',
+    'it is catching up: about 10001 writes left from replica far',
   ],
-  ['it rejoins', { isBehind: true }, {}, 'it fetches what it missed'],
-  ['writes fail', { refusal: 'the disk is full' }, {}, 'it takes no writes: the disk is full'],
+  ['it rejoins', { isBehind: true }, {}, 'it is catching up'],
+  ['writes fail', { refusal: 'the disk is full' }, {}, 'it rejects writes: the disk is full'],
   ['the disk is nearly full', {}, { free: 5.5 * 2 ** 20 }, 'its disk is full: 5 MiB are free, and it needs 32'],
-  ['the disk is read-only', {}, { refusal: 'EROFS' }, 'its data directory cannot be written: EROFS'],
+  ['the disk is read-only', {}, { refusal: 'EROFS' }, 'its data directory is not writable: EROFS'],
 ])('%s', (_, replica, disk, why) => {
   expect(unreadiness({ ...REPLICA, ...replica }, disk === null ? null : { ...DISK, ...disk })).toBe(why);
 });

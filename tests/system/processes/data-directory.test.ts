@@ -127,7 +127,7 @@ describe('a damaged data directory', () => {
     for (const name of readdirSync(join(data, 'log'))) rmSync(join(data, 'log', name));
     writeFileSync(join(data, 'log', 'log-00000002'), '');
     const { said } = await start('a', 'data');
-    expect(said.message).toBe(`${table}, offset 0: the file ends here`);
+    expect(said.message).toBe(`${table}, offset 0: unexpected end of file`);
     expect((await barista('repair', data)).error).toMatch(/^barista: damaged: no data is usable/);
     expect((await barista('repair', data, '--apply')).error).toMatch(/^barista: repaired: the replica starts empty/);
     const again = await start('a', 'data');

@@ -6,7 +6,7 @@ import type { VersionVector } from '../src/kv/core/version-vector.js';
 import type { Write } from '../src/kv/core/write.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
 import type { Plan } from '../src/lab/sim/plan.js';
-import type { Judge } from '../src/lab/sim/verdict.js';
+import type { PlanChecker } from '../src/lab/sim/verdict.js';
 import type { TlsOptions } from '../src/net/tls/options.js';
 import type { ScriptedGroup } from './scripted-group.js';
 import type { Simulation } from './simulation.js';
@@ -121,5 +121,5 @@ export interface ClusterOptions {
   /** The directory with the replicas' certificates; absent or null for no TLS. */
   readonly tls?: TlsOptions | null;
   /** Returns the checker of a simulation. Without it, simulations have no SQL databases. */
-  readonly judgeFor?: (plan: Plan) => Promise<Judge>;
+  readonly judgeFor?: (plan: Plan) => Promise<PlanChecker>;
 }

@@ -13,7 +13,7 @@ import { Recorder } from '../src/lab/sim/recorder.js';
 import { type SimReplicaSpec, startReplica } from '../src/lab/sim/replica.js';
 import { REPLICA_CALLS, type ReplicaNetwork } from '../src/lab/sim/replica-calls.js';
 import { Scheduler } from '../src/lab/sim/scheduler.js';
-import { judge } from '../src/lab/sim/verdict.js';
+import { checkPlan } from '../src/lab/sim/verdict.js';
 import type { ClusterOptions } from './cluster.js';
 import { Simulation } from './simulation.js';
 import type { ReplicaHandle, World } from './world.js';
@@ -51,7 +51,7 @@ export class SimulatedWorld implements World {
     this.#spec = spec;
     const { procedures = new DeterminismChecker() } = spec;
     this.simulation = new Simulation(async (plan) => {
-      const judgeThis = (await judgeFor?.(plan)) ?? judge;
+      const judgeThis = (await judgeFor?.(plan)) ?? checkPlan;
       return judgeThis(plan, { checksum, procedures });
     });
     const recorder = new Recorder(this.#scheduler, () => undefined);

@@ -5,7 +5,7 @@ import type { MergeSamples } from '../../lab/sim/merging.js';
 import type { Plan } from '../../lab/sim/plan.js';
 import { writeSettings } from '../../lab/sim/script.js';
 import { shrink } from '../../lab/sim/shrink.js';
-import type { Judge, Verdict, Violation } from '../../lab/sim/verdict.js';
+import type { PlanChecker, Verdict, Violation } from '../../lab/sim/verdict.js';
 import { HistoryFile } from './history-file.js';
 import type { Merging } from './sim-merging.js';
 import type { ShrinkLimits, SimWorld } from './sim-request.js';
@@ -53,7 +53,7 @@ export type SimMessage =
 export interface SimTools {
   readonly merging: Merging;
   readonly makePlan: (seed: number, world: GenerateOptions, samples: readonly MergeSamples[]) => Plan;
-  readonly judge: Judge;
+  readonly judge: PlanChecker;
   readonly now: () => number;
   readonly tell: (note: SimNote) => void;
 }

@@ -1,17 +1,17 @@
 import { quoted } from './describe.js';
 import { effective, foldTogether, mayShow, readsOf } from './fold.js';
-import { covers, type Place } from './operation.js';
+import { covers, type StampedWrite } from './operation.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
 import { describeState, type State } from './state.js';
 
 /**
- * Keys whose merges read each other, so that the value of each depends on the writes of all. `places` holds all writes
+ * Keys whose merges read each other, so that the value of each depends on the writes of all. `stampedWrites` holds all writes
  * on these keys, in total order.
  */
 export interface KeyGroup {
   readonly keys: ReadonlySet<string>;
-  readonly places: readonly Place[];
+  readonly stampedWrites: readonly StampedWrite[];
 }
 
 /**
@@ -20,40 +20,40 @@ export interface KeyGroup {
  */
 export function groupsOf(
   recording: Recording,
-  placesOf: (key: string) => readonly Place[] | null,
+  placesOf: (key: string) => readonly StampedWrite[] | null,
 ): readonly KeyGroup[] {
   const groups = new Map<string, Set<string>>();
-  for (const [key, { places }] of recording.keys) {
-    for (const other of places.flatMap(readsOf)) {
+  for (const [key, { stampedWrites }] of recording.keys) {
+    for (const other of stampedWrites.flatMap(readsOf)) {
       const [one, two] = [groups.get(key) ?? new Set([key]), groups.get(other) ?? new Set([other])];
       for (const joined of two) one.add(joined);
       for (const joined of one) groups.set(joined, one);
     }
   }
   return [...new Set(groups.values())].flatMap((keys) => {
-    const places = [...keys].map(placesOf);
-    const known = places.filter((own) => own !== null);
-    return known.length < places.length ? [] : [{ keys, places: known.flat().sort(recording.order) }];
+    const stampedWrites = [...keys].map(placesOf);
+    const known = stampedWrites.filter((own) => own !== null);
+    return known.length < stampedWrites.length ? [] : [{ keys, stampedWrites: known.flat().sort(recording.order) }];
   });
 }
 
 /** Checks that a state shows, for each key of a group, the result of applying in order all writes that it holds. */
 export function checkTogether(
-  { keys, places }: KeyGroup,
+  { keys, stampedWrites }: KeyGroup,
   { header, merges }: Recording,
   state: State,
   values: ReadonlyMap<string, string | null>,
   findings: Findings,
 ): void {
   const log = new Set(state.log);
-  const held = places.filter((place) => covers(state.seen, place) || log.has(place));
-  const taken = new Set<Place>();
+  const held = stampedWrites.filter((stamped) => covers(state.seen, stamped) || log.has(stamped));
+  const taken = new Set<StampedWrite>();
   for (const key of keys) {
-    const own = held.filter((place) => place.key === key);
-    for (const place of effective(own, header.retryWindow)) taken.add(place);
+    const own = held.filter((stamped) => stamped.key === key);
+    for (const stamped of effective(own, header.retryWindow)) taken.add(stamped);
   }
   const folds = foldTogether(
-    held.filter((place) => taken.has(place)),
+    held.filter((stamped) => taken.has(stamped)),
     merges,
   );
   for (const [key, folded] of folds) {

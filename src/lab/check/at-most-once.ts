@@ -1,6 +1,6 @@
-import { describePlace, describeRead } from './describe.js';
+import { describeRead, describeWrite } from './describe.js';
 import type { Operation } from './operation.js';
-import { type Claims, covers, namePlace, type Place } from './operation.js';
+import { type Claims, covers, nameStamp, type StampedWrite } from './operation.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
 import { describeState } from './state.js';
@@ -11,32 +11,32 @@ import { describeState } from './state.js';
  */
 export function checkAtMostOnce({ states, clients, keys, header, order }: Recording, findings: Findings): void {
   /**
-   * True if a later operation of the client on the key is ordered before `place`, so that the operation took no effect
+   * True if a later operation of the client on the key is ordered before `stamped`, so that the operation took no effect
    * there.
    */
-  const isOvertaken = ({ client, clientTime, key }: Operation, place: Place): boolean =>
+  const isOvertaken = ({ client, clientTime, key }: Operation, place: StampedWrite): boolean =>
     keys
       .get(key)
       ?.operations.some(
         (later) =>
           later.client === client &&
           later.clientTime > clientTime &&
-          later.places.some((stamped) => order(stamped, place) < 0),
+          later.stampedWrites.some((stamped) => order(stamped, place) < 0),
       ) === true;
-  const check = (place: Place, seen: Claims, describe: () => string): void => {
-    const { operation } = place;
-    if (operation === null || operation.places.length < 2) return;
+  const check = (stamped: StampedWrite, seen: Claims, describe: () => string): void => {
+    const { operation } = stamped;
+    if (operation === null || operation.stampedWrites.length < 2) return;
     findings.looked('at-most-once');
-    const first = operation.places.find(
-      (other) => other.time < place.time && place.time - other.time < header.retryWindow && covers(seen, other),
+    const first = operation.stampedWrites.find(
+      (other) => other.time < stamped.time && stamped.time - other.time < header.retryWindow && covers(seen, other),
     );
     if (first === undefined || isOvertaken(operation, first)) return;
     findings.violated('at-most-once', () => {
-      return `${describe()} shows ${describePlace(place)}, though it took effect at ${namePlace(first)}`;
+      return `${describe()} shows ${describeWrite(stamped)}, though it took effect at ${nameStamp(first)}`;
     });
   };
   for (const state of states) {
-    for (const place of state.store) check(place, state.seen, () => describeState(state));
+    for (const stamped of state.store) check(stamped, state.seen, () => describeState(state));
   }
   for (const { steps } of clients.values()) {
     for (const step of steps) {

@@ -1,6 +1,6 @@
 import { describeOperation, describeRead } from './describe.js';
 import { momentOf } from './expiry.js';
-import type { Place } from './operation.js';
+import type { StampedWrite } from './operation.js';
 import { areOneBatch, type Client, nameOperation, type Operation, type ReadStep } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
@@ -45,7 +45,7 @@ function isBefore(read: ReadStep, part: Operation, batch: readonly Operation[], 
  * True if the write is a later one of the part's client on the key. A retry of the part yields to it, wherever it is
  * ordered.
  */
-function isOvertaking({ operation, mayBe }: Place, part: Operation): boolean {
+function isOvertaking({ operation, candidates: mayBe }: StampedWrite, part: Operation): boolean {
   const isLater = (other: Operation): boolean => other.client === part.client && other.clientTime > part.clientTime;
   return operation === null ? mayBe.some(isLater) : isLater(operation);
 }

@@ -1,7 +1,7 @@
 import { countBefore } from '../../base/maps.js';
 import { describeOperation, describeRead } from './describe.js';
 import { momentOf } from './expiry.js';
-import type { Client, Operation, Place, ReadStep, Step } from './operation.js';
+import type { Client, Operation, ReadStep, StampedWrite, Step } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
@@ -117,7 +117,7 @@ class CausalCheck {
   }
 
   /** Adds the write that was read, and its past, to the reader's past. */
-  #follow(past: number[], { operation }: Place): void {
+  #follow(past: number[], { operation }: StampedWrite): void {
     if (operation === null) return;
     const writer = this.#indexes.get(operation.client);
     const behind = this.#pastOf.get(operation);

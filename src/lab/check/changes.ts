@@ -4,7 +4,7 @@ import { describeRead, quoted } from './describe.js';
 import { effective, fold, isUnknown, mayShow, membersOf, readsOf } from './fold.js';
 import type { LateWrites } from './late-writes.js';
 import type { Merges } from './merge.js';
-import { type Claims, covers, mayBeWritten, type Operation, type Place, type ReadStep } from './operation.js';
+import { type Claims, covers, mayBeWritten, type Operation, type ReadStep, type StampedWrite } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { KeyRecord, Recording } from './recording.js';
 import type { Findings } from './report.js';
@@ -25,12 +25,12 @@ export function checkChanges(recording: Recording, stamps: PossibleStamps, late:
   const groups = groupsOf(recording, (key) => {
     const record = recording.keys.get(key);
     // A late put, too, changes the value that a compacted merge should have read.
-    return record?.operations.some((it) => late.mayBeLate(it)) === true ? null : surePlaces(record, recording, stamps);
+    return record?.operations.some((it) => late.mayBeLate(it)) === true ? null : knownWrites(record, recording, stamps);
   });
   for (const state of recording.states) {
     const values = new Map(state.store.map(({ key }, i) => [key, state.values[i] ?? null]));
     // A pruned write counts only if the vector covers it: its replacement is then covered too.
-    const log = new Set(state.log.filter((place) => !state.names.has(place)));
+    const log = new Set(state.log.filter((stamped) => !state.names.has(stamped)));
     for (const [key, check] of checks) check.checkState(state, values.get(key) ?? null, log);
     for (const group of groups) checkTogether(group, recording, state, values, findings);
   }
@@ -53,7 +53,7 @@ class KeyCheck {
   readonly #late: LateWrites;
   readonly #findings: Findings;
   /** The writes on the key, in total order; null if some operation's position is unknown. */
-  readonly #places: readonly Place[] | null;
+  readonly #places: readonly StampedWrite[] | null;
   /** True if all operations on the key are increments above 0. */
   readonly #isCounter: boolean;
   #least: LeastSums | null = null;
@@ -73,25 +73,26 @@ class KeyCheck {
     this.#stamps = stamps;
     this.#late = late;
     this.#findings = findings;
-    const { operations, places } = record;
+    const { operations, stampedWrites } = record;
     // A key whose merges read other keys is checked together with these.
-    const isAlone = places.every((place) => readsOf(place).length === 0);
-    this.#places = isAlone && !late.mayBeInexact(key) ? surePlaces(record, recording, stamps) : null;
+    const isAlone = stampedWrites.every((stamped) => readsOf(stamped).length === 0);
+    this.#places = isAlone && !late.mayBeInexact(key) ? knownWrites(record, recording, stamps) : null;
     this.#isCounter =
-      places.every(({ change }) => change !== 'total') &&
+      stampedWrites.every(({ change }) => change !== 'total') &&
       operations.every(({ change, value }) => change === 'increment' && Number(value) > 0);
   }
 
   /** `shown` is the value of the key in the state. `log` holds the writes in its log. */
-  checkState(state: State, shown: string | null, log: ReadonlySet<Place>): void {
-    const holds = (place: Place): boolean =>
-      covers(state.seen, place) || log.has(place) || (state.final && this.#stamps.areMovedKept(place.origin));
+  checkState(state: State, shown: string | null, log: ReadonlySet<StampedWrite>): void {
+    const holds = (stamped: StampedWrite): boolean =>
+      covers(state.seen, stamped) || log.has(stamped) || (state.final && this.#stamps.areMovedKept(stamped.origin));
     const describe = (): string => describeState(state);
     if (this.#places !== null) {
       this.#findings.looked('changes');
       const folded = fold(effective(this.#places.filter(holds), this.#retryWindow), this.#merges);
       const { value } = folded;
-      if (!mayShow(folded, shown, state.asOf)) this.#tell(describe, shown, value === null ? 'nothing' : quoted(value));
+      if (!mayShow(folded, shown, state.asOf))
+        this.#report(describe, shown, value === null ? 'nothing' : quoted(value));
     } else if (this.#isCounter) {
       this.#checkBounds(shown, this.#bounds(holds), describe);
     } else if (this.#record.operations.every(({ change }) => change === 'setAdd')) {
@@ -105,23 +106,23 @@ class KeyCheck {
     this.#least ??= new LeastSums(this.#record.operations);
     const least = this.#least.of(read.seen);
     this.#findings.looked('changes');
-    if (Number(read.value ?? 0) < least) this.#tell(() => describeRead(read), read.value, `at least ${least}`);
+    if (Number(read.value ?? 0) < least) this.#report(() => describeRead(read), read.value, `at least ${least}`);
   }
 
   #checkBounds(shown: string | null, { least, most }: Bounds, describe: () => string): void {
     this.#findings.looked('changes');
     const number = Number(shown ?? 0);
-    if (number < least || number > most) this.#tell(describe, shown, `${least} to ${most}`);
+    if (number < least || number > most) this.#report(describe, shown, `${least} to ${most}`);
   }
 
-  #bounds(holds: (place: Place) => boolean): Bounds {
+  #bounds(holds: (stamped: StampedWrite) => boolean): Bounds {
     let [least, most] = [0, 0];
     for (const operation of this.#record.operations) {
-      const { places, value, repeated } = operation;
+      const { stampedWrites, value, repeated } = operation;
       const by = Number(value);
-      if (places.some(holds)) {
+      if (stampedWrites.some(holds)) {
         least += by;
-        most += by * (this.#isOnce(operation) ? 1 : places.length + Number(repeated));
+        most += by * (this.#isOnce(operation) ? 1 : stampedWrites.length + Number(repeated));
       } else if (mayBeWritten(operation.outcome) && !isSure(operation, this.#stamps)) {
         // A replica may have accepted it under a stamp that the history does not show.
         most += by * (repeated && this.#late.mayBeLate(operation) ? 2 : 1);
@@ -130,16 +131,16 @@ class KeyCheck {
     return { least, most };
   }
 
-  #checkMembers(shown: string | null, holds: (place: Place) => boolean, describe: () => string): void {
+  #checkMembers(shown: string | null, holds: (stamped: StampedWrite) => boolean, describe: () => string): void {
     const sent = this.#record.operations.filter(({ outcome }) => mayBeWritten(outcome));
-    const held = sent.filter(({ places }) => places.some(holds));
+    const held = sent.filter(({ stampedWrites }) => stampedWrites.some(holds));
     const possible = new Set([...held, ...sent.filter((it) => !isSure(it, this.#stamps))].map(({ value }) => value));
     const members = new Set<string | null>(shown === null ? [] : membersOf(shown));
     this.#findings.looked('changes');
     const missing = held.find(({ value }) => !members.has(value));
-    const strange = [...members].find((member) => !possible.has(member));
-    if (missing !== undefined) this.#tell(describe, shown, `a set with ${quoted(missing.value)}`);
-    else if (strange !== undefined) this.#tell(describe, shown, `a set without ${quoted(strange)}`);
+    const unexpected = [...members].find((member) => !possible.has(member));
+    if (missing !== undefined) this.#report(describe, shown, `a set with ${quoted(missing.value)}`);
+    else if (unexpected !== undefined) this.#report(describe, shown, `a set without ${quoted(unexpected)}`);
   }
 
   /**
@@ -147,16 +148,16 @@ class KeyCheck {
    * operations. A retried one may have a stamp that was compacted early, at a replica whose clock was behind.
    */
   #isOnce(operation: Operation): boolean {
-    const { places, repeated, after } = operation;
-    if (!repeated && places.some((place) => this.#stamps.mayBeMoved(place.origin))) return true;
+    const { stampedWrites, repeated, after } = operation;
+    if (!repeated && stampedWrites.some((stamped) => this.#stamps.mayBeMoved(stamped.origin))) return true;
     // Two replicas may each have compacted a retry.
     if (repeated && this.#late.mayBeLate(operation)) return false;
-    const times = places.map(({ time }) => time);
+    const times = stampedWrites.map(({ time }) => time);
     const earliest = repeated ? Math.min(...times, after?.time ?? 0) : Math.min(...times);
     return Math.max(...times) - earliest < this.#retryWindow;
   }
 
-  #tell(describe: () => string, shown: string | null, expected: string): void {
+  #report(describe: () => string, shown: string | null, expected: string): void {
     this.#findings.violated('changes', () => {
       const has = shown === null ? `no ${this.#key}` : `${this.#key} = ${quoted(shown)}`;
       return `${describe()} shows ${has}, but its writes yield ${expected}`;
@@ -165,23 +166,23 @@ class KeyCheck {
 }
 
 /** Returns the writes on a key in total order; null if the stamp or the effect of some operation on it is not known. */
-function surePlaces(
+function knownWrites(
   record: KeyRecord | undefined,
   { merges, order }: Recording,
   stamps: PossibleStamps,
-): readonly Place[] | null {
+): readonly StampedWrite[] | null {
   if (record === undefined) return [];
-  const { operations, places } = record;
-  if (places.some(({ operation }) => operation === null) || isUnknown(operations, merges)) return null;
+  const { operations, stampedWrites } = record;
+  if (stampedWrites.some(({ operation }) => operation === null) || isUnknown(operations, merges)) return null;
   const sent = operations.filter(({ outcome }) => mayBeWritten(outcome));
-  return sent.every((operation) => isSure(operation, stamps)) ? [...places].sort(order) : null;
+  return sent.every((operation) => isSure(operation, stamps)) ? [...stampedWrites].sort(order) : null;
 }
 
 /** True if it was accepted under exactly one stamp, and will never have another. */
-function isSure({ outcome, repeated, places }: Operation, stamps: PossibleStamps): boolean {
-  const [place] = places;
-  if (outcome !== 'accepted' || repeated || place === undefined || places.length > 1) return false;
-  return !stamps.mayBeMoved(place.origin);
+function isSure({ outcome, repeated, stampedWrites }: Operation, stamps: PossibleStamps): boolean {
+  const [stamped] = stampedWrites;
+  if (outcome !== 'accepted' || repeated || stamped === undefined || stampedWrites.length > 1) return false;
+  return !stamps.mayBeMoved(stamped.origin);
 }
 
 /**
@@ -197,11 +198,11 @@ class LeastSums {
   readonly #others: readonly Operation[];
 
   constructor(operations: readonly Operation[]) {
-    const single = operations.filter(({ places }) => places.length === 1);
-    this.#others = operations.filter(({ places }) => places.length > 1);
-    const timeOf = ({ places }: Operation): number => (places[0] as Place).time;
+    const single = operations.filter(({ stampedWrites }) => stampedWrites.length === 1);
+    this.#others = operations.filter(({ stampedWrites }) => stampedWrites.length > 1);
+    const timeOf = ({ stampedWrites }: Operation): number => (stampedWrites[0] as StampedWrite).time;
     for (const operation of single.sort((a, b) => timeOf(a) - timeOf(b))) {
-      const { origin, time } = operation.places[0] as Place;
+      const { origin, time } = operation.stampedWrites[0] as StampedWrite;
       this.#sums[origin.index] ??= [];
       const sums = this.#sums[origin.index] as { time: number; sum: number }[];
       sums.push({ time, sum: (sums.at(-1)?.sum ?? 0) + Number(operation.value) });
@@ -215,8 +216,8 @@ class LeastSums {
       const upTo = claims[index] ?? 0;
       least += sums[countBefore(sums.length, (at) => (sums[at] as { time: number }).time <= upTo) - 1]?.sum ?? 0;
     }
-    for (const { places, value } of this.#others) {
-      if (places.some((place) => covers(claims, place))) least += Number(value);
+    for (const { stampedWrites, value } of this.#others) {
+      if (stampedWrites.some((stamped) => covers(claims, stamped))) least += Number(value);
     }
     return least;
   }

@@ -1,6 +1,6 @@
 import { quoted } from './describe.js';
 import type { LateWrites } from './late-writes.js';
-import { type Claims, covers, namePlace, type Place } from './operation.js';
+import { type Claims, covers, nameStamp, type StampedWrite } from './operation.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
 import { describeState, type State } from './state.js';
@@ -24,7 +24,7 @@ export function checkConvergence({ states }: Recording, late: LateWrites, findin
         );
       }
     }
-    const isExact = [...state.log, ...state.store].every((place) => covers(state.seen, place));
+    const isExact = [...state.log, ...state.store].every((stamped) => covers(state.seen, stamped));
     if (!isExact) continue;
     const name = nameClaims(state.seen);
     const same = bySeen.get(name);
@@ -49,32 +49,31 @@ function nameClaims(claims: Claims): string {
  */
 function differenceOf(a: State, b: State, isCompared: (key: string) => boolean): string | null {
   const asOf = Math.max(a.asOf[1], b.asOf[1]);
-  const [ours, theirs] = [a, b].map((state) => entriesAt(state, asOf).filter(({ place }) => isCompared(place.key))) as [
-    Entry[],
-    Entry[],
-  ];
+  const [ours, theirs] = [a, b].map((state) =>
+    entriesAt(state, asOf).filter(({ stamped }) => isCompared(stamped.key)),
+  ) as [Entry[], Entry[]];
   for (let i = 0; i < Math.max(ours.length, theirs.length); i++) {
     const [one, other] = [ours[i], theirs[i]];
-    const isSame = one?.place === other?.place && one?.value === other?.value && one?.expires === other?.expires;
+    const isSame = one?.stamped === other?.stamped && one?.value === other?.value && one?.expires === other?.expires;
     if (!isSame) return `${nameEntry(one)}, and ${nameEntry(other)}`;
   }
   return null;
 }
 
 interface Entry {
-  readonly place: Place;
+  readonly stamped: StampedWrite;
   readonly value: string | undefined;
   readonly expires: number | null;
 }
 
 function entriesAt({ store, values, ends }: State, asOf: number): readonly Entry[] {
-  const entries = store.map((place, i): Entry => ({ place, value: values[i], expires: ends[i] ?? null }));
+  const entries = store.map((stamped, i): Entry => ({ stamped, value: values[i], expires: ends[i] ?? null }));
   return entries.filter(({ expires }) => expires === null || expires > asOf);
 }
 
 function nameEntry(entry: Entry | undefined): string {
   if (entry === undefined) return 'nothing more';
-  const { place, value, expires } = entry;
+  const { stamped, value, expires } = entry;
   const until = expires === null ? '' : ` until ${expires}`;
-  return `${place.key} = ${quoted(value ?? null)} of ${namePlace(place)}${until}`;
+  return `${stamped.key} = ${quoted(value ?? null)} of ${nameStamp(stamped)}${until}`;
 }

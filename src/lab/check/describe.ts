@@ -1,11 +1,11 @@
-import { namePlace, type Operation, type Place, type ReadStep } from './operation.js';
+import { nameStamp, type Operation, type ReadStep, type StampedWrite } from './operation.js';
 
 const QUOTED_MAX = 60;
 
 export function describeOperation(operation: Operation): string {
-  const { client, clientTime, places } = operation;
+  const { client, clientTime, stampedWrites } = operation;
   const what = `the ${describeChange(operation)}`;
-  const where = places.length === 0 ? '' : `, stamped ${places.map(namePlace).join(' and ')}`;
+  const where = stampedWrites.length === 0 ? '' : `, stamped ${stampedWrites.map(nameStamp).join(' and ')}`;
   return `${what} (${client.id}:${clientTime}${where})`;
 }
 
@@ -14,13 +14,13 @@ export function describeChange({ key, value, change }: Pick<Operation, 'key' | '
   return value === null ? `delete of ${key}` : `put of ${key} = ${quoted(value)}`;
 }
 
-export function describePlace(place: Place): string {
-  if (place.operation !== null) return `${describeOperation(place.operation)} at ${namePlace(place)}`;
-  return `${place.key} = ${quoted(place.value)}, stamped ${namePlace(place)}`;
+export function describeWrite(stamped: StampedWrite): string {
+  if (stamped.operation !== null) return `${describeOperation(stamped.operation)} at ${nameStamp(stamped)}`;
+  return `${stamped.key} = ${quoted(stamped.value)}, stamped ${nameStamp(stamped)}`;
 }
 
 export function describeRead({ client, key, begin, end, replica, found, value }: ReadStep): string {
-  const what = found === null ? 'nothing' : `${quoted(value)} of ${namePlace(found)}`;
+  const what = found === null ? 'nothing' : `${quoted(value)} of ${nameStamp(found)}`;
   return `the read of ${key} by ${client.id}, ${begin} to ${end ?? '?'} ms, at ${replica ?? '?'}, which returned ${what}`;
 }
 

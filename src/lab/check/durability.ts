@@ -1,7 +1,7 @@
 import { describeOperation } from './describe.js';
 import type { LifeEvent } from './history.js';
 import type { Operation } from './operation.js';
-import { covers, nameOrigin, type Origin, type Place } from './operation.js';
+import { covers, nameOrigin, type Origin, type StampedWrite } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
@@ -22,7 +22,7 @@ class FinalCheck {
   readonly #findings: Findings;
   readonly #finals: ReadonlySet<Origin>;
   readonly #state: State;
-  readonly #log: ReadonlySet<Place>;
+  readonly #log: ReadonlySet<StampedWrite>;
 
   constructor(
     recording: Recording,
@@ -44,9 +44,9 @@ class FinalCheck {
       /** The client time of each client's last put or delete on the key that the state holds. */
       const there = new Map<string, number>();
       for (const operation of operations) {
-        const { client, clientTime, places } = operation;
+        const { client, clientTime, stampedWrites } = operation;
         if (operation.change !== null || (there.get(client.id) ?? -1) >= clientTime) continue;
-        if (this.#isThere(places)) there.set(client.id, clientTime);
+        if (this.#isPresent(stampedWrites)) there.set(client.id, clientTime);
       }
       for (const operation of operations) {
         const { accepted, client, clientTime } = operation;
@@ -54,7 +54,7 @@ class FinalCheck {
         this.#findings.looked('durability');
         // An operation that reads its key is never replaced by another.
         const isThere = operation.change === null ? (there.get(client.id) ?? -1) >= clientTime : false;
-        if (isThere || this.#isThere(operation.places) || this.#mayBeGone(operation, accepted)) continue;
+        if (isThere || this.#isPresent(operation.stampedWrites) || this.#mayBeGone(operation, accepted)) continue;
         this.#findings.violated('durability', () => {
           return `${describeOperation(operation)} was acknowledged at ${operation.acceptedAt} ms, and ${describeState(this.#state)} lacks it`;
         });
@@ -62,36 +62,40 @@ class FinalCheck {
     }
   }
 
-  #isThere(places: readonly Place[]): boolean {
+  #isPresent(stampedWrites: readonly StampedWrite[]): boolean {
     const { seen } = this.#state;
     // A moved write may have been compacted under a stamp that the history does not show.
-    return places.some((place) => this.#log.has(place) || covers(seen, place) || this.#stamps.isWithdrawn(place));
+    return stampedWrites.some(
+      (stamped) => this.#log.has(stamped) || covers(seen, stamped) || this.#stamps.isWithdrawn(stamped),
+    );
   }
 
   /** True if every disk that is known to have held it was lost, or has no final state. */
-  #mayBeGone(operation: Operation, accepted: Place): boolean {
-    if (this.#isLeft(accepted.origin, operation.acceptedAt)) return false;
-    return !this.#recording.states.some(({ origin, seen, at }) => covers(seen, accepted) && this.#isLeft(origin, at));
+  #mayBeGone(operation: Operation, accepted: StampedWrite): boolean {
+    if (this.#diskSurvives(accepted.origin, operation.acceptedAt)) return false;
+    return !this.#recording.states.some(
+      ({ origin, seen, at }) => covers(seen, accepted) && this.#diskSurvives(origin, at),
+    );
   }
 
   /** True if the disk that the origin had at the time `since` survives to the end, under any incarnation. */
-  #isLeft(origin: Origin, since: number): boolean {
+  #diskSurvives(origin: Origin, since: number): boolean {
     const disk = this.#diskOf(origin);
-    const lives = [origin, ...this.#recording.origins.laterOf(origin)];
-    const isThere = lives.some((it) => this.#finals.has(it) && this.#diskOf(it) === disk);
-    return isThere && !lives.some((it) => this.#isLost(it, since, disk));
+    const incarnations = [origin, ...this.#recording.origins.laterOf(origin)];
+    const isThere = incarnations.some((it) => this.#finals.has(it) && this.#diskOf(it) === disk);
+    return isThere && !incarnations.some((it) => this.#isLost(it, since, disk));
   }
 
   #isLost(origin: Origin, since: number, disk: string): boolean {
     const name = nameOrigin(origin);
-    return this.#recording.lives.some(
+    return this.#recording.lifecycle.some(
       (life) => life.event === 'lost' && life.at >= since && diskNameOf(life) === disk && nameOrigin(life) === name,
     );
   }
 
   #diskOf(origin: Origin): string {
     const name = nameOrigin(origin);
-    return diskNameOf(this.#recording.lives.find((life) => life.event === 'start' && nameOrigin(life) === name));
+    return diskNameOf(this.#recording.lifecycle.find((life) => life.event === 'start' && nameOrigin(life) === name));
   }
 }
 

@@ -1,14 +1,14 @@
 import { TIME_MAX } from '../../base/limits.js';
-import { describePlace, describeRead } from './describe.js';
+import { describeRead, describeWrite } from './describe.js';
 import type { Reading } from './history.js';
-import type { Operation, Place, ReadStep } from './operation.js';
+import type { Operation, ReadStep, StampedWrite } from './operation.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
 import { describeState, type State } from './state.js';
 
 /** A value that a read or a store showed, or a write in a log. */
 interface Shown {
-  readonly place: Place;
+  readonly stamped: StampedWrite;
   readonly expires: number | null;
   describe(): string;
 }
@@ -30,14 +30,17 @@ const SLOWEST_RATE = 1 / 16;
  */
 export function checkExpiry({ states, clients }: Recording, findings: Findings): void {
   const check = (shown: Shown, asOf: Reading): void => {
-    const { place, expires } = shown;
-    if (place.operation?.ttl == null && expires === null) return;
+    const { stamped, expires } = shown;
+    if (stamped.operation?.ttl == null && expires === null) return;
     findings.looked('expiry');
-    if (!isEndOf(place, expires)) {
-      findings.violated('expiry', () => `${shown.describe()} has ${describePlace(place)} expire ${nameEnd(expires)}`);
+    if (!isValidExpiry(stamped, expires)) {
+      findings.violated(
+        'expiry',
+        () => `${shown.describe()} has ${describeWrite(stamped)} expire ${nameExpiry(expires)}`,
+      );
     } else if (expires !== null && expires <= asOf[0]) {
       findings.violated('expiry', () => {
-        return `${shown.describe()} shows ${describePlace(place)} at ${asOf[0]}, which expired ${nameEnd(expires)}`;
+        return `${shown.describe()} shows ${describeWrite(stamped)} at ${asOf[0]}, which expired ${nameExpiry(expires)}`;
       });
     }
   };
@@ -45,7 +48,7 @@ export function checkExpiry({ states, clients }: Recording, findings: Findings):
   for (const { steps } of clients.values()) {
     for (const step of steps) {
       if (step.kind !== 'read' || step.found === null) continue;
-      check({ place: step.found, expires: step.expires, describe: () => describeRead(step) }, step.asOf);
+      check({ stamped: step.found, expires: step.expires, describe: () => describeRead(step) }, step.asOf);
     }
   }
 }
@@ -53,15 +56,15 @@ export function checkExpiry({ states, clients }: Recording, findings: Findings):
 function checkState(state: State, check: (shown: Shown, asOf: Reading) => void): void {
   const describe = (): string => describeState(state);
   // A log keeps an expired write until it is compacted.
-  for (const place of state.log) {
-    if (!state.names.has(place)) check({ place, expires: place.expires, describe }, [0, 0]);
+  for (const stamped of state.log) {
+    if (!state.names.has(stamped)) check({ stamped, expires: stamped.expires, describe }, [0, 0]);
   }
-  for (const [i, place] of state.store.entries())
-    check({ place, expires: state.ends[i] ?? null, describe }, state.asOf);
+  for (const [i, stamped] of state.store.entries())
+    check({ stamped, expires: state.ends[i] ?? null, describe }, state.asOf);
 }
 
 /** True if the value of this write may expire at `expires`. */
-function isEndOf({ operation, change, time }: Place, expires: number | null): boolean {
+function isValidExpiry({ operation, change, time }: StampedWrite, expires: number | null): boolean {
   // Other read-modify-write operations keep the expiry of the existing value.
   if (operation === null || (change !== null && change !== 'putIfAbsent')) return true;
   if (operation.ttl === null || expires === null) return operation.ttl === expires;
@@ -79,7 +82,7 @@ function endAfter(time: number, ttl: number): number {
 }
 
 /** Returns the accept time at which the value of this write expires; null if it never does. */
-export function endOf({ time, expires, operation }: Place): number | null {
+export function expiryOf({ time, expires, operation }: StampedWrite): number | null {
   if (expires !== null || operation?.ttl == null) return expires;
   return endAfter(time, operation.ttl);
 }
@@ -88,14 +91,14 @@ export function endOf({ time, expires, operation }: Place): number | null {
  * Returns an accept time before which the value of an operation with a time to live does not expire, whichever stamps
  * the operation has.
  */
-export function earliestEnd({ ttl, places, repeated, after }: Operation): number {
+export function earliestExpiry({ ttl, stampedWrites, repeated, after }: Operation): number {
   // A first stamp that the history does not show is higher than everything that the client knew.
-  if (repeated || places.length === 0) return soonestAfter(after?.time ?? 0, ttl ?? 0);
+  if (repeated || stampedWrites.length === 0) return soonestAfter(after?.time ?? 0, ttl ?? 0);
   return Math.min(
-    ...places.map((place) =>
-      place.expires === null && place.operation?.ttl != null
-        ? soonestAfter(place.time, place.operation.ttl)
-        : (endOf(place) ?? TIME_MAX),
+    ...stampedWrites.map((stamped) =>
+      stamped.expires === null && stamped.operation?.ttl != null
+        ? soonestAfter(stamped.time, stamped.operation.ttl)
+        : (expiryOf(stamped) ?? TIME_MAX),
     ),
   );
 }
@@ -112,6 +115,6 @@ export function momentOf({ begin, end, asOf }: Pick<ReadStep, 'begin' | 'end' | 
   return { by: end ?? begin, asOf: asOf[1] };
 }
 
-function nameEnd(expires: number | null): string {
+function nameExpiry(expires: number | null): string {
   return expires === null ? 'never' : `at ${expires}`;
 }

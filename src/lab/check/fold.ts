@@ -1,12 +1,12 @@
-import { endOf } from './expiry.js';
+import { expiryOf } from './expiry.js';
 import type { ChangeName, Reading } from './history.js';
 import { carriedByMerge, type Merges } from './merge.js';
-import type { Place } from './operation.js';
+import type { StampedWrite } from './operation.js';
 
 /** The size limit of a value in bytes. An operation whose result would exceed it has no effect. */
 const VALUE_BYTES_MAX = 1024 * 1024;
 
-type Change = Pick<Place, 'value' | 'change'>;
+type Change = Pick<StampedWrite, 'value' | 'change'>;
 
 /** The value of a key (null if absent), and the accept time at which it expires (null if never). */
 export interface Fold {
@@ -18,7 +18,7 @@ export interface Fold {
  * Applies the writes on one key in order. It is an independent, naive implementation of the operations in
  * docs/reference/guarantees.md.
  */
-export function fold(writes: readonly Place[], merges: Merges): Fold {
+export function fold(writes: readonly StampedWrite[], merges: Merges): Fold {
   let folded = NOTHING;
   for (const write of writes) folded = foldOne(folded, write, merges);
   return folded;
@@ -29,12 +29,12 @@ const NOTHING: Fold = { value: null, expires: null };
 /**
  * Applies one more write. `heldBy` returns the value of another key at that point; without it no other keys are read.
  */
-function foldOne(before: Fold, write: Place, merges: Merges, heldBy?: (key: string) => string | null): Fold {
+function foldOne(before: Fold, write: StampedWrite, merges: Merges, heldBy?: (key: string) => string | null): Fold {
   const there = asOf(before, write.time);
   const next = after(there.value, write, merges, heldBy);
   if (next === undefined) return there;
   const isSet = write.change === null || write.change === 'total' || write.change === 'putIfAbsent';
-  return { value: next, expires: isSet ? endOf(write) : there.expires };
+  return { value: next, expires: isSet ? expiryOf(write) : there.expires };
 }
 
 function asOf(fold: Fold, time: number): Fold {
@@ -45,10 +45,10 @@ function asOf(fold: Fold, time: number): Fold {
  * Applies writes on several keys in order, where merges read other keys. Writes with one stamp read the values from
  * before that stamp.
  */
-export function foldTogether(writes: readonly Place[], merges: Merges): ReadonlyMap<string, Fold> {
+export function foldTogether(writes: readonly StampedWrite[], merges: Merges): ReadonlyMap<string, Fold> {
   const folds = new Map<string, Fold>();
   for (let at = 0; at < writes.length; ) {
-    const { origin, time } = writes[at] as Place;
+    const { origin, time } = writes[at] as StampedWrite;
     let end = at;
     while (writes[end]?.time === time && writes[end]?.origin === origin) end += 1;
     const batch = writes.slice(at, end);
@@ -171,11 +171,11 @@ export function readsOf({ change, value }: Change): readonly string[] {
  * Returns the writes on one key that take effect, in order. Within the retry window, a write has no effect after a
  * duplicate of itself, and a put or delete has none after a later put or delete of its client.
  */
-export function effective(writes: readonly Place[], retryWindow: number): Place[] {
-  const taken: Place[] = [];
+export function effective(writes: readonly StampedWrite[], retryWindow: number): StampedWrite[] {
+  const taken: StampedWrite[] = [];
   for (const write of writes) {
     const isChange = write.change !== null && write.change !== 'total';
-    const yields = (earlier: Place): boolean => {
+    const yields = (earlier: StampedWrite): boolean => {
       const [a, b] = [earlier.operation, write.operation];
       if (a === null || b === null || Math.abs(earlier.time - write.time) >= retryWindow) return false;
       return a === b || (!isChange && earlier.change === null && a.client === b.client && a.clientTime > b.clientTime);

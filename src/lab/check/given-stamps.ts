@@ -1,5 +1,5 @@
-import type { Client, Operation, PlaceOrder } from './operation.js';
-import { isSetApart, type Place } from './operation.js';
+import type { Client, Operation, WriteOrder } from './operation.js';
+import { isSetApart, type StampedWrite } from './operation.js';
 import type { Origins } from './origins.js';
 import type { State } from './state.js';
 
@@ -7,34 +7,34 @@ import type { State } from './state.js';
 interface Stamped {
   readonly operations: readonly Operation[];
   readonly origins: Origins;
-  readonly keys: ReadonlyMap<string, { readonly places: Place[] }>;
+  readonly keys: ReadonlyMap<string, { readonly stampedWrites: StampedWrite[] }>;
   readonly clients: ReadonlyMap<string, Client>;
   readonly states: State[];
-  readonly order: PlaceOrder;
+  readonly order: WriteOrder;
 }
 
 /**
  * Moves every restamped write back to the stamp that its client received, so that all checks use that one. Earlier
  * releases restamped writes after a retirement, and marked them in their logs as `resubmitted`.
  */
-export function restoreGivenStamps(recording: Stamped, resubmitted: ReadonlySet<Place>): void {
+export function restoreGivenStamps(recording: Stamped, resubmitted: ReadonlySet<StampedWrite>): void {
   const { operations, origins, keys, clients, states, order } = recording;
-  const given = new Map<Place, Place>();
+  const given = new Map<StampedWrite, StampedWrite>();
   for (const operation of operations) {
-    if (operation.places.length < 2) continue;
-    const first = operation.accepted ?? (operation.places.toSorted(order)[0] as Place);
-    for (const place of [...operation.places]) {
-      if (place.time <= first.time || !(resubmitted.has(place) || isRestamped(operation, place))) continue;
-      given.set(place, first);
-      first.copies = [...first.copies, place];
-      first.expires ??= place.expires;
-      const sameTime = origins.placesOf(place.origin).get(place.time);
-      for (const list of [operation.places, keys.get(place.key)?.places, sameTime])
-        list?.splice(list.indexOf(place), 1);
+    if (operation.stampedWrites.length < 2) continue;
+    const first = operation.accepted ?? (operation.stampedWrites.toSorted(order)[0] as StampedWrite);
+    for (const stamped of [...operation.stampedWrites]) {
+      if (stamped.time <= first.time || !(resubmitted.has(stamped) || isRestamped(operation, stamped))) continue;
+      given.set(stamped, first);
+      first.copies = [...first.copies, stamped];
+      first.expires ??= stamped.expires;
+      const sameTime = origins.writesOf(stamped.origin).get(stamped.time);
+      for (const list of [operation.stampedWrites, keys.get(stamped.key)?.stampedWrites, sameTime])
+        list?.splice(list.indexOf(stamped), 1);
     }
   }
   if (given.size === 0) return;
-  const restored = (place: Place): Place => given.get(place) ?? place;
+  const restored = (stamped: StampedWrite): StampedWrite => given.get(stamped) ?? stamped;
   for (const operation of operations) operation.after &&= restored(operation.after);
   for (const { steps } of clients.values()) {
     for (const [i, step] of steps.entries()) {
@@ -48,6 +48,6 @@ export function restoreGivenStamps(recording: Stamped, resubmitted: ReadonlySet<
 }
 
 /** True if the client sent the operation to one replica only, and another origin has given it this stamp. */
-function isRestamped({ accepted, repeated }: Operation, { origin }: Place): boolean {
+function isRestamped({ accepted, repeated }: Operation, { origin }: StampedWrite): boolean {
   return accepted !== null && !repeated && origin !== accepted.origin && !isSetApart(accepted.origin);
 }

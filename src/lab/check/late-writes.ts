@@ -1,5 +1,5 @@
 import { givenNameOf, type ReplicaId } from '../../base/ids.js';
-import type { Operation, Place } from './operation.js';
+import type { Operation, StampedWrite } from './operation.js';
 import type { Recording } from './recording.js';
 
 /** The number of tombstones that a replica keeps, unless the header says otherwise. */
@@ -18,7 +18,7 @@ export class LateWrites {
 
   constructor(recording: Recording) {
     this.#recording = recording;
-    const { origins, lives, keys, header } = recording;
+    const { origins, lifecycle: lives, keys, header } = recording;
     const known = new Set<string>();
     for (const { replica } of origins.all) (known.has(nameOf(replica)) ? this.#absent : known).add(nameOf(replica));
     for (const { event, replica } of lives) if (event === 'retired' || event === 'absent') this.#absent.add(replica);
@@ -28,9 +28,9 @@ export class LateWrites {
   }
 
   /** True if the operation may be late under one of its stamps, which the history need not show if it was retried. */
-  mayBeLate({ places, repeated }: Operation): boolean {
-    if (repeated || places.length === 0) return this.#absent.size > 0;
-    return places.some(({ origin }) => this.#absent.has(nameOf(origin.replica)));
+  mayBeLate({ stampedWrites, repeated }: Operation): boolean {
+    if (repeated || stampedWrites.length === 0) return this.#absent.size > 0;
+    return stampedWrites.some(({ origin }) => this.#absent.has(nameOf(origin.replica)));
   }
 
   /**
@@ -53,7 +53,7 @@ export class LateWrites {
    * True if the write may be visible although a later one removed it, because that tombstone was dropped before the
    * write arrived.
    */
-  mayOutlive({ operation }: Place, later: Operation): boolean {
+  mayOutlive({ operation }: StampedWrite, later: Operation): boolean {
     if (!this.#mayDropTombstones) return false;
     return operation === null || this.mayBeLate(operation) || this.mayBeLate(later);
   }

@@ -28,13 +28,13 @@ export interface Operation {
   /** When the client received the acknowledgement; infinity if it did not. */
   acceptedAt: number;
   /** The stamp in the acknowledgement. */
-  accepted: Place | null;
+  accepted: StampedWrite | null;
   /** True if more than one replica may have accepted it. */
   repeated: boolean;
   /** The latest write, in total order, that its client had read or written before. */
-  after: Place | null;
+  after: StampedWrite | null;
   /** Every stamp of the operation that the history shows. */
-  readonly places: Place[];
+  readonly stampedWrites: StampedWrite[];
   /** True for a part of a batch. The other parts have the same client and client time, and other keys. */
   readonly isPart: boolean;
 }
@@ -62,7 +62,7 @@ export interface WriteStep {
    */
   readonly isFirst: boolean;
   /** The stamp that acknowledged this attempt; null if it was not accepted. */
-  readonly accepted: Place | null;
+  readonly accepted: StampedWrite | null;
   readonly begin: number;
   readonly end: number | null;
   readonly replica: string | null;
@@ -77,7 +77,7 @@ export interface ReadStep {
   readonly replica: string | null;
   readonly outcome: 'found' | 'absent';
   /** The write that was read; null if the key was absent. */
-  readonly found: Place | null;
+  readonly found: StampedWrite | null;
   /** The value that was found. */
   readonly value: string | null;
   /** The accept time at which the value expires. If the key was absent: the expiry that the replica reported. */
@@ -99,7 +99,7 @@ export interface Origin {
 }
 
 /** A write on one key under one stamp, which fixes its position in the total order. */
-export interface Place {
+export interface StampedWrite {
   readonly origin: Origin;
   readonly time: number;
   readonly key: string;
@@ -121,15 +121,15 @@ export interface Place {
   /** The operation that has this stamp; null if unknown. */
   operation: Operation | null;
   /** The operations that may have this stamp, if `operation` is null. */
-  mayBe: readonly Operation[];
+  candidates: readonly Operation[];
   /** Later stamps that a replica has given to this write. A vector that covers one of them covers the write. */
-  copies: readonly Place[];
+  copies: readonly StampedWrite[];
 }
 
-export type PlaceOrder = (a: Place, b: Place) => number;
+export type WriteOrder = (a: StampedWrite, b: StampedWrite) => number;
 
 /** Returns the total order: by accept time, then by replica id, the shortest first, then by incarnation. */
-export function placeOrder(tieBreak: 'higher' | 'lower'): PlaceOrder {
+export function writeOrder(tieBreak: 'higher' | 'lower'): WriteOrder {
   const direction = tieBreak === 'higher' ? 1 : -1;
   return (a, b) => a.time - b.time || direction * compareOrigins(a.origin, b.origin);
 }
@@ -141,7 +141,7 @@ export function compareOrigins(a: Origin, b: Origin): number {
 /** A version vector: for each origin, by its index, its highest accept time; 0 or missing if there is none. */
 export type Claims = readonly number[];
 
-export function covers(claims: Claims, { origin, time, copies }: Place): boolean {
+export function covers(claims: Claims, { origin, time, copies }: StampedWrite): boolean {
   return (claims[origin.index] ?? 0) >= time || (copies.length > 0 && copies.some((copy) => covers(claims, copy)));
 }
 
@@ -154,6 +154,6 @@ export function nameOrigin({ replica, incarnation }: Pick<Origin, 'replica' | 'i
   return `${replica}#${incarnation}`;
 }
 
-export function namePlace(place: Place): string {
-  return `${place.time}@${nameOrigin(place.origin)}`;
+export function nameStamp(stamped: StampedWrite): string {
+  return `${stamped.time}@${nameOrigin(stamped.origin)}`;
 }

@@ -1,5 +1,5 @@
-import { describeOperation, describePlace, describeRead } from './describe.js';
-import { mayBeWritten, namePlace } from './operation.js';
+import { describeOperation, describeRead, describeWrite } from './describe.js';
+import { mayBeWritten, nameStamp } from './operation.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
 
@@ -9,20 +9,20 @@ import type { Findings } from './report.js';
  */
 export function checkOperations({ operations, keys, clients }: Recording, findings: Findings): void {
   for (const operation of operations) {
-    const { outcome, places } = operation;
+    const { outcome, stampedWrites } = operation;
     if (outcome === null) {
       findings.violated('operations', () => `no client sent ${describeOperation(operation)}, but a replica holds it`);
-    } else if (!mayBeWritten(outcome) && places.length > 0) {
+    } else if (!mayBeWritten(outcome) && stampedWrites.length > 0) {
       findings.violated(
         'operations',
         () => `${describeOperation(operation)} is there, though it was refused (${outcome})`,
       );
     }
   }
-  for (const { places } of keys.values()) {
-    for (const place of places) {
-      if (place.operation !== null || place.mayBe.length > 0 || place.change === 'total') continue;
-      findings.violated('operations', () => `no client wrote ${describePlace(place)}, but it was shown`);
+  for (const { stampedWrites } of keys.values()) {
+    for (const stamped of stampedWrites) {
+      if (stamped.operation !== null || stamped.candidates.length > 0 || stamped.change === 'total') continue;
+      findings.violated('operations', () => `no client wrote ${describeWrite(stamped)}, but it was shown`);
     }
   }
   for (const { steps } of clients.values()) {
@@ -31,7 +31,7 @@ export function checkOperations({ operations, keys, clients }: Recording, findin
       findings.looked('operations');
       const { found, end } = step;
       if (found.operation === null || found.operation.begin <= end) continue;
-      findings.violated('operations', () => `${describeRead(step)}: ${namePlace(found)} was sent only later`);
+      findings.violated('operations', () => `${describeRead(step)}: ${nameStamp(found)} was sent only later`);
     }
   }
 }

@@ -1,9 +1,9 @@
 import { countBefore } from '../../base/maps.js';
-import { describePlace, describeRead } from './describe.js';
+import { describeRead, describeWrite } from './describe.js';
 import { type Moment, momentOf } from './expiry.js';
 import type { LateWrites } from './late-writes.js';
 import type { ReadStep } from './operation.js';
-import { type Claims, namePlace, type Origin, type Place } from './operation.js';
+import { type Claims, nameStamp, type Origin, type StampedWrite } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
@@ -13,7 +13,7 @@ import { describeState, type State } from './state.js';
 interface Shown {
   readonly key: string;
   /** Null: the key was absent. */
-  readonly place: Place | null;
+  readonly stamped: StampedWrite | null;
   readonly seen: Claims;
   readonly when: Moment;
   describe(): string;
@@ -34,8 +34,8 @@ export function checkOracle(recording: Recording, stamps: PossibleStamps, late: 
 
 /** Writes that the replica claims and does not show. */
 interface Wrong {
-  put: Place | null;
-  deleted: Place | null;
+  put: StampedWrite | null;
+  deleted: StampedWrite | null;
 }
 
 class Oracle {
@@ -44,7 +44,7 @@ class Oracle {
   readonly #late: LateWrites;
   readonly #findings: Findings;
   /** The writes on each key, grouped by origin and sorted by accept time. */
-  readonly #runs = new Map<string, readonly (readonly Place[])[]>();
+  readonly #runs = new Map<string, readonly (readonly StampedWrite[])[]>();
   /** The keys that were ever deleted. */
   readonly #deleted = new Set<string>();
 
@@ -53,21 +53,21 @@ class Oracle {
     this.#stamps = stamps;
     this.#late = late;
     this.#findings = findings;
-    for (const [key, { places }] of recording.keys) {
-      const runs = new Map<number, Place[]>();
-      for (const place of places) {
-        const run = runs.get(place.origin.index);
-        if (run === undefined) runs.set(place.origin.index, [place]);
-        else run.push(place);
+    for (const [key, { stampedWrites }] of recording.keys) {
+      const runs = new Map<number, StampedWrite[]>();
+      for (const stamped of stampedWrites) {
+        const run = runs.get(stamped.origin.index);
+        if (run === undefined) runs.set(stamped.origin.index, [stamped]);
+        else run.push(stamped);
       }
       for (const run of runs.values()) run.sort((a, b) => a.time - b.time);
-      if (places.some(({ value }) => value === null)) this.#deleted.add(key);
+      if (stampedWrites.some(({ value }) => value === null)) this.#deleted.add(key);
       this.#runs.set(key, [...runs.values()]);
     }
   }
 
   checkState(state: State): void {
-    const store = new Map(state.store.map((place) => [place.key, place]));
+    const store = new Map(state.store.map((stamped) => [stamped.key, stamped]));
     const isWhole = (origin: Origin): boolean => state.final && this.#stamps.areMovedKept(origin);
     const seen = this.#recording.origins.all.map((it) =>
       isWhole(it) ? Number.POSITIVE_INFINITY : (state.seen[it.index] ?? 0),
@@ -75,14 +75,14 @@ class Oracle {
     const when = { by: state.at, asOf: state.asOf[1] };
     for (const key of this.#runs.keys()) {
       const describe = () => describeState(state);
-      this.#check({ key, place: store.get(key) ?? null, seen, when, describe });
+      this.#check({ key, stamped: store.get(key) ?? null, seen, when, describe });
     }
   }
 
   checkRead(read: ReadStep): void {
-    const { key, found: place, seen } = read;
+    const { key, found: stamped, seen } = read;
     if (seen === null) return;
-    this.#check({ key, place, seen, when: momentOf(read), describe: () => describeRead(read) });
+    this.#check({ key, stamped, seen, when: momentOf(read), describe: () => describeRead(read) });
   }
 
   #check(shown: Shown): void {
@@ -94,31 +94,31 @@ class Oracle {
     for (const run of this.#runs.get(shown.key) ?? []) {
       const index = run[0]?.origin.index ?? 0;
       const claimed = shown.seen[index] ?? 0;
-      const count = countBefore(run.length, (at) => (run[at] as Place).time <= claimed);
-      if (shown.place === null) wrong.put ??= this.#notDeleted(run, count, shown);
-      else this.#findAfter(run, count, shown.place, wrong);
+      const count = countBefore(run.length, (at) => (run[at] as StampedWrite).time <= claimed);
+      if (shown.stamped === null) wrong.put ??= this.#notDeleted(run, count, shown);
+      else this.#findAfter(run, count, shown.stamped, wrong);
     }
-    const tell = (place: Place) => (): string => {
-      const what = shown.place === null ? `no ${shown.key}` : describePlace(shown.place);
-      return `${shown.describe()} shows ${what}, but claims to hold ${describePlace(place)}`;
+    const messageFor = (stamped: StampedWrite) => (): string => {
+      const what = shown.stamped === null ? `no ${shown.key}` : describeWrite(shown.stamped);
+      return `${shown.describe()} shows ${what}, but claims to hold ${describeWrite(stamped)}`;
     };
-    if (wrong.put !== null) this.#findings.violated('oracle', tell(wrong.put));
-    if (wrong.deleted !== null) this.#findings.violated('deletes', tell(wrong.deleted));
+    if (wrong.put !== null) this.#findings.violated('oracle', messageFor(wrong.put));
+    if (wrong.deleted !== null) this.#findings.violated('deletes', messageFor(wrong.deleted));
   }
 
   /**
    * Searches the first `count` writes of the run for a put and for a delete that take effect and are ordered after
    * `shown`.
    */
-  #findAfter(run: readonly Place[], count: number, shown: Place, wrong: Wrong): void {
+  #findAfter(run: readonly StampedWrite[], count: number, shown: StampedWrite, wrong: Wrong): void {
     for (let at = count - 1; at >= 0; at--) {
-      const place = run[at] as Place;
-      if (this.#stamps.order(place, shown) <= 0) return;
-      const { operation } = place;
+      const stamped = run[at] as StampedWrite;
+      if (this.#stamps.order(stamped, shown) <= 0) return;
+      const { operation } = stamped;
       if (operation === null || !this.#stamps.isSure(operation) || !this.#stamps.isBefore(shown, operation)) continue;
       if (this.#late.mayOutlive(shown, operation) && this.#mayHaveEnded(shown)) continue;
-      if (operation.value !== null) wrong.put ??= place;
-      else wrong.deleted ??= place;
+      if (operation.value !== null) wrong.put ??= stamped;
+      else wrong.deleted ??= stamped;
       if (wrong.put !== null && wrong.deleted !== null) return;
     }
   }
@@ -126,16 +126,16 @@ class Oracle {
   /**
    * Returns the last of the first `count` writes of the run, if it is a put whose value must still be there; else null.
    */
-  #notDeleted(run: readonly Place[], count: number, { when }: Shown): Place | null {
-    const place = run[count - 1];
-    const operation = place?.operation ?? null;
-    if (place === undefined || operation === null || operation.value === null || !this.#stamps.isSure(operation))
+  #notDeleted(run: readonly StampedWrite[], count: number, { when }: Shown): StampedWrite | null {
+    const stamped = run[count - 1];
+    const operation = stamped?.operation ?? null;
+    if (stamped === undefined || operation === null || operation.value === null || !this.#stamps.isSure(operation))
       return null;
-    return this.#stamps.mayBeGone(operation, when) ? null : place;
+    return this.#stamps.mayBeGone(operation, when) ? null : stamped;
   }
 
   /** True if a delete or an expiry may have removed the key after this write. */
-  #mayHaveEnded({ operation }: Place): boolean {
+  #mayHaveEnded({ operation }: StampedWrite): boolean {
     const ever = Number.POSITIVE_INFINITY;
     return operation === null || this.#stamps.mayBeGone(operation, { by: ever, asOf: ever });
   }
@@ -147,12 +147,12 @@ export function checkTombstones({ states, header }: Recording, findings: Finding
     if (!state.final || state.stable === 0) continue;
     // Compaction lags by two retry windows and runs at intervals. A tombstone that is one more window older is overdue.
     const limit = state.stable - 3 * header.retryWindow;
-    for (const place of state.log) {
-      if (place.value !== null || place.change !== null) continue;
+    for (const stamped of state.log) {
+      if (stamped.value !== null || stamped.change !== null) continue;
       findings.looked('deletes');
-      if (place.time > limit) continue;
+      if (stamped.time > limit) continue;
       findings.violated('deletes', () => {
-        return `${describeState(state)} still has the tombstone ${namePlace(place)} of ${place.key}, though the log is stable up to ${state.stable}`;
+        return `${describeState(state)} still has the tombstone ${nameStamp(stamped)} of ${stamped.key}, though the log is stable up to ${state.stable}`;
       });
     }
   }

@@ -1,5 +1,5 @@
-import { describeOperation, describePlace } from './describe.js';
-import { areOneBatch, isSetApart, namePlace, type Place } from './operation.js';
+import { describeOperation, describeWrite } from './describe.js';
+import { areOneBatch, isSetApart, nameStamp, type StampedWrite } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
@@ -11,30 +11,30 @@ import { describeState } from './state.js';
  */
 export function checkOrder({ operations, states, order }: Recording, stamps: PossibleStamps, findings: Findings): void {
   for (const operation of operations) {
-    const { after, places } = operation;
+    const { after, stampedWrites } = operation;
     if (after === null) continue;
-    for (const place of places) {
+    for (const stamped of stampedWrites) {
       // A write that was moved may have been shifted back.
-      if (place !== operation.accepted && isSetApart(place.origin)) continue;
+      if (stamped !== operation.accepted && isSetApart(stamped.origin)) continue;
       findings.looked('order');
-      if (order(after, place) < 0 || stamps.mayBeCorrected(after, place)) continue;
+      if (order(after, stamped) < 0 || stamps.mayBeCorrected(after, stamped)) continue;
       findings.violated('order', () => {
-        return `${describeOperation(operation)} is not ordered after a write that its client knew: ${describePlace(after)}`;
+        return `${describeOperation(operation)} is not ordered after a write that its client knew: ${describeWrite(after)}`;
       });
     }
   }
   for (const state of states) {
     findings.looked('order', state.log.length);
     for (let i = 1; i < state.log.length; i++) {
-      const [before, place] = [state.log[i - 1] as Place, state.log[i] as Place];
-      if (order(before, place) < 0 || areParts(before, place)) continue;
-      findings.violated('order', () => `${describeState(state)} has ${namePlace(before)} before ${namePlace(place)}`);
+      const [before, stamped] = [state.log[i - 1] as StampedWrite, state.log[i] as StampedWrite];
+      if (order(before, stamped) < 0 || areParts(before, stamped)) continue;
+      findings.violated('order', () => `${describeState(state)} has ${nameStamp(before)} before ${nameStamp(stamped)}`);
     }
   }
 }
 
 /** True if both are parts of one batch, under one stamp. */
-function areParts(a: Place, b: Place): boolean {
+function areParts(a: StampedWrite, b: StampedWrite): boolean {
   if (a.operation === null || b.operation === null || a.key === b.key) return false;
   return a.time === b.time && a.origin === b.origin && areOneBatch(a.operation, b.operation);
 }

@@ -1,11 +1,11 @@
 import type { Vector } from './history.js';
-import type { Claims, Origin, Place } from './operation.js';
+import type { Claims, Origin, StampedWrite } from './operation.js';
 
 /** The distinct origins in the history, with the stamps that each assigned. */
 export class Origins {
   readonly all: Origin[] = [];
   readonly #byReplica = new Map<string, Map<number, Origin>>();
-  readonly #places: Map<number, Place[]>[] = [];
+  readonly #writes: Map<number, StampedWrite[]>[] = [];
   /** Caches the last result of `claims`, since successive events often have the same vector. */
   #last: Claims = [];
   #lastVector: Vector = [];
@@ -21,14 +21,14 @@ export class Origins {
       origin = { replica, incarnation, index: this.all.length };
       incarnations.set(incarnation, origin);
       this.all.push(origin);
-      this.#places.push(new Map());
+      this.#writes.push(new Map());
     }
     return origin;
   }
 
   /** Returns the writes of an origin by accept time. Only a batch has several at one time, one for each key. */
-  placesOf(origin: Origin): Map<number, Place[]> {
-    return this.#places[origin.index] as Map<number, Place[]>;
+  writesOf(origin: Origin): Map<number, StampedWrite[]> {
+    return this.#writes[origin.index] as Map<number, StampedWrite[]>;
   }
 
   claims(vector: Vector): Claims {

@@ -1,6 +1,6 @@
 import { givenNameOf, type ReplicaId, setApartFrom } from '../../base/ids.js';
 import { countBefore } from '../../base/maps.js';
-import { earliestEnd, HYBRID_MIN, type Moment } from './expiry.js';
+import { earliestExpiry, HYBRID_MIN, type Moment } from './expiry.js';
 import {
   type Client,
   covers,
@@ -8,8 +8,8 @@ import {
   mayBeWritten,
   type Operation,
   type Origin,
-  type Place,
-  type PlaceOrder,
+  type StampedWrite,
+  type WriteOrder,
 } from './operation.js';
 import type { Recording } from './recording.js';
 import type { State } from './state.js';
@@ -21,7 +21,7 @@ const CORRECTION_MIN = 15 * 60_000 * 2_048;
 interface Removals {
   readonly times: readonly number[];
   /** At each index, the latest write so far in total order; null if the position of one of them is unknown. */
-  readonly last: readonly (Place | null)[];
+  readonly last: readonly (StampedWrite | null)[];
 }
 
 /** The writes that may have removed the value of a key. */
@@ -39,7 +39,7 @@ interface KeyRemovals {
  * possible stamp. No write is ever ordered later than the stamp that its client received.
  */
 export class PossibleStamps {
-  readonly order: PlaceOrder;
+  readonly order: WriteOrder;
   readonly #recording: Recording;
   /** The origins whose replica has moved writes. */
   readonly #moving: ReadonlySet<Origin>;
@@ -55,7 +55,7 @@ export class PossibleStamps {
   constructor(recording: Recording) {
     this.order = recording.order;
     this.#recording = recording;
-    const { origins, states, lives } = recording;
+    const { origins, states, lifecycle: lives } = recording;
     const apart = new Set(origins.all.filter(isSetApart).map(({ replica }) => replica));
     this.#moving = new Set(origins.all.filter(({ replica }) => apart.has(setApartFrom(replica as ReplicaId))));
     this.#finals = states.filter(({ final }) => final);
@@ -65,7 +65,7 @@ export class PossibleStamps {
       // The last write that was moved there has kept its accept time, so all have.
       const last = this.#finals[0]?.seen[target.index] ?? 0;
       for (const origin of this.#moving) {
-        if (!isSetApart(origin) && origins.placesOf(origin).has(last)) this.#unshifted.set(origin, last);
+        if (!isSetApart(origin) && origins.writesOf(origin).has(last)) this.#unshifted.set(origin, last);
       }
     }
   }
@@ -81,60 +81,65 @@ export class PossibleStamps {
   }
 
   /** True if the write appears to have moved away from this stamp: no final state claims it. */
-  isWithdrawn(place: Place): boolean {
-    return this.#moving.has(place.origin) && !this.#finals.some(({ seen }) => covers(seen, place));
+  isWithdrawn(stamped: StampedWrite): boolean {
+    return this.#moving.has(stamped.origin) && !this.#finals.some(({ seen }) => covers(seen, stamped));
   }
 
   /** True if the write may have been shifted to a lower accept time. Only hybrid clocks are corrected. */
-  mayBeShifted(place: Place): boolean {
-    return place.time >= HYBRID_MIN && this.isWithdrawn(place) && place.time > (this.#unshifted.get(place.origin) ?? 0);
+  mayBeShifted(stamped: StampedWrite): boolean {
+    return (
+      stamped.time >= HYBRID_MIN &&
+      this.isWithdrawn(stamped) &&
+      stamped.time > (this.#unshifted.get(stamped.origin) ?? 0)
+    );
   }
 
   /**
    * True if a session that knew `known` may write at `next` all the same, since the clock of `known` was corrected. If
    * that write was lost with a disk, nothing was moved, and only the distance shows the correction.
    */
-  mayBeCorrected(known: Place, next: Place): boolean {
+  mayBeCorrected(known: StampedWrite, next: StampedWrite): boolean {
     if (this.mayBeShifted(known)) return true;
     const isLost = !this.#intact.has(known.origin.replica) && !this.#finals.some(({ seen }) => covers(seen, known));
     return isLost && this.#finals.length > 0 && known.time - next.time > CORRECTION_MIN;
   }
 
-  /** True if `shown` is ordered before the write that has the stamp `place`, also after either was moved. */
-  #precedes(shown: Place, place: Place): boolean {
-    if (this.order(shown, place) >= 0 || this.mayBeShifted(place)) return false;
-    return shown.time < place.time || !(this.isWithdrawn(shown) || this.isWithdrawn(place));
+  /** True if `shown` is ordered before the write that has the stamp `stamped`, also after either was moved. */
+  #precedes(shown: StampedWrite, stamped: StampedWrite): boolean {
+    if (this.order(shown, stamped) >= 0 || this.mayBeShifted(stamped)) return false;
+    return shown.time < stamped.time || !(this.isWithdrawn(shown) || this.isWithdrawn(stamped));
   }
 
   /** True if `shown` is ordered before `operation`, whichever of the operation's possible stamps takes effect. */
-  isBefore(shown: Place, operation: Operation): boolean {
-    const { places, repeated, after } = operation;
-    if (shown.operation === operation || shown.mayBe.includes(operation) || places.length === 0) return false;
-    for (const place of places) if (!this.#precedes(shown, place)) return false;
+  isBefore(shown: StampedWrite, operation: Operation): boolean {
+    const { stampedWrites, repeated, after } = operation;
+    if (shown.operation === operation || shown.candidates.includes(operation) || stampedWrites.length === 0)
+      return false;
+    for (const stamped of stampedWrites) if (!this.#precedes(shown, stamped)) return false;
     return !repeated || this.#isUpTo(shown, after);
   }
 
-  #isUpTo(shown: Place, after: Place | null): boolean {
+  #isUpTo(shown: StampedWrite, after: StampedWrite | null): boolean {
     return after !== null && this.order(shown, after) <= 0 && !this.mayBeShifted(after);
   }
 
   /** True if `shown` is ordered before all parts of a batch, whichever of the batch's possible stamps came first. */
-  isBeforeAll(shown: Place, batch: readonly Operation[]): boolean {
-    if (batch.some((part) => shown.operation === part || shown.mayBe.includes(part))) return false;
-    const places = batch.flatMap((part) => part.places);
-    if (places.length === 0 || places.some((place) => !this.#precedes(shown, place))) return false;
+  isBeforeAll(shown: StampedWrite, batch: readonly Operation[]): boolean {
+    if (batch.some((part) => shown.operation === part || shown.candidates.includes(part))) return false;
+    const stampedWrites = batch.flatMap((part) => part.stampedWrites);
+    if (stampedWrites.length === 0 || stampedWrites.some((stamped) => !this.#precedes(shown, stamped))) return false;
     const [first] = batch;
     const isSure = first !== undefined && batch.every(({ accepted, repeated }) => accepted !== null && !repeated);
     if (isSure) return true;
     return this.#isUpTo(shown, first?.after ?? null);
   }
 
-  /** True if `shown` is ordered before the write that was shown as `place`. */
-  isBeforePlace(shown: Place, place: Place): boolean {
-    if (shown === place) return false;
-    if (place.operation !== null) return this.isBefore(shown, place.operation);
-    if (place.mayBe.length > 0) return place.mayBe.every((operation) => this.isBefore(shown, operation));
-    return this.#precedes(shown, place);
+  /** True if `shown` is ordered before the write that was shown as `stamped`. */
+  isBeforeWrite(shown: StampedWrite, stamped: StampedWrite): boolean {
+    if (shown === stamped) return false;
+    if (stamped.operation !== null) return this.isBefore(shown, stamped.operation);
+    if (stamped.candidates.length > 0) return stamped.candidates.every((operation) => this.isBefore(shown, operation));
+    return this.#precedes(shown, stamped);
   }
 
   /** True if only a write that is ordered after the put or delete can hide it. */
@@ -143,8 +148,8 @@ export class PossibleStamps {
     return accepted !== null || clientTime >= (this.#lastOn(key).get(client) ?? 0);
   }
 
-  /** Like `isSure`, for the write that was shown as `place`. */
-  isPlaceSure({ operation, mayBe }: Place): boolean {
+  /** Like `isSure`, for the write that was shown as `stamped`. */
+  isWriteSure({ operation, candidates: mayBe }: StampedWrite): boolean {
     return operation === null ? mayBe.every((it) => this.isSure(it)) : this.isSure(operation);
   }
 
@@ -157,17 +162,17 @@ export class PossibleStamps {
     return this.#mayBeRemoved(operation, deletes, by) || this.#mayBeRemoved(operation, lasting, asOf);
   }
 
-  /** Like `mayBeGone`, for the write that was shown as `place`. */
-  mayPlaceBeGone(place: Place, moment: Moment): boolean {
-    if (place.operation !== null) return this.mayBeGone(place.operation, moment);
-    return place.mayBe.length === 0 || place.mayBe.some((operation) => this.mayBeGone(operation, moment));
+  /** Like `mayBeGone`, for the write that was shown as `stamped`. */
+  mayWriteBeGone(stamped: StampedWrite, moment: Moment): boolean {
+    if (stamped.operation !== null) return this.mayBeGone(stamped.operation, moment);
+    return stamped.candidates.length === 0 || stamped.candidates.some((operation) => this.mayBeGone(operation, moment));
   }
 
   #mayBeRemoved(operation: Operation, { times, last }: Removals, upTo: number): boolean {
     const count = countBefore(times.length, (at) => (times[at] as number) <= upTo);
     if (count === 0) return false;
-    const place = last[count - 1] as Place | null;
-    return place === null || !this.isBefore(place, operation);
+    const stamped = last[count - 1] as StampedWrite | null;
+    return stamped === null || !this.isBefore(stamped, operation);
   }
 
   #lastOn(key: string): ReadonlyMap<Client, number> {
@@ -191,26 +196,26 @@ export class PossibleStamps {
       const lasting = sent.filter(({ ttl }) => ttl !== null);
       removals = {
         deletes: this.#collect(deletes, ({ begin }) => begin),
-        lasting: this.#collect(lasting, (it) => (this.#mayEndSooner(it) ? 0 : earliestEnd(it))),
+        lasting: this.#collect(lasting, (it) => (this.#mayEndSooner(it) ? 0 : earliestExpiry(it))),
       };
       this.#removals.set(key, removals);
     }
     return removals;
   }
 
-  #mayEndSooner({ places, after }: Operation): boolean {
-    return places.some((place) => this.mayBeShifted(place)) || (after !== null && this.mayBeShifted(after));
+  #mayEndSooner({ stampedWrites, after }: Operation): boolean {
+    return stampedWrites.some((stamped) => this.mayBeShifted(stamped)) || (after !== null && this.mayBeShifted(after));
   }
 
   #collect(operations: readonly Operation[], timeOf: (operation: Operation) => number): Removals {
     const timed = operations.map((operation) => ({ operation, time: timeOf(operation) }));
     timed.sort((a, b) => a.time - b.time);
-    const last: (Place | null)[] = [];
-    let latest: Place | null | undefined;
+    const last: (StampedWrite | null)[] = [];
+    let latest: StampedWrite | null | undefined;
     for (const { operation } of timed) {
-      if (operation.repeated || operation.places.length === 0) latest = null;
-      for (const place of latest === null ? [] : operation.places) {
-        if (latest === undefined || this.order(latest as Place, place) < 0) latest = place;
+      if (operation.repeated || operation.stampedWrites.length === 0) latest = null;
+      for (const stamped of latest === null ? [] : operation.stampedWrites) {
+        if (latest === undefined || this.order(latest as StampedWrite, stamped) < 0) latest = stamped;
       }
       last.push(latest ?? null);
     }

@@ -1,6 +1,6 @@
 import { countBefore } from '../../base/maps.js';
-import { describePlace } from './describe.js';
-import { covers, type Origin, type Place } from './operation.js';
+import { describeWrite } from './describe.js';
+import { covers, type Origin, type StampedWrite } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
@@ -17,8 +17,8 @@ import { describeState, type State } from './state.js';
 export function checkPrefix(recording: Recording, stamps: PossibleStamps, findings: Findings): void {
   const { origins, states } = recording;
   const runs = origins.all.map((origin) => {
-    const places = [...origins.placesOf(origin).values()].flat().filter(({ operation }) => operation !== null);
-    return places.sort((a, b) => a.time - b.time);
+    const stampedWrites = [...origins.writesOf(origin).values()].flat().filter(({ operation }) => operation !== null);
+    return stampedWrites.sort((a, b) => a.time - b.time);
   });
   const previous = new Map<Origin, State>();
   for (const state of states) {
@@ -28,10 +28,11 @@ export function checkPrefix(recording: Recording, stamps: PossibleStamps, findin
       const known = before?.seen[index] ?? 0;
       const covered = state.seen[index] ?? 0;
       if (covered <= known) continue;
-      const from = countBefore(run.length, (at) => (run[at] as Place).time <= known);
-      for (let at = from; at < run.length && (run[at] as Place).time <= covered; at++) check.holds(run[at] as Place);
+      const from = countBefore(run.length, (at) => (run[at] as StampedWrite).time <= known);
+      for (let at = from; at < run.length && (run[at] as StampedWrite).time <= covered; at++)
+        check.holds(run[at] as StampedWrite);
     }
-    for (const place of before?.log ?? []) if (covers(state.seen, place)) check.holds(place);
+    for (const stamped of before?.log ?? []) if (covers(state.seen, stamped)) check.holds(stamped);
     check.coversOwn();
     previous.set(state.origin, state);
   }
@@ -42,9 +43,9 @@ class StateCheck {
   readonly #recording: Recording;
   readonly #stamps: PossibleStamps;
   readonly #findings: Findings;
-  readonly #log: ReadonlySet<Place>;
+  readonly #log: ReadonlySet<StampedWrite>;
   /** The log by key, built on first use. */
-  #byKey: Map<string, Place[]> | null = null;
+  #byKey: Map<string, StampedWrite[]> | null = null;
 
   constructor(state: State, recording: Recording, stamps: PossibleStamps, findings: Findings) {
     this.#state = state;
@@ -54,37 +55,38 @@ class StateCheck {
     this.#log = new Set(state.log);
   }
 
-  holds(place: Place): void {
+  holds(stamped: StampedWrite): void {
     this.#findings.looked('prefix');
     const { base } = this.#state;
-    if (place.time <= base || this.#log.has(place) || this.#isReplaced(place) || this.#mayHaveYielded(place)) return;
-    if (this.#isReplacedByMoved(place)) return;
+    if (stamped.time <= base || this.#log.has(stamped) || this.#isReplaced(stamped) || this.#mayHaveYielded(stamped))
+      return;
+    if (this.#isReplacedByMoved(stamped)) return;
     this.#findings.violated('prefix', () => {
-      return `${describeState(this.#state)} covers ${describePlace(place)}, but holds neither it nor its replacement`;
+      return `${describeState(this.#state)} covers ${describeWrite(stamped)}, but holds neither it nor its replacement`;
     });
   }
 
   coversOwn(): void {
     const { log, origin, seen } = this.#state;
-    for (const place of log) {
-      if (place.origin !== origin || covers(seen, place)) continue;
+    for (const stamped of log) {
+      if (stamped.origin !== origin || covers(seen, stamped)) continue;
       this.#findings.violated('prefix', () => {
-        return `${describeState(this.#state)} holds its own ${describePlace(place)}, and does not cover it`;
+        return `${describeState(this.#state)} holds its own ${describeWrite(stamped)}, and does not cover it`;
       });
     }
   }
 
   /** True if a later operation of the client has replaced the write. */
-  #isReplaced(place: Place): boolean {
-    const { operation } = place;
-    return this.#onKey(place.key).some((other) => {
+  #isReplaced(stamped: StampedWrite): boolean {
+    const { operation } = stamped;
+    return this.#onKey(stamped.key).some((other) => {
       // Earlier releases put totals back into the log.
-      if (other.change === 'total') return this.#stamps.order(place, other) < 0;
+      if (other.change === 'total') return this.#stamps.order(stamped, other) < 0;
       if (other.operation === null || other.operation.client !== operation?.client) return false;
       const { clientTime } = other.operation;
       // A read-modify-write operation neither replaces another write nor is replaced by one.
-      const isOverwritten = place.change === null && other.change === null && clientTime > operation.clientTime;
-      return isOverwritten && this.#stamps.order(place, other) < 0;
+      const isOverwritten = stamped.change === null && other.change === null && clientTime > operation.clientTime;
+      return isOverwritten && this.#stamps.order(stamped, other) < 0;
     });
   }
 
@@ -92,29 +94,29 @@ class StateCheck {
    * True if a later write of the client was moved. It may have replaced this one, and not have arrived under its new
    * stamp yet.
    */
-  #isReplacedByMoved({ operation, key }: Place): boolean {
+  #isReplacedByMoved({ operation, key }: StampedWrite): boolean {
     if (operation?.change !== null) return false;
-    return (this.#recording.keys.get(key)?.operations ?? []).some(({ client, clientTime, change, places }) => {
+    return (this.#recording.keys.get(key)?.operations ?? []).some(({ client, clientTime, change, stampedWrites }) => {
       const isLater = client === operation.client && clientTime > operation.clientTime && change === null;
-      return isLater && places.some((place) => this.#stamps.isWithdrawn(place));
+      return isLater && stampedWrites.some((stamped) => this.#stamps.isWithdrawn(stamped));
     });
   }
 
   /** True if the write may be a duplicate that left the log because the write it yields to was compacted. */
-  #mayHaveYielded(place: Place): boolean {
+  #mayHaveYielded(stamped: StampedWrite): boolean {
     const { base } = this.#state;
-    const { operation } = place;
-    if (base === 0 || place.time - this.#recording.header.retryWindow >= base) return false;
-    return operation === null || operation.repeated || operation.accepted !== place;
+    const { operation } = stamped;
+    if (base === 0 || stamped.time - this.#recording.header.retryWindow >= base) return false;
+    return operation === null || operation.repeated || operation.accepted !== stamped;
   }
 
-  #onKey(key: string): readonly Place[] {
+  #onKey(key: string): readonly StampedWrite[] {
     if (this.#byKey === null) {
       this.#byKey = new Map();
-      for (const place of this.#state.log) {
-        const places = this.#byKey.get(place.key);
-        if (places === undefined) this.#byKey.set(place.key, [place]);
-        else places.push(place);
+      for (const stamped of this.#state.log) {
+        const stampedWrites = this.#byKey.get(stamped.key);
+        if (stampedWrites === undefined) this.#byKey.set(stamped.key, [stamped]);
+        else stampedWrites.push(stamped);
       }
     }
     return this.#byKey.get(key) ?? [];

@@ -1,8 +1,8 @@
-import { describeOperation, describePlace, describeRead } from './describe.js';
+import { describeOperation, describeRead, describeWrite } from './describe.js';
 import { momentOf } from './expiry.js';
 import type { GuaranteeName } from './history.js';
 import type { Client, Operation, ReadStep } from './operation.js';
-import { covers, type Place } from './operation.js';
+import { covers, type StampedWrite } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
@@ -16,9 +16,9 @@ interface Needs {
   /** True if the session has read the key since, and requires the result of that read instead. */
   isOwnReplaced: boolean;
   /** The latest write, in total order, that the session has read. */
-  found: Place | null;
+  found: StampedWrite | null;
   /** The latest such write that cannot lose its effect to a write that is ordered before it. */
-  sure: Place | null;
+  sure: StampedWrite | null;
   isFoundReplaced: boolean;
 }
 
@@ -79,7 +79,7 @@ class SessionCheck {
     }
     const needs = this.#needsOf(key);
     needs.found = this.#later(needs.found, found);
-    if (this.#stamps.isPlaceSure(found)) needs.sure = this.#later(needs.sure, found);
+    if (this.#stamps.isWriteSure(found)) needs.sure = this.#later(needs.sure, found);
     needs.isFoundReplaced = false;
     // A read replaces the earlier needs only if a single write may have set the value. Otherwise it adds to them.
     if (!this.#asks('monotonic-reads') || !mayBeSet(found)) return;
@@ -88,8 +88,8 @@ class SessionCheck {
   }
 
   /** Returns the later, in total order, of two writes that were read. */
-  #later(before: Place | null, now: Place): Place {
-    return before !== null && this.#stamps.isBeforePlace(now, before) ? before : now;
+  #later(before: StampedWrite | null, now: StampedWrite): StampedWrite {
+    return before !== null && this.#stamps.isBeforeWrite(now, before) ? before : now;
   }
 
   #check(read: ReadStep): void {
@@ -109,15 +109,15 @@ class SessionCheck {
     // A read-modify-write operation may lose its effect when a write arrives that is ordered before it.
     if (sure !== null && !isChange(sure) && this.#isOlderThanRead(read, sure)) {
       this.#findings.violated('monotonic-reads', () => {
-        return `${describeRead(read)}: its client had read ${describePlace(sure)}`;
+        return `${describeRead(read)}: its client had read ${describeWrite(sure)}`;
       });
     }
     if (read.seen === null || isFoundReplaced) return;
     this.#findings.looked('monotonic-reads-set');
-    const isHeld = this.#holds(read.seen, found.operation ?? { places: [found] });
-    if (isHeld || found.mayBe.length > 0) return;
+    const isHeld = this.#holds(read.seen, found.operation ?? { stampedWrites: [found] });
+    if (isHeld || found.candidates.length > 0) return;
     this.#findings.violated('monotonic-reads-set', () => {
-      return `${describeRead(read)}: the replica does not claim ${describePlace(found)}, which its client had read`;
+      return `${describeRead(read)}: the replica does not claim ${describeWrite(found)}, which its client had read`;
     });
   }
 
@@ -147,13 +147,13 @@ class SessionCheck {
     return own.value !== null && !this.#stamps.mayBeGone(own, momentOf(read));
   }
 
-  #isOlderThanRead(read: ReadStep, found: Place): boolean {
-    if (read.found !== null) return this.#stamps.isBeforePlace(read.found, found);
-    return !this.#stamps.mayPlaceBeGone(found, momentOf(read));
+  #isOlderThanRead(read: ReadStep, found: StampedWrite): boolean {
+    if (read.found !== null) return this.#stamps.isBeforeWrite(read.found, found);
+    return !this.#stamps.mayWriteBeGone(found, momentOf(read));
   }
 
-  #holds(seen: readonly number[], { places }: Pick<Operation, 'places'>): boolean {
-    return places.some((place) => covers(seen, place) || this.#stamps.mayBeMoved(place.origin));
+  #holds(seen: readonly number[], { stampedWrites }: Pick<Operation, 'stampedWrites'>): boolean {
+    return stampedWrites.some((stamped) => covers(seen, stamped) || this.#stamps.mayBeMoved(stamped.origin));
   }
 
   #asks(guarantee: GuaranteeName): boolean {
@@ -171,11 +171,11 @@ class SessionCheck {
 }
 
 /** True if a single write may have set the value, whatever the key held before. */
-function mayBeSet({ operation, change, mayBe }: Place): boolean {
+function mayBeSet({ operation, change, candidates: mayBe }: StampedWrite): boolean {
   return change === null && (operation !== null || mayBe.length === 0 || mayBe.some((other) => other.change === null));
 }
 
 /** True if the value may be the result of several writes. */
-function isChange({ operation, change, mayBe }: Place): boolean {
+function isChange({ operation, change, candidates: mayBe }: StampedWrite): boolean {
   return change !== null || (operation === null && mayBe.some((other) => other.change !== null));
 }

@@ -17,11 +17,11 @@ import {
   areOneBatch,
   type Client,
   mayBeWritten,
-  namePlace,
+  nameStamp,
   type Operation,
-  type Place,
-  type PlaceOrder,
-  placeOrder,
+  type StampedWrite,
+  type WriteOrder,
+  writeOrder,
 } from './operation.js';
 import { Origins } from './origins.js';
 import type { Findings } from './report.js';
@@ -31,12 +31,12 @@ import type { TransactionEvent } from './transactions/events.js';
 /** The reading of a clock that the observer could not read. */
 const ANY_TIME: Reading = [0, Number.POSITIVE_INFINITY];
 
-const NO_COPIES: readonly Place[] = [];
+const NO_COPIES: readonly StampedWrite[] = [];
 
 /** All operations and stamped writes on one key. */
 export interface KeyRecord {
   readonly operations: Operation[];
-  readonly places: Place[];
+  readonly stampedWrites: StampedWrite[];
   /** True if the key has a read-modify-write operation, so that its values differ from those that clients sent. */
   isChanged: boolean;
 }
@@ -48,13 +48,13 @@ export interface KeyRecord {
 export class Recording {
   readonly header: Header;
   readonly merges: Merges;
-  readonly order: PlaceOrder;
+  readonly order: WriteOrder;
   readonly origins = new Origins();
   readonly clients = new Map<string, Client>();
   readonly keys = new Map<string, KeyRecord>();
   readonly operations: Operation[] = [];
   readonly states: State[] = [];
-  readonly lives: LifeEvent[] = [];
+  readonly lifecycle: LifeEvent[] = [];
   readonly transactions: TransactionEvent[] = [];
   /** The operations on the tree and the keys of a group. */
   readonly ofGroup: GroupHistoryEvent[] = [];
@@ -64,22 +64,22 @@ export class Recording {
   /** The operations by client and client time. Only the parts of a batch share both. */
   readonly #byName = new Map<Client, Map<number, Operation[]>>();
   /** For each client, the latest write, in total order, that it has read or written. */
-  readonly #last = new Map<Client, Place>();
+  readonly #last = new Map<Client, StampedWrite>();
   readonly #lastTimes = new Map<Client, number>();
   readonly #lastEnds = new Map<Client, number>();
-  readonly #resubmitted = new Set<Place>();
+  readonly #resubmitted = new Set<StampedWrite>();
   /** Pruned log entries whose writes have not appeared in the history yet. */
   readonly #unexplained: LoggedWrite[] = [];
   /**
    * For each client, the batch or multi-key read of its last event (null if none), and the latest write that it knew
    * before that.
    */
-  readonly #lastWhole = new Map<Client, { readonly name: string | null; readonly after: Place | null }>();
+  readonly #lastBatch = new Map<Client, { readonly name: string | null; readonly after: StampedWrite | null }>();
 
   constructor(header: Header, findings: Findings, merges: Merges) {
     this.header = header;
     this.merges = merges;
-    this.order = placeOrder(header.tieBreak);
+    this.order = writeOrder(header.tieBreak);
     this.#findings = findings;
   }
 
@@ -103,7 +103,7 @@ export class Recording {
         break;
       case 'life':
         this.origins.at(event.replica, event.incarnation);
-        this.lives.push(event);
+        this.lifecycle.push(event);
         break;
       case 'groupChange':
       case 'groupRead':
@@ -132,7 +132,7 @@ export class Recording {
     if (isFirst) {
       operation.outcome = event.outcome;
       operation.begin = begin;
-      operation.after = this.#lastWhole.get(client)?.after ?? null;
+      operation.after = this.#lastBatch.get(client)?.after ?? null;
       if (clientTime < last) {
         this.#findings.violated(
           'operations',
@@ -142,13 +142,13 @@ export class Recording {
     } else if (mayBeWritten(event.outcome) && operation.outcome !== 'accepted') operation.outcome = event.outcome;
     this.#lastTimes.set(client, Math.max(last, clientTime));
     operation.repeated ||= !isFirst || event.repeated === true;
-    let accepted: Place | null = null;
+    let accepted: StampedWrite | null = null;
     if (event.outcome === 'accepted' && event.stamp !== undefined) {
-      accepted = this.#place(event.stamp, { key, value, change });
-      this.#stands(operation, accepted);
+      accepted = this.#recordWrite(event.stamp, { key, value, change });
+      this.#assignStamp(operation, accepted);
       operation.accepted ??= accepted;
       operation.acceptedAt = Math.min(operation.acceptedAt, end ?? begin);
-      this.#passed(client, accepted);
+      this.#noteKnown(client, accepted);
     }
     client.steps.push({ kind: 'write', operation, isFirst, accepted, begin, end, replica });
   }
@@ -161,7 +161,7 @@ export class Recording {
     const seen = event.seen === undefined ? null : this.origins.claims(event.seen);
     const found = outcome === 'found' && event.stamp !== undefined ? event.stamp : null;
     const { value = null, expires = null, asOf = ANY_TIME } = event;
-    const place = found === null ? null : this.#shown(found, key, value);
+    const stamped = found === null ? null : this.#recordShown(found, key, value);
     client.steps.push({
       kind: 'read',
       client,
@@ -170,7 +170,7 @@ export class Recording {
       end,
       replica,
       outcome,
-      found: place,
+      found: stamped,
       value,
       expires,
       asOf,
@@ -178,7 +178,7 @@ export class Recording {
       together,
     });
     this.#key(key);
-    if (place !== null) this.#passed(client, place);
+    if (stamped !== null) this.#noteKnown(client, stamped);
   }
 
   #takeState(event: StateEvent): void {
@@ -193,7 +193,7 @@ export class Recording {
       stable,
       log,
       names: new Set(log.filter((_, i) => event.log[i]?.replaced === true)),
-      store: event.store.map(([key, value, stamp]) => this.#shown(stamp, key, value)),
+      store: event.store.map(([key, value, stamp]) => this.#recordShown(stamp, key, value)),
       values: event.store.map(([, value]) => value),
       ends: event.store.map(([, , , expires = null]) => expires),
       asOf: event.asOf ?? ANY_TIME,
@@ -201,44 +201,44 @@ export class Recording {
     });
   }
 
-  #logged(logged: LoggedWrite): Place {
-    return logged.replaced === true ? this.#named(logged) : this.#whole(logged);
+  #logged(logged: LoggedWrite): StampedWrite {
+    return logged.replaced === true ? this.#recordPruned(logged) : this.#recordFull(logged);
   }
 
   /** Finds the operation of a pruned log entry. Its client's event may come later in the history. */
-  #named(logged: LoggedWrite, isLast = false): Place {
+  #recordPruned(logged: LoggedWrite, isLast = false): StampedWrite {
     const { stamp, client, clientTime, key } = logged;
     const named = this.#byName.get(this.#client(client))?.get(clientTime) ?? [];
     const operation = named.find((other) => other.key === key);
-    if (operation === undefined && isLast) return this.#whole(logged);
+    if (operation === undefined && isLast) return this.#recordFull(logged);
     if (operation === undefined) {
       this.#unexplained.push(logged);
       return this.#at(stamp, key, undefined);
     }
-    const place = this.#place(stamp, operation);
-    this.#stands(operation, place);
-    if (logged.resubmitted === true) this.#resubmitted.add(place);
-    return place;
+    const stamped = this.#recordWrite(stamp, operation);
+    this.#assignStamp(operation, stamped);
+    if (logged.resubmitted === true) this.#resubmitted.add(stamped);
+    return stamped;
   }
 
-  #whole({ stamp, client, clientTime, key, value, resubmitted, part, ...write }: LoggedWrite): Place {
+  #recordFull({ stamp, client, clientTime, key, value, resubmitted, part, ...write }: LoggedWrite): StampedWrite {
     const { ttl = null, expires = null } = write;
     const isDelete = value === null && (write.change ?? null) === null;
     // A replica that knows no other member leaves a tombstone for an expired value. Like a total, it replaces compacted
     // writes.
-    const change = isDelete && this.#hadAnEnd(client, clientTime, key) ? 'total' : (write.change ?? null);
-    const place = this.#place(stamp, { key, value, change });
-    place.expires = expires;
+    const change = isDelete && this.#hadTtl(client, clientTime, key) ? 'total' : (write.change ?? null);
+    const stamped = this.#recordWrite(stamp, { key, value, change });
+    stamped.expires = expires;
     if (change !== 'total') {
       const what = { key, value, change, ttl, isPart: part === true };
       const operation = this.#operation(this.#client(client), clientTime, what);
-      if (operation !== null) this.#stands(operation, place);
+      if (operation !== null) this.#assignStamp(operation, stamped);
     }
-    if (resubmitted === true) this.#resubmitted.add(place);
-    return place;
+    if (resubmitted === true) this.#resubmitted.add(stamped);
+    return stamped;
   }
 
-  #hadAnEnd(client: string, clientTime: number, key: string): boolean {
+  #hadTtl(client: string, clientTime: number, key: string): boolean {
     const named = this.#byName.get(this.#client(client))?.get(clientTime) ?? [];
     return named.some((operation) => operation.key === key && operation.ttl !== null);
   }
@@ -257,9 +257,9 @@ export class Recording {
   #actor(event: WriteEvent | ReadEvent): Client {
     const { client: id, begin, end } = event;
     const client = this.#client(id);
-    const name = wholeOf(event);
-    const isPart = name !== null && this.#lastWhole.get(client)?.name === name;
-    if (!isPart) this.#lastWhole.set(client, { name, after: this.#last.get(client) ?? null });
+    const name = batchIdOf(event);
+    const isPart = name !== null && this.#lastBatch.get(client)?.name === name;
+    if (!isPart) this.#lastBatch.set(client, { name, after: this.#last.get(client) ?? null });
     const lastEnd = this.#lastEnds.get(client) ?? Number.NEGATIVE_INFINITY;
     if (begin < lastEnd && !isPart) {
       this.#findings.violated('operations', () => {
@@ -273,7 +273,7 @@ export class Recording {
   #key(name: string): KeyRecord {
     let key = this.keys.get(name);
     if (key === undefined) {
-      key = { operations: [], places: [], isChanged: false };
+      key = { operations: [], stampedWrites: [], isChanged: false };
       this.keys.set(name, key);
     }
     return key;
@@ -302,7 +302,7 @@ export class Recording {
         accepted: null,
         repeated: false,
         after: null,
-        places: [],
+        stampedWrites: [],
         isPart,
       };
       this.#byName.get(client)?.set(clientTime, [...named, operation]);
@@ -322,40 +322,40 @@ export class Recording {
   }
 
   /** Records a write that was acknowledged to a client, or that a log contains. */
-  #place(stamp: Stamp, { key, value, change }: Pick<Place, 'key' | 'value' | 'change'>): Place {
-    const place = this.#at(stamp, key, value);
-    if (place.isShown && (change !== null || (place.value === value && place.other === null))) {
-      place.isShown = false;
-      place.value = value;
-      place.change = change;
-    } else if (place.value !== value || place.change !== change) {
-      this.#standsForTwo(place, key, value);
+  #recordWrite(stamp: Stamp, { key, value, change }: Pick<StampedWrite, 'key' | 'value' | 'change'>): StampedWrite {
+    const stamped = this.#at(stamp, key, value);
+    if (stamped.isShown && (change !== null || (stamped.value === value && stamped.other === null))) {
+      stamped.isShown = false;
+      stamped.value = value;
+      stamped.change = change;
+    } else if (stamped.value !== value || stamped.change !== change) {
+      this.#reportSharedStamp(stamped, key, value);
     }
-    return place;
+    return stamped;
   }
 
   /**
    * Records the write behind a value in a read or a store. For a read-modify-write operation the value may differ each
    * time.
    */
-  #shown(stamp: Stamp, key: string, value: string | null): Place {
-    const place = this.#at(stamp, key, value);
-    if (place.change === null && place.value !== value) {
-      if (place.isShown) place.other = value;
-      else this.#standsForTwo(place, key, value);
+  #recordShown(stamp: Stamp, key: string, value: string | null): StampedWrite {
+    const stamped = this.#at(stamp, key, value);
+    if (stamped.change === null && stamped.value !== value) {
+      if (stamped.isShown) stamped.other = value;
+      else this.#reportSharedStamp(stamped, key, value);
     }
-    return place;
+    return stamped;
   }
 
   /** Returns the write with a stamp, creating it if necessary. `value` is undefined if it is not known. */
-  #at([time, replica, incarnation]: Stamp, key: string, value: string | null | undefined): Place {
+  #at([time, replica, incarnation]: Stamp, key: string, value: string | null | undefined): StampedWrite {
     this.#findings.looked('stamps');
     const origin = this.origins.at(replica, incarnation);
-    const places = this.origins.placesOf(origin);
-    const same = places.get(time) ?? [];
-    let place = same.find((other) => other.key === key);
-    if (place === undefined) {
-      place = {
+    const stampedWrites = this.origins.writesOf(origin);
+    const same = stampedWrites.get(time) ?? [];
+    let stamped = same.find((other) => other.key === key);
+    if (stamped === undefined) {
+      stamped = {
         origin,
         time,
         key,
@@ -366,43 +366,43 @@ export class Recording {
         isUnseen: value === undefined,
         other: null,
         operation: null,
-        mayBe: [],
+        candidates: [],
         copies: NO_COPIES,
       };
-      places.set(time, [...same, place]);
-      this.#key(key).places.push(place);
-    } else if (place.isUnseen && value !== undefined) {
-      place.value = value;
-      place.isUnseen = false;
+      stampedWrites.set(time, [...same, stamped]);
+      this.#key(key).stampedWrites.push(stamped);
+    } else if (stamped.isUnseen && value !== undefined) {
+      stamped.value = value;
+      stamped.isUnseen = false;
     }
-    return place;
+    return stamped;
   }
 
-  #standsForTwo(there: Place, key: string, value: string | null): void {
+  #reportSharedStamp(there: StampedWrite, key: string, value: string | null): void {
     this.#findings.violated('stamps', () => {
       const shown = (of: string, what: string | null) => `${of} = ${quoted(what)}`;
-      return `the stamp ${namePlace(there)} identifies two writes: ${shown(there.key, there.value)}, and ${shown(key, value)}`;
+      return `the stamp ${nameStamp(there)} identifies two writes: ${shown(there.key, there.value)}, and ${shown(key, value)}`;
     });
   }
 
-  /** Records that `place` is a stamp of `operation`. */
-  #stands(operation: Operation, place: Place): void {
-    if (place.operation === operation) return;
-    if (place.operation === null) {
-      if (!place.isShown && (place.value !== operation.value || place.change !== operation.change)) return;
-      place.operation = operation;
-      operation.places.push(place);
+  /** Records that `stamped` is a stamp of `operation`. */
+  #assignStamp(operation: Operation, stamped: StampedWrite): void {
+    if (stamped.operation === operation) return;
+    if (stamped.operation === null) {
+      if (!stamped.isShown && (stamped.value !== operation.value || stamped.change !== operation.change)) return;
+      stamped.operation = operation;
+      operation.stampedWrites.push(stamped);
       return;
     }
-    const other = place.operation;
+    const other = stamped.operation;
     this.#findings.violated('stamps', () => {
-      return `the stamp ${namePlace(place)} was given twice: to ${describeOperation(other)} and to ${describeOperation(operation)}`;
+      return `the stamp ${nameStamp(stamped)} was given twice: to ${describeOperation(other)} and to ${describeOperation(operation)}`;
     });
   }
 
-  #passed(client: Client, place: Place): void {
+  #noteKnown(client: Client, stamped: StampedWrite): void {
     const last = this.#last.get(client);
-    if (last === undefined || this.order(last, place) < 0) this.#last.set(client, place);
+    if (last === undefined || this.order(last, stamped) < 0) this.#last.set(client, stamped);
   }
 
   /**
@@ -410,49 +410,54 @@ export class Recording {
    * is assigned to that operation.
    */
   end(): void {
-    for (const logged of this.#unexplained.splice(0)) this.#named(logged, true);
-    for (const { places, operations } of this.keys.values()) {
-      const unknown = places.filter(({ operation, change }) => operation === null && change === null);
+    for (const logged of this.#unexplained.splice(0)) this.#recordPruned(logged, true);
+    for (const { stampedWrites, operations } of this.keys.values()) {
+      const unknown = stampedWrites.filter(({ operation, change }) => operation === null && change === null);
       if (unknown.length === 0) continue;
       const sent = operations.filter(({ outcome }) => mayBeWritten(outcome));
       if (sent.some(({ change }) => change !== null)) {
         // The value that was shown may differ from what any of these operations carries.
-        for (const place of unknown) place.mayBe = sent;
+        for (const stamped of unknown) stamped.candidates = sent;
         continue;
       }
-      for (const place of unknown) if (place.other !== null) this.#standsForTwo(place, place.key, place.other);
+      for (const stamped of unknown)
+        if (stamped.other !== null) this.#reportSharedStamp(stamped, stamped.key, stamped.other);
       const byValue = new Map<string | null, Operation[]>();
       for (const operation of operations) {
         const same = byValue.get(operation.value);
         if (same === undefined) byValue.set(operation.value, [operation]);
         else same.push(operation);
       }
-      for (const place of unknown) {
-        const possible = (byValue.get(place.value) ?? []).filter(({ outcome }) => mayBeWritten(outcome));
+      for (const stamped of unknown) {
+        const possible = (byValue.get(stamped.value) ?? []).filter(({ outcome }) => mayBeWritten(outcome));
         const [only] = possible;
-        if (only !== undefined && possible.length === 1) this.#stands(only, place);
-        else place.mayBe = possible;
+        if (only !== undefined && possible.length === 1) this.#assignStamp(only, stamped);
+        else stamped.candidates = possible;
       }
     }
     for (const origin of this.origins.all) {
-      for (const places of this.origins.placesOf(origin).values()) if (places.length > 1) this.#areOneBatch(places);
+      for (const stampedWrites of this.origins.writesOf(origin).values())
+        if (stampedWrites.length > 1) this.#areOneBatch(stampedWrites);
     }
     restoreGivenStamps(this, this.#resubmitted);
   }
 
   /** Checks that several keys under one stamp belong to one batch, as far as their operations are known. */
-  #areOneBatch(places: readonly Place[]): void {
-    const [first, ...others] = places.filter(({ operation }) => operation !== null) as [Place?, ...Place[]];
+  #areOneBatch(stampedWrites: readonly StampedWrite[]): void {
+    const [first, ...others] = stampedWrites.filter(({ operation }) => operation !== null) as [
+      StampedWrite?,
+      ...StampedWrite[],
+    ];
     if (first?.operation == null) return;
-    const strange =
+    const unexpected =
       others.find(({ operation }) => operation !== null && !areOneBatch(first.operation as Operation, operation)) ??
-      (first.operation.isPart ? undefined : places.find((place) => place !== first));
-    if (strange !== undefined) this.#standsForTwo(first, strange.key, strange.value);
+      (first.operation.isPart ? undefined : stampedWrites.find((stamped) => stamped !== first));
+    if (unexpected !== undefined) this.#reportSharedStamp(first, unexpected.key, unexpected.value);
   }
 }
 
 /** Identifies the batch or multi-key read that the event belongs to; null if there is none. */
-function wholeOf(event: WriteEvent | ReadEvent): string | null {
+function batchIdOf(event: WriteEvent | ReadEvent): string | null {
   if (event.type === 'write') return event.part === true ? `write ${event.clientTime} ${event.begin}` : null;
   return event.together === undefined ? null : `read ${event.together}`;
 }

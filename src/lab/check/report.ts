@@ -60,12 +60,12 @@ export const VIOLATIONS_KEPT = 20;
 
 /** Collects violations, and counts the items that each check has examined. */
 export class Findings {
-  readonly #looked = new Map<CheckName, number>();
+  readonly #checked = new Map<CheckName, number>();
   readonly #found = new Map<CheckName, number>();
   readonly #violations: Violation[] = [];
 
   looked(check: CheckName, count = 1): void {
-    this.#looked.set(check, (this.#looked.get(check) ?? 0) + count);
+    this.#checked.set(check, (this.#checked.get(check) ?? 0) + count);
   }
 
   violated(check: CheckName, message: () => string): void {
@@ -81,7 +81,7 @@ export class Findings {
   get summaries(): readonly CheckSummary[] {
     return CHECKS.map((check) => ({
       check,
-      looked: this.#looked.get(check) ?? 0,
+      looked: this.#checked.get(check) ?? 0,
       violations: this.#found.get(check) ?? 0,
     }));
   }

@@ -1,5 +1,5 @@
 import type { Reading } from './history.js';
-import { type Claims, nameOrigin, type Origin, type Place } from './operation.js';
+import { type Claims, nameOrigin, type Origin, type StampedWrite } from './operation.js';
 
 /** The observed state of a replica at one moment. */
 export interface State {
@@ -8,11 +8,11 @@ export interface State {
   readonly seen: Claims;
   readonly base: number;
   readonly stable: number;
-  readonly log: readonly Place[];
+  readonly log: readonly StampedWrite[];
   /** The pruned writes in the log. */
-  readonly names: ReadonlySet<Place>;
+  readonly names: ReadonlySet<StampedWrite>;
   /** The write that set each present key, sorted by key. */
-  readonly store: readonly Place[];
+  readonly store: readonly StampedWrite[];
   /** The values of these keys. */
   readonly values: readonly string[];
   /** The accept times at which the values expire; null for never. */

@@ -1,8 +1,8 @@
-import { describePlace, quoted } from './describe.js';
-import { endOf } from './expiry.js';
+import { describeWrite, quoted } from './describe.js';
+import { expiryOf } from './expiry.js';
 import { effective, fold, isUnknown, mayShow, readsOf } from './fold.js';
 import type { Merges } from './merge.js';
-import type { Place } from './operation.js';
+import type { StampedWrite } from './operation.js';
 import type { Recording } from './recording.js';
 import type { Findings } from './report.js';
 import { describeState, type State } from './state.js';
@@ -14,7 +14,7 @@ import { describeState, type State } from './state.js';
  */
 export function checkStore({ states, header, merges, order }: Recording, findings: Findings): void {
   for (const state of states) {
-    const shown = new Map(state.store.map((place) => [place.key, place]));
+    const shown = new Map(state.store.map((stamped) => [stamped.key, stamped]));
     const values = new Map(state.store.map(({ key }, at) => [key, state.values[at]]));
     for (const [key, writes] of byKey(state)) {
       // A pruned write is never visible, and a write that yields to it need not be either. `checkOracle` covers such
@@ -26,14 +26,14 @@ export function checkStore({ states, header, merges, order }: Recording, finding
         continue;
       }
       findings.looked('store');
-      const place = shown.get(key) ?? null;
+      const stamped = shown.get(key) ?? null;
       const possible = lastEffective(writes, header.retryWindow);
-      const isLost = (write: Place): boolean =>
-        write.time <= state.base && (place === null || (place.time <= state.base && order(write, place) < 0));
-      if (possible.some((write) => mayStand(write, place, state) || isLost(write))) continue;
+      const isLost = (write: StampedWrite): boolean =>
+        write.time <= state.base && (stamped === null || (stamped.time <= state.base && order(write, stamped) < 0));
+      if (possible.some((write) => mayBeShown(write, stamped, state) || isLost(write))) continue;
       findings.violated('store', () => {
-        const found = place === null ? `shows no ${key}` : `shows ${describePlace(place)}`;
-        return `${describeState(state)} ${found}, and its log has ${possible.map(describePlace).join(', or ')}`;
+        const found = stamped === null ? `shows no ${key}` : `shows ${describeWrite(stamped)}`;
+        return `${describeState(state)} ${found}, and its log has ${possible.map(describeWrite).join(', or ')}`;
       });
     }
   }
@@ -43,7 +43,7 @@ export function checkStore({ states, header, merges, order }: Recording, finding
 function checkFold(
   state: State,
   key: string,
-  writes: readonly Place[],
+  writes: readonly StampedWrite[],
   shown: string | null,
   { retryWindow, merges }: { readonly retryWindow: number; readonly merges: Merges },
   findings: Findings,
@@ -53,30 +53,30 @@ function checkFold(
   if (writes.some((write) => write.operation === null || readsOf(write).length > 0) || isUnknown(writes, merges))
     return;
   const taken = effective(writes, retryWindow);
-  const isBlind = ({ change }: Place): boolean => change === null;
+  const isBlind = ({ change }: StampedWrite): boolean => change === null;
   if (state.base > 0 && (taken.findLast(isBlind)?.time ?? 0) <= state.base) return;
   const folded = fold(taken.slice(Math.max(0, taken.findLastIndex(isBlind))), merges);
   if (mayShow(folded, shown, state.asOf)) return;
   findings.violated('store', () => {
     const comesTo = folded.value === null ? 'nothing' : quoted(folded.value);
     const has = shown === null ? `shows no ${key}` : `shows ${key} = ${quoted(shown)}`;
-    return `${describeState(state)} ${has}, but its log yields ${comesTo}: ${writes.map(describePlace).join(', ')}`;
+    return `${describeState(state)} ${has}, but its log yields ${comesTo}: ${writes.map(describeWrite).join(', ')}`;
   });
 }
 
-/** True if a key may show `place`, or nothing if that is null, when its last effective write is `write`. */
-function mayStand(write: Place, place: Place | null, { asOf }: State): boolean {
-  if (place !== null) return place === write && write.value !== null;
-  const expires = endOf(write);
+/** True if a key may show `stamped`, or nothing if that is null, when its last effective write is `write`. */
+function mayBeShown(write: StampedWrite, stamped: StampedWrite | null, { asOf }: State): boolean {
+  if (stamped !== null) return stamped === write && write.value !== null;
+  const expires = expiryOf(write);
   return write.value === null || (expires !== null && expires <= asOf[1]);
 }
 
-function byKey({ log }: State): Map<string, Place[]> {
-  const keys = new Map<string, Place[]>();
-  for (const place of log) {
-    const writes = keys.get(place.key);
-    if (writes === undefined) keys.set(place.key, [place]);
-    else writes.push(place);
+function byKey({ log }: State): Map<string, StampedWrite[]> {
+  const keys = new Map<string, StampedWrite[]>();
+  for (const stamped of log) {
+    const writes = keys.get(stamped.key);
+    if (writes === undefined) keys.set(stamped.key, [stamped]);
+    else writes.push(stamped);
   }
   return keys;
 }
@@ -85,22 +85,24 @@ function byKey({ log }: State): Map<string, Place[]> {
  * Returns the writes that may be the last to take effect, the last one first: the last write that yields to none, and
  * the writes after it that may or may not yield, since the write that they yield to may itself yield.
  */
-function lastEffective(writes: readonly Place[], retryWindow: number): Place[] {
-  const possible: Place[] = [];
+function lastEffective(writes: readonly StampedWrite[], retryWindow: number): StampedWrite[] {
+  const possible: StampedWrite[] = [];
   const yieldsTo = (at: number): number[] => {
-    const later = writes[at] as Place;
-    return Array.from(writes.slice(0, at).keys()).filter((i) => mayYield(later, writes[i] as Place, retryWindow));
+    const later = writes[at] as StampedWrite;
+    return Array.from(writes.slice(0, at).keys()).filter((i) =>
+      mayYield(later, writes[i] as StampedWrite, retryWindow),
+    );
   };
   for (let at = writes.length - 1; at >= 0; at--) {
     const ahead = yieldsTo(at);
-    if (!ahead.some((i) => yieldsTo(i).length === 0)) possible.push(writes[at] as Place);
+    if (!ahead.some((i) => yieldsTo(i).length === 0)) possible.push(writes[at] as StampedWrite);
     if (ahead.length === 0) break;
   }
   return possible;
 }
 
 /** True if `later` has no effect, provided that `earlier` takes effect. */
-function mayYield(later: Place, earlier: Place, retryWindow: number): boolean {
+function mayYield(later: StampedWrite, earlier: StampedWrite, retryWindow: number): boolean {
   const [a, b] = [earlier.operation, later.operation];
   if (a === null || b === null || a.client !== b.client) return false;
   if (later.time - earlier.time >= retryWindow) return false;

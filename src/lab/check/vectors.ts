@@ -43,7 +43,7 @@ class VectorCheck {
       if (accepted !== null) push(this.#acknowledged, accepted.origin, { at: acceptedAt, time: accepted.time });
     }
     for (const list of this.#acknowledged.values()) this.#makeRunning(list);
-    for (const { event, replica, incarnation, at } of recording.lives) {
+    for (const { event, replica, incarnation, at } of recording.lifecycle) {
       const origin = recording.origins.at(replica, incarnation);
       if (event === 'lost') push(this.#lost, origin, at);
       if (event === 'start') push(this.#starts, replica, { at, origin });

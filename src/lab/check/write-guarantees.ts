@@ -1,13 +1,13 @@
 import { countBefore } from '../../base/maps.js';
-import { describePlace } from './describe.js';
+import { describeWrite } from './describe.js';
 import {
   areOneBatch,
   type Client,
   covers,
   isSetApart,
   type Operation,
-  type Place,
-  type PlaceOrder,
+  type StampedWrite,
+  type WriteOrder,
 } from './operation.js';
 import type { PossibleStamps } from './possible-stamps.js';
 import type { Recording } from './recording.js';
@@ -22,8 +22,8 @@ type WriteGuarantee = 'writes-follow-reads' | 'monotonic-writes';
  */
 interface Need {
   readonly time: number;
-  readonly write: Place;
-  readonly needed: Place;
+  readonly write: StampedWrite;
+  readonly needed: StampedWrite;
 }
 
 /**
@@ -56,8 +56,8 @@ function checkGuarantee(
         findings.looked(check);
         if (covers(state.seen, last.needed) || stamps.mayBeMoved(last.needed.origin)) continue;
         findings.violated(check, () => {
-          const knew = `its session had ${guarantee === 'monotonic-writes' ? 'written' : 'read'} ${describePlace(last.needed)}`;
-          return `${describeState(state)} claims ${describePlace(last.write)}, and not what ${knew}`;
+          const knew = `its session had ${guarantee === 'monotonic-writes' ? 'written' : 'read'} ${describeWrite(last.needed)}`;
+          return `${describeState(state)} claims ${describeWrite(last.write)}, and not what ${knew}`;
         });
       }
     }
@@ -73,22 +73,22 @@ function collect(
   needs: Map<number, Map<number, Need[]>>,
 ): void {
   const { order } = stamps;
-  let last: Place | null = null;
-  const known = new Map<number, Place>();
+  let last: StampedWrite | null = null;
+  const known = new Map<number, StampedWrite>();
   /** The last need that was recorded, by the origin of the write and the origin of what it needs. */
   const noted = new Map<number, Map<number, Need>>();
-  const learn = (place: Place): void => {
-    if (stamps.mayBeShifted(place)) return;
-    if (last === null || order(last, place) < 0) last = place;
-    const there = known.get(place.origin.index);
-    if (there === undefined || there.time < place.time) known.set(place.origin.index, place);
+  const learn = (stamped: StampedWrite): void => {
+    if (stamps.mayBeShifted(stamped)) return;
+    if (last === null || order(last, stamped) < 0) last = stamped;
+    const there = known.get(stamped.origin.index);
+    if (there === undefined || there.time < stamped.time) known.set(stamped.origin.index, stamped);
   };
   /** An operation of the batch in progress. The parts of a batch do not follow each other. */
   let parts: Operation | null = null;
-  const learnt: Place[] = [];
+  const learnt: StampedWrite[] = [];
   for (const step of client.steps) {
     const isSame = step.kind === 'write' && parts !== null && areOneBatch(parts, step.operation);
-    if (!isSame) for (const place of learnt.splice(0)) learn(place);
+    if (!isSame) for (const stamped of learnt.splice(0)) learn(stamped);
     parts = step.kind === 'write' ? step.operation : null;
     if (step.kind === 'read') {
       if (guarantee === 'writes-follow-reads' && step.found !== null) learnt.push(step.found);
@@ -113,16 +113,22 @@ function collect(
 }
 
 /** Returns the stamps under which replicas accepted the operation from its client. */
-function firstPlaces({ places, accepted }: Operation): readonly Place[] {
-  return places.filter((place) => place === accepted || !isSetApart(place.origin));
+function firstPlaces({ stampedWrites, accepted }: Operation): readonly StampedWrite[] {
+  return stampedWrites.filter((stamped) => stamped === accepted || !isSetApart(stamped.origin));
 }
 
-function compare(write: Place, last: Place, guarantee: WriteGuarantee, order: PlaceOrder, findings: Findings): void {
+function compare(
+  write: StampedWrite,
+  last: StampedWrite,
+  guarantee: WriteGuarantee,
+  order: WriteOrder,
+  findings: Findings,
+): void {
   findings.looked(guarantee);
   if (order(last, write) < 0) return;
   findings.violated(guarantee, () => {
     const knew = guarantee === 'monotonic-writes' ? 'written' : 'read';
-    return `${describePlace(write)} is not ordered after what its session had ${knew}: ${describePlace(last)}`;
+    return `${describeWrite(write)} is not ordered after what its session had ${knew}: ${describeWrite(last)}`;
   });
 }
 

@@ -28,7 +28,7 @@ function checkClaims({ origin: self, seen, log, base }: Facts, ledger: Ledger): 
     if (!seen.dominates(write.needs))
       return `${self} claims ${nameStamp(write)}, but not all of ${write.needs} before it`;
     if (write.acceptTime <= base) continue;
-    const stands = log.some(
+    const isHeld = log.some(
       (held) =>
         isSame(write, held) ||
         (held.client === write.client &&
@@ -37,7 +37,7 @@ function checkClaims({ origin: self, seen, log, base }: Facts, ledger: Ledger): 
           order(held, write) > 0 &&
           seen.covers(held.origin, held.acceptTime)),
     );
-    if (!stands) return `${self} claims ${nameStamp(write)}, and holds neither it nor what replaced it`;
+    if (!isHeld) return `${self} claims ${nameStamp(write)}, and holds neither it nor what replaced it`;
   }
   return null;
 }
@@ -81,7 +81,7 @@ export function checkAnswer(
 }
 
 /** Checks convergence after all replicas have synced: equal vectors that cover every write, and equal values. */
-export function checkAgreement(replicas: readonly Facts[], ledger: Ledger, yields: boolean): string | null {
+export function checkConverged(replicas: readonly Facts[], ledger: Ledger, yields: boolean): string | null {
   const [first] = replicas;
   if (first === undefined) return null;
   for (const other of replicas) {

@@ -51,9 +51,9 @@ export class Expansion {
     this.#nodes = Array.from({ length: count }, (_, i) => world.node(state[i] as number));
     this.#rest = world.rest(state[count] as number);
     this.#emit = emit;
-    const underWay = this.#nodes.reduce((sum, { pulls }) => sum + pulls.filter((pull) => pull > 0).length, 0);
+    const inFlight = this.#nodes.reduce((sum, { pulls }) => sum + pulls.filter((pull) => pull > 0).length, 0);
     for (let asker = 0; asker < count; asker++) {
-      for (let peer = 0; peer < count; peer++) if (peer !== asker) this.#pull(asker, peer, underWay);
+      for (let peer = 0; peer < count; peer++) if (peer !== asker) this.#pull(asker, peer, inFlight);
       if (world.options.reports > 0) this.#own(asker, world.inputs.compact, { kind: 'compact', replica: asker });
       if (this.#mayFail('crash')) this.#crash(asker);
     }
@@ -64,11 +64,11 @@ export class Expansion {
     return this.#rest.faults > 0 && this.#world.options.faultKinds.includes(kind);
   }
 
-  #pull(asker: number, peer: number, underWay: number): void {
+  #pull(asker: number, peer: number, inFlight: number): void {
     const { options, inputs } = this.#world;
     const number = this.#node(asker).pulls[peer] as number;
     if (number === 0) {
-      if (underWay >= options.pulls) return;
+      if (inFlight >= options.pulls) return;
       this.#ask({ kind: 'ask', asker, peer }, inputs.ask(peer, false), this.#rest);
       const { reports } = this.#rest;
       if (reports > 0)
@@ -76,7 +76,7 @@ export class Expansion {
       return;
     }
     const { batch, request, input } = this.#world.pull(number - 1);
-    const touched = { replicas: 1 << asker, pulls: 1 << this.#place(asker, peer) };
+    const touched = { replicas: 1 << asker, pulls: 1 << this.#pullIndex(asker, peer) };
     if (batch === null) this.#answer(asker, peer, input, request);
     else if (this.#allows(touched)) {
       const move = this.#move(asker, input);
@@ -91,7 +91,7 @@ export class Expansion {
 
   #ask(action: Action & { asker: number; peer: number }, input: number, rest: Rest): void {
     const { asker, peer } = action;
-    const touched = { replicas: 1 << asker, pulls: 1 << this.#place(asker, peer) };
+    const touched = { replicas: 1 << asker, pulls: 1 << this.#pullIndex(asker, peer) };
     if (!this.#allows(touched, asker)) return;
     const move = this.#move(asker, input);
     const { output } = move;
@@ -108,7 +108,7 @@ export class Expansion {
   }
 
   #answer(asker: number, peer: number, input: number, request: Parameters<World['pullNumber']>[0]): void {
-    const touched = { replicas: 1 << peer, pulls: 1 << this.#place(asker, peer) };
+    const touched = { replicas: 1 << peer, pulls: 1 << this.#pullIndex(asker, peer) };
     if (!this.#allows(touched, peer)) return;
     const action: Action = { kind: 'answer', asker, peer };
     const move = this.#move(peer, input);
@@ -145,10 +145,10 @@ export class Expansion {
     let pulls = 0;
     for (const asker of askers) {
       replicas |= 1 << asker;
-      pulls |= 1 << this.#place(asker, replica);
+      pulls |= 1 << this.#pullIndex(asker, replica);
     }
     for (const [peer, pull] of this.#node(replica).pulls.entries()) {
-      if (pull > 0) pulls |= 1 << this.#place(replica, peer);
+      if (pull > 0) pulls |= 1 << this.#pullIndex(replica, peer);
     }
     const touched = { replicas, pulls };
     if (!this.#allows(touched)) return;
@@ -245,12 +245,12 @@ export class Expansion {
     return { replica, pulls: this.#node(asker).pulls.with(peer, 0), fresh: 0 };
   }
 
-  #place(asker: number, peer: number): number {
+  #pullIndex(asker: number, peer: number): number {
     return asker * this.#nodes.length + peer;
   }
 
   #freshOf(asker: number, peer: number): number {
-    return this.#world.options.reduce ? this.#place(asker, peer) + 1 : 0;
+    return this.#world.options.reduce ? this.#pullIndex(asker, peer) + 1 : 0;
   }
 }
 

@@ -1,5 +1,5 @@
 import { type Action, wordOf } from './actions.js';
-import { checkAgreement, checkAnswer, checkReplica } from './checks.js';
+import { checkAnswer, checkConverged, checkReplica } from './checks.js';
 import { Expansion } from './expansion.js';
 import { Healing } from './healing.js';
 import { StateSet } from './state-set.js';
@@ -57,7 +57,7 @@ export class Search {
   readonly #violations: Violation[] = [];
   /** The replica states that were found correct, each with the rest of the world. */
   #checked = new Set<number>();
-  #agreed = new Set<string>();
+  #converged = new Set<string>();
   #done = 0;
   #transitions = 0;
   #depth = 0;
@@ -110,12 +110,12 @@ export class Search {
     };
   }
 
-  /** Calls `look` with every state found. The array is reused, so copy it to keep it. */
-  forEachState(look: (state: Uint32Array) => void): void {
+  /** Calls `visit` with every state found. The array is reused, so copy it to keep it. */
+  forEachState(visit: (state: Uint32Array) => void): void {
     const row = new Uint32Array(this.world.width);
     for (let state = 0; state < this.#states.size; state++) {
       this.#states.read(state, row);
-      look(row);
+      visit(row);
     }
   }
 
@@ -196,12 +196,12 @@ export class Search {
     const { ledger } = world.rest(state[count] as number);
     const replicas = Array.from({ length: count }, (_, i) => world.node(state[i] as number).replica);
     const name = `${replicas} ${ledger}`;
-    if (this.#agreed.has(name)) return null;
+    if (this.#converged.has(name)) return null;
     const healed = this.#healing.heal(replicas, HEAL_ROUNDS);
     if (typeof healed === 'string') return healed;
     const facts = healed.map((replica) => world.replicas.facts(replica));
-    const wrong = checkAgreement(facts, world.ledgers.at(ledger), world.yields);
-    if (wrong === null) this.#agreed.add(name);
+    const wrong = checkConverged(facts, world.ledgers.at(ledger), world.yields);
+    if (wrong === null) this.#converged.add(name);
     return wrong;
   }
 

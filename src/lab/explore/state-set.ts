@@ -31,9 +31,9 @@ export class StateSet {
    * its own parent.
    */
   add(row: Uint32Array, parent: number): boolean {
-    const place = this.#find(row);
-    if (this.#table[place] !== NONE) return false;
-    this.#table[place] = this.#size;
+    const slot = this.#find(row);
+    if (this.#table[slot] !== NONE) return false;
+    this.#table[slot] = this.#size;
     this.#append(row, parent);
     if (this.#size * 3 > this.#table.length * 2) this.#grow();
     return true;
@@ -41,23 +41,23 @@ export class StateSet {
 
   /** Copies a state into `row`. */
   read(state: number, row: Uint32Array): void {
-    const { chunk, at } = this.#place(state);
+    const { chunk, at } = this.#locate(state);
     for (let i = 0; i < this.#width; i++) row[i] = chunk[at + i] as number;
   }
 
   parent(state: number): number {
-    const { chunk, at } = this.#place(state);
+    const { chunk, at } = this.#locate(state);
     return chunk[at + this.#width] as number;
   }
 
-  #place(state: number): { readonly chunk: Uint32Array; readonly at: number } {
+  #locate(state: number): { readonly chunk: Uint32Array; readonly at: number } {
     return { chunk: this.#chunks[state >>> CHUNK_BITS] as Uint32Array, at: (state & CHUNK_MASK) * (this.#width + 1) };
   }
 
   #append(row: Uint32Array, parent: number): void {
     const state = this.#size++;
     if ((state & CHUNK_MASK) === 0) this.#chunks.push(new Uint32Array((CHUNK_MASK + 1) * (this.#width + 1)));
-    const { chunk, at } = this.#place(state);
+    const { chunk, at } = this.#locate(state);
     chunk.set(row, at);
     chunk[at + this.#width] = parent;
   }
@@ -65,11 +65,11 @@ export class StateSet {
   /** Returns the slot of the state in the table, or the free slot where it belongs. */
   #find(row: Uint32Array): number {
     const mask = this.#table.length - 1;
-    let place = hash(row) & mask;
+    let slot = hash(row) & mask;
     for (;;) {
-      const state = this.#table[place] as number;
-      if (state === NONE || this.#isAt(state, row)) return place;
-      place = (place + 1) & mask;
+      const state = this.#table[slot] as number;
+      if (state === NONE || this.#isAt(state, row)) return slot;
+      slot = (slot + 1) & mask;
     }
   }
 

@@ -32,20 +32,22 @@ export function drawn(chart: Chart): string {
   const x = scale(xs, chart.isLogX, LEFT, WIDTH - RIGHT);
   const y = scale([...(chart.isLogY ? [] : [0]), ...series.flat()], chart.isLogY, HEIGHT - BOTTOM, TOP);
   const rows = y.ticks.map((tick) => {
-    const at = round(y.place(tick));
+    const at = round(y.position(tick));
     const label = escaped(chart.formatY(tick));
     return `<path class="grid" d="M${LEFT} ${at}H${WIDTH - RIGHT}"/><text x="${LEFT - 6}" y="${at + 4}" text-anchor="end">${label}</text>`;
   });
   const marksX = (chart.isLogX ? present(xs) : x.ticks).map((tick) => {
     const label = escaped(chart.formatX(tick));
-    return `<text x="${round(x.place(tick))}" y="${HEIGHT - BOTTOM + 16}" text-anchor="middle">${label}</text>`;
+    return `<text x="${round(x.position(tick))}" y="${HEIGHT - BOTTOM + 16}" text-anchor="middle">${label}</text>`;
   });
   const { shaded } = chart;
   const band =
     shaded === undefined
       ? ''
-      : `<rect class="band" x="${round(x.place(shaded.from))}" y="${TOP}" width="${round(x.place(shaded.to) - x.place(shaded.from))}" height="${HEIGHT - BOTTOM - TOP}"/><text x="${round((x.place(shaded.from) + x.place(shaded.to)) / 2)}" y="${TOP + 12}" text-anchor="middle">${escaped(shaded.what)}</text>`;
-  const lines = series.map((values, i) => line(values, i, (at) => x.place(xs[at] ?? 0), y.place, values.length <= 12));
+      : `<rect class="band" x="${round(x.position(shaded.from))}" y="${TOP}" width="${round(x.position(shaded.to) - x.position(shaded.from))}" height="${HEIGHT - BOTTOM - TOP}"/><text x="${round((x.position(shaded.from) + x.position(shaded.to)) / 2)}" y="${TOP + 12}" text-anchor="middle">${escaped(shaded.what)}</text>`;
+  const lines = series.map((values, i) =>
+    line(values, i, (at) => x.position(xs[at] ?? 0), y.position, values.length <= 12),
+  );
   const legend = chart.series.map(
     (name, i) =>
       `<li><svg viewBox="0 0 34 12" width="34" height="12" aria-hidden="true"><g class="line s${i}"><path d="M1 6H33"/>${mark(i, 17, 6)}</g></svg>${escaped(name)}</li>`,
@@ -88,7 +90,7 @@ function mark(series: number, x: number, y: number): string {
 }
 
 interface Scale {
-  readonly place: (value: number) => number;
+  readonly position: (value: number) => number;
   readonly ticks: readonly number[];
 }
 
@@ -96,19 +98,19 @@ interface Scale {
 function scale(values: readonly (number | null)[], isLog: boolean, from: number, to: number): Scale {
   const known = present(values).filter((value) => !isLog || value > 0);
   const [least, most] = [Math.min(...known), Math.max(...known)];
-  if (known.length === 0) return { place: () => from, ticks: [] };
+  if (known.length === 0) return { position: () => from, ticks: [] };
   if (isLog) {
     const [low, high] = [
       Math.floor(Math.log10(least)),
       Math.max(Math.ceil(Math.log10(most)), Math.floor(Math.log10(least)) + 1),
     ];
-    const place = (value: number): number => from + ((Math.log10(value) - low) / (high - low)) * (to - from);
-    return { place, ticks: Array.from({ length: high - low + 1 }, (_, i) => 10 ** (low + i)) };
+    const position = (value: number): number => from + ((Math.log10(value) - low) / (high - low)) * (to - from);
+    return { position, ticks: Array.from({ length: high - low + 1 }, (_, i) => 10 ** (low + i)) };
   }
   const step = niceStep((most - least) / 4);
   const [low, high] = [Math.floor(least / step) * step, Math.max(Math.ceil(most / step) * step, least + step)];
-  const place = (value: number): number => from + ((value - low) / (high - low)) * (to - from);
-  return { place, ticks: Array.from({ length: Math.round((high - low) / step) + 1 }, (_, i) => low + i * step) };
+  const position = (value: number): number => from + ((value - low) / (high - low)) * (to - from);
+  return { position, ticks: Array.from({ length: Math.round((high - low) / step) + 1 }, (_, i) => low + i * step) };
 }
 
 /** Returns the next step from `least` on that is 1, 2 or 5 times a power of ten. */

@@ -25,7 +25,7 @@ export interface GrowthResult extends Propagation {
   readonly links: number;
 }
 
-export interface WeatherResult extends Visited {
+export interface LinkQualityResult extends Visited {
   readonly topology: TopologyName;
   readonly replicas: number;
   readonly quality: LinkQuality;
@@ -35,8 +35,8 @@ export interface WeatherResult extends Visited {
 export interface ReportData {
   readonly options: Pick<ReportOptions, 'seed' | 'largest'>;
   readonly outages: readonly OutageResult[];
-  readonly loss: readonly WeatherResult[];
-  readonly delay: readonly WeatherResult[];
+  readonly loss: readonly LinkQualityResult[];
+  readonly delay: readonly LinkQualityResult[];
   readonly growth: readonly GrowthResult[];
 }
 
@@ -56,9 +56,9 @@ const FULL_MESH_MAX = 300;
 export const VISITORS: VisitorsSpec = { clients: 52, thinkMs: 4_000, keys: 100, writes: 0.1, roams: 0.02 };
 /** The topologies in the charts. The results of the others lie between theirs. */
 export const COMPARED: readonly TopologyName[] = ['full', 'ring', 'star', 'edge'];
-const WEATHER_MS = MINUTE_MS;
+const LINK_QUALITY_MS = MINUTE_MS;
 const WRITES = 5;
-const PATIENCE_MS = 60 * MINUTE_MS;
+const TIMEOUT_MS = 60 * MINUTE_MS;
 
 interface Step {
   readonly what: string;
@@ -70,14 +70,14 @@ interface Step {
 /** Runs every experiment: a link outage, degraded links, and growing fleets. */
 export function runExperiments(options: ReportOptions): ReportData {
   const outages: OutageResult[] = [];
-  const loss: WeatherResult[] = [];
-  const delay: WeatherResult[] = [];
+  const loss: LinkQualityResult[] = [];
+  const delay: LinkQualityResult[] = [];
   const growth: GrowthResult[] = [];
   const steps: Step[] = [
     ...growthSteps(options, (result) => growth.push(result)),
-    ...LOSSES.flatMap((part) => weatherSteps(options, { ...WAN, loss: part }, (result) => loss.push(result))),
+    ...LOSSES.flatMap((part) => linkQualitySteps(options, { ...WAN, loss: part }, (result) => loss.push(result))),
     ...DELAYS_MS.flatMap((ms) =>
-      weatherSteps(options, { minMs: ms, maxMs: 2 * ms, loss: 0 }, (result) => delay.push(result)),
+      linkQualitySteps(options, { minMs: ms, maxMs: 2 * ms, loss: 0 }, (result) => delay.push(result)),
     ),
     ...outageSteps(options, (result) => outages.push(result)),
   ];
@@ -110,15 +110,19 @@ function outageSteps(options: ReportOptions, done: (result: OutageResult) => voi
   }));
 }
 
-function weatherSteps(options: ReportOptions, quality: LinkQuality, done: (result: WeatherResult) => void): Step[] {
+function linkQualitySteps(
+  options: ReportOptions,
+  quality: LinkQuality,
+  done: (result: LinkQualityResult) => void,
+): Step[] {
   const { loss, minMs, maxMs } = quality;
   return COMPARED.map((topology) => ({
     what: `${loss > 0 ? `${100 * loss} % of the messages are lost` : `messages take ${minMs} to ${maxMs} ms`} in ${TOPOLOGIES[topology].called}`,
     workMs: topology === 'full' ? 600 : 300,
     run: () => {
       const fleet = fleetSpec(options, topology, REPLICAS, quality);
-      const visited = visit(fleet, VISITORS, WEATHER_MS);
-      const spread = propagation(fleet, 2 * WRITES, PATIENCE_MS);
+      const visited = visit(fleet, VISITORS, LINK_QUALITY_MS);
+      const spread = propagation(fleet, 2 * WRITES, TIMEOUT_MS);
       done({ topology, replicas: REPLICAS, quality, ...visited, propagation: spread });
     },
   }));
@@ -131,7 +135,7 @@ function growthSteps(options: ReportOptions, done: (result: GrowthResult) => voi
       workMs: (topology === 'full' ? 0.3 : 2 / replicas) * replicas ** 2,
       run: () => {
         const fleet = fleetSpec(options, topology, replicas, LAN);
-        const spread = propagation(fleet, fleet.links.length < 1_000 ? WRITES : 3, PATIENCE_MS);
+        const spread = propagation(fleet, fleet.links.length < 1_000 ? WRITES : 3, TIMEOUT_MS);
         done({ topology, replicas, links: fleet.links.length, ...spread });
       },
     })),

@@ -2,10 +2,10 @@ import type { Chart } from './chart.js';
 import {
   COMPARED,
   type GrowthResult,
+  type LinkQualityResult,
   OUTAGE,
   type OutageResult,
   type ReportData,
-  type WeatherResult,
 } from './experiments.js';
 import { TOPOLOGIES, type TopologyName } from './topology.js';
 import { bytes, count, duration, percent } from './units.js';
@@ -28,8 +28,8 @@ const MINUTE_MS = 60_000;
 export function sectionsOf(data: ReportData): readonly Section[] {
   return [
     outageSection(data.outages),
-    weatherSection('When links lose messages', data.loss, 'messages lost', ({ quality }) => quality.loss, percent),
-    weatherSection('When links are slow', data.delay, 'one-way latency', ({ quality }) => quality.minMs, duration),
+    linkQualitySection('When links lose messages', data.loss, 'messages lost', ({ quality }) => quality.loss, percent),
+    linkQualitySection('When links are slow', data.delay, 'one-way latency', ({ quality }) => quality.minMs, duration),
     growthSection(data.growth),
   ];
 }
@@ -96,11 +96,11 @@ function outageSection(results: readonly OutageResult[]): Section {
   };
 }
 
-function weatherSection(
+function linkQualitySection(
   title: string,
-  results: readonly WeatherResult[],
+  results: readonly LinkQualityResult[],
   x: string,
-  xOf: (result: WeatherResult) => number,
+  xOf: (result: LinkQualityResult) => number,
   formatX: Chart['formatX'],
 ): Section {
   const xs = [...new Set(results.map(xOf))];
@@ -108,7 +108,7 @@ function weatherSection(
   const chart = (
     title: string,
     formatY: Chart['formatY'],
-    of: (result: WeatherResult) => number,
+    of: (result: LinkQualityResult) => number,
     isLogY = false,
   ): Chart => ({
     title,

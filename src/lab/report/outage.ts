@@ -2,7 +2,7 @@ import type { Status } from '../../kv/core/messages/admin.js';
 import { VersionVector } from '../../kv/core/version-vector.js';
 import { Fleet, type FleetSpec } from './fleet.js';
 import { quantile } from './propagation.js';
-import { noSights, Visitors, type VisitorsSpec } from './visitors.js';
+import { noObservations, Visitors, type VisitorsSpec } from './visitors.js';
 
 export interface OutageSpec {
   readonly fleet: FleetSpec;
@@ -41,7 +41,7 @@ export interface Outage {
   readonly caughtUpMs: number | null;
 }
 
-const LOOK_MS = 50;
+const POLL_MS = 50;
 
 /** Takes links down and up again while clients continue. */
 export function outage({ fleet: spec, visitors, cut, watched, ...times }: OutageSpec): Outage {
@@ -53,9 +53,9 @@ export function outage({ fleet: spec, visitors, cut, watched, ...times }: Outage
   const watchUntil = (end: number): void => {
     while (fleet.now < end) {
       const { bytes } = fleet.traffic;
-      clients.sights = noSights();
+      clients.observations = noObservations();
       fleet.runUntil(Math.min(end, fleet.now + times.windowMs));
-      const { reads, writes, stale, missing, stalenessMs } = clients.sights;
+      const { reads, writes, stale, missing, stalenessMs } = clients.observations;
       windows.push({
         endMs: fleet.now - downAt,
         reads,
@@ -75,11 +75,11 @@ export function outage({ fleet: spec, visitors, cut, watched, ...times }: Outage
   const due = new VersionVector();
   for (const seen of vectorsOf(fleet)) due.merge(seen);
   let caughtUpMs: number | null = null;
-  const look = (): void => {
+  const poll = (): void => {
     if (vectorsOf(fleet).every((seen) => seen.dominates(due))) caughtUpMs = fleet.now - upAt;
-    else fleet.scheduler.after(LOOK_MS, look);
+    else fleet.scheduler.after(POLL_MS, poll);
   };
-  look();
+  poll();
   watchUntil(upAt + times.afterMs);
   return { windows, caughtUpMs };
 }

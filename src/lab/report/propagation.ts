@@ -28,8 +28,8 @@ const STEP_MS = 10;
  */
 const AFTERMATH_MESSAGES = 6;
 
-/** Measures the propagation of writes. `patienceMs` is the timeout for each. */
-export function propagation(spec: FleetSpec, writes: number, patienceMs: number): Propagation {
+/** Measures the propagation of writes. `timeoutMs` is the timeout for each. */
+export function propagation(spec: FleetSpec, writes: number, timeoutMs: number): Propagation {
   const fleet = new Fleet(spec);
   const session = new Session<KvOperation>('writer' as ClientId);
   const all: number[] = [];
@@ -46,7 +46,7 @@ export function propagation(spec: FleetSpec, writes: number, patienceMs: number)
     const spread = new Spread(spec.replicas, stamp);
     spread.claimed(at, stamp.origin, stamp.acceptTime, beganAt);
     fleet.onClaim = (replica, origin, upTo) => spread.claimed(replica, origin, upTo, fleet.now);
-    const deadline = beganAt + patienceMs;
+    const deadline = beganAt + timeoutMs;
     while (!spread.isDone && fleet.now < deadline) fleet.runUntil(Math.min(deadline, fleet.now + STEP_MS));
     if (!spread.isDone) continue;
     fleet.runUntil(fleet.now + AFTERMATH_MESSAGES * spec.quality.maxMs);

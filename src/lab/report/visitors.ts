@@ -19,7 +19,7 @@ export interface VisitorsSpec {
 }
 
 /** The observations of clients. */
-export interface Sights {
+export interface Observations {
   reads: number;
   writes: number;
   /** Reads that did not show the newest write that any replica had accepted. */
@@ -30,7 +30,7 @@ export interface Sights {
   readonly stalenessMs: number[];
 }
 
-export function noSights(): Sights {
+export function noObservations(): Observations {
   return { reads: 0, writes: 0, stale: 0, missing: 0, stalenessMs: [] };
 }
 
@@ -44,7 +44,7 @@ interface Accepted {
 /** Clients with the default session guarantees. They read and write a few shared keys, and switch replicas. */
 export class Visitors {
   /** Collects the observations of the clients. */
-  sights = noSights();
+  observations = noObservations();
   readonly #fleet: Fleet;
   readonly #spec: VisitorsSpec;
   readonly #random: Random;
@@ -70,47 +70,47 @@ export class Visitors {
 
   #act(session: Session<KvOperation>, before: number): void {
     const { roams, keys, writes } = this.#spec;
-    const at = this.#falls(roams) ? this.#random.below(this.#fleet.drivers.length) : before;
+    const at = this.#happens(roams) ? this.#random.below(this.#fleet.drivers.length) : before;
     const key = `key-${this.#random.below(keys)}`;
     const driver = this.#fleet.drivers[at] as Driver;
     const isWatched = this.#watched?.has(at) ?? true;
-    const sights = isWatched ? this.sights : noSights();
-    if (this.#falls(writes)) this.#write(driver, session, key, sights);
-    else this.#read(driver, session, key, sights);
+    const observations = isWatched ? this.observations : noObservations();
+    if (this.#happens(writes)) this.#write(driver, session, key, observations);
+    else this.#read(driver, session, key, observations);
     this.#wait(session, at);
   }
 
-  #write(driver: Driver, session: Session<KvOperation>, key: string, sights: Sights): void {
-    sights.writes += 1;
+  #write(driver: Driver, session: Session<KvOperation>, key: string, observations: Observations): void {
+    observations.writes += 1;
     driver.write(session.write(key, { kind: 'put', value: new Uint8Array(VALUE_BYTES) }), (outcome) => {
       if (!outcome.ok) throw outcome.error;
       if (outcome.value.kind === 'missing') {
-        sights.missing += 1;
+        observations.missing += 1;
         return;
       }
       const { stamp } = outcome.value;
       session.wrote(key, stamp, true);
       const accepted = this.#accepted.get(key) ?? [];
       this.#accepted.set(key, accepted);
-      let place = accepted.length;
-      while (place > 0 && order((accepted[place - 1] as Accepted).stamp, stamp) > 0) place -= 1;
-      accepted.splice(place, 0, { stamp, at: this.#fleet.now });
+      let position = accepted.length;
+      while (position > 0 && order((accepted[position - 1] as Accepted).stamp, stamp) > 0) position -= 1;
+      accepted.splice(position, 0, { stamp, at: this.#fleet.now });
     });
   }
 
-  #read(driver: Driver, session: Session<KvOperation>, key: string, sights: Sights): void {
-    sights.reads += 1;
+  #read(driver: Driver, session: Session<KvOperation>, key: string, observations: Observations): void {
+    observations.reads += 1;
     driver.read(session.read(key), (outcome) => {
       if (!outcome.ok) throw outcome.error;
       const reply = outcome.value;
       if (reply.kind === 'missing') {
-        sights.missing += 1;
+        observations.missing += 1;
         return;
       }
       if (reply.kind === 'found') session.found(key, reply.stamp, undefined, reply.basis);
       const staleness = this.#stalenessOf(key, reply.kind === 'found' ? reply.stamp : null);
-      if (staleness > 0) sights.stale += 1;
-      sights.stalenessMs.push(staleness);
+      if (staleness > 0) observations.stale += 1;
+      observations.stalenessMs.push(staleness);
     });
   }
 
@@ -123,7 +123,7 @@ export class Visitors {
     return first === undefined ? 0 : this.#fleet.now - first.at;
   }
 
-  #falls(chance: number): boolean {
+  #happens(chance: number): boolean {
     return this.#random.below(1_000_000) < chance * 1_000_000;
   }
 }
@@ -143,10 +143,10 @@ export function visit(spec: FleetSpec, visitors: VisitorsSpec, durationMs: numbe
   const clients = new Visitors(fleet, visitors);
   // The first part of the run only gives every key a value.
   fleet.runUntil(fleet.now + durationMs / 4);
-  clients.sights = noSights();
+  clients.observations = noObservations();
   const { bytes } = fleet.traffic;
   fleet.runUntil(fleet.now + durationMs);
-  const { reads, writes, stale, missing, stalenessMs } = clients.sights;
+  const { reads, writes, stale, missing, stalenessMs } = clients.observations;
   return {
     stale: stale / Math.max(1, reads),
     missing: missing / Math.max(1, reads + writes),

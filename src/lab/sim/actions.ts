@@ -57,7 +57,7 @@ export const DISK_FAULT = union('FAULT', {
 
 export type DiskFault = ReturnType<typeof DISK_FAULT.read>;
 
-const WEATHER = record({
+const CONDITIONS = record({
   loss: chance('LOSS'),
   duplication: chance('DUPLICATION'),
   reordering: chance('REORDERING'),
@@ -65,7 +65,7 @@ const WEATHER = record({
 });
 
 /** Network conditions, which apply to each message while they last. Chances are from 0 to 1. */
-export type NetworkConditions = ReturnType<typeof WEATHER.read>;
+export type NetworkConditions = ReturnType<typeof CONDITIONS.read>;
 
 /** The conditions of a network without faults. */
 export const CALM: NetworkConditions = { loss: 0, duplication: 0, reordering: 0, delayMs: [1, 5] };
@@ -131,7 +131,7 @@ const ACTIONS = {
   pace: { ...ONE_WAY, bytesPerSecond: whole('BYTES_PER_SECOND', 0), delayMs: whole('DELAY_MS', 0) },
   clog: { ...ONE_WAY, forMs: MS },
   mute: { replica: REPLICA, forMs: MS },
-  weather: { weather: WEATHER },
+  weather: { weather: CONDITIONS },
   crash: { replica: REPLICA, how: choice('kill', 'power') },
   start: { replica: REPLICA },
   pause: { replica: REPLICA },

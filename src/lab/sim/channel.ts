@@ -7,7 +7,7 @@ import { Line, type LineCall } from './line.js';
 import type { SimProcess } from './process.js';
 import type { Recorder } from './recorder.js';
 import type { Scheduler } from './scheduler.js';
-import type { OnPiece, Wire } from './wire.js';
+import type { OnPacket, Wire } from './wire.js';
 
 /** The part of the network that a channel uses. `Network` documents the methods. */
 interface Transport<Service> {
@@ -20,7 +20,7 @@ interface Transport<Service> {
   numberOf(call: string): number;
   wire(from: AnyHost, to: AnyHost): Wire;
   bytesOf(wire: Wire, call: string, what: 'request' | 'reply', message: unknown): number;
-  send(wire: Wire, channel: Channel<Service>, bytes: number, onPiece: OnPiece, arrive: () => void): boolean;
+  send(wire: Wire, channel: Channel<Service>, bytes: number, onPiece: OnPacket, arrive: () => void): boolean;
   copyAfter(): number | null;
   breakAfter(): number | null;
   forget(channel: Channel<Service>): void;
@@ -48,8 +48,8 @@ export class Channel<Service> {
   readonly #network: Transport<Service>;
   /** The address that the caller dials. */
   readonly #address: Address;
-  readonly #there: Wire;
-  readonly #back: Wire;
+  readonly #outbound: Wire;
+  readonly #inbound: Wire;
   readonly #open = new Set<(error: BaristaError) => void>();
   #line: Line;
   #closed = false;
@@ -60,13 +60,13 @@ export class Channel<Service> {
     this.#from = from;
     this.to = to;
     this.#address = address;
-    this.#there = network.wire(from, to);
-    this.#back = network.wire(to, from);
+    this.#outbound = network.wire(from, to);
+    this.#inbound = network.wire(to, from);
     this.#line = new Line(this.caller.steadyMs);
   }
 
   uses(wire: Wire): boolean {
-    return wire === this.#there || wire === this.#back;
+    return wire === this.#outbound || wire === this.#inbound;
   }
 
   /** True if the host is at one of its ends. */
@@ -92,7 +92,7 @@ export class Channel<Service> {
       done(outcome);
     };
     const abort = (error: BaristaError): void => settle(fail(error));
-    const bytes = this.#network.bytesOf(this.#there, name, 'request', message);
+    const bytes = this.#network.bytesOf(this.#outbound, name, 'request', message);
     const call: LineCall = { sentAt: caller.steadyMs, timeoutMs, bytes, isAlone: this.#open.size === 0 };
     const expire = (): void => {
       const leftMs = line.waitsUntil(call) - caller.steadyMs;
@@ -130,8 +130,8 @@ export class Channel<Service> {
   }
 
   #drop(): void {
-    this.#there.drop(this);
-    this.#back.drop(this);
+    this.#outbound.drop(this);
+    this.#inbound.drop(this);
   }
 
   #send<T>(request: Request<T>): void {
@@ -143,7 +143,7 @@ export class Channel<Service> {
       // Progress reports travel over the same connection.
       if (isPartial && !line.isSilent) line.arriving(this.caller.steadyMs);
     };
-    const isSent = this.#network.send(this.#there, this, call.bytes, onPiece, () => this.#arrive(request));
+    const isSent = this.#network.send(this.#outbound, this, call.bytes, onPiece, () => this.#arrive(request));
     if (!isSent) return this.#breakLater();
     // SQL is never duplicated: a client that retries knows it, and does not mistake one attempt's rejection for the
     // other's outcome.
@@ -185,10 +185,10 @@ export class Channel<Service> {
     const { recorder, scheduler } = this.#network;
     if (to.mutedUntil > scheduler.now) return recorder.fault('mute');
     if (line.isSilent) return recorder.fault('silence');
-    const hasPace = this.#back.pace !== null;
-    const bytes = this.#network.bytesOf(this.#back, name, 'reply', outcome.ok ? outcome.value : undefined);
+    const hasPace = this.#inbound.pace !== null;
+    const bytes = this.#network.bytesOf(this.#inbound, name, 'reply', outcome.ok ? outcome.value : undefined);
     const onPiece = (piece: number, isPartial: boolean): void => line.received(caller.steadyMs, piece, isPartial);
-    const isSent = this.#network.send(this.#back, this, bytes, onPiece, () => {
+    const isSent = this.#network.send(this.#inbound, this, bytes, onPiece, () => {
       if (line.isSilent) return recorder.fault('silence');
       if (!hasPace) line.received(caller.steadyMs, 0, false);
       line.answered(caller.steadyMs, call);

@@ -48,13 +48,13 @@ class FaultDraw {
     const replica = this.#pick(this.#parts.ids);
     switch (name) {
       case 'loss':
-        return this.#weather(at, { loss: this.#pick([0.002, 0.02, 0.2]) });
+        return this.#conditions(at, { loss: this.#pick([0.002, 0.02, 0.2]) });
       case 'duplication':
-        return this.#weather(at, { duplication: this.#pick([0.01, 0.1, 0.5]) });
+        return this.#conditions(at, { duplication: this.#pick([0.01, 0.1, 0.5]) });
       case 'reordering':
-        return this.#weather(at, { reordering: this.#pick([0.01, 0.1, 0.5]) });
+        return this.#conditions(at, { reordering: this.#pick([0.01, 0.1, 0.5]) });
       case 'delay':
-        return this.#weather(at, {
+        return this.#conditions(at, {
           delayMs: this.#pick([
             [10, 100],
             [1, 500],
@@ -74,7 +74,7 @@ class FaultDraw {
       case 'clock-corrected':
         return this.#clockCorrected(at);
       case 'founded-apart':
-        return this.#foundedApart(at, replica);
+        return this.#separateClusters(at, replica);
       case 'long-absence':
         return this.#longAbsence(at, replica);
       case 'retired-return':
@@ -84,22 +84,26 @@ class FaultDraw {
       case 'hidden-host':
         this.#add(at, { kind: 'hide', replica: this.#wanderer });
         if (this.#random.below(2) === 0)
-          this.#add(at + this.#spell(300_000), { kind: 'unhide', replica: this.#wanderer });
+          this.#add(at + this.#duration(300_000), { kind: 'unhide', replica: this.#wanderer });
         return;
       case 'twin':
-        return this.#add(at, { kind: 'twin', replica, forMs: this.#spell(60_000) });
+        return this.#add(at, { kind: 'twin', replica, forMs: this.#duration(60_000) });
       case 'wrong-start':
-        return this.#add(at, { kind: 'misstart', replica, forMs: this.#spell(this.#pick([1_000, 30_000, 300_000])) });
+        return this.#add(at, {
+          kind: 'misstart',
+          replica,
+          forMs: this.#duration(this.#pick([1_000, 30_000, 300_000])),
+        });
       case 'partition-symmetric':
       case 'partition-asymmetric':
       case 'partition-bridge':
         return this.#partition(at, name);
       case 'half-open':
-        return this.#cut(at, this.#spell(60_000), [[replica, this.#other(replica)]]);
+        return this.#cut(at, this.#duration(60_000), [[replica, this.#other(replica)]]);
       case 'connection-break':
         return this.#cut(at, 1 + this.#random.below(50), both(replica, this.#other(replica)));
       case 'mute':
-        return this.#add(at, { kind: 'mute', replica, forMs: this.#spell(30_000) });
+        return this.#add(at, { kind: 'mute', replica, forMs: this.#duration(30_000) });
       case 'hang':
       case 'pause': {
         const forMs = name === 'hang' ? 1 + this.#random.below(3_000) : this.#stall();
@@ -121,7 +125,7 @@ class FaultDraw {
         this.#add(this.#random.below(at + 1), { kind: 'backup', replica });
         return this.#down(at, replica, 'kill', { kind: 'restore', replica });
       case 'clone':
-        return this.#add(at, { kind: 'clone', replica, forMs: this.#spell(60_000) });
+        return this.#add(at, { kind: 'clone', replica, forMs: this.#duration(60_000) });
       case 'upgrade':
         return this.#upgrade(at);
       case 'join':
@@ -129,7 +133,7 @@ class FaultDraw {
       case 'retire':
         return this.#retire(at, replica);
       case 'lie':
-        return this.#add(at, { kind: 'lie', replica, forMs: this.#spell(60_000) });
+        return this.#add(at, { kind: 'lie', replica, forMs: this.#duration(60_000) });
       default:
         return name.startsWith('clock') ? this.#clock(at, replica, name) : this.#disk(at, replica, name);
     }
@@ -139,9 +143,9 @@ class FaultDraw {
     this.actions.push({ at, action });
   }
 
-  #weather(at: number, change: Partial<NetworkConditions>): void {
+  #conditions(at: number, change: Partial<NetworkConditions>): void {
     this.#add(at, { kind: 'weather', weather: { ...CALM, ...change } });
-    this.#add(at + this.#spell(300_000), { kind: 'weather', weather: CALM });
+    this.#add(at + this.#duration(300_000), { kind: 'weather', weather: CALM });
   }
 
   #partition(at: number, name: FaultName): void {
@@ -158,7 +162,7 @@ class FaultDraw {
         if (!ids.includes(b) && (name !== 'partition-asymmetric' || side.get(a) === 1)) ways.push([b, a]);
       }
     }
-    this.#cut(at, this.#spell(300_000), ways);
+    this.#cut(at, this.#duration(300_000), ways);
   }
 
   #sleep(at: number): void {
@@ -178,7 +182,7 @@ class FaultDraw {
     this.#add(at, { kind: 'clock', replica, skewMs: this.#random.below(2) === 0 ? byMs : -byMs });
     // A machine without a clock battery starts with a wrong time.
     if (this.#random.below(2) === 0) this.#down(at, replica, this.#pick(['kill', 'power']));
-    this.#add(at + this.#spell(this.#pick([10_000, 600_000])), { kind: 'clock', replica, skewMs: 0 });
+    this.#add(at + this.#duration(this.#pick([10_000, 600_000])), { kind: 'clock', replica, skewMs: 0 });
   }
 
   /** Only one replica of a run gets such a clock: several with the same error could compact their wrong stamps. */
@@ -186,16 +190,16 @@ class FaultDraw {
     if (this.#parts.clock === 'logical') return;
     const replica = this.#wanderer;
     this.#add(at, { kind: 'clock', replica, skewMs: YEAR_MS + this.#random.below(2 * YEAR_MS) });
-    this.#add(at + this.#spell(600_000), { kind: 'clock', replica, skewMs: 0 });
+    this.#add(at + this.#duration(600_000), { kind: 'clock', replica, skewMs: 0 });
   }
 
-  #foundedApart(at: number, replica: string): void {
+  #separateClusters(at: number, replica: string): void {
     if (this.actions.some(({ action }) => action.kind === 'meet')) return;
     for (const [from, to] of this.#across(replica)) this.#add(at, { kind: 'meet', from, to });
   }
 
   #longAbsence(at: number, replica: string): void {
-    const forMs = this.#spell(1_200_000);
+    const forMs = this.#duration(1_200_000);
     this.#add(Math.floor(at / 2), { kind: 'horizon', replica: this.#other(replica), ms: Math.ceil(forMs / 4) });
     this.#cut(
       at,
@@ -205,7 +209,7 @@ class FaultDraw {
   }
 
   #retiredReturn(at: number, replica: string): void {
-    const forMs = this.#spell(1_200_000);
+    const forMs = this.#duration(1_200_000);
     const others = this.#parts.ids.filter((id) => id !== replica);
     this.#cut(
       at,
@@ -238,11 +242,11 @@ class FaultDraw {
     const other = this.#neighbour(replica);
     const bytesPerSecond = this.#pick([300, 2_000, 20_000]);
     const delayMs = this.#pick([0, 50, 500, 1_500]);
-    const isForGood = this.#random.below(2) === 0;
-    const forMs = this.#spell(600_000);
+    const isPermanent = this.#random.below(2) === 0;
+    const forMs = this.#duration(600_000);
     for (const [from, to] of both(replica, other)) {
       this.#add(at, { kind: 'pace', from, to, bytesPerSecond, delayMs });
-      if (!isForGood) this.#add(at + forMs, { kind: 'pace', from, to, bytesPerSecond: 0, delayMs: 0 });
+      if (!isPermanent) this.#add(at + forMs, { kind: 'pace', from, to, bytesPerSecond: 0, delayMs: 0 });
     }
   }
 
@@ -257,7 +261,7 @@ class FaultDraw {
   #down(at: number, replica: string, how: 'kill' | 'power', meanwhile?: Action): void {
     this.#add(at, { kind: 'crash', replica, how });
     if (meanwhile !== undefined) this.#add(at, meanwhile);
-    this.#add(at + 1 + this.#spell(this.#pick([100, 5_000, 120_000])), { kind: 'start', replica });
+    this.#add(at + 1 + this.#duration(this.#pick([100, 5_000, 120_000])), { kind: 'start', replica });
   }
 
   #disk(at: number, replica: string, name: FaultName): void {
@@ -274,7 +278,8 @@ class FaultDraw {
     const fault = faults[name];
     if (fault === undefined) return;
     this.#add(at, { kind: 'disk', replica, fault });
-    if (fault.kind !== 'power') this.#add(at + this.#spell(60_000), { kind: 'disk', replica, fault: { kind: 'mend' } });
+    if (fault.kind !== 'power')
+      this.#add(at + this.#duration(60_000), { kind: 'disk', replica, fault: { kind: 'mend' } });
   }
 
   #clock(at: number, replica: string, name: FaultName): void {
@@ -286,7 +291,7 @@ class FaultDraw {
     if (name === 'clock-future') {
       const skewMs = (maxDriftMs ?? 60_000) + 1_000 + this.#random.below(180_000);
       this.#add(at, { kind: 'clock', replica, skewMs });
-      return this.#add(at + this.#spell(30_000), { kind: 'clock', replica, skewMs: 0 });
+      return this.#add(at + this.#duration(30_000), { kind: 'clock', replica, skewMs: 0 });
     }
     const skewMs = name === 'clock-back' ? -this.#random.below(most) : this.#random.below(most);
     this.#add(at, { kind: 'clock', replica, skewMs });
@@ -299,7 +304,7 @@ class FaultDraw {
       this.#add(at, { kind: 'version', replica, protocol: PROTOCOL_VERSION + this.#upgrades });
       this.#add(at, { kind: 'crash', replica, how: 'kill' });
       this.#add(at + 500, { kind: 'start', replica });
-      at += 1_000 + this.#spell(60_000);
+      at += 1_000 + this.#duration(60_000);
     }
   }
 
@@ -313,12 +318,12 @@ class FaultDraw {
   #retire(at: number, replica: string): void {
     const other = this.#other(replica);
     if (this.#random.below(2) === 0) this.#add(at, { kind: 'crash', replica, how: 'kill' });
-    this.#add(at + this.#spell(10_000), { kind: 'retire', replica, at: other });
-    this.#add(at + 10_000 + this.#spell(300_000), { kind: 'start', replica });
+    this.#add(at + this.#duration(10_000), { kind: 'retire', replica, at: other });
+    this.#add(at + 10_000 + this.#duration(300_000), { kind: 'start', replica });
   }
 
   /** Draws how long a fault lasts, in milliseconds. */
-  #spell(mostMs: number): number {
+  #duration(mostMs: number): number {
     return 1 + this.#random.below(Math.max(1, Math.min(mostMs, Math.floor(this.#parts.durationMs / 4))));
   }
 
@@ -327,7 +332,7 @@ class FaultDraw {
    */
   #stall(): number {
     const { clock, retryWindowMs } = this.#parts;
-    return this.#spell(clock === 'logical' ? 5_000 : Math.min(60_000, Math.floor(retryWindowMs / 4)));
+    return this.#duration(clock === 'logical' ? 5_000 : Math.min(60_000, Math.floor(retryWindowMs / 4)));
   }
 
   #other(replica: string): string {

@@ -110,7 +110,7 @@ export type FaultName = keyof typeof FAULTS;
 export const FAULT_NAMES = Object.keys(FAULTS) as readonly FaultName[];
 
 /** Kinds that are drawn from a random sequence of their own, so that the rest of a run is the same without them. */
-export const DRAWN_APART: ReadonlySet<FaultName> = new Set([
+export const DRAWN_SEPARATELY: ReadonlySet<FaultName> = new Set([
   'slow-link',
   'silent-connection',
   'sleep',
@@ -122,7 +122,7 @@ export const DRAWN_APART: ReadonlySet<FaultName> = new Set([
 ]);
 
 /** Kinds that concern only the store. They have a third sequence, and runs with a group leave them out. */
-export const OF_THE_STORE: ReadonlySet<FaultName> = new Set([
+export const STORE_FAULTS: ReadonlySet<FaultName> = new Set([
   'founded-apart',
   'long-absence',
   'retired-return',

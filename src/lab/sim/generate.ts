@@ -1,7 +1,7 @@
 import { pickOf, type Random, seededRandom } from '../../base/random.js';
 import { GUARANTEES, type Guarantee } from '../../kv/core/session.js';
 import { drawFaults } from './draw-faults.js';
-import { DRAWN_APART, FAULT_NAMES, FAULTS, type FaultName, OF_THE_STORE, THINK_MS } from './faults.js';
+import { DRAWN_SEPARATELY, FAULT_NAMES, FAULTS, type FaultName, STORE_FAULTS, THINK_MS } from './faults.js';
 import { drawGroupWorkload } from './group/workload.js';
 import type { MergeSamples } from './merging.js';
 import type { Plan, PlannedAction, PlannedClient } from './plan.js';
@@ -112,7 +112,7 @@ export function generatePlan(seed: number, options: GenerateOptions, samples: re
   };
   const faults = draw(
     random,
-    FAULT_NAMES.filter((name) => !DRAWN_APART.has(name) && !OF_THE_STORE.has(name)),
+    FAULT_NAMES.filter((name) => !DRAWN_SEPARATELY.has(name) && !STORE_FAULTS.has(name)),
     [],
   );
   const changing = seededRandom(seed ^ CHANGING);
@@ -150,10 +150,10 @@ export function generatePlan(seed: number, options: GenerateOptions, samples: re
       : drawSqlWorkload({ random: seededRandom(seed ^ TRANSACTING), clients: names, durationMs, thinkMs });
   const apart = draw(
     seededRandom(seed ^ APART),
-    FAULT_NAMES.filter((name) => DRAWN_APART.has(name)),
+    FAULT_NAMES.filter((name) => DRAWN_SEPARATELY.has(name)),
     workload,
   );
-  const ofStore = isGroup ? [] : draw(seededRandom(seed ^ OPERATING), [...OF_THE_STORE], workload);
+  const ofStore = isGroup ? [] : draw(seededRandom(seed ^ OPERATING), [...STORE_FAULTS], workload);
   return {
     seed,
     replicas: founders,

@@ -17,10 +17,10 @@ type Batch = PullBatch<KvOperation>;
 const FAR = 5_000_000_000_000_000;
 
 /** Returns a falsified batch; null if this falsification does not apply to the given one. */
-type Lie = (batch: Batch, request: PullRequest) => Batch | null;
+type Falsifier = (batch: Batch, request: PullRequest) => Batch | null;
 
 /** Byzantine replies to a pull. */
-const LIES: Readonly<Record<string, Lie>> = {
+const FALSE_REPLIES: Readonly<Record<string, Falsifier>> = {
   'answers as another replica': (batch) => ({ ...batch, from: originOf('nobody' as ReplicaId, 1) }),
   'claims stamps that the requester never gave': (batch, { from, seen }) => {
     const claimed = batch.seen.clone();
@@ -28,7 +28,7 @@ const LIES: Readonly<Record<string, Lie>> = {
     return { ...batch, seen: claimed };
   },
   'sends a write that the requester never gave': (batch, { from, seen }) => {
-    const forged = madeUp(from, seen.get(from) + FAR);
+    const forged = forgedWrite(from, seen.get(from) + FAR);
     const claimed = batch.seen.clone();
     claimed.raise(from, forged.acceptTime);
     return { ...batch, writes: [forged], store: null, seen: claimed };
@@ -42,12 +42,12 @@ const LIES: Readonly<Record<string, Lie>> = {
     return first === undefined ? null : { ...batch, writes: [first, ...batch.writes] };
   },
   'sends a write that its vector does not cover': (batch) => {
-    return { ...batch, store: null, writes: [...batch.writes, madeUp(batch.from, FAR)] };
+    return { ...batch, store: null, writes: [...batch.writes, forgedWrite(batch.from, FAR)] };
   },
   'sends what the requester has': (batch, request) => {
     const [origin, time] = [...request.seen.entries()].find(([, known]) => known > 0) ?? [];
     if (origin === undefined || time === undefined || !batch.seen.covers(origin, time)) return null;
-    return { ...batch, resumed: false, store: null, writes: [madeUp(origin, time)] };
+    return { ...batch, resumed: false, store: null, writes: [forgedWrite(origin, time)] };
   },
   'goes on with a transfer that was not named': (batch, { resume, ahead }) => {
     // A request with `ahead` names no transfer, and means the one in progress.
@@ -56,7 +56,7 @@ const LIES: Readonly<Record<string, Lie>> = {
   'says that more is left and sends nothing': (batch) => ({ ...batch, writes: [], store: null, more: true }),
   'sends a part of its base store beside writes': (batch) => {
     const page = { time: 1, vector: batch.seen, after: null, entries: [], upTo: null };
-    return { ...batch, writes: [madeUp(batch.from, 1)], store: page, more: true };
+    return { ...batch, writes: [forgedWrite(batch.from, 1)], store: page, more: true };
   },
   'sends keys of its base store out of order': (batch) => {
     const { store } = batch;
@@ -66,7 +66,7 @@ const LIES: Readonly<Record<string, Lie>> = {
 };
 
 /** Byzantine pull requests. */
-const REQUEST_LIES: Readonly<Record<string, (request: PullRequest, to: Origin) => PullRequest>> = {
+const FALSE_REQUESTS: Readonly<Record<string, (request: PullRequest, to: Origin) => PullRequest>> = {
   'asks as one of another cluster': (request) => ({ ...request, terms: { ...request.terms, cluster: 'another' } }),
   'asks with another tie-break': (request) => {
     const { terms } = request;
@@ -85,25 +85,25 @@ const REQUEST_LIES: Readonly<Record<string, (request: PullRequest, to: Origin) =
   },
 };
 
-export interface Told<T> {
+export interface Falsified<T> {
   readonly what: string;
   readonly said: T;
 }
 
 /** Draws a falsification of the batch; null if it does not apply. */
-export function lieAbout(batch: Batch, request: PullRequest, random: Random): Told<Batch> | null {
-  const [what, lie] = pickOf(Object.entries(LIES), random);
+export function falsifyReply(batch: Batch, request: PullRequest, random: Random): Falsified<Batch> | null {
+  const [what, lie] = pickOf(Object.entries(FALSE_REPLIES), random);
   const said = lie(batch, request);
   return said === null ? null : { what, said };
 }
 
 /** Draws a falsification of a request to the replica with the origin `to`. */
-export function lieInAsking(request: PullRequest, to: Origin, random: Random): Told<PullRequest> {
-  const [what, lie] = pickOf(Object.entries(REQUEST_LIES), random);
+export function falsifyRequest(request: PullRequest, to: Origin, random: Random): Falsified<PullRequest> {
+  const [what, lie] = pickOf(Object.entries(FALSE_REQUESTS), random);
   return { what, said: lie(request, to) };
 }
 
-function madeUp(origin: Origin, acceptTime: number): Write<KvOperation> {
+function forgedWrite(origin: Origin, acceptTime: number): Write<KvOperation> {
   const operation = { kind: 'put', value: new Uint8Array([0x6c, 0x69, 0x65]) } as const;
   return { origin, acceptTime, client: 'liar' as ClientId, clientTime: 1, key: 'lie', operation };
 }

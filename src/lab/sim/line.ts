@@ -16,14 +16,14 @@ export interface LineCall extends Waiting {
 export class Line {
   /** True if it drops everything, and neither side notices. */
   isSilent = false;
-  readonly #patience: Patience;
+  readonly #timeout: Patience;
   readonly #large = { calls: 0, bytes: 0 };
   #timeouts = 0;
-  #toldAt = Number.NEGATIVE_INFINITY;
+  #reportedAt = Number.NEGATIVE_INFINITY;
 
   constructor(now: number) {
-    this.#patience = new Patience(now);
-    this.#patience.connected(now);
+    this.#timeout = new Patience(now);
+    this.#timeout.connected(now);
   }
 
   sent({ bytes }: LineCall): void {
@@ -32,37 +32,37 @@ export class Line {
 
   /** Records that a part of a request has arrived. The caller gets periodic progress reports. */
   arriving(now: number): void {
-    if (now < this.#toldAt + TOLD_EVERY_MS) return;
-    this.#toldAt = now;
-    this.#patience.sending(now);
+    if (now < this.#reportedAt + TOLD_EVERY_MS) return;
+    this.#reportedAt = now;
+    this.#timeout.sending(now);
   }
 
   /** Records bytes of an answer. `isPartial`: more follow. */
   received(now: number, bytes: number, isPartial: boolean): void {
-    this.#patience.received(now, bytes, isPartial);
+    this.#timeout.received(now, bytes, isPartial);
   }
 
   answered(now: number, { bytes, sentAt, isAlone }: LineCall): void {
     this.#timeouts = 0;
     if (bytes >= LARGE_REQUEST_BYTES_MIN) this.#countLarge(-1, -bytes);
-    else this.#patience.answered(now, sentAt, isAlone);
+    else this.#timeout.answered(now, sentAt, isAlone);
   }
 
   /** Returns the call's current deadline. */
   waitsUntil(call: LineCall): number {
-    return this.#patience.waitsUntil(call, this.#large.bytes, true);
+    return this.#timeout.waitsUntil(call, this.#large.bytes, true);
   }
 
   /** Records a timeout. Returns true if the connection must be closed too. `isIdle`: no other call is in flight. */
   timedOut(now: number, call: LineCall, isIdle: boolean): boolean {
     if (call.bytes >= LARGE_REQUEST_BYTES_MIN) this.#countLarge(-1, -call.bytes);
     this.#timeouts += 1;
-    return this.#patience.silentMs(now, call) >= SILENT_MS_MIN || (isIdle && this.#timeouts >= SILENT_TIMEOUTS_MAX);
+    return this.#timeout.silentMs(now, call) >= SILENT_MS_MIN || (isIdle && this.#timeouts >= SILENT_TIMEOUTS_MAX);
   }
 
   #countLarge(calls: number, bytes: number): void {
     this.#large.calls += calls;
     this.#large.bytes += bytes;
-    if (this.#large.calls === 0) this.#patience.sent();
+    if (this.#large.calls === 0) this.#timeout.sent();
   }
 }

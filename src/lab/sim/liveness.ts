@@ -14,7 +14,7 @@ const SLOW_ROUNDS_MAX = 20;
 /** The longest time, in milliseconds, for which an operator may repeatedly find something to do. */
 const OPERATOR_MS_MAX = 3_600_000;
 /** The rounds after which compaction is complete: stability reports have then crossed the cluster twice. */
-const FOLD_ROUNDS = 20;
+const COMPACTION_ROUNDS = 20;
 /** Milliseconds after which a call that a running process has not answered counts as never answered. */
 const ANSWER_MS_MAX = 60_000;
 /** The most keys on which each session is checked. */
@@ -29,11 +29,11 @@ const TICKS_PER_MS = 2_048;
  * Ends all faults, starts every replica, and runs until they converge. Returns the number of rounds; null if it took
  * too many.
  */
-export function bringTogether(world: World, plan: Plan): number | null {
+export function converge(world: World, plan: Plan): number | null {
   const { scheduler, recorder, network } = world;
   network.calm();
   world.endDoubles();
-  for (const machine of world.machines.values()) calm(world, machine);
+  for (const machine of world.machines.values()) healMachine(world, machine);
   for (const machine of world.machines.values()) world.startOnOwn(machine);
   for (const { host } of world.clients.values()) host.process.wake();
   setClocksRight(world, plan);
@@ -47,13 +47,13 @@ export function bringTogether(world: World, plan: Plan): number | null {
       setClocksRight(world, plan);
     }
     round = Math.round((scheduler.now - begun) / plan.antiEntropyMs);
-    const wrong = disagreement(world);
+    const wrong = divergence(world);
     if (wrong === null) {
       for (const client of world.clients.values()) client.probe();
       // This makes all writes old enough to be compacted.
       for (const machine of world.machines.values()) machine.host.skewMs += 2 * plan.retryWindowMs;
-      scheduler.runUntil(scheduler.now + Math.max(ANSWER_MS_MAX, FOLD_ROUNDS * roundMs), 3_000_000);
-      judge(world);
+      scheduler.runUntil(scheduler.now + Math.max(ANSWER_MS_MAX, COMPACTION_ROUNDS * roundMs), 3_000_000);
+      checkServed(world);
       return round;
     }
     const max = roundsMax(world, plan);
@@ -65,10 +65,10 @@ export function bringTogether(world: World, plan: Plan): number | null {
 }
 
 /** Makes a machine run the newest version on a healthy disk. */
-function calm(world: World, machine: SimMachine): void {
+function healMachine(world: World, machine: SimMachine): void {
   const newest = world.newestProtocol;
-  machine.mendDisk();
-  machine.liesUntil = 0;
+  machine.repairDisk();
+  machine.byzantineUntil = 0;
   machine.host.process.wake();
   machine.host.process.resume();
   machine.protocol = newest;
@@ -94,11 +94,11 @@ function setClocksRight(world: World, { clock }: Plan): void {
  */
 function roundsMax(world: World, { antiEntropyMs }: Plan): number {
   if (world.network.slowest === Number.POSITIVE_INFINITY) return ROUNDS_MAX;
-  return SLOW_ROUNDS_MAX + (2 * movingMs(world)) / antiEntropyMs;
+  return SLOW_ROUNDS_MAX + (2 * transferMs(world)) / antiEntropyMs;
 }
 
 /** Returns the time, in milliseconds, that all data of a replica needs over the slowest link, once for each machine. */
-function movingMs({ machines, network }: World): number {
+function transferMs({ machines, network }: World): number {
   let most = 0;
   for (const { replica, wallMs } of machines.values()) {
     let bytes = (replica?.logSize ?? 0) * WRITE_BYTES;
@@ -110,7 +110,7 @@ function movingMs({ machines, network }: World): number {
 }
 
 /** Describes a difference between the replicas; null if there is none. */
-function disagreement(world: World): string | null {
+function divergence(world: World): string | null {
   const machines = [...world.machines.values()];
   for (const machine of machines) {
     if (machine.replica === null) return `${machine.id} does not run`;
@@ -157,7 +157,7 @@ function valuesOf({ replica, wallMs }: SimMachine, asOf: number): ReadonlyMap<st
 }
 
 /** Checks, after convergence, that every call has completed and that every session is served. */
-function judge({ machines, clients, losers, scheduler, recorder }: World): void {
+function checkServed({ machines, clients, losers, scheduler, recorder }: World): void {
   for (const { id, host } of machines.values()) {
     for (const { name, since } of host.endpoint?.calls ?? []) {
       if (since < scheduler.now - ANSWER_MS_MAX) recorder.failed(`${id} never answered a ${name} of ${since} ms`);

@@ -8,7 +8,7 @@ import { type AnyHost, Host } from './host.js';
 import type { SimProcess } from './process.js';
 import type { Recorder } from './recorder.js';
 import type { Scheduler } from './scheduler.js';
-import { type OnPiece, Wire } from './wire.js';
+import { type OnPacket, Wire } from './wire.js';
 
 /*
  * A network with realistic faults. TCP neither loses, repeats nor reorders frames within a connection. But connections
@@ -174,17 +174,17 @@ export class Network<Service, Connection> {
   }
 
   /** Sends a message of the channel over a wire. Returns false if it is lost. */
-  send(wire: Wire, channel: Channel<Service>, bytes: number, onPiece: OnPiece, arrive: () => void): boolean {
+  send(wire: Wire, channel: Channel<Service>, bytes: number, onPacket: OnPacket, arrive: () => void): boolean {
     const { recorder } = this;
     recorder.messages += 1;
     if (wire.isCut) return this.#lose('cut');
     recorder.bytes += bytes;
-    if (this.#falls(this.conditions.loss)) return this.#lose('loss');
+    if (this.#happens(this.conditions.loss)) return this.#lose('loss');
     if (wire.pace === null) {
       this.#deliver(wire, arrive);
     } else {
       recorder.fault('slow-link');
-      wire.carry(channel, bytes, onPiece, () => this.#deliver(wire, arrive));
+      wire.carry(channel, bytes, onPacket, () => this.#deliver(wire, arrive));
     }
     return true;
   }
@@ -193,7 +193,7 @@ export class Network<Service, Connection> {
     const { reordering, delayMs } = this.conditions;
     const { now } = this.scheduler;
     let at = now + delayMs[0] + this.#random.below(delayMs[1] - delayMs[0] + 1) + (wire.pace?.delayMs ?? 0);
-    if (this.#falls(reordering)) {
+    if (this.#happens(reordering)) {
       this.recorder.fault('reordering');
       at += 1 + this.#random.below(LATE_MS_MAX);
     } else {
@@ -209,7 +209,7 @@ export class Network<Service, Connection> {
 
   /** Draws the delay of a duplicate of the message, in milliseconds; null if there is none. */
   copyAfter(): number | null {
-    if (!this.#falls(this.conditions.duplication)) return null;
+    if (!this.#happens(this.conditions.duplication)) return null;
     this.recorder.fault('duplication');
     return this.#random.below(LATE_MS_MAX);
   }
@@ -224,7 +224,7 @@ export class Network<Service, Connection> {
     return false;
   }
 
-  #falls(chance: number): boolean {
+  #happens(chance: number): boolean {
     return chance > 0 && this.#random.below(1_000_000) < chance * 1_000_000;
   }
 

@@ -15,7 +15,7 @@ export function namesOf({ replicas, clients, actions }: Plan): ReadonlySet<strin
 }
 
 /** Returns an unknown id that the action names; undefined if all are known. */
-export function strangerIn(action: Action, known: ReadonlySet<string>): string | undefined {
+export function unknownIdIn(action: Action, known: ReadonlySet<string>): string | undefined {
   return namesIn(action).find((name) => !known.has(name));
 }
 
@@ -38,8 +38,8 @@ function linksAmong(links: Links, known: ReadonlySet<string>): Links {
 }
 
 /** Returns the plan without the actions and links that name an unknown id. */
-export function withoutStrangers(plan: Plan): Plan {
+export function withoutUnknownIds(plan: Plan): Plan {
   const known = namesOf(plan);
-  const actions = plan.actions.filter(({ action }) => strangerIn(action, known) === undefined);
+  const actions = plan.actions.filter(({ action }) => unknownIdIn(action, known) === undefined);
   return { ...plan, actions, ...(plan.links === undefined ? {} : { links: linksAmong(plan.links, known) }) };
 }

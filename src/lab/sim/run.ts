@@ -2,7 +2,7 @@ import { seededRandom } from '../../base/random.js';
 import type { Procedures } from '../../kv/machine/procedures.js';
 import type { HistoryEvent } from '../check/history.js';
 import { settleGroup } from './group/liveness.js';
-import { bringTogether } from './liveness.js';
+import { converge } from './liveness.js';
 import { DeterminismChecker } from './merging.js';
 import type { Plan } from './plan.js';
 import type { OperationCounts } from './recorder.js';
@@ -71,7 +71,7 @@ export function runPlan(plan: Plan, ports: RunPorts): RunResult {
     world.do(action);
   }
   advance(plan.durationMs);
-  const rounds = bringTogether(world, plan);
+  const rounds = converge(world, plan);
   settleGroup(world);
   if (plan.sql === 'on') settleDatabases(world);
   world.observeEnd();

@@ -4,7 +4,7 @@ import { COMPACT_PERIOD_MS, RETRY_WINDOW_MS_DEFAULT } from '../../base/limits.js
 import { GUARANTEES } from '../../kv/core/session.js';
 import { ACTION, CLIENT, DISK_FAULT, MS, REPLICA } from './actions.js';
 import { GROUP_ORDERS, type Plan, type PlannedAction } from './plan.js';
-import { namesOf, strangerIn } from './plan-names.js';
+import { namesOf, unknownIdIn } from './plan-names.js';
 import {
   choice,
   type Form,
@@ -102,7 +102,7 @@ const SETTINGS_BY_NAME: ReadonlyMap<string, Setting> = new Map<string, Setting>(
       read(plan, words) {
         const id = CLIENT.read(words);
         const tries = TRIES.read(words);
-        if (plan.clients.every((client) => client.id !== id)) throw strangerError(id);
+        if (plan.clients.every((client) => client.id !== id)) throw unknownIdError(id);
         return { ...plan, clients: plan.clients.map((client) => (client.id === id ? { ...client, tries } : client)) };
       },
     },
@@ -166,10 +166,10 @@ export class PlanScript {
     }
     const known = namesOf(plan);
     for (const { at, action } of plan.actions) {
-      const stranger = strangerIn(action, known);
-      if (stranger !== undefined) throw strangerError(stranger, `at ${at} ${action.kind}: `);
+      const unknownId = unknownIdIn(action, known);
+      if (unknownId !== undefined) throw unknownIdError(unknownId, `at ${at} ${action.kind}: `);
     }
-    for (const id of plan.links?.flat() ?? []) if (!known.has(id)) throw strangerError(id, 'link: ');
+    for (const id of plan.links?.flat() ?? []) if (!known.has(id)) throw unknownIdError(id, 'link: ');
     return plan;
   }
 }
@@ -191,7 +191,7 @@ function newId(plan: Plan, id: string): string {
   return id;
 }
 
-function strangerError(id: string, where = ''): BaristaError {
+function unknownIdError(id: string, where = ''): BaristaError {
   const advice = `Declare it first: simulate replica ${id}, or simulate client ${id} GUARANTEES`;
   return new BaristaError('ERR_UNKNOWN_ID', `${where}the simulation has no replica or client ${id}`, { advice });
 }

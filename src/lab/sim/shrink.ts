@@ -1,6 +1,6 @@
 import { hashText } from '../../base/hash.js';
 import type { Plan } from './plan.js';
-import { withoutStrangers } from './plan-names.js';
+import { withoutUnknownIds } from './plan-names.js';
 import { simplifications } from './shrink-simpler.js';
 
 /** A step is large if it removes at least one part in this many. */
@@ -18,12 +18,12 @@ export interface Shrunk {
 
 /**
  * Finds a small plan that still `fails`, by delta debugging (Zeller and Hildebrandt, TSE 2002): it removes everything
- * that the failure does not need, large chunks before small ones. `plan` itself must fail. `mayGoOn` decides before
+ * that the failure does not need, large chunks before small ones. `plan` itself must fail. `mayContinue` decides before
  * each run whether to continue, given the number of runs so far.
  */
-export function shrink(plan: Plan, fails: (plan: Plan) => boolean, mayGoOn: (runs: number) => boolean): Shrunk {
-  const search = new Search(plan, fails, mayGoOn);
-  search.cutTail();
+export function shrink(plan: Plan, fails: (plan: Plan) => boolean, mayContinue: (runs: number) => boolean): Shrunk {
+  const search = new Search(plan, fails, mayContinue);
+  search.truncate();
   for (let before: Plan | null = null; before !== search.best && !search.isSpent; ) {
     before = search.best;
     search.dropKinds();
@@ -39,23 +39,23 @@ class Search {
   best: Plan;
   runs = 0;
   readonly #fails: (plan: Plan) => boolean;
-  readonly #mayGoOn: (runs: number) => boolean;
+  readonly #mayContinue: (runs: number) => boolean;
   /** Hashes of the plans that were tried. Each of them passed, or is not smaller than the best so far. */
   readonly #tried = new Set<number>();
 
-  constructor(plan: Plan, fails: (plan: Plan) => boolean, mayGoOn: (runs: number) => boolean) {
+  constructor(plan: Plan, fails: (plan: Plan) => boolean, mayContinue: (runs: number) => boolean) {
     this.best = plan;
     this.#fails = fails;
-    this.#mayGoOn = mayGoOn;
+    this.#mayContinue = mayContinue;
     this.#tried.add(hashText(JSON.stringify(plan)));
   }
 
   get isSpent(): boolean {
-    return !this.#mayGoOn(this.runs);
+    return !this.#mayContinue(this.runs);
   }
 
   /** Ends the plan as early as possible, since actions after the failure are useless. */
-  cutTail(): void {
+  truncate(): void {
     let passes = -1;
     while (passes < this.best.actions.length - 1 && !this.isSpent) {
       const kept = passes + Math.ceil((this.best.actions.length - passes) / 2);
@@ -100,7 +100,7 @@ class Search {
   /** Tries a candidate, and keeps it if it fails too. */
   #take(candidate: Plan): boolean {
     if (this.isSpent || candidate.replicas.length === 0) return false;
-    const plan = withoutStrangers(candidate);
+    const plan = withoutUnknownIds(candidate);
     const hash = hashText(JSON.stringify(plan));
     if (this.#tried.has(hash)) return false;
     this.#tried.add(hash);

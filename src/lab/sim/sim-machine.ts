@@ -24,7 +24,7 @@ import { FaultyDirectory, PowerLoss } from './disk/faulty-directory.js';
 import { SimDisk } from './disk/sim-disk.js';
 import { type SimGroupSpec, serveGroup } from './group/serve-group.js';
 import { SimGroupDisk } from './group/sim-group-disk.js';
-import { lieAbout, lieInAsking } from './lies.js';
+import { falsifyReply, falsifyRequest } from './lies.js';
 import { vectorOf } from './observe.js';
 import { type SimProcess, wallClockAt } from './process.js';
 import type { ReplicaHost, ReplicaNetwork, ReplicaService, SimConnection } from './replica-calls.js';
@@ -83,7 +83,7 @@ interface OwnData {
 }
 
 /** The parts of a running replica process. */
-interface Life {
+interface RunningParts {
   readonly driver: Driver;
   readonly storage: DurableStorage<KvOperation>;
   readonly group: ServedGroup | null;
@@ -113,7 +113,7 @@ export class SimMachine {
   isCopied = false;
   /** The protocol version from its next start on. */
   protocol: number;
-  liesUntil = 0;
+  byzantineUntil = 0;
   /** Its own data directory, while it runs on another one; else null. */
   #aside: OwnData | null = null;
   /** The copy of the data directory that `keepBackup` made; null if there is none. */
@@ -126,7 +126,7 @@ export class SimMachine {
   #groupDisk: SimGroupDisk;
   /** True if that part is a copy of an earlier state. */
   #isGroupCopied = false;
-  #life: Life | null = null;
+  #running: RunningParts | null = null;
   #replica: Core | null = null;
   /** The vector that the replica claimed when it last answered a read. */
   #shown: { readonly seen: VersionVector; readonly vector: Vector } | null = null;
@@ -153,7 +153,7 @@ export class SimMachine {
 
   /** Null unless the process runs and has a group. */
   get group(): ServedGroup | null {
-    return this.#life?.group ?? null;
+    return this.#running?.group ?? null;
   }
 
   get groupStatus(): GroupStatus | null {
@@ -184,7 +184,7 @@ export class SimMachine {
   }
 
   get isRunning(): boolean {
-    return this.#life !== null;
+    return this.#running !== null;
   }
 
   get origin(): Origin {
@@ -193,22 +193,22 @@ export class SimMachine {
 
   /** The replica; null unless its process runs. */
   get replica(): Core | null {
-    return this.#life === null ? null : this.#replica;
+    return this.#running === null ? null : this.#replica;
   }
 
   /** True if a crash could not undo anything that the replica shows. */
   get isSettled(): boolean {
-    return this.#life !== null && !this.#life.storage.dirty && !this.#disk.isSyncing;
+    return this.#running !== null && !this.#running.storage.dirty && !this.#disk.isSyncing;
   }
 
   /** The wall clock of its process; 0 if none runs. */
   get wallMs(): number {
-    return this.#life === null ? 0 : this.host.process.now();
+    return this.#running === null ? 0 : this.host.process.now();
   }
 
   /** Starts the process, unless it runs. Returns the error if that fails, else null. */
   start(takeNew = false): BaristaError | null {
-    if (this.#life !== null) return null;
+    if (this.#running !== null) return null;
     if (this.isCopied && !takeNew) return new BaristaError('ERR_COPIED', `the data directory of ${this.id} is a copy`);
     if (takeNew) this.takeIncarnation();
     this.isCopied = false;
@@ -233,7 +233,7 @@ export class SimMachine {
 
   /** Kills the process. With `power` the machine also loses all unsynced data. */
   end(how: 'kill' | 'power'): void {
-    this.#life = null;
+    this.#running = null;
     this.host.end(how);
     this.#disk.end(how);
     this.#groupDisk.databases?.end(how);
@@ -243,7 +243,7 @@ export class SimMachine {
 
   /** Runs a step in the process, as an operator's request. */
   ask(step: (driver: Driver) => void): void {
-    const life = this.#life;
+    const life = this.#running;
     if (life !== null) this.host.process.run(() => step(life.driver));
   }
 
@@ -285,7 +285,7 @@ export class SimMachine {
   }
 
   /** Injects a disk fault. */
-  disturbDisk(fault: DiskFault): void {
+  injectDiskFault(fault: DiskFault): void {
     this.#disk.do(fault);
     const { directory } = this.#groupDisk;
     if (this.#parts.group === null) return;
@@ -297,7 +297,7 @@ export class SimMachine {
   }
 
   /** Clears all disk faults, including those of a data directory that is set aside. */
-  mendDisk(): void {
+  repairDisk(): void {
     this.#disk.mend();
     this.#groupDisk.heal();
     this.#aside?.disk.mend();
@@ -362,17 +362,17 @@ export class SimMachine {
     this.#links = NO_LINKS;
     this.#lastLife = 0;
     this.isCopied = false;
-    this.#found();
+    this.#initializeIncarnation();
   }
 
   /** Turns it into a separate replica that has the same id by mistake. Call it only before the first start. */
   becomeTwin(): void {
     this.#isTwin = true;
-    this.#found();
+    this.#initializeIncarnation();
   }
 
   /** Takes the wall clock as the incarnation, since an empty data directory knows of no earlier one. */
-  #found(): void {
+  #initializeIncarnation(): void {
     this.incarnation = wallClockAt(this.#parts.network.scheduler.now, this.host.skewMs);
     this.incarnationsUsed = Math.max(this.incarnationsUsed, this.incarnation);
   }
@@ -456,14 +456,14 @@ export class SimMachine {
     // A data directory numbers its processes in the same way.
     this.#lastLife = Math.max(Math.floor(process.now()), this.#lastLife + 1);
     const life = this.#lastLife;
-    const say = (fields: LogFields, message: string): void => this.#said(fields, message);
+    const say = (fields: LogFields, message: string): void => this.#onLog(fields, message);
     const log = { info: say, warn: say };
     let keeper: LinkKeeper | null = null;
     const driver = new Driver({
       openReplica: (peers) => this.#openReplica({ terms, storage, life, peers }),
       storage,
       dialer: {
-        dial: (_peer, address) => this.#lyingConnection(this.host.connect(address), network.hostAt(address)),
+        dial: (_peer, address) => this.#byzantineConnection(this.host.connect(address), network.hostAt(address)),
       },
       clock: process,
       timers: process,
@@ -481,7 +481,7 @@ export class SimMachine {
     });
     const stalls = new StallWatch({ clock: process, timers: process }, terms.retryWindowMs);
     const group = this.#openGroup(driver, isGroupCopied);
-    this.#life = { driver, storage, group };
+    this.#running = { driver, storage, group };
     const service = this.#service(driver, stalls, () => keeper);
     this.host.serve(group === null ? service : { ...service, group });
     if (!this.#parts.keepsLinks) {
@@ -531,13 +531,13 @@ export class SimMachine {
       limits: limits.core,
       steady: () => this.#parts.network.scheduler.now,
     });
-    this.#watchForLies(replica);
+    this.#checkByzantineBatches(replica);
     this.#replica = replica;
     this.#shown = null;
     return replica;
   }
 
-  #said({ code }: LogFields, message: string): void {
+  #onLog({ code }: LogFields, message: string): void {
     if (typeof code !== 'string') return;
     this.#parts.network.recorder.code(code);
     this.#parts.onNoticed(this, code, message);
@@ -557,7 +557,7 @@ export class SimMachine {
         const { seen, asOf } = this.#claimsNow(request);
         driver.readMany(request, (outcome) => done(outcome.ok ? succeed({ seen, asOf, ...outcome.value }) : outcome));
       },
-      pull: (request, done) => driver.pull(request, this.#maybeLying(request, done)),
+      pull: (request, done) => driver.pull(request, this.#maybeByzantine(request, done)),
     });
   }
 
@@ -574,15 +574,15 @@ export class SimMachine {
     return { seen: this.#shown.vector, asOf };
   }
 
-  get #lies(): boolean {
-    return this.liesUntil > this.#parts.network.scheduler.now && this.#parts.random.below(2) === 0;
+  get #isByzantine(): boolean {
+    return this.byzantineUntil > this.#parts.network.scheduler.now && this.#parts.random.below(2) === 0;
   }
 
-  #maybeLying(request: PullRequest, done: Done<PullBatch<KvOperation>>): Done<PullBatch<KvOperation>> {
-    if (!this.#lies) return done;
+  #maybeByzantine(request: PullRequest, done: Done<PullBatch<KvOperation>>): Done<PullBatch<KvOperation>> {
+    if (!this.#isByzantine) return done;
     const { random, network, lies } = this.#parts;
     return (outcome) => {
-      const lie = outcome.ok ? lieAbout(outcome.value, request, random) : null;
+      const lie = outcome.ok ? falsifyReply(outcome.value, request, random) : null;
       if (lie === null) return done(outcome);
       network.recorder.fault('lie');
       lies.set(lie.said, lie.what);
@@ -590,15 +590,15 @@ export class SimMachine {
     };
   }
 
-  #lyingConnection(connection: SimConnection, to: ReplicaHost | undefined): SimConnection {
+  #byzantineConnection(connection: SimConnection, to: ReplicaHost | undefined): SimConnection {
     const pull = connection.pull.bind(connection);
     connection.pull = (request, timeoutMs, done) => {
       const asked = this.#parts.peers().find(({ host }) => host === to);
-      if (asked === undefined || !this.#lies) return pull(request, timeoutMs, done);
+      if (asked === undefined || !this.#isByzantine) return pull(request, timeoutMs, done);
       const { random, network } = this.#parts;
       const { recorder } = network;
       const { origin } = asked;
-      const { what, said } = lieInAsking(request, origin, random);
+      const { what, said } = falsifyRequest(request, origin, random);
       recorder.fault('lie-in-asking');
       pull(said, timeoutMs, (outcome) => {
         // If the replica has taken another incarnation meanwhile, it does not know all stamps of the previous one.
@@ -612,7 +612,7 @@ export class SimMachine {
   }
 
   /** Checks that the replica rejects falsified batches, and that they change nothing. */
-  #watchForLies(replica: Core): void {
+  #checkByzantineBatches(replica: Core): void {
     const { lies, network } = this.#parts;
     const { recorder } = network;
     const integrate = replica.integrate.bind(replica);

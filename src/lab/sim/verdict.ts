@@ -38,7 +38,7 @@ export interface Verdict {
   readonly violations: readonly Violation[];
 }
 
-export interface JudgePorts {
+export interface CheckPorts {
   /** The merge procedures of all replicas; absent: the built-in ones. */
   readonly procedures?: Procedures;
   /** Returns a checksum, such as CRC-32. */
@@ -51,11 +51,11 @@ export interface JudgePorts {
 }
 
 /** Runs a plan to its end and checks the result. */
-export type Judge = (plan: Plan, ports: JudgePorts) => Verdict;
+export type PlanChecker = (plan: Plan, ports: CheckPorts) => Verdict;
 
 const CRASHED = { hash: '-', virtualMs: 0, rounds: null, operations: {}, faults: {}, checked: {} };
 
-export const judge: Judge = (plan, ports) => {
+export const checkPlan: PlanChecker = (plan, ports) => {
   const { checksum, procedures = new DeterminismChecker(), onHistory, onMinute, onRan, makeDatabases } = ports;
   const { tombstonesMax } = SIM_LIMITS[plan.limits].core;
   const header: Header = {

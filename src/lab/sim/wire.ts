@@ -12,11 +12,11 @@ export interface Pace {
 }
 
 /** Called for each transmitted packet of a message. `isPartial`: more follow. */
-export type OnPiece = (bytes: number, isPartial: boolean) => void;
+export type OnPacket = (bytes: number, isPartial: boolean) => void;
 
 interface Message {
   bytesLeft: number;
-  readonly onPiece: OnPiece;
+  readonly onPiece: OnPacket;
   readonly through: () => void;
 }
 
@@ -49,7 +49,7 @@ export class Wire {
   }
 
   /** Sends a message after earlier ones of its connection, and calls `through` when its last byte has gone through. */
-  carry(connection: object, bytes: number, onPiece: OnPiece, through: () => void): void {
+  carry(connection: object, bytes: number, onPiece: OnPacket, through: () => void): void {
     const message: Message = { bytesLeft: bytes, onPiece, through };
     const flow = this.#flows.find((one) => one.connection === connection);
     if (flow !== undefined) flow.messages.push(message);

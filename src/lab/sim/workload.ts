@@ -58,7 +58,7 @@ export function drawWorkload(parts: WorkloadParts): PlannedAction[] {
   const mergeShare = samples.length > 0 ? 100 : ([0, 0, 20, 60][merging.below(4)] as number);
   const reading = samples.filter(({ reads = 0 }) => reads > 0);
   const alone = samples.filter((sample) => !reading.includes(sample));
-  const merges = alone.length > 0 ? alone : READY_SAMPLES;
+  const merges = alone.length > 0 ? alone : BUILT_IN_SAMPLES;
   const readingShare = parts.history === 'pruned' ? 0 : reading.length > 0 ? 60 : 25;
   const readingMerges = reading.length > 0 ? reading : READING_SAMPLES;
   const actions: PlannedAction[] = [];
@@ -106,7 +106,7 @@ function limited(action: ClientAction, ttlMs: number): ClientAction {
 }
 
 /** Values for the built-in merge procedures. */
-const READY_SAMPLES: readonly MergeSamples[] = [
+const BUILT_IN_SAMPLES: readonly MergeSamples[] = [
   { procedure: 'first-wins@1', values: ['one', 'two', 'three'] },
   { procedure: 'keep-both@1', values: ['one', 'two', 'three'] },
   { procedure: 'highest@1', values: ['1', '2.5', '30'] },

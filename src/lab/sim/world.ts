@@ -63,7 +63,7 @@ export class World {
   readonly #keepsLinks: boolean;
   readonly #lies = new WeakMap<object, string>();
   /** Machines whose replica was fenced as a copy. The operator is about to restart them. */
-  readonly #condemned = new Set<SimMachine>();
+  readonly #fenced = new Set<SimMachine>();
   readonly #doubles = new Set<SimMachine>();
   /** The links that a later action of the plan creates. */
   readonly #unmade: Set<string>;
@@ -124,7 +124,7 @@ export class World {
       case 'silence':
       case 'mute':
       case 'weather':
-        this.#disturb(action);
+        this.#actOnNetwork(action);
         break;
       case 'sleep':
         this.#sleep(action);
@@ -132,7 +132,7 @@ export class World {
       case 'join':
         if (this.machines.has(action.replica)) return;
         this.recorder.fault('join');
-        this.#life(this.#join(action.replica), 'absent');
+        this.#recordLifecycle(this.#join(action.replica), 'absent');
         for (const client of this.clients.values()) client.relink();
         break;
       case 'meet':
@@ -149,7 +149,7 @@ export class World {
         break;
       default: {
         const machine = this.machines.get(action.replica);
-        if (machine !== undefined) this.#meddle(machine, action);
+        if (machine !== undefined) this.#actOnMachine(machine, action);
       }
     }
   }
@@ -158,19 +158,19 @@ export class World {
   start(machine: SimMachine): void {
     if (machine.isRunning) return;
     const failure = machine.start();
-    if (failure !== null) this.#seeTo(machine, failure);
-    else if (machine.isRunning) this.#life(machine, 'start');
+    if (failure !== null) this.#handleFailedStart(machine, failure);
+    else if (machine.isRunning) this.#recordLifecycle(machine, 'start');
   }
 
   end(machine: SimMachine, how: 'kill' | 'power'): void {
-    if (machine.isRunning) this.#life(machine, 'end');
+    if (machine.isRunning) this.#recordLifecycle(machine, 'end');
     machine.end(how);
   }
 
   /** Records that the machine's data is lost, or is about to be. */
   lose(machine: SimMachine): void {
     this.losers.add(machine.id);
-    this.#life(machine, 'lost');
+    this.#recordLifecycle(machine, 'lost');
   }
 
   /** Kills the clones and twins. */
@@ -223,7 +223,7 @@ export class World {
 
   /** Records that any replica may compact without any other. */
   #noteAbsences(): void {
-    for (const machine of this.machines.values()) this.#life(machine, 'absent');
+    for (const machine of this.machines.values()) this.#recordLifecycle(machine, 'absent');
   }
 
   #isLinked(a: string, b: string): boolean {
@@ -251,11 +251,11 @@ export class World {
       makeDatabases: this.#plan.sql === 'on' ? (this.#ports.makeDatabases ?? null) : null,
       mayLoseGroup: (machine) => this.group?.mayLose(machine) !== false,
       onDeath: (machine) => {
-        this.#life(machine, 'end');
+        this.#recordLifecycle(machine, 'end');
         this.#later(() => this.start(machine));
       },
-      onNoticed: (machine, code, message) => this.#noticed(machine, code, message),
-      onIncarnation: (machine) => this.#life(machine, 'start'),
+      onNoticed: (machine, code, message) => this.#onLoggedError(machine, code, message),
+      onIncarnation: (machine) => this.#recordLifecycle(machine, 'start'),
     };
   }
 
@@ -284,7 +284,9 @@ export class World {
     this.scheduler.after(forMs, () => process.wake());
   }
 
-  #disturb(action: Extract<Action, { kind: 'cut' | 'mend' | 'clog' | 'pace' | 'silence' | 'mute' | 'weather' }>): void {
+  #actOnNetwork(
+    action: Extract<Action, { kind: 'cut' | 'mend' | 'clog' | 'pace' | 'silence' | 'mute' | 'weather' }>,
+  ): void {
     const { network } = this;
     if (action.kind === 'weather') {
       network.conditions = action.weather;
@@ -302,7 +304,7 @@ export class World {
     }
   }
 
-  #meddle(machine: SimMachine, action: Extract<Action, { readonly replica: string }>): void {
+  #actOnMachine(machine: SimMachine, action: Extract<Action, { readonly replica: string }>): void {
     const { recorder } = this;
     if (machine.isAside && DATA_ACTIONS.has(action.kind)) return;
     switch (action.kind) {
@@ -361,7 +363,7 @@ export class World {
         machine.protocol = action.protocol;
         return;
       case 'lie':
-        machine.liesUntil = this.scheduler.now + action.forMs;
+        machine.byzantineUntil = this.scheduler.now + action.forMs;
         return;
     }
   }
@@ -379,7 +381,7 @@ export class World {
     if (!machine.isAside) return;
     this.end(machine, 'kill');
     this.losers.add(machine.origin);
-    this.#life(machine, 'lost');
+    this.#recordLifecycle(machine, 'lost');
     machine.putBack();
     this.start(machine);
   }
@@ -388,7 +390,7 @@ export class World {
     if (fault.kind === 'flip' && machine.isRunning) return;
     if (fault.kind !== 'mend' && fault.kind !== 'power' && fault.kind !== 'slow')
       this.recorder.fault(`disk-${fault.kind}`);
-    machine.disturbDisk(fault);
+    machine.injectDiskFault(fault);
   }
 
   #retire(id: string, at: string): void {
@@ -428,30 +430,30 @@ export class World {
   }
 
   /** Handles an error that an operator would read in the log. */
-  #noticed(machine: SimMachine, code: string, message: string): void {
+  #onLoggedError(machine: SimMachine, code: string, message: string): void {
     if (!this.#expected.has(code)) this.recorder.failed(`${machine.id} met ${code}: ${message}`);
     // The replica logs the error before it is fenced, in the same step.
-    this.scheduler.after(0, () => this.#seeToCondemned(machine));
+    this.scheduler.after(0, () => this.#handleFenced(machine));
   }
 
-  #seeToCondemned(machine: SimMachine): void {
-    if (machine.replica?.copied == null || this.#condemned.has(machine)) return;
+  #handleFenced(machine: SimMachine): void {
+    if (machine.replica?.copied == null || this.#fenced.has(machine)) return;
     this.recorder.fault('condemned');
-    this.#condemned.add(machine);
+    this.#fenced.add(machine);
     this.#later(() => {
-      this.#condemned.delete(machine);
+      this.#fenced.delete(machine);
       if (machine.isRunning && machine.replica?.copied == null) return;
       this.end(machine, 'kill');
-      this.#startAnew(machine);
+      this.#startNewIncarnation(machine);
     });
   }
 
   /** Schedules the operator's response to a failed start. */
-  #seeTo(machine: SimMachine, failure: BaristaError): void {
+  #handleFailedStart(machine: SimMachine, failure: BaristaError): void {
     this.recorder.code(failure.code);
     if (failure.code === 'ERR_COPIED') {
       this.recorder.fault('copy-noticed');
-      this.#later(() => this.#startAnew(machine));
+      this.#later(() => this.#startNewIncarnation(machine));
     } else if (failure.code === 'ERR_CORRUPT') {
       if (!this.#expected.has('ERR_CORRUPT'))
         this.recorder.failed(`${machine.id} cannot be opened: ${failure.message}`);
@@ -467,18 +469,18 @@ export class World {
     this.lose(machine);
     const isRepaired = this.#random.below(2) === 0 && machine.disk.repair();
     this.recorder.fault(isRepaired ? 'repair' : 'wiped-for-damage');
-    if (isRepaired) this.#startAnew(machine);
+    if (isRepaired) this.#startNewIncarnation(machine);
     else {
       machine.wipe();
       this.start(machine);
     }
   }
 
-  #startAnew(machine: SimMachine): void {
+  #startNewIncarnation(machine: SimMachine): void {
     if (machine.isRunning) return;
     const failure = machine.start(true);
-    if (failure !== null) this.#seeTo(machine, failure);
-    else if (machine.isRunning) this.#life(machine, 'start');
+    if (failure !== null) this.#handleFailedStart(machine, failure);
+    else if (machine.isRunning) this.#recordLifecycle(machine, 'start');
   }
 
   #later(act: () => void): void {
@@ -488,7 +490,7 @@ export class World {
     });
   }
 
-  #life({ id, incarnation, diskName }: SimMachine, event: LifeEvent['event']): void {
+  #recordLifecycle({ id, incarnation, diskName }: SimMachine, event: LifeEvent['event']): void {
     const { now } = this.scheduler;
     this.recorder.event(200, 0, now);
     const disk = diskName === null ? {} : { disk: diskName };

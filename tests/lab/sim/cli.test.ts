@@ -13,7 +13,7 @@ import type { SimRunner } from '../../../src/cli/lab/sim-threads.js';
 import { runProgram } from '../../../src/cli/program.js';
 import { FAULT_NAMES } from '../../../src/lab/sim/faults.js';
 import { generatePlan } from '../../../src/lab/sim/generate.js';
-import { judge } from '../../../src/lab/sim/verdict.js';
+import { checkPlan } from '../../../src/lab/sim/verdict.js';
 import { runHere } from '../../cli/here.js';
 import { CLI } from '../../support/barista.js';
 import { isLong } from '../../support/length.js';
@@ -231,7 +231,7 @@ describe('a search that finds something', () => {
     const merging = await mergingOf([]);
     const runner: SimRunner = {
       run: async (task, hear) =>
-        runTask(task, { merging, makePlan: generatePlan, judge, now: () => performance.now(), tell: hear }),
+        runTask(task, { merging, makePlan: generatePlan, judge: checkPlan, now: () => performance.now(), tell: hear }),
       stop: () => undefined,
     };
     const request: SimSearchRequest = {

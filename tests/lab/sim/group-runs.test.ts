@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib';
 import { expect, test } from 'vitest';
 import { generatePlan } from '../../../src/lab/sim/generate.js';
 import { GROUP_ORDERS } from '../../../src/lab/sim/plan.js';
-import { judge } from '../../../src/lab/sim/verdict.js';
+import { checkPlan } from '../../../src/lab/sim/verdict.js';
 import { isLong, onlyLong, searchLength } from '../../support/length.js';
 
 const SEEDS = searchLength('BARISTA_GROUP_SEEDS', 1, 20);
@@ -17,7 +17,7 @@ test.each(isLong ? GROUP_ORDERS : ['raft'])(
   (group) => {
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
       const plan = generatePlan(seed, { replicas: 5, clients: 4, hours: 0.1, faults: 'all', group });
-      const { violations, operations, checked } = judge(plan, { checksum: (bytes) => crc32(bytes) });
+      const { violations, operations, checked } = checkPlan(plan, { checksum: (bytes) => crc32(bytes) });
       expect(violations, `seed ${seed}`).toEqual([]);
       expect(checked['linearizable'], `seed ${seed}`).toBeGreaterThan(100);
       expect(operations['accepted'], `seed ${seed}`).toBeGreaterThan(0);
@@ -31,7 +31,7 @@ onlyLong.each(['moved-host', 'hidden-host'])(
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
       const group = GROUP_ORDERS[seed % GROUP_ORDERS.length];
       const plan = generatePlan(seed, { replicas: 3, clients: 3, hours: 0.2, faults: [fault, 'crash'], group });
-      expect(judge(plan, { checksum: (bytes) => crc32(bytes) }).violations, `seed ${seed}`).toEqual([]);
+      expect(checkPlan(plan, { checksum: (bytes) => crc32(bytes) }).violations, `seed ${seed}`).toEqual([]);
     }
   },
   600_000,
@@ -40,5 +40,5 @@ onlyLong.each(['moved-host', 'hidden-host'])(
 onlyLong('a member whose log has a flipped bit is replaced, and the group loses nothing', () => {
   const plan = generatePlan(1, { replicas: 5, clients: 4, hours: 0.2, faults: ['bit-flip', 'crash'], group: 'raft' });
   expect(plan.actions.some(({ action }) => action.kind === 'disk' && action.fault.kind === 'flip')).toBe(true);
-  expect(judge(plan, { checksum: (bytes) => crc32(bytes) }).violations).toEqual([]);
+  expect(checkPlan(plan, { checksum: (bytes) => crc32(bytes) }).violations).toEqual([]);
 });

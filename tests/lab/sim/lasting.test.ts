@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import type { HistoryEvent } from '../../../src/lab/check/history.js';
 import type { Action } from '../../../src/lab/sim/actions.js';
 import type { Plan } from '../../../src/lab/sim/plan.js';
-import { judge } from '../../../src/lab/sim/verdict.js';
+import { checkPlan } from '../../../src/lab/sim/verdict.js';
 import { QUIET } from './plans.js';
 
 const DURATION_MS = 30_000;
@@ -27,7 +27,7 @@ function play(read: Extract<Action, { kind: 'get' | 'getMany' }>) {
     checksum: (bytes: Uint8Array) => crc32(bytes),
     onHistory: (line: object) => events.push(line as HistoryEvent),
   };
-  const { violations, checked } = judge(
+  const { violations, checked } = checkPlan(
     { ...QUIET, clients, maxDriftMs: 60_000, durationMs: DURATION_MS, actions },
     ports,
   );

@@ -5,7 +5,7 @@ import { TTL_MS_MAX } from '../../../src/base/limits.js';
 import { GUARANTEES } from '../../../src/kv/core/session.js';
 import type { Action, DiskFault } from '../../../src/lab/sim/actions.js';
 import { GROUP_ORDERS, type Plan } from '../../../src/lab/sim/plan.js';
-import { withoutStrangers } from '../../../src/lab/sim/plan-names.js';
+import { withoutUnknownIds } from '../../../src/lab/sim/plan-names.js';
 import { PlanScript } from '../../../src/lab/sim/script.js';
 
 /** A plan of two replicas and a client in which nothing happens. */
@@ -158,7 +158,7 @@ export const anyPlan: fc.Arbitrary<Plan> = fc
       { noNullPrototype: true, requiredKeys: REQUIRED },
     );
   })
-  .map(withoutStrangers);
+  .map(withoutUnknownIds);
 
 const REQUIRED = Object.keys(QUIET) as (keyof typeof QUIET)[];
 

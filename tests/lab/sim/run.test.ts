@@ -7,7 +7,7 @@ import { FAULT_NAMES, FAULTS, type FaultName } from '../../../src/lab/sim/faults
 import { type GenerateOptions, generatePlan } from '../../../src/lab/sim/generate.js';
 import type { Plan } from '../../../src/lab/sim/plan.js';
 import { type RunResult, runPlan } from '../../../src/lab/sim/run.js';
-import { judge, type Verdict } from '../../../src/lab/sim/verdict.js';
+import { checkPlan, type Verdict } from '../../../src/lab/sim/verdict.js';
 import { isLong, onlyLong, searchLength } from '../../support/length.js';
 
 const PORTS = { checksum: (bytes: Uint8Array): number => crc32(bytes) };
@@ -21,7 +21,7 @@ function run(seed: number, options: Partial<GenerateOptions> = {}): RunResult {
 }
 
 function verdictOf(seed: number, options: Partial<GenerateOptions> = {}): Verdict {
-  return judge(generatePlan(seed, { ...SHORT, ...options }), PORTS);
+  return checkPlan(generatePlan(seed, { ...SHORT, ...options }), PORTS);
 }
 
 /** Runs seeds, from 1 on, until one is found wrong; what was found. */

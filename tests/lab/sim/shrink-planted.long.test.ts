@@ -8,7 +8,7 @@ import type { SimWorld } from '../../../src/cli/lab/sim-request.js';
 import { writeScript } from '../../../src/cli/lab/sim-scripts.js';
 import { runTask, type SimResult } from '../../../src/cli/lab/sim-task.js';
 import { generatePlan } from '../../../src/lab/sim/generate.js';
-import { judge } from '../../../src/lab/sim/verdict.js';
+import { checkPlan } from '../../../src/lab/sim/verdict.js';
 import { plantForgetfulSession, plantHastyStorage } from './planted.js';
 import { replay } from './replay.js';
 
@@ -18,7 +18,13 @@ const SEEDS_MAX = 100;
 
 /** The first seed that fails, shrunk. */
 async function firstFailure(world: SimWorld): Promise<SimResult & { readonly failure: object }> {
-  const tools = { merging: await mergingOf([]), makePlan: generatePlan, judge, now: () => 0, tell: () => undefined };
+  const tools = {
+    merging: await mergingOf([]),
+    makePlan: generatePlan,
+    judge: checkPlan,
+    now: () => 0,
+    tell: () => undefined,
+  };
   for (let seed = 1; seed <= SEEDS_MAX; seed++) {
     const task = { seed, world, historyFile: null, shrinking: { runsMax: 1000, minutesMax: 1 } };
     const result = runTask(task, tools);

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
 import type { Action } from '../../../src/lab/sim/actions.js';
 import type { Plan } from '../../../src/lab/sim/plan.js';
-import { withoutStrangers } from '../../../src/lab/sim/plan-names.js';
+import { withoutUnknownIds } from '../../../src/lab/sim/plan-names.js';
 import { shrink } from '../../../src/lab/sim/shrink.js';
 import { anyPlan, QUIET } from './plans.js';
 
@@ -126,7 +126,7 @@ describe('shrinking', () => {
         const tried: Plan[] = [];
         const shrunk = shrink(plan, (other) => tried.push(other) > 0 && fails(other), upTo(200));
         for (const other of tried) {
-          expect(withoutStrangers(other)).toEqual(other);
+          expect(withoutUnknownIds(other)).toEqual(other);
           expect(other.replicas.length).toBeGreaterThan(0);
           expect(other.actions).toEqual(other.actions.toSorted((a, b) => a.at - b.at));
         }
@@ -139,7 +139,7 @@ describe('shrinking', () => {
     const links = ['1 2', '2 3', '3 4', '3 5'].map((link) => link.split(' ') as [string, string]);
     const ends = ({ links = [] }: Plan): string[] => links.map((link) => [...link].sort().join(' '));
     const left = (replicas: readonly string[]): string[] =>
-      ends(withoutStrangers({ ...QUIET, replicas, clients: [], actions: [], links }));
+      ends(withoutUnknownIds({ ...QUIET, replicas, clients: [], actions: [], links }));
     expect(left(['1', '2', '4', '5'])).toEqual(['1 2', '2 4', '2 5']);
     expect(left(['1', '5'])).toEqual(['1 5']);
     expect(left(['1'])).toEqual([]);

@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib';
 import type { FaultName } from '../../../src/lab/sim/faults.js';
 import { generatePlan } from '../../../src/lab/sim/generate.js';
 import { withSimulatedDatabases } from '../../../src/lab/sim/sqlite/simulated-databases.js';
-import { judge } from '../../../src/lab/sim/verdict.js';
+import { checkPlan } from '../../../src/lab/sim/verdict.js';
 import { runLives } from '../property/durable-life.js';
 import { runMembership } from '../property/membership.js';
 import { runSchedule } from '../property/schedule.js';
@@ -47,7 +47,7 @@ const MIXTURES: readonly ('all' | readonly FaultName[])[] = [
 function simulate(seed: number): string | null {
   const faults = MIXTURES[(seed - 1) % MIXTURES.length] ?? 'all';
   const plan = generatePlan(seed, { replicas: 3 + (seed % 3), clients: 6, hours: 0.2, faults });
-  const [violation] = judge(plan, { checksum: (bytes) => crc32(bytes) }).violations;
+  const [violation] = checkPlan(plan, { checksum: (bytes) => crc32(bytes) }).violations;
   return violation === undefined ? null : `${violation.check}: ${violation.message}`;
 }
 
@@ -55,7 +55,7 @@ function simulate(seed: number): string | null {
 function transact(seed: number): string | null {
   const plan = generatePlan(seed, { replicas: 3, clients: 4, hours: 0.05, faults: 'all', group: 'raft', sql: 'on' });
   const ports = { checksum: (bytes: Uint8Array) => crc32(bytes) };
-  const { violations } = withSimulatedDatabases((makeDatabases) => judge(plan, { ...ports, makeDatabases }));
+  const { violations } = withSimulatedDatabases((makeDatabases) => checkPlan(plan, { ...ports, makeDatabases }));
   return violations[0] === undefined ? null : `${violations[0].check}: ${violations[0].message}`;
 }
 

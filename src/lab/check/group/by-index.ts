@@ -3,23 +3,23 @@ import { describeEvent, expectedOf } from './describe.js';
 import type { GroupChangeEvent, GroupHistoryEvent } from './events.js';
 import { GroupModel, nodeName } from './model.js';
 import { findOrder } from './search.js';
-import { ALL_KEYS, placeOf, take, takeUnanswered, touched } from './step.js';
+import { ALL_KEYS, logOrderOf, touched, tryApply, tryApplyPending } from './step.js';
 
 /** The most combinations of unacknowledged changes that are tried to explain an unexpected result. */
 const TRIES_MAX = 2_000;
 /** The longest history for which every position of the unacknowledged changes is tried. */
 const SEARCHED_MAX = 2_000;
 /** The number of earlier operations that a violation lists. */
-const TOLD_MAX = 4;
+const LISTED_MAX = 4;
 
 /** An unacknowledged change. It may take effect at any index after `after`, or never. */
-interface Floating {
+interface PendingChange {
   readonly event: GroupChangeEvent;
   readonly after: number;
 }
 
 /** True if the change may affect several nodes. */
-function isWhole({ event: { parts } }: Floating): boolean {
+function isMultiNode({ event: { parts } }: PendingChange): boolean {
   return parts.length > 1 || parts.some(({ numbered }) => numbered === true);
 }
 
@@ -28,38 +28,38 @@ function isWhole({ event: { parts } }: Floating): boolean {
  * real time: an operation that began after another had ended must be ordered after it.
  */
 export function checkByIndex(events: readonly GroupHistoryEvent[], findings: Findings): void {
-  const placed = events.filter(({ index }) => index !== undefined);
-  placed.sort((a, b) => placeOf(a) - placeOf(b) || (a.end ?? a.begin) - (b.end ?? b.begin));
-  findings.looked('linearizable', placed.length);
-  const floating = checkTimes(events, placed, findings);
-  new Replay(placed, floating, findings).run();
+  const indexed = events.filter(({ index }) => index !== undefined);
+  indexed.sort((a, b) => logOrderOf(a) - logOrderOf(b) || (a.end ?? a.begin) - (b.end ?? b.begin));
+  findings.looked('linearizable', indexed.length);
+  const pending = checkTimes(events, indexed, findings);
+  new Replay(indexed, pending, findings).run();
 }
 
 /** Checks the log order against real time. Returns the unacknowledged changes. */
 function checkTimes(
   events: readonly GroupHistoryEvent[],
-  placed: readonly GroupHistoryEvent[],
+  indexed: readonly GroupHistoryEvent[],
   findings: Findings,
-): readonly Floating[] {
-  const ended = placed.filter(({ end }) => end !== null).sort((a, b) => (a.end as number) - (b.end as number));
-  const floating: Floating[] = [];
+): readonly PendingChange[] {
+  const ended = indexed.filter(({ end }) => end !== null).sort((a, b) => (a.end as number) - (b.end as number));
+  const pending: PendingChange[] = [];
   let next = 0;
   let latest: GroupHistoryEvent | null = null;
   for (const event of [...events].sort((a, b) => a.begin - b.begin)) {
     for (let one = ended[next]; one !== undefined && (one.end as number) < event.begin; one = ended[++next]) {
-      if (latest === null || placeOf(one) > placeOf(latest)) latest = one;
+      if (latest === null || logOrderOf(one) > logOrderOf(latest)) latest = one;
     }
     const before = latest;
     if (event.index === undefined) {
       const after = before?.index ?? 0;
-      if (event.type === 'groupChange' && event.outcome === 'unknown') floating.push({ event, after });
-    } else if (before !== null && placeOf(event) < placeOf(before) && mustBeNew(event)) {
+      if (event.type === 'groupChange' && event.outcome === 'unknown') pending.push({ event, after });
+    } else if (before !== null && logOrderOf(event) < logOrderOf(before) && mustBeNew(event)) {
       findings.violated('linearizable', () => {
         return `${describeEvent(event)}, though it began after this had ended: ${describeEvent(before)}`;
       });
     }
   }
-  return floating;
+  return pending;
 }
 
 /** False for reads that may be stale. */
@@ -73,11 +73,11 @@ class Replay {
   readonly #findings: Findings;
   readonly #model = new GroupModel();
   /** The unacknowledged changes, by the nodes that they touch. */
-  readonly #floating = new Map<string, Set<Floating>>();
+  readonly #pending = new Map<string, Set<PendingChange>>();
   /** The last change of each node, and the predecessor of each change. */
   readonly #lastChange = new Map<string, GroupChangeEvent>();
   readonly #changeBefore = new Map<GroupChangeEvent, GroupChangeEvent>();
-  readonly #unanswered: readonly Floating[];
+  readonly #unanswered: readonly PendingChange[];
   /** The nodes for which the replay has guessed which of several unacknowledged changes took effect. */
   readonly #guessed = new Set<string>();
   #triesLeft = 0;
@@ -85,13 +85,13 @@ class Replay {
   #together: GroupHistoryEvent[] = [];
   #markBefore = 0;
 
-  constructor(placed: readonly GroupHistoryEvent[], floating: readonly Floating[], findings: Findings) {
-    this.#placed = placed;
+  constructor(indexed: readonly GroupHistoryEvent[], pending: readonly PendingChange[], findings: Findings) {
+    this.#placed = indexed;
     this.#findings = findings;
-    this.#unanswered = floating;
-    for (const one of floating) {
+    this.#unanswered = pending;
+    for (const one of pending) {
       for (const name of touched(one.event)) {
-        this.#floating.set(name, (this.#floating.get(name) ?? new Set()).add(one));
+        this.#pending.set(name, (this.#pending.get(name) ?? new Set()).add(one));
       }
     }
   }
@@ -110,7 +110,7 @@ class Replay {
       }
       before = event;
       this.#together.push(event);
-      if (!take(this.#model, event) && !this.#explain(event) && !this.#isPossible(at)) this.#violated(event);
+      if (!tryApply(this.#model, event) && !this.#explain(event) && !this.#isPossible(at)) this.#violated(event);
       if (event.type === 'groupChange' && event.outcome !== 'refused') this.#note(event);
     }
   }
@@ -125,50 +125,49 @@ class Replay {
 
   /** Searches for unacknowledged changes that explain the operation's result by taking effect before it. */
   #explain(event: GroupHistoryEvent): boolean {
-    if (this.#floating.size === 0) return false;
+    if (this.#pending.size === 0) return false;
     this.#triesLeft = TRIES_MAX;
-    this.#model.takeBack(this.#markBefore);
+    this.#model.rollBack(this.#markBefore);
     const related = this.#related(event);
     if (this.#tryWith(event.index as number, related, new Set())) {
-      if (related.length > 1 || related.some(isWhole))
+      if (related.length > 1 || related.some(isMultiNode))
         for (const one of related) for (const name of touched(one.event)) this.#guessed.add(name);
       return true;
     }
-    for (const one of this.#together.slice(0, -1)) take(this.#model, one);
+    for (const one of this.#together.slice(0, -1)) tryApply(this.#model, one);
     return false;
   }
 
-  #tryWith(index: number, related: readonly Floating[], used: ReadonlySet<Floating>): boolean {
+  #tryWith(index: number, related: readonly PendingChange[], used: ReadonlySet<PendingChange>): boolean {
     for (const one of related) {
       if (used.has(one) || one.after >= index) continue;
       this.#triesLeft -= 1;
       if (this.#triesLeft < 0) return false;
       const { mark } = this.#model;
-      if (!takeUnanswered(this.#model, one.event)) continue;
+      if (!tryApplyPending(this.#model, one.event)) continue;
       if (this.#takeTogether() || this.#tryWith(index, related, new Set([...used, one]))) {
-        for (const name of touched(one.event)) this.#floating.get(name)?.delete(one);
+        for (const name of touched(one.event)) this.#pending.get(name)?.delete(one);
         return true;
       }
-      this.#model.takeBack(mark);
+      this.#model.rollBack(mark);
     }
     return false;
   }
 
   #takeTogether(): boolean {
     const { mark } = this.#model;
-    const isTaken = this.#together.every((event) => take(this.#model, event));
+    const isTaken = this.#together.every((event) => tryApply(this.#model, event));
     if (isTaken) this.#markBefore = mark;
-    else this.#model.takeBack(mark);
+    else this.#model.rollBack(mark);
     return isTaken;
   }
 
   /** The unacknowledged changes on which the result may depend, directly or transitively. */
-  #related(event: GroupHistoryEvent): readonly Floating[] {
-    const found = new Set<Floating>();
+  #related(event: GroupHistoryEvent): readonly PendingChange[] {
+    const found = new Set<PendingChange>();
     const names = new Set(touched(event));
     for (const name of names) {
-      const here =
-        name === ALL_KEYS ? [...this.#floating.values()].flatMap((set) => [...set]) : this.#floating.get(name);
+      const here = name === ALL_KEYS ? [...this.#pending.values()].flatMap((set) => [...set]) : this.#pending.get(name);
       for (const one of here ?? []) {
         found.add(one);
         for (const other of touched(one.event)) names.add(other);
@@ -184,7 +183,8 @@ class Replay {
    */
   #isPossible(at: number): boolean {
     const event = this.#placed[at] as GroupHistoryEvent;
-    if (!touched(event).some((name) => this.#guessed.has(name)) && !this.#related(event).some(isWhole)) return false;
+    if (!touched(event).some((name) => this.#guessed.has(name)) && !this.#related(event).some(isMultiNode))
+      return false;
     if (at < SEARCHED_MAX) {
       const events = [...this.#placed.slice(0, at + 1), ...this.#unanswered.map((one) => one.event)];
       if (findOrder(events, { inOrderOfIndex: true }).kind === 'none') return false;
@@ -199,7 +199,7 @@ class Replay {
     this.#findings.violated('linearizable', () => {
       const before: GroupChangeEvent[] = [];
       let last = name === undefined ? undefined : this.#lastChange.get(name);
-      for (; last !== undefined && before.length < TOLD_MAX; last = this.#changeBefore.get(last)) before.push(last);
+      for (; last !== undefined && before.length < LISTED_MAX; last = this.#changeBefore.get(last)) before.push(last);
       const history = before.map(describeEvent).join('; ');
       const earlier = before.length === 0 ? '' : `. These precede it in the log, latest first: ${history}`;
       return `${describeEvent(event)}, where ${expectedOf(this.#model, event)} was expected${earlier}`;

@@ -4,10 +4,10 @@ import { describeEvent, expectedOf } from './describe.js';
 import type { GroupHistoryEvent } from './events.js';
 import { GroupModel } from './model.js';
 import { findOrder } from './search.js';
-import { take, touched } from './step.js';
+import { touched, tryApply } from './step.js';
 
 /** The number of operations of the longest linearization that a violation lists. */
-const TOLD_MAX = 5;
+const LISTED_MAX = 5;
 
 /**
  * Checks that a group's history is linearizable. If all results carry a log index, that takes one pass. Otherwise it
@@ -16,9 +16,9 @@ const TOLD_MAX = 5;
  */
 export function checkGroup(events: readonly GroupHistoryEvent[], findings: Findings): void {
   const counted = events.filter(({ outcome }) => outcome !== 'failed');
-  const isPlaced = counted.every(({ index, outcome }) => index !== undefined || outcome === 'unknown');
-  if (isPlaced) return checkByIndex(counted, findings);
-  for (const part of apart(counted)) {
+  const isIndexed = counted.every(({ index, outcome }) => index !== undefined || outcome === 'unknown');
+  if (isIndexed) return checkByIndex(counted, findings);
+  for (const part of partition(counted)) {
     const found = findOrder(part);
     if (found.kind === 'undecided') continue;
     findings.looked('linearizable', part.length);
@@ -27,7 +27,7 @@ export function checkGroup(events: readonly GroupHistoryEvent[], findings: Findi
 }
 
 /** Partitions the operations into independent sets that share no node. */
-function apart(events: readonly GroupHistoryEvent[]): readonly (readonly GroupHistoryEvent[])[] {
+function partition(events: readonly GroupHistoryEvent[]): readonly (readonly GroupHistoryEvent[])[] {
   // A list of keys depends on all keys.
   const hasList = events.some((event) => event.type === 'groupRead' && event.below !== undefined);
   const namesOf = (event: GroupHistoryEvent): readonly string[] =>
@@ -56,12 +56,12 @@ function apart(events: readonly GroupHistoryEvent[]): readonly (readonly GroupHi
 /** Describes the longest linearization, and an operation that must follow it but cannot. */
 function describeDeadEnd(events: readonly GroupHistoryEvent[], order: readonly GroupHistoryEvent[]): string {
   const model = new GroupModel();
-  for (const event of order) take(model, event);
+  for (const event of order) tryApply(model, event);
   const placed = new Set(order);
   const left = events.filter((event) => !placed.has(event) && event.outcome !== 'unknown');
   const next = left.reduce((a, b) => ((b.end ?? b.begin) < (a.end ?? a.begin) ? b : a));
   const expected = `${describeEvent(next)}, where ${expectedOf(model, next)} was expected`;
   if (order.length === 0) return expected;
-  const before = order.slice(-TOLD_MAX).map(describeEvent).join('; ');
+  const before = order.slice(-LISTED_MAX).map(describeEvent).join('; ');
   return `${expected}. No order explains all results. The longest one ends with: ${before}`;
 }

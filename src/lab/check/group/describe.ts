@@ -60,12 +60,12 @@ function listed(names: readonly string[]): string {
 }
 
 /** Describes how a list differs from the expected one; empty if it does not. */
-function differenceOf(there: readonly string[], told: readonly string[]): string {
-  const lacking = there.filter((name) => !told.includes(name));
-  const strange = told.filter((name) => !there.includes(name));
+function differenceOf(expectedNames: readonly string[], actual: readonly string[]): string {
+  const lacking = expectedNames.filter((name) => !actual.includes(name));
+  const unexpected = actual.filter((name) => !expectedNames.includes(name));
   const parts = [
     lacking.length > 0 ? `lacks ${listed(lacking)}` : '',
-    strange.length > 0 ? `has ${listed(strange)}` : '',
+    unexpected.length > 0 ? `has ${listed(unexpected)}` : '',
   ];
   const difference = parts.filter((part) => part !== '').join(', and ');
   return difference === '' ? '' : ` (the answer ${difference})`;
@@ -77,14 +77,14 @@ export function expectedOf(model: GroupModel, event: GroupHistoryEvent): string 
     const { space, path, below } = event;
     const node = model.node(nodeName(space, path));
     const found = { value: node?.value ?? '', version: node?.version ?? 0 };
-    const there = model.below(space, path);
+    const expectedNames = model.below(space, path);
     const expected = { ...event, outcome: node === null ? 'absent' : 'found', ...found } as const;
     if (below === undefined) return shown(expected);
-    return `${shown({ ...expected, below: there })}${differenceOf(there, below)}`;
+    return `${shown({ ...expected, below: expectedNames })}${differenceOf(expectedNames, below)}`;
   }
   const { mark } = model;
   const { nodes = [], fault } = model.change(event);
-  model.takeBack(mark);
+  model.rollBack(mark);
   if (fault !== undefined) return `a refusal: ${describeFault(fault)}`;
   return nodes.length === 0 ? 'that it takes effect' : nodes.map(([path, version]) => nodeAt(path, version)).join(', ');
 }

@@ -22,7 +22,7 @@ interface ModelSession {
 }
 
 /** The result of one part. If it fails, `why` is the reason, and `version` that of the conflicting node. */
-interface Made {
+interface PartResult {
   readonly path?: string;
   readonly version: number;
   readonly why?: string;
@@ -38,7 +38,7 @@ export function nodeName(space: GroupSpace, path: string): string {
 }
 
 /** The parent of a tree node. */
-export function above(name: string): string {
+export function parentOf(name: string): string {
   return name.slice(0, Math.max(1, name.lastIndexOf('/')));
 }
 
@@ -84,12 +84,12 @@ export class GroupModel {
     return this.#keys;
   }
 
-  /** A savepoint for `takeBack`. */
+  /** A savepoint for `rollBack`. */
   get mark(): number {
     return this.#undo.length;
   }
 
-  takeBack(mark: number): void {
+  rollBack(mark: number): void {
     while (this.#undo.length > mark) this.#undo.pop()?.();
   }
 
@@ -105,7 +105,7 @@ export class GroupModel {
     for (const [at, part] of parts.entries()) {
       const { path, version, why } = this.#make(client, space, part);
       if (why !== undefined) {
-        this.takeBack(mark);
+        this.rollBack(mark);
         return { fault: [why, at, version] };
       }
       if (path !== undefined) nodes.push([path, version]);
@@ -127,7 +127,7 @@ export class GroupModel {
     }
   }
 
-  #make(client: string, space: GroupSpace, part: GroupPart): Made {
+  #make(client: string, space: GroupSpace, part: GroupPart): PartResult {
     const { kind, path = '', value = '', version } = part;
     if (kind === 'open') {
       const { number } = this.#sessions.get(client) ?? NONE;
@@ -139,10 +139,10 @@ export class GroupModel {
       return { version: 0 };
     }
     const name = nodeName(space, path);
-    const there = this.node(name);
-    const now = there?.version ?? 0;
+    const existing = this.node(name);
+    const now = existing?.version ?? 0;
     if (kind === 'create') return this.#create(client, space, part);
-    if ((kind === 'set' || kind === 'remove') && there === null) return { why: 'absent', version: 0 };
+    if ((kind === 'set' || kind === 'remove') && existing === null) return { why: 'absent', version: 0 };
     if (version !== undefined && version !== now) return { why: 'version', version: now };
     if (kind === 'check') return { path, version: now };
     if (kind === 'remove') {
@@ -150,28 +150,28 @@ export class GroupModel {
       this.put(name, null);
       return { path, version: 0 };
     }
-    if (there === null) return this.#create(client, space, { kind: 'create', path, value });
-    this.put(name, { ...there, value, version: now + 1 });
+    if (existing === null) return this.#create(client, space, { kind: 'create', path, value });
+    this.put(name, { ...existing, value, version: now + 1 });
     return { path, version: now + 1 };
   }
 
-  #create(client: string, space: GroupSpace, part: GroupPart): Made {
+  #create(client: string, space: GroupSpace, part: GroupPart): PartResult {
     const { value = '', ephemeral = false, numbered = false } = part;
     const session = this.#sessions.get(client) ?? NONE;
     if (ephemeral && !session.isOpen) return { why: 'no session', version: 0 };
     let { path = '' } = part;
     if (space === 'tree') {
-      const parent = this.node(above(path));
+      const parent = this.node(parentOf(path));
       if (parent === null) return { why: 'no parent', version: 0 };
       if (parent.owner !== null) return { why: 'parent is ephemeral', version: parent.version };
       if (numbered) {
-        this.put(above(path), { ...parent, numbered: parent.numbered + 1 });
+        this.put(parentOf(path), { ...parent, numbered: parent.numbered + 1 });
         path += String(parent.numbered).padStart(DIGITS, '0');
       }
     }
     const name = nodeName(space, path);
-    const there = this.node(name);
-    if (there !== null) return { why: 'exists', version: there.version };
+    const existing = this.node(name);
+    if (existing !== null) return { why: 'exists', version: existing.version };
     const owner = ephemeral ? client : null;
     this.put(name, { value, version: 1, owner, session: session.number, numbered: 0 });
     return { path, version: 1 };
@@ -194,7 +194,7 @@ export class GroupModel {
       this.#keys = null;
       return;
     }
-    const parent = above(name);
+    const parent = parentOf(name);
     const below = this.#below.get(parent) ?? new Set();
     const own = name.slice(name.lastIndexOf('/') + 1);
     if (node === null) below.delete(own);
@@ -227,8 +227,8 @@ export function isShown(model: GroupModel, read: GroupReadEvent): boolean {
   if (node !== null && value !== undefined && value !== node.value) return false;
   if (node !== null && version !== undefined && version !== node.version) return false;
   if (below === undefined) return true;
-  const there = new Set(model.below(space, path));
-  return there.size === below.length && below.every((name) => there.has(name));
+  const existing = new Set(model.below(space, path));
+  return existing.size === below.length && below.every((name) => existing.has(name));
 }
 
 /** True if the group's result matches the model's. */
@@ -238,10 +238,10 @@ export function isAnswer({ nodes, fault }: ModelAnswer, event: GroupChangeEvent)
     return fault !== undefined && fault[0] === why && fault[1] === at && fault[2] === version;
   }
   if (nodes === undefined) return false;
-  const told = event.nodes;
-  if (told === undefined) return true;
+  const reported = event.nodes;
+  if (reported === undefined) return true;
   return (
-    told.length === nodes.length &&
-    told.every(([path, version], i) => nodes[i]?.[0] === path && nodes[i]?.[1] === version)
+    reported.length === nodes.length &&
+    reported.every(([path, version], i) => nodes[i]?.[0] === path && nodes[i]?.[1] === version)
   );
 }

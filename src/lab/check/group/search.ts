@@ -1,6 +1,6 @@
 import type { GroupHistoryEvent } from './events.js';
 import { GroupModel } from './model.js';
-import { placeOf, takeAfterEnds, takePlainly, takeUnanswered } from './step.js';
+import { logOrderOf, tryApplyAfterExpiries, tryApplyDirectly, tryApplyPending } from './step.js';
 
 /** The step limit of a search. */
 const STEPS_MAX = 200_000;
@@ -51,7 +51,7 @@ class Search {
   constructor(events: readonly GroupHistoryEvent[], { inOrderOfIndex = false, stepsMax = STEPS_MAX }: SearchOptions) {
     this.#stepsLeft = stepsMax;
     const ranked = inOrderOfIndex ? events.filter(({ index }) => index !== undefined) : [];
-    ranked.sort((a, b) => placeOf(a) - placeOf(b));
+    ranked.sort((a, b) => logOrderOf(a) - logOrderOf(b));
     this.#indexes = ranked.map(({ index }) => index as number);
     const ranks = new Map(ranked.map((event, i) => [event, i]));
     this.#items = events
@@ -71,12 +71,12 @@ class Search {
   }
 
   run(): SearchResult {
-    if (this.#goOn()) return { kind: 'found', order: this.#order };
+    if (this.#extend()) return { kind: 'found', order: this.#order };
     return this.#stepsLeft < 0 ? { kind: 'undecided' } : { kind: 'none', order: this.#longest };
   }
 
   /** Linearizes the remaining operations. Returns false if that is impossible. */
-  #goOn(): boolean {
+  #extend(): boolean {
     if (this.#items.every((item) => item.isDone || item.isOptional)) return true;
     if (this.#order.length > this.#longest.length) this.#longest = [...this.#order];
     const state = `${this.#items.map(({ isDone }) => (isDone ? 1 : 0)).join('')} ${this.#model.text}`;
@@ -86,11 +86,12 @@ class Search {
       this.#stepsLeft -= 1;
       if (this.#stepsLeft < 0) return false;
       const { mark } = this.#model;
-      const isPlain = !item.isOptional && takePlainly(this.#model, item.event);
-      if (!isPlain && !(item.isOptional ? this.#takeOptional(item) : takeAfterEnds(this.#model, item.event))) continue;
+      const isPlain = !item.isOptional && tryApplyDirectly(this.#model, item.event);
+      if (!isPlain && !(item.isOptional ? this.#takeOptional(item) : tryApplyAfterExpiries(this.#model, item.event)))
+        continue;
       const hasEffect = this.#model.mark > mark || (item.rank !== null && this.#hasRoom);
-      if (this.#place(item)) return true;
-      this.#model.takeBack(mark);
+      if (this.#linearize(item)) return true;
+      this.#model.rollBack(mark);
       // An operation without effect can always go first, so no other choice can succeed.
       if (isPlain && !hasEffect) return false;
     }
@@ -98,14 +99,14 @@ class Search {
   }
 
   #takeOptional({ event }: Item): boolean {
-    return event.type === 'groupChange' && takeUnanswered(this.#model, event);
+    return event.type === 'groupChange' && tryApplyPending(this.#model, event);
   }
 
-  #place(item: Item): boolean {
+  #linearize(item: Item): boolean {
     item.isDone = true;
     this.#order.push(item.event);
     if (item.rank !== null) this.#rank += 1;
-    if (this.#goOn()) return true;
+    if (this.#extend()) return true;
     if (item.rank !== null) this.#rank -= 1;
     this.#order.pop();
     item.isDone = false;

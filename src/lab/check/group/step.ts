@@ -1,8 +1,8 @@
 import type { GroupChangeEvent, GroupHistoryEvent } from './events.js';
-import { above, type GroupModel, isAnswer, isShown, nodeName } from './model.js';
+import { type GroupModel, isAnswer, isShown, nodeName, parentOf } from './model.js';
 
 /** The sort key of an operation in log order. A read follows the change with the same index. */
-export function placeOf({ type, index = 0 }: GroupHistoryEvent): number {
+export function logOrderOf({ type, index = 0 }: GroupHistoryEvent): number {
   return 2 * index + (type === 'groupRead' ? 1 : 0);
 }
 
@@ -10,19 +10,19 @@ export function placeOf({ type, index = 0 }: GroupHistoryEvent): number {
  * Applies an operation to the model if its result matches the model's. Otherwise it returns false, and leaves the model
  * unchanged. Sessions may expire first.
  */
-export function take(model: GroupModel, event: GroupHistoryEvent): boolean {
-  return takePlainly(model, event) || takeAfterEnds(model, event);
+export function tryApply(model: GroupModel, event: GroupHistoryEvent): boolean {
+  return tryApplyDirectly(model, event) || tryApplyAfterExpiries(model, event);
 }
 
 /** The same, without expiring any session. */
-export function takePlainly(model: GroupModel, event: GroupHistoryEvent): boolean {
+export function tryApplyDirectly(model: GroupModel, event: GroupHistoryEvent): boolean {
   if (event.type === 'groupRead') return isShown(model, event);
   // The byte limit depends on all data of the group, which the model may not know.
   if (event.fault?.[0] === 'full') return true;
   const { mark } = model;
   const answer = model.change(event);
   if (event.outcome === 'unknown' || isAnswer(answer, event)) return true;
-  model.takeBack(mark);
+  model.rollBack(mark);
   return false;
 }
 
@@ -30,31 +30,36 @@ export function takePlainly(model: GroupModel, event: GroupHistoryEvent): boolea
 const ENDED_MAX = 3;
 
 /** The same, after expiring as few sessions as possible. */
-export function takeAfterEnds(model: GroupModel, event: GroupHistoryEvent): boolean {
+export function tryApplyAfterExpiries(model: GroupModel, event: GroupHistoryEvent): boolean {
   const sessions = sessionsIn(model, event);
   // A read shows which nodes are gone.
-  if (event.type === 'groupRead') return sessions.length > 0 && takeAfter(model, event, sessions, sessions.length);
+  if (event.type === 'groupRead') return sessions.length > 0 && tryApplyAfter(model, event, sessions, sessions.length);
   for (let count = 1; count <= Math.min(sessions.length, ENDED_MAX); count++) {
-    if (takeAfter(model, event, sessions, count)) return true;
+    if (tryApplyAfter(model, event, sessions, count)) return true;
   }
-  return sessions.length > ENDED_MAX && takeAfter(model, event, sessions, sessions.length);
+  return sessions.length > ENDED_MAX && tryApplyAfter(model, event, sessions, sessions.length);
 }
 
 /** Tries every way to expire `count` of the sessions first. */
-function takeAfter(model: GroupModel, event: GroupHistoryEvent, sessions: readonly Session[], count: number): boolean {
-  if (count === 0) return takePlainly(model, event);
+function tryApplyAfter(
+  model: GroupModel,
+  event: GroupHistoryEvent,
+  sessions: readonly Session[],
+  count: number,
+): boolean {
+  if (count === 0) return tryApplyDirectly(model, event);
   for (let at = 0; at + count <= sessions.length; at++) {
     const [client, number] = sessions[at] as Session;
     const { mark } = model;
     model.end(client, number);
-    if (takeAfter(model, event, sessions.slice(at + 1), count - 1)) return true;
-    model.takeBack(mark);
+    if (tryApplyAfter(model, event, sessions.slice(at + 1), count - 1)) return true;
+    model.rollBack(mark);
   }
   return false;
 }
 
 /** Applies an unacknowledged change. Returns false if it has no effect in this state. */
-export function takeUnanswered(model: GroupModel, event: GroupChangeEvent): boolean {
+export function tryApplyPending(model: GroupModel, event: GroupChangeEvent): boolean {
   const { mark } = model;
   return model.change(event).nodes !== undefined && model.mark > mark;
 }
@@ -82,7 +87,7 @@ function sessionsIn(model: GroupModel, event: GroupHistoryEvent): readonly Sessi
   for (const { kind, path } of event.parts) {
     if (path === undefined) continue;
     ask(nodeName(event.space, path));
-    if (event.space === 'tree') ask(above(path));
+    if (event.space === 'tree') ask(parentOf(path));
     // A node with children cannot be removed.
     if (kind === 'remove') askBelow(path, new Set());
   }
@@ -101,7 +106,7 @@ export function touched(event: GroupHistoryEvent): readonly string[] {
     else {
       const name = nodeName(event.space, path);
       names.add(name);
-      if (event.space === 'tree' && name !== '/') names.add(above(name));
+      if (event.space === 'tree' && name !== '/') names.add(parentOf(name));
     }
   }
   if (event.type === 'groupChange' && event.parts.some(({ ephemeral }) => ephemeral === true)) names.add(SESSIONS);

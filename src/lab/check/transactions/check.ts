@@ -28,10 +28,10 @@ export function checkTransactions(events: readonly TransactionEvent[], findings:
   const cycle = graph.cycle();
   if (cycle === null) return;
   const byNode = new Map([...nodes].map(([event, node]) => [node, event]));
-  const told = cycle.flatMap((node) => byNode.get(node) ?? []).map(describe);
+  const described = cycle.flatMap((node) => byNode.get(node) ?? []).map(describe);
   findings.violated(
     'serializable',
-    () => `each of these had to come before the next, and the last before the first: ${told.join('; ')}`,
+    () => `each of these had to come before the next, and the last before the first: ${described.join('; ')}`,
   );
 }
 
@@ -41,8 +41,8 @@ type Put = (before: TransactionEvent | undefined, after: TransactionEvent | unde
  * An append follows the previous one, and a read falls between the appends that it shows and those that it does not.
  */
 function orderByLists({ orders, writers, reads }: Lists, counted: readonly TransactionEvent[], put: Put): void {
-  const writerAt = (list: string, place: number): TransactionEvent | undefined =>
-    writers.get(orders.get(list)?.[place] ?? '');
+  const writerAt = (list: string, position: number): TransactionEvent | undefined =>
+    writers.get(orders.get(list)?.[position] ?? '');
   /** By list, the appends that no read has shown. They follow all reads. */
   const unseen = new Map<string, TransactionEvent[]>();
   for (const event of counted) {
@@ -52,7 +52,7 @@ function orderByLists({ orders, writers, reads }: Lists, counted: readonly Trans
     }
   }
   for (const [list, order] of orders)
-    for (const place of order.keys()) put(writerAt(list, place - 1), writerAt(list, place));
+    for (const position of order.keys()) put(writerAt(list, position - 1), writerAt(list, position));
   for (const { reader, list, count } of reads) {
     put(writerAt(list, count - 1), reader);
     put(reader, writerAt(list, count));
@@ -91,19 +91,19 @@ function orderByIndex(
   graph: Graph,
   nodes: ReadonlyMap<TransactionEvent, number>,
 ): void {
-  const placed = events.filter(({ index }) => index !== undefined);
-  const placeOf = (event: TransactionEvent): number => 2 * (event.index as number) + (isChange(event) ? 0 : 1);
-  placed.sort((a, b) => placeOf(a) - placeOf(b));
+  const indexed = events.filter(({ index }) => index !== undefined);
+  const logOrderOf = (event: TransactionEvent): number => 2 * (event.index as number) + (isChange(event) ? 0 : 1);
+  indexed.sort((a, b) => logOrderOf(a) - logOrderOf(b));
   let [before, after, last] = [graph.node(), graph.node(), -1];
-  for (const event of placed) {
-    const [node, place] = [nodes.get(event) as number, placeOf(event)];
+  for (const event of indexed) {
+    const [node, position] = [nodes.get(event) as number, logOrderOf(event)];
     // Writes with the same index are unordered.
-    if (place !== last && isChange(event)) {
+    if (position !== last && isChange(event)) {
       before = after;
       after = graph.node();
       graph.edge(before, after);
     }
-    last = place;
+    last = position;
     if (isChange(event)) {
       graph.edge(before, node);
       graph.edge(node, after);

@@ -12,18 +12,18 @@ export class Graph {
 
   /** Returns the nodes of a short cycle, in order; null if there is none. */
   cycle(): readonly number[] | null {
-    const left = this.#withoutBeginnings();
+    const left = this.#withoutSources();
     const before = new Map<number, number>();
     for (const node of left) for (const next of this.#after[node] ?? []) if (left.has(next)) before.set(next, node);
     // Every remaining node has a predecessor, so walking backwards ends in a cycle.
     let [at] = left;
     if (at === undefined) return null;
     for (const passed = new Set<number>(); !passed.has(at); at = before.get(at) as number) passed.add(at);
-    return this.#wayBackTo(at);
+    return this.#shortestCycle(at);
   }
 
   /** The nodes that are in a cycle, or reachable from one. */
-  #withoutBeginnings(): Set<number> {
+  #withoutSources(): Set<number> {
     const counts = new Uint32Array(this.#after.length);
     for (const nexts of this.#after) for (const next of nexts) counts[next] = (counts[next] ?? 0) + 1;
     const left = new Set(counts.keys());
@@ -39,7 +39,7 @@ export class Graph {
   }
 
   /** The shortest path from a node of a cycle to itself. */
-  #wayBackTo(start: number): readonly number[] {
+  #shortestCycle(start: number): readonly number[] {
     const from = new Map<number, number>();
     const waiting = [start];
     for (const node of waiting) {

@@ -52,8 +52,8 @@ export class Lists {
     const order = this.orders.get(list) ?? [];
     const at = items.findIndex((item, i) => item !== order[i]);
     if (at >= 0) {
-      const told = `client ${reader.client} saw ${items[at]} as item ${at + 1} of list ${list}, and others saw ${order[at]}`;
-      this.#findings.violated('serializable', () => told);
+      const message = `client ${reader.client} saw ${items[at]} as item ${at + 1} of list ${list}, and others saw ${order[at]}`;
+      this.#findings.violated('serializable', () => message);
       return;
     }
     const before = reader.steps.slice(0, reader.steps.indexOf(step));
@@ -62,8 +62,8 @@ export class Lists {
     const isOwn =
       count >= 0 && items.every((item, i) => (i < count ? this.writers.get(item) !== reader : item === own[i - count]));
     if (!isOwn) {
-      const told = `client ${reader.client} saw ${items.join(', ') || 'nothing'} in list ${list}, after its transaction had appended ${own.join(', ') || 'nothing'}`;
-      this.#findings.violated('serializable', () => told);
+      const message = `client ${reader.client} saw ${items.join(', ') || 'nothing'} in list ${list}, after its transaction had appended ${own.join(', ') || 'nothing'}`;
+      this.#findings.violated('serializable', () => message);
       return;
     }
     this.reads.push({ reader, list, count });

@@ -64,7 +64,7 @@ export class FaultyDirectory implements LogDirectory {
   #faults: { readonly call: DirectoryCall; nth: number; readonly lasting: boolean; readonly code: string }[] = [];
   #isDown = false;
   /** Counts the processes. A call on a file that an earlier process opened fails an assertion. */
-  #life = 0;
+  #generation = 0;
 
   constructor(seed: number, options: FaultyDirectoryOptions = {}) {
     this.#random = seededRandom(seed);
@@ -135,7 +135,7 @@ export class FaultyDirectory implements LogDirectory {
     this.#waiting = [];
     this.#crashAt = Number.POSITIVE_INFINITY;
     this.#isDown = false;
-    this.#life += 1;
+    this.#generation += 1;
   }
 
   /** Flips a bit of one of the files, which `nth` picks. */
@@ -194,7 +194,7 @@ export class FaultyDirectory implements LogDirectory {
     this.#call('open', () => {
       if (this.#random.below(2) === 0) this.#create(name);
     });
-    return new OpenFile(this, this.#create(name), this.#life);
+    return new OpenFile(this, this.#create(name), this.#generation);
   }
 
   truncate(name: string, length: number): void {
@@ -224,8 +224,8 @@ export class FaultyDirectory implements LogDirectory {
   }
 
   /** Appends to a file, for `OpenFile`. */
-  append(file: StoredFile, life: number, bytes: Uint8Array, done: Done<void>): void {
-    assert(this.#life === life, 'append to a file that an earlier process opened');
+  append(file: StoredFile, generation: number, bytes: Uint8Array, done: Done<void>): void {
+    assert(this.#generation === generation, 'append to a file that an earlier process opened');
     const length = file.length;
     const part = (): void => file.append(bytes.subarray(0, this.#random.below(bytes.length + 1)));
     let outcome = this.#called('append', part);
@@ -242,12 +242,12 @@ export class FaultyDirectory implements LogDirectory {
   }
 
   /** Syncs a file, for `OpenFile`. */
-  sync(file: StoredFile, life: number, done: Done<void>): void {
-    assert(this.#life === life, 'sync of a file that an earlier process opened');
+  sync(file: StoredFile, generation: number, done: Done<void>): void {
+    assert(this.#generation === generation, 'sync of a file that an earlier process opened');
     const stored = file.prepareSync();
     const outcome = this.#called('sync', () => {
       if (this.#isDown && this.#random.below(2) === 0) stored();
-      else file.forgetDirt(this.#random);
+      else file.loseDirtyFlags(this.#random);
     });
     this.syncs += 1;
     this.#answer('sync', outcome, done, () => {
@@ -269,9 +269,9 @@ export class FaultyDirectory implements LogDirectory {
 
   #answer(call: 'append' | 'sync', outcome: Outcome<void> | null, done: Done<void>, before: () => void): void {
     if (outcome === null) return;
-    const life = this.#life;
+    const generation = this.#generation;
     const answer = (): void => {
-      if (life !== this.#life) return;
+      if (generation !== this.#generation) return;
       before();
       done(outcome);
     };
@@ -318,13 +318,13 @@ export class FaultyDirectory implements LogDirectory {
 class OpenFile implements LogFile {
   readonly #directory: FaultyDirectory;
   readonly #file: StoredFile;
-  readonly #life: number;
+  readonly #generation: number;
   #isClosed = false;
 
-  constructor(directory: FaultyDirectory, file: StoredFile, life: number) {
+  constructor(directory: FaultyDirectory, file: StoredFile, generation: number) {
     this.#directory = directory;
     this.#file = file;
-    this.#life = life;
+    this.#generation = generation;
   }
 
   get length(): number {
@@ -333,12 +333,12 @@ class OpenFile implements LogFile {
 
   append(bytes: Uint8Array, done: Done<void>): void {
     assert(!this.#isClosed, 'append to a closed file');
-    this.#directory.append(this.#file, this.#life, bytes, done);
+    this.#directory.append(this.#file, this.#generation, bytes, done);
   }
 
   sync(done: Done<void>): void {
     assert(!this.#isClosed, 'sync of a closed file');
-    this.#directory.sync(this.#file, this.#life, done);
+    this.#directory.sync(this.#file, this.#generation, done);
   }
 
   close(): void {
@@ -393,7 +393,7 @@ class StoredFile {
   }
 
   /** Marks some dirty sectors as clean without storing them. */
-  forgetDirt(random: Random): void {
+  loseDirtyFlags(random: Random): void {
     for (const sector of [...this.#dirty]) {
       if (random.below(2) === 0) this.#dirty.delete(sector);
     }

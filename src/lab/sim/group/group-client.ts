@@ -75,14 +75,14 @@ export class GroupClient {
         if (this.#session !== null) {
           this.#session.timeoutMs = Math.min(this.#session.timeoutMs, action.timeoutMs);
         }
-        return this.#agree([{ kind: 'open' }], { kind: 'open', timeoutMs: action.timeoutMs });
+        return this.#propose([{ kind: 'open' }], { kind: 'open', timeoutMs: action.timeoutMs });
       case 'endSession':
         this.#session = null;
-        return this.#agree([{ kind: 'end' }], { kind: 'end' });
+        return this.#propose([{ kind: 'end' }], { kind: 'end' });
       default: {
         const parts = partsOf(action);
         const space = action.kind.startsWith('tree') ? 'tree' : 'keys';
-        this.#agree(parts, { kind: 'change', space, changes: parts.map(changeOf) });
+        this.#propose(parts, { kind: 'change', space, changes: parts.map(changeOf) });
       }
     }
   }
@@ -95,7 +95,7 @@ export class GroupClient {
   }
 
   /** Proposes a command. Unless it is abandoned, it is retried until it succeeds, which checks liveness. */
-  #agree(parts: readonly GroupPart[], action: ProposeRequest['action']): void {
+  #propose(parts: readonly GroupPart[], action: ProposeRequest['action']): void {
     const { host, calls, observer, random } = this.#parts;
     this.#clientTime += 1;
     const clientTime = this.#clientTime;
@@ -104,7 +104,7 @@ export class GroupClient {
     const givesUp = random.below(GIVEN_UP_ONE_OF) === 0;
     const request = { client: this.#id, clientTime, answered: clientTime, action };
     const options = { timeoutMs: givesUp ? SHORT_TIMEOUT_MS : TIMEOUT_MS, onFailure: this.#onFailure };
-    const told = (answer: Partial<GroupChangeEvent>): void => {
+    const record = (answer: Partial<GroupChangeEvent>): void => {
       const event = { type: 'groupChange', client: request.client, space, begin, end: null, parts, outcome: 'unknown' };
       observer.change({ ...event, ...answer } as GroupChangeEvent);
       this.#end();
@@ -113,11 +113,11 @@ export class GroupClient {
       calls.ask('agree', request, options, (outcome) => {
         if (outcome.ok) {
           if (action.kind === 'open' && request.client === this.#id) this.#begin(action.timeoutMs, begin);
-          told({ end: observer.now, ...answerOf(outcome.value) });
+          record({ end: observer.now, ...answerOf(outcome.value) });
           if (action.kind === 'end') this.#becomeAnother();
           return;
         }
-        if (givesUp) return told({});
+        if (givesUp) return record({});
         host.process.after(PAUSE_MS, attempt);
       });
     attempt();

@@ -5,7 +5,7 @@ import type { World } from '../world.js';
 
 /** The milliseconds within which a group must have served all clients after the faults have ended. */
 const SETTLED_MS_MAX = 600_000;
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 
 /** Runs until the group has served all clients, has the intended members, and all of those have the same state. */
 export function settleGroup({ group, clients, machines, scheduler, recorder }: World): void {
@@ -24,7 +24,7 @@ export function settleGroup({ group, clients, machines, scheduler, recorder }: W
   };
   let wrong = unsettled();
   while (wrong !== null && scheduler.now < until) {
-    scheduler.runUntil(scheduler.now + LOOK_MS, 3_000_000);
+    scheduler.runUntil(scheduler.now + POLL_MS, 3_000_000);
     wrong = unsettled();
   }
   if (wrong !== null) return recorder.failed(wrong);

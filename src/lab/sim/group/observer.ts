@@ -3,7 +3,7 @@ import type { Events } from '../../../group/host/events.js';
 import type { GroupChangeEvent, GroupReadEvent } from '../../check/group/events.js';
 import type { TransactionEvent } from '../../check/transactions/events.js';
 import type { Recorder } from '../recorder.js';
-import { WatchJudge } from './watch-judge.js';
+import { WatchChecker } from './watch-judge.js';
 
 /** Error codes that a client of a group may get, whatever the faults. */
 const EXPECTED: ReadonlySet<string> = new Set([
@@ -23,7 +23,7 @@ const EXPECTED: ReadonlySet<string> = new Set([
 /** Records the requests and results of a group's clients. */
 export class GroupObserver {
   readonly #recorder: Recorder;
-  readonly #watches = new WatchJudge();
+  readonly #watches = new WatchChecker();
   #last = 0;
 
   constructor(recorder: Recorder) {
@@ -87,7 +87,7 @@ export class GroupObserver {
 
   watched(client: string, path: string, after: number, events: Events): void {
     if (events.kind === 'events') this.#recorder.operations.told += events.events.length;
-    const wrong = this.#watches.told(client, path, after, events);
+    const wrong = this.#watches.received(client, path, after, events);
     if (wrong !== null) this.#recorder.failed(wrong);
   }
 

@@ -8,7 +8,7 @@ import type { SimMachine } from '../sim-machine.js';
 import { GROUP_NAME } from '../sim-machine.js';
 
 /** The polling interval in milliseconds. */
-const LOOK_MS = 2_000;
+const POLL_MS = 2_000;
 
 /** Draws the limits of all members. Small ones trigger behaviour that otherwise takes many changes. */
 export function drawLimits(random: Random): GroupLimits {
@@ -41,7 +41,7 @@ export class GroupOperator {
   readonly #wanted = new Map<string, 'voter' | 'witness'>();
   #numbers = 0;
   /** The initial members; null until the group is initialized. */
-  #founders: readonly GroupMember[] | null = null;
+  #initialMembers: readonly GroupMember[] | null = null;
   /** True once the group has had a leader. From then on a member without group data has lost it, and is replaced. */
   #hasLed = false;
   #leader: string | null = null;
@@ -50,13 +50,13 @@ export class GroupOperator {
 
   constructor(parts: GroupOperatorParts) {
     this.#parts = parts;
-    this.#look();
+    this.#poll();
   }
 
   want(replica: string, part: 'voter' | 'witness' | 'none'): void {
     if (part === 'none') this.#wanted.delete(replica);
     else this.#wanted.set(replica, part);
-    if (this.#founders !== null) this.#parts.recorder.fault('member-change');
+    if (this.#initialMembers !== null) this.#parts.recorder.fault('member-change');
   }
 
   /** True if at least one voter is intended. */
@@ -112,15 +112,15 @@ export class GroupOperator {
     );
   }
 
-  #look(): void {
-    this.#tend();
-    this.#parts.scheduler.after(LOOK_MS, () => this.#look());
+  #poll(): void {
+    this.#reconcile();
+    this.#parts.scheduler.after(POLL_MS, () => this.#poll());
   }
 
-  #tend(): void {
-    if (this.#founders === null) return this.#found();
+  #reconcile(): void {
+    if (this.#initialMembers === null) return this.#initialize();
     const { state } = this;
-    if (state === null) return this.#hasLed ? undefined : this.#foundAgain(this.#founders);
+    if (state === null) return this.#hasLed ? undefined : this.#retryInitialize(this.#initialMembers);
     this.#hasLed = true;
     const { leader, status } = state;
     const { members, applied, last = applied } = status;
@@ -135,27 +135,27 @@ export class GroupOperator {
       );
       return;
     }
-    const heir = members.find(({ replica }) => replica === this.#leader);
+    const successor = members.find(({ replica }) => replica === this.#leader);
     this.#leader = null;
-    if (heir === undefined || heir.part !== 'voter' || heir.replica === leader.id) return;
+    if (successor === undefined || successor.part !== 'voter' || successor.replica === leader.id) return;
     this.#parts.recorder.fault('hand-over');
-    leader.ask(() => leader.group?.handOver(heir.number, () => undefined));
+    leader.ask(() => leader.group?.handOver(successor.number, () => undefined));
   }
 
   /** Initializes the group once all its initial members run. */
-  #found(): void {
+  #initialize(): void {
     const machines = this.#parts.machines().filter(({ id }) => this.#wanted.has(id));
     if (machines.length === 0 || machines.some(({ group }) => group === null)) return;
     const members = machines.map((machine) => this.#memberOn(machine, this.#wanted.get(machine.id) as MemberRole));
-    this.#founders = members;
-    this.#foundAgain(members);
+    this.#initialMembers = members;
+    this.#retryInitialize(members);
   }
 
   /** Retries the initialization where it has failed, as on a full disk. Initialized replicas are left alone. */
-  #foundAgain(members: readonly GroupMember[]): void {
+  #retryInitialize(members: readonly GroupMember[]): void {
     for (const { replica, number } of members) {
       const machine = this.#parts.machines().find(({ id }) => id === replica);
-      if (machine?.groupNumber === null && !machine.isAside) this.#foundOn(machine, number, members);
+      if (machine?.groupNumber === null && !machine.isAside) this.#initializeOn(machine, number, members);
     }
   }
 
@@ -164,7 +164,7 @@ export class GroupOperator {
     return { number: this.#numbers, part, replica: id, address: host.address };
   }
 
-  #foundOn(machine: SimMachine, number: MemberNumber, members: readonly GroupMember[]): void {
+  #initializeOn(machine: SimMachine, number: MemberNumber, members: readonly GroupMember[]): void {
     const { group } = machine;
     const request = { group: GROUP_NAME, id: GROUP_NAME, number, members };
     if (group !== null) machine.ask(() => group.found(request, () => undefined));
@@ -203,7 +203,7 @@ export class GroupOperator {
         continue;
       }
       const added = this.#memberOn(machine, wanted === 'voter' ? 'learner' : wanted);
-      this.#foundOn(machine, added.number, members);
+      this.#initializeOn(machine, added.number, members);
       return [...members, added];
     }
     return null;

@@ -33,7 +33,7 @@ interface Records {
 }
 
 /** The history of one member. */
-interface Life {
+interface MemberHistory {
   readonly number: number;
   readonly self: MemberNumber;
   /** The records from which it last started, and the inputs since. */
@@ -43,7 +43,7 @@ interface Life {
   readonly sent: readonly Mail[];
   readonly received: ReadonlySet<Mail>;
   /** The entries that it has applied, by index, including those before a crash. */
-  readonly agreed: readonly Agreed[];
+  readonly agreed: readonly CommittedEntry[];
   /** True once a later leader has overwritten an entry of its log. */
   readonly hasLostEntry: boolean;
   /** The epoch that it leads; null if it follows. */
@@ -52,7 +52,7 @@ interface Life {
 }
 
 /** An entry, and the epoch in which a member learned that it is committed. */
-interface Agreed {
+interface CommittedEntry {
   readonly entry: string;
   readonly epoch: number;
 }
@@ -107,7 +107,7 @@ const LIMITS: MemberLimits = { ...MEMBER_LIMITS, messageBytes: 0 };
 /** A timeout advances the clock so far that every eligible member campaigns. */
 const LONG_MS = 100 * MEMBER_LIMITS.electionMs;
 
-type World = readonly [Life, Life, Life];
+type World = readonly [MemberHistory, MemberHistory, MemberHistory];
 
 interface Found {
   readonly world: World;
@@ -117,8 +117,8 @@ interface Found {
 
 /** Explores all runs of a small group, breadth first. */
 export function exploreGroup(options: SmallWorldOptions): SmallWorldResult {
-  const lives = new Lives(options);
-  const first: Found = { world: lives.first(), parent: null, event: '' };
+  const histories = new MemberHistories(options);
+  const first: Found = { world: histories.first(), parent: null, event: '' };
   const seen = new Set([keyOf(first.world)]);
   let [transitions, led, agreed, replaced] = [0, 0, 0, 0];
   let replacing: readonly SmallWorldStep[] | null = null;
@@ -130,13 +130,13 @@ export function exploreGroup(options: SmallWorldOptions): SmallWorldResult {
       const counts = { states: seen.size, transitions, depth: depth - 1, led, agreed, replaced, replacing };
       if (what !== null) return { ...counts, complete: false, violation: { what, path: pathTo(found) } };
       if (found.world.some(({ leads }) => leads !== null)) led += 1;
-      if (found.world.some((life) => life.agreed.some(({ entry }) => entry.endsWith('!')))) agreed += 1;
+      if (found.world.some((history) => history.agreed.some(({ entry }) => entry.endsWith('!')))) agreed += 1;
       if (found.world.some(({ hasLostEntry }) => hasLostEntry)) {
         replaced += 1;
         replacing ??= stepsTo(found);
       }
       if (depth === options.eventsMax) continue;
-      for (const [event, world] of lives.after(found.world)) {
+      for (const [event, world] of histories.after(found.world)) {
         transitions += 1;
         const key = keyOf(world);
         if (seen.has(key)) continue;
@@ -169,7 +169,7 @@ function stepsTo(found: Found): readonly SmallWorldStep[] {
   return steps;
 }
 
-function describeMember({ self, leads, records }: Life): string {
+function describeMember({ self, leads, records }: MemberHistory): string {
   return `${self}${leads === null ? '' : ' leads'} [${records.entries.map(({ epoch }) => epoch).join(' ')}]`;
 }
 
@@ -197,9 +197,9 @@ function nameOf({ epoch, command }: Entry): string {
 }
 
 /** Steps members, and memoizes the result of each input after each history. */
-class Lives {
+class MemberHistories {
   readonly #options: SmallWorldOptions;
-  readonly #next = new Map<string, Life | null>();
+  readonly #next = new Map<string, MemberHistory | null>();
   readonly #mail = new Map<string, Mail>();
   #count = 0;
 
@@ -208,7 +208,7 @@ class Lives {
   }
 
   first(): World {
-    const life = (self: MemberNumber): Life => {
+    const history = (self: MemberNumber): MemberHistory => {
       const { log, ...state } = this.#options.starts?.[self - 1] ?? NOTHING;
       const entries = log.map((epoch, i) => ({ index: i + 1, epoch, command: new Uint8Array([epoch]), members: null }));
       const records = { state, entries };
@@ -216,7 +216,7 @@ class Lives {
       const common = { number: this.#count++, self, start: records, records, inputs: [], sent: [], agreed: [] };
       return { ...common, received: new Set(), hasLostEntry: false, leads: null, used };
     };
-    return [life(1), life(2), life(3)];
+    return [history(1), history(2), history(3)];
   }
 
   /** All worlds that one more event leads to, each with the event. */
@@ -225,60 +225,61 @@ class Lives {
     const total = (kind: keyof Used): number => world.reduce((sum, { used }) => sum + used[kind], 0);
     const isLeft = { 'time-out': total('time-out') < most['time-out'], propose: total('propose') < most.propose };
     const mayCrash = total('crash') < most.crash;
-    for (const life of world) {
+    for (const history of world) {
       const inputs: Input[] = [];
       if (isLeft['time-out']) inputs.push({ kind: 'time-out' });
-      if (isLeft.propose && life.leads !== null) inputs.push({ kind: 'propose' });
+      if (isLeft.propose && history.leads !== null) inputs.push({ kind: 'propose' });
       if (mayCrash) inputs.push({ kind: 'crash' });
       for (const mail of world.flatMap(({ sent }) => sent)) {
-        if (mail.to !== life.self || life.received.has(mail)) continue;
+        if (mail.to !== history.self || history.received.has(mail)) continue;
         inputs.push({ kind: 'message', mail, isCut: false });
         if (mayCrash) inputs.push({ kind: 'message', mail, isCut: true });
       }
       for (const input of inputs) {
-        const next = this.#step(life, input);
-        if (next !== null) yield [describe(life.self, input), world.map((one) => (one === life ? next : one)) as never];
+        const next = this.#step(history, input);
+        if (next !== null)
+          yield [describe(history.self, input), world.map((one) => (one === history ? next : one)) as never];
       }
     }
   }
 
   /** Returns the history after one more input; null if that changes nothing. */
-  #step(life: Life, input: Input): Life | null {
-    const name = `${life.number} ${input.kind} ${input.kind === 'message' ? `${input.mail.number} ${input.isCut}` : ''}`;
+  #step(history: MemberHistory, input: Input): MemberHistory | null {
+    const name = `${history.number} ${input.kind} ${input.kind === 'message' ? `${input.mail.number} ${input.isCut}` : ''}`;
     let next = this.#next.get(name);
     if (next === undefined) {
-      next = this.#play(life, input);
+      next = this.#play(history, input);
       this.#next.set(name, next);
     }
     return next;
   }
 
-  #play(life: Life, input: Input): Life | null {
+  #play(history: MemberHistory, input: Input): MemberHistory | null {
     const isRestart = input.kind === 'crash' || (input.kind === 'message' && input.isCut);
-    const player = new Player(life, this.#options.order);
-    for (const earlier of life.inputs) player.play(earlier);
+    const player = new Player(history, this.#options.order);
+    for (const earlier of history.inputs) player.play(earlier);
     const before = player.sent.length;
     if (input.kind !== 'crash') player.play(input);
     const { records, agreed, member } = player;
-    const sent = player.sent.slice(before).map((envelope) => this.#mailOf(life.self, envelope));
-    const isNew = sent.some((mail) => !life.sent.includes(mail));
-    const used = { ...life.used };
+    const sent = player.sent.slice(before).map((envelope) => this.#mailOf(history.self, envelope));
+    const isNew = sent.some((mail) => !history.sent.includes(mail));
+    const used = { ...history.used };
     if (input.kind !== 'message') used[input.kind] += 1;
     else if (input.isCut) used.crash += 1;
     // A message with no observable effect and no response is equivalent to a lost one.
-    const isSame = records === life.records && agreed.length === life.agreed.length && !isNew && !isRestart;
+    const isSame = records === history.records && agreed.length === history.agreed.length && !isNew && !isRestart;
     if (isSame && input.kind === 'message' && ['tail', 'fetch'].includes(input.mail.message.kind)) return null;
     return {
       number: this.#count++,
-      self: life.self,
-      start: isRestart ? records : life.start,
-      inputs: isRestart ? [] : [...life.inputs, input],
+      self: history.self,
+      start: isRestart ? records : history.start,
+      inputs: isRestart ? [] : [...history.inputs, input],
       records,
-      sent: [...new Set([...life.sent, ...sent])],
-      received: input.kind === 'message' ? new Set([...life.received, input.mail]) : life.received,
+      sent: [...new Set([...history.sent, ...sent])],
+      received: input.kind === 'message' ? new Set([...history.received, input.mail]) : history.received,
       agreed,
       hasLostEntry:
-        life.hasLostEntry || life.records.entries.some(({ epoch }, i) => records.entries[i]?.epoch !== epoch),
+        history.hasLostEntry || history.records.entries.some(({ epoch }, i) => records.entries[i]?.epoch !== epoch),
       leads: member.isLeader && !isRestart ? member.epoch : null,
       used,
     };
@@ -298,10 +299,10 @@ class Player {
   readonly member: Member;
   readonly sent: Envelope[] = [];
   records: Records;
-  agreed: readonly Agreed[];
+  agreed: readonly CommittedEntry[];
   #now = 0;
 
-  constructor({ self, start, agreed }: Life, order: ElectionPolicy) {
+  constructor({ self, start, agreed }: MemberHistory, order: ElectionPolicy) {
     this.records = start;
     this.agreed = agreed;
     const common = { self, order, random: NO_CHANCE, limits: LIMITS, snapshot: START, applied: 0, now: 0 };

@@ -2,17 +2,17 @@ import type { Events, WatchedEvent } from '../../../group/host/events.js';
 import type { GroupChangeEvent } from '../../check/group/events.js';
 
 /** One reply to a watch, for the log indexes after `after`, up to `upTo`. */
-interface Look {
+interface WatchReply {
   readonly client: string;
   readonly path: string;
   readonly after: number;
   readonly upTo: number;
-  readonly told: readonly WatchedEvent[];
+  readonly received: readonly WatchedEvent[];
 }
 
 /** Checks that watches of the tree receive each change once, in order, also when they move between members. */
-export class WatchJudge {
-  readonly #looks: Look[] = [];
+export class WatchChecker {
+  readonly #replies: WatchReply[] = [];
   /** By log index, the paths and versions of each acknowledged change. */
   readonly #changes = new Map<number, GroupChangeEvent['nodes']>();
 
@@ -21,7 +21,7 @@ export class WatchJudge {
   }
 
   /** Records a reply, and returns the violation if it is inconsistent in itself; otherwise null. */
-  told(client: string, path: string, after: number, events: Events): string | null {
+  received(client: string, path: string, after: number, events: Events): string | null {
     if (events.upTo < after) return `the watch of ${path} by ${client} goes back from ${after} to ${events.upTo}`;
     if (events.kind === 'missed') return null;
     let last = after;
@@ -31,20 +31,20 @@ export class WatchJudge {
       }
       last = event.index;
     }
-    this.#looks.push({ client, path, after, upTo: events.upTo, told: events.events });
+    this.#replies.push({ client, path, after, upTo: events.upTo, received: events.events });
     return null;
   }
 
   /** Describes the first change that a watch missed; null if there is none. */
   missed(): string | null {
     const indices = [...this.#changes.keys()].sort((a, b) => a - b);
-    for (const { client, path, after, upTo, told } of this.#looks) {
+    for (const { client, path, after, upTo, received } of this.#replies) {
       for (const index of indices) {
         if (index <= after) continue;
         if (index > upTo) break;
         for (const [changed, version] of this.#changes.get(index) ?? []) {
           if (path !== '/' && changed !== path && !changed.startsWith(`${path}/`)) continue;
-          if (told.some((event) => event.index === index && event.path === changed && event.version === version))
+          if (received.some((event) => event.index === index && event.path === changed && event.version === version))
             continue;
           return `the watch of ${path} by ${client}, from ${after} to ${upTo}, was not told of ${changed} at ${index}`;
         }

@@ -149,12 +149,12 @@ export class SimulatedDatabases {
    */
   #settle(folder: string): void {
     if (lstatSync(folder).isSymbolicLink()) return;
-    const place = this.#newPlace();
-    renameSync(folder, place);
-    symlinkSync(place, folder);
+    const target = this.#newFolder();
+    renameSync(folder, target);
+    symlinkSync(target, folder);
   }
 
-  #newPlace(): string {
+  #newFolder(): string {
     this.#folders += 1;
     return join(this.#root, `${this.#folders}`);
   }
@@ -164,15 +164,15 @@ export class SimulatedDatabases {
     // The machine's disk may have been removed.
     if (!existsSync(folder)) return;
     this.#settle(folder);
-    const [before, place] = [realpathSync(folder), this.#newPlace()];
-    mkdirSync(place);
+    const [before, target] = [realpathSync(folder), this.#newFolder()];
+    mkdirSync(target);
     for (const name of readdirSync(before)) {
-      if (!OF_PROCESS.test(name) && name !== DATA && name !== LOG) renameSync(join(before, name), join(place, name));
+      if (!OF_PROCESS.test(name) && name !== DATA && name !== LOG) renameSync(join(before, name), join(target, name));
     }
     // The WAL was never flushed, so only a prefix may survive.
     const log = join(before, LOG);
-    if (existsSync(log)) copyFileSync(log, join(place, LOG));
-    if (existsSync(log) && how === 'power') truncateSync(join(place, LOG), this.#random.below(statSync(log).size + 1));
+    if (existsSync(log)) copyFileSync(log, join(target, LOG));
+    if (existsSync(log) && how === 'power') truncateSync(join(target, LOG), this.#random.below(statSync(log).size + 1));
     const file = join(before, DATA);
     if (existsSync(file)) {
       const cached = storedIn(file);
@@ -183,13 +183,13 @@ export class SimulatedDatabases {
       const left = isTorn
         ? this.#some(stored, cached.bytes, how === 'power' ? SECTOR_BYTES : PAGE_BYTES)
         : cached.bytes;
-      const next = join(place, DATA);
+      const next = join(target, DATA);
       writeFileSync(next, left);
       this.#stored.set(folder, { file: statSync(next).ino, bytes: how === 'power' ? left : stored });
     }
     this.#flushing.delete(folder);
     unlinkSync(folder);
-    symlinkSync(place, folder);
+    symlinkSync(target, folder);
     rmSync(before, { recursive: true });
   }
 

@@ -42,7 +42,7 @@ export interface SimulatedProcessParts {
 export class SimulatedProcess implements RunningDatabase {
   readonly #parts: SimulatedProcessParts;
   readonly #take: (data: Buffer) => void;
-  readonly #orders = frameSplitter();
+  readonly #frames = frameSplitter();
   #open: Database | DatabaseReader | null = null;
   #waiting: SqlCommand[] = [];
   #isOver = false;
@@ -55,9 +55,9 @@ export class SimulatedProcess implements RunningDatabase {
     this.#later(() => this.#begin());
   }
 
-  send(order: SqlCommand): void {
+  send(command: SqlCommand): void {
     const isFirst = this.#waiting.length === 0;
-    for (const message of this.#orders.split(Buffer.concat(encodeSqlCommands([order]))))
+    for (const message of this.#frames.split(Buffer.concat(encodeSqlCommands([command]))))
       this.#waiting.push(...decodeSqlCommands(message));
     if (isFirst && this.#open !== null) this.#later(() => this.#work());
   }
@@ -66,7 +66,7 @@ export class SimulatedProcess implements RunningDatabase {
     if (this.#isOver) return;
     this.end();
     // Its earlier reports still arrive.
-    this.#tell(() => this.#parts.events.onEnd('SIGKILL'));
+    this.#deliver(() => this.#parts.events.onEnd('SIGKILL'));
   }
 
   /** Stops the process without notifying the member. */
@@ -95,33 +95,35 @@ export class SimulatedProcess implements RunningDatabase {
   }
 
   #work(): void {
-    const orders = this.#waiting;
+    const commands = this.#waiting;
     this.#waiting = [];
     const open = this.#open;
-    if (open instanceof Database && this.#parts.isFull()) this.#refuse(orders, open);
-    else if (open instanceof Database) executeCommands(open, orders, (report) => this.#report(report));
-    else for (const order of orders) if (order.kind === 'run') this.#report((open as DatabaseReader).execute(order));
+    if (open instanceof Database && this.#parts.isFull()) this.#refuse(commands, open);
+    else if (open instanceof Database) executeCommands(open, commands, (report) => this.#report(report));
+    else
+      for (const command of commands)
+        if (command.kind === 'run') this.#report((open as DatabaseReader).execute(command));
   }
 
   /** Simulates a full disk: SQLite rejects a statement, and any other write makes the process exit. */
-  #refuse(orders: readonly SqlCommand[], { state }: Database): void {
-    if (orders.every(({ kind }) => kind === 'run') && this.#parts.random.below(2) === 0) {
-      return this.#report({ done: orders.map(({ id }) => ({ id, answer: FULL })), changes: [], ...state });
+  #refuse(commands: readonly SqlCommand[], { state }: Database): void {
+    if (commands.every(({ kind }) => kind === 'run') && this.#parts.random.below(2) === 0) {
+      return this.#report({ done: commands.map(({ id }) => ({ id, answer: FULL })), changes: [], ...state });
     }
     this.end();
-    this.#tell(() => this.#parts.events.onEnd(DISK_FAILS));
+    this.#deliver(() => this.#parts.events.onEnd(DISK_FAILS));
   }
 
   #report(report: Report): void {
     if (this.#isOver) return;
     const frames = encodeReport(report).map((frame) => Buffer.from(frame));
-    this.#tell(() => {
+    this.#deliver(() => {
       for (const frame of frames) this.#take(frame);
     });
   }
 
   /** Delivers an event to the member after all earlier ones. */
-  #tell(step: () => void): void {
+  #deliver(step: () => void): void {
     this.#steps.push(step);
     this.#parts.timers.after(this.#parts.random.below(WORK_MS), () => {
       // Each timer delivers the oldest event, which keeps them in order.
@@ -140,7 +142,7 @@ export class SimulatedProcess implements RunningDatabase {
         if (this.#parts.part === 'writer') throw thrown;
         // The writer has exited, and its files are gone. That makes a reader exit, and its read fail.
         this.end();
-        this.#tell(() => this.#parts.events.onEnd('status 1'));
+        this.#deliver(() => this.#parts.events.onEnd('status 1'));
       }
     });
   }

@@ -142,28 +142,28 @@ export class SqlClient {
 
   #add({ list, how, bytes }: Extract<SqlAction, { kind: 'sqlAdd' }>): void {
     const { ask, step } = this.#adding(list, '+', how, bytes);
-    const told = this.#recorder('current');
+    const record = this.#recorder('current');
     this.#ask(ask, (outcome, isUnknown) => {
-      if (!outcome.ok) return told(isUnknown ? 'unknown' : 'failed', [step]);
+      if (!outcome.ok) return record(isUnknown ? 'unknown' : 'failed', [step]);
       const { index, answer } = outcome.value;
       // SQLite refused the statement, or found no such list.
-      if (answer.rows.length === 0) return told('failed', [step]);
-      told('done', [step, ...this.#readsIn(answer)], index);
+      if (answer.rows.length === 0) return record('failed', [step]);
+      record('done', [step, ...this.#readsIn(answer)], index);
     });
   }
 
   #see(at: SqlRequest['at']): void {
-    const told = this.#recorder(at);
+    const record = this.#recorder(at);
     this.#ask({ kind: 'read', text: SEE, at }, (outcome) => {
-      if (!outcome.ok) return told('failed', []);
-      told('done', this.#allIn(outcome.value.answer), outcome.value.index);
+      if (!outcome.ok) return record('failed', []);
+      record('done', this.#allIn(outcome.value.answer), outcome.value.index);
     });
   }
 
   /** Transfers one unit between two lists, and reads all lists, in one transaction. */
   #move({ list, other, how, pauseMs }: Extract<SqlAction, { kind: 'sqlMove' }>): void {
     const { host } = this.#parts;
-    const told = this.#recorder('current');
+    const record = this.#recorder('current');
     const caller = this.#newCaller();
     const steps: (Append | ListRead)[] = [];
     const asks = [this.#adding(list, '-', 'always', 0), this.#adding(other, '+', 'always', 0)];
@@ -171,10 +171,10 @@ export class SqlClient {
       this.#ask(
         { kind },
         (outcome, isUnknown) => {
-          if (kind === 'rollback') return told('failed', steps);
+          if (kind === 'rollback') return record('failed', steps);
           const isDone = outcome.ok && outcome.value.answer.failure === null;
-          if (isDone) told('done', steps, outcome.value.index);
-          else told(isUnknown ? 'unknown' : 'failed', steps);
+          if (isDone) record('done', steps, outcome.value.index);
+          else record(isUnknown ? 'unknown' : 'failed', steps);
         },
         caller,
       );
@@ -195,7 +195,7 @@ export class SqlClient {
         caller,
       );
     };
-    this.#ask({ kind: 'begin' }, (outcome) => (outcome.ok ? next() : told('failed', [])), caller);
+    this.#ask({ kind: 'begin' }, (outcome) => (outcome.ok ? next() : record('failed', [])), caller);
   }
 
   #recorder(

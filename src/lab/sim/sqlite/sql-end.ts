@@ -7,7 +7,7 @@ import { DATABASE, SEE } from './sql-client.js';
 
 /** The milliseconds within which a database must have served all clients after the faults have ended. */
 const SETTLED_MS_MAX = 600_000;
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 /**
  * The timeout of a request in milliseconds. A lagging member first copies the database, and waits 10 minutes for each
  * peer whose connection is blackholed.
@@ -21,12 +21,12 @@ export function settleDatabases(world: World): void {
   if (group === null || !group.isWanted) return;
   const until = scheduler.now + SETTLED_MS_MAX;
   const waiting = (): string | undefined => [...clients].find(([, { sql }]) => sql?.isIdle === false)?.[0];
-  while (waiting() !== undefined && scheduler.now < until) scheduler.runUntil(scheduler.now + LOOK_MS);
+  while (waiting() !== undefined && scheduler.now < until) scheduler.runUntil(scheduler.now + POLL_MS);
   const client = waiting();
   if (client !== undefined) return recorder.failed(`the database never answered client ${client}`);
   // A last transaction of each client reveals the final content of all lists.
   for (const [id, { sql }] of clients) sql?.do({ kind: 'sqlSee', client: id, mode: 'current' });
-  while (waiting() !== undefined && scheduler.now < until) scheduler.runUntil(scheduler.now + LOOK_MS);
+  while (waiting() !== undefined && scheduler.now < until) scheduler.runUntil(scheduler.now + POLL_MS);
   const members = (group.state?.status.members ?? []).filter(({ part }) => part === 'voter');
   const contents = new Map<string, string>();
   for (const { replica } of members) {
@@ -67,7 +67,7 @@ function ask(
   const answers: Outcome<SqlReply>[] = [];
   machine.ask(() => machine.group?.sql(request, (outcome) => answers.push(outcome)));
   for (const until = scheduler.now + BUDGET_MS; answers.length === 0 && scheduler.now < until; ) {
-    scheduler.runUntil(scheduler.now + LOOK_MS);
+    scheduler.runUntil(scheduler.now + POLL_MS);
   }
   const [answer] = answers;
   return answer?.ok === true ? decodeAnswer(answer.value.answer, Number) : null;

@@ -21,7 +21,7 @@ async function otherMember(copySql, statesMax = Number.POSITIVE_INFINITY) {
   const calls = { copies: 0, states: 0 };
   const group = {
     ...NO_GROUP,
-    tell: () => undefined,
+    send: () => undefined,
     groupState: (_, done) => {
       calls.states += 1;
       if (calls.states <= statesMax) NO_GROUP.groupState(undefined, done);

@@ -85,7 +85,9 @@ test('an expiring key enters the log only after every member has reported versio
   hosts.versions = new Map([[(leader.self % 3) + 1, 1]]);
   const action = { kind: 'change', space: 'keys', changes: [expiring('lease', 1_000)] };
   const agree = () =>
-    hosts.wait((done) => leader.agree(encodeCommand({ client: 'a', clientTime: 1, answered: 0, action }), 1_000, done));
+    hosts.wait((done) =>
+      leader.propose(encodeCommand({ client: 'a', clientTime: 1, answered: 0, action }), 1_000, done),
+    );
   expect(agree()).toMatchObject({ error: { code: 'ERR_GROUP' } });
   expect(leader.requiredVersion).toBe(1);
   hosts.versions.clear();

@@ -71,7 +71,7 @@ test('a snapshot that takes several flushes is there whole or not at all, whenev
     }
     directory.crash();
     directory.heal();
-    const batch = { state: null, truncateFrom: null, pieces: [], entries: [entry(7)] };
+    const batch = { state: null, truncateFrom: null, chunks: [], entries: [entry(7)] };
     open().log.persist(batch, state, unwrap);
     const { snapshot, data, entries } = open().found;
     seen.add(`${snapshot.index} ${data.length} ${entries.map(({ index }) => index)}`);

@@ -19,7 +19,7 @@ const create = (path, more = {}) => ({
 test('any member takes a command, and shows it once it has answered', () => {
   const hosts = new Hosts(1);
   for (const [i, host] of hosts.up().entries()) {
-    const answer = unwrap(hosts.wait((done) => host.agree(change('c', i + 1, create(`/n${i}`)), 5_000, done)));
+    const answer = unwrap(hosts.wait((done) => host.propose(change('c', i + 1, create(`/n${i}`)), 5_000, done)));
     expect(answer.result).toMatchObject({ kind: 'changed' });
     expect(host.nodes('tree').get(`/n${i}`)?.created).toBe(answer.index);
   }
@@ -28,10 +28,10 @@ test('any member takes a command, and shows it once it has answered', () => {
 test('without a majority nobody is promised anything, and reads here go on', () => {
   const hosts = new Hosts(2);
   const [host] = hosts.up();
-  unwrap(hosts.wait((done) => host.agree(change('c', 1, create('/a')), 5_000, done)));
+  unwrap(hosts.wait((done) => host.propose(change('c', 1, create('/a')), 5_000, done)));
   hosts.cut.add(1);
   for (const ask of [
-    (done) => host.agree(change('c', 2, create('/b')), 2_000, done),
+    (done) => host.propose(change('c', 2, create('/b')), 2_000, done),
     (done) => host.confirm(2_000, done),
   ]) {
     expect(hosts.wait(ask)).toMatchObject({
@@ -46,13 +46,13 @@ test('a session whose client is silent ends, and its nodes with it; a watch hear
   const hosts = new Hosts(3);
   const [one, two] = hosts.up();
   const open = encodeCommand({ client: 'c', clientTime: 1, answered: 1, action: { kind: 'open', timeoutMs: 500 } });
-  unwrap(hosts.wait((done) => one.agree(open, 5_000, done)));
-  unwrap(hosts.wait((done) => one.agree(change('c', 2, create('/lock', { isEphemeral: true })), 5_000, done)));
+  unwrap(hosts.wait((done) => one.propose(open, 5_000, done)));
+  unwrap(hosts.wait((done) => one.propose(change('c', 2, create('/lock', { isEphemeral: true })), 5_000, done)));
   unwrap(hosts.wait((done) => two.confirm(5_000, done)));
   const from = two.applied;
   for (let i = 0; i < 20; i++) {
     hosts.pass(100);
-    unwrap(hosts.wait((done) => two.keep('c', 1_000, done)));
+    unwrap(hosts.wait((done) => two.keepSession('c', 1_000, done)));
   }
   expect(two.nodes('tree').get('/lock')).not.toBeNull();
   const events = unwrap(hosts.wait((done) => two.watch(from, { space: 'tree', path: '/', isDeep: true }, done)));
@@ -64,24 +64,26 @@ test('a session that is opened again has its whole new time-out', () => {
   const [host] = hosts.up();
   const open = (clientTime, timeoutMs) =>
     encodeCommand({ client: 'c', clientTime, answered: clientTime, action: { kind: 'open', timeoutMs } });
-  unwrap(hosts.wait((done) => host.agree(open(1, 10_000), 5_000, done)));
+  unwrap(hosts.wait((done) => host.propose(open(1, 10_000), 5_000, done)));
   hosts.pass(5_000);
-  unwrap(hosts.wait((done) => host.agree(open(2, 1_000), 5_000, done)));
+  unwrap(hosts.wait((done) => host.propose(open(2, 1_000), 5_000, done)));
   hosts.pass(500);
-  unwrap(hosts.wait((done) => host.keep('c', 1_000, done)));
+  unwrap(hosts.wait((done) => host.keepSession('c', 1_000, done)));
   hosts.pass(2_000);
-  expect(hosts.wait((done) => host.keep('c', 1_000, done))).toMatchObject({ error: { code: 'ERR_SESSION' } });
+  expect(hosts.wait((done) => host.keepSession('c', 1_000, done))).toMatchObject({ error: { code: 'ERR_SESSION' } });
 });
 
 test('a member that was removed lets nobody wait for what it will never have', () => {
   const hosts = new Hosts(5);
   const [one] = hosts.up();
-  unwrap(hosts.wait((done) => one.agree(change('c', 1, create('/a')), 5_000, done)));
+  unwrap(hosts.wait((done) => one.propose(change('c', 1, create('/a')), 5_000, done)));
   const leader = hosts.up().find(({ isLeader }) => isLeader);
   const removed = hosts.up().find((host) => host !== leader);
-  expect(leader.change(new Map([...leader.members].filter(([number]) => number !== removed.self)))).not.toBeNull();
+  expect(
+    leader.proposeMembers(new Map([...leader.members].filter(([number]) => number !== removed.self))),
+  ).not.toBeNull();
   hosts.pass(1_000);
-  expect(hosts.wait((done) => removed.agree(change('c', 2, create('/b')), 2_000, done))).toMatchObject({
+  expect(hosts.wait((done) => removed.propose(change('c', 2, create('/b')), 2_000, done))).toMatchObject({
     error: { code: 'ERR_NO_MAJORITY' },
   });
 });
@@ -89,11 +91,11 @@ test('a member that was removed lets nobody wait for what it will never have', (
 test('a witness joins a group whose log comes in several messages', () => {
   const hosts = new Hosts(8);
   for (let i = 1; i <= 15; i++) {
-    unwrap(hosts.wait((done) => hosts.up()[0].agree(change('c', i, create(`/a${i}`)), 5_000, done)));
+    unwrap(hosts.wait((done) => hosts.up()[0].propose(change('c', i, create(`/a${i}`)), 5_000, done)));
   }
   const leader = hosts.up().find(({ isLeader }) => isLeader);
   hosts.add(4, leader.members);
-  const index = leader.change(new Map([...leader.members, [4, { part: 'witness', name: '4' }]]));
+  const index = leader.proposeMembers(new Map([...leader.members, [4, { part: 'witness', name: '4' }]]));
   const { host } = hosts.members.get(4);
   for (let passed = 0; passed < 2_000; passed++) {
     hosts.pass(1);
@@ -105,20 +107,22 @@ test('a witness joins a group whose log comes in several messages', () => {
 
 test('a member joins whose leader came later than the beginning of the log', () => {
   const hosts = new Hosts(9);
-  const all = (done) => hosts.up()[0].agree(change('c', 1, create('/a')), 5_000, done);
+  const all = (done) => hosts.up()[0].propose(change('c', 1, create('/a')), 5_000, done);
   unwrap(hosts.wait(all));
   const leader = () => hosts.up().find(({ isLeader }) => isLeader);
   const join = (number, part) => {
     hosts.add(number, leader().members);
-    expect(leader().change(new Map([...leader().members, [number, { part, name: `${number}` }]]))).not.toBeNull();
+    expect(
+      leader().proposeMembers(new Map([...leader().members, [number, { part, name: `${number}` }]])),
+    ).not.toBeNull();
     hosts.pass(2_000);
   };
   join(4, 'voter');
-  leader().handOver(4);
+  leader().transferLeadership(4);
   hosts.pass(1_000);
   expect(leader().self).toBe(4);
   for (let i = 2; i < 9; i++)
-    unwrap(hosts.wait((done) => leader().agree(change('c', i, create(`/a${i}`)), 5_000, done)));
+    unwrap(hosts.wait((done) => leader().propose(change('c', i, create(`/a${i}`)), 5_000, done)));
   join(5, 'learner');
   expect(hosts.members.get(5).host.applied).toBe(leader().applied);
 });
@@ -126,22 +130,24 @@ test('a member joins whose leader came later than the beginning of the log', () 
 test('a member answers who waits for an index that it never reaches', () => {
   const hosts = new Hosts(6);
   const [host] = hosts.up();
-  expect(hosts.wait((done) => host.reach(1_000, done, 1_000))).toMatchObject({ error: { code: 'ERR_NO_MAJORITY' } });
+  expect(hosts.wait((done) => host.waitForApplied(1_000, done, 1_000))).toMatchObject({
+    error: { code: 'ERR_NO_MAJORITY' },
+  });
 });
 
 test('a deposed leader answers nobody with what the next one put into the log', () => {
   let met = 0;
   for (let seed = 1; seed <= 40; seed++) {
     const hosts = new Hosts(seed);
-    unwrap(hosts.wait((done) => hosts.up()[0].agree(change('c', 1, create('/a')), 5_000, done)));
+    unwrap(hosts.wait((done) => hosts.up()[0].propose(change('c', 1, create('/a')), 5_000, done)));
     const old = hosts.up().find(({ isLeader }) => isLeader);
     const other = hosts.up().find((host) => host !== old);
     hosts.cut.add(old.self);
     let mine = null;
-    old.agree(change('mine', 1, create('/mine')), 3_000, (outcome) => {
+    old.propose(change('mine', 1, create('/mine')), 3_000, (outcome) => {
       mine = outcome;
     });
-    unwrap(hosts.wait((done) => other.agree(change('theirs', 1, create('/theirs')), 5_000, done)));
+    unwrap(hosts.wait((done) => other.propose(change('theirs', 1, create('/theirs')), 5_000, done)));
     if (old.isLeader) met += 1;
     hosts.cut.clear();
     hosts.pass(4_000);
@@ -154,18 +160,18 @@ test('a leader that leads again gives each session a whole time-out', () => {
   const hosts = new Hosts(7);
   const [one] = hosts.up();
   const open = encodeCommand({ client: 'c', clientTime: 1, answered: 1, action: { kind: 'open', timeoutMs: 2_000 } });
-  unwrap(hosts.wait((done) => one.agree(open, 5_000, done)));
+  unwrap(hosts.wait((done) => one.propose(open, 5_000, done)));
   const first = hosts.up().find(({ isLeader }) => isLeader);
   const second = hosts.up().find((host) => host !== first);
   for (const [from, to] of [
     [first, second],
     [second, first],
   ]) {
-    from.handOver(to.self);
+    from.transferLeadership(to.self);
     hosts.pass(1_000);
     expect(to.isLeader).toBe(true);
     for (let i = 0; i < 3; i++) {
-      unwrap(hosts.wait((done) => to.keep('c', 1_000, done)));
+      unwrap(hosts.wait((done) => to.keepSession('c', 1_000, done)));
       hosts.pass(1_000);
     }
   }
@@ -206,7 +212,7 @@ test('clients see one order of all that was answered, whoever dies or is cut off
       const command = change(client.name, client.time, create('/n', { isNumbered: true }));
       const ask = () => {
         const [to = host] = [pick(hosts.up())];
-        to.agree(command, 2_000, (outcome) => {
+        to.propose(command, 2_000, (outcome) => {
           // It is sent again until it is answered.
           if (!outcome.ok) return hosts.after(10, ask);
           expect(outcome.value.index, `seed ${seed}`).toBeGreaterThan(before);

@@ -90,13 +90,13 @@ export class Hosts {
     };
     return {
       versionOf: (number) => this.versions?.get(number) ?? 2,
-      tell: (to, _, messages) => reach(to, (host) => host.told(from, messages)),
-      agree: (leader, command, timeoutMs, done) =>
-        call(leader, timeoutMs, (host, answered) => host.agree(command, timeoutMs, answered), done),
+      send: (to, _, messages) => reach(to, (host) => host.receive(from, messages)),
+      propose: (leader, command, timeoutMs, done) =>
+        call(leader, timeoutMs, (host, answered) => host.propose(command, timeoutMs, answered), done),
       confirm: (leader, timeoutMs, done) =>
         call(leader, timeoutMs, (host, answered) => host.confirm(timeoutMs, answered), done),
       keep: (leader, client, timeoutMs, done) =>
-        call(leader, timeoutMs, (host, answered) => host.keep(client, timeoutMs, answered), done),
+        call(leader, timeoutMs, (host, answered) => host.keepSession(client, timeoutMs, answered), done),
     };
   }
 

@@ -53,7 +53,7 @@ test('the log is cut when deletes have halved the data', () => {
       const changes = [{ kind, path: `k${n}`, value: new Uint8Array(5_000), version: null }];
       const action = { kind: 'change', space: 'keys', changes };
       const command = encodeCommand({ client: 'c', clientTime: ++clientTime, answered: clientTime, action });
-      unwrap(hosts.wait((done) => host.agree(command, 1_000, done)));
+      unwrap(hosts.wait((done) => host.propose(command, 1_000, done)));
     }
     hosts.pass(100);
   };

@@ -67,22 +67,22 @@ class Host {
   work() {
     for (let batch = this.member.take(); batch !== null; batch = this.member.take()) {
       for (const envelope of batch.send) this.world.post(this, envelope);
-      const restored = batch.pieces.find(({ isLast }) => isLast)?.snapshot;
-      for (const { offset, bytes } of batch.pieces) this.pieces = [...(offset === 0 ? [] : this.pieces), ...bytes];
+      const restored = batch.chunks.find(({ isLast }) => isLast)?.snapshot;
+      for (const { offset, bytes } of batch.chunks) this.chunks = [...(offset === 0 ? [] : this.chunks), ...bytes];
       if (restored !== undefined) {
         if (restored.index < this.applied)
           this.world.fail(`${this.number} goes back from ${this.applied} to ${restored.index}`);
-        this.snapshot = { snapshot: restored, data: new Uint8Array(this.pieces) };
+        this.snapshot = { snapshot: restored, data: new Uint8Array(this.chunks) };
         this.digest = decode(this.snapshot.data);
         this.applied = restored.index;
       }
       this.apply(batch);
-      const { number, answers } = batch;
+      const { number, responses } = batch;
       const { log } = this;
       log.persist(batch, this.member.state, (outcome) => {
         unwrap(outcome);
         if (log !== this.log || this.isDown) return;
-        for (const envelope of answers) this.world.post(this, envelope);
+        for (const envelope of responses) this.world.post(this, envelope);
         this.member.persisted(number);
         this.isWorking = true;
       });
@@ -246,7 +246,7 @@ export class Group {
       this.cuts = new Set(hosts.filter(() => this.random.below(3) === 0).map(({ number }) => number));
     else if (dice < 3 * storm) this.cuts.clear();
     else if (dice < 22) this.change(host);
-    else if (dice < 24) host.member.handOver(hosts[this.random.below(hosts.length)].number);
+    else if (dice < 24) host.member.transferLeadership(hosts[this.random.below(hosts.length)].number);
     else if (dice < 25) host.isSlow = this.random.below(3) === 0;
     else if (dice < 32) host.compact();
     else if (dice < 70) this.propose(host);
@@ -277,7 +277,7 @@ export class Group {
     } else if (dice === 2 && (members.get(number)?.part === 'learner' || voters.length > 3)) members.delete(number);
     else if (dice === 3 && voters.length > 3) members.set(Math.max(...this.hosts.keys()) + 1, as('witness'));
     else return;
-    if (member.change(members) === null) return;
+    if (member.proposeMembers(members) === null) return;
     for (const added of members.keys()) {
       if (this.hosts.has(added)) continue;
       const host = new Host(this, added, { index: 0, epoch: 0, members: new Map() });
@@ -299,7 +299,7 @@ export class Group {
     let wanted = null;
     while (this.now < until && this.wrong === null) {
       this.pass();
-      const leader = this.up().find(({ member }) => member.isSettled);
+      const leader = this.up().find(({ member }) => member.hasCommittedInEpoch);
       if (leader === undefined) continue;
       if (wanted === null || leader.member.epoch !== wanted.epoch) {
         wanted = leader.member.propose(new TextEncoder().encode('last')) ?? wanted;

@@ -101,9 +101,9 @@ test('a snapshot that comes late replaces nothing newer', () => {
     ...{ offset: 0, bytes: new Uint8Array([1]), isLast: true },
   });
   member.receive(2, piece(10), 1);
-  expect(work(member).flatMap(({ pieces }) => pieces)).toHaveLength(1);
+  expect(work(member).flatMap(({ chunks }) => chunks)).toHaveLength(1);
   member.receive(2, piece(5), 2);
-  expect(work(member).flatMap(({ pieces }) => pieces)).toHaveLength(0);
+  expect(work(member).flatMap(({ chunks }) => chunks)).toHaveLength(0);
   expect(member.last.index).toBe(10);
 });
 
@@ -160,5 +160,5 @@ test('a member whose removal is not agreed leads once more if it alone has the l
   for (const from of [2, 3]) member.receive(from, taken(3), 10_000);
   expect([member.committed, member.isLeader]).toEqual([3, false]);
   member.tick(20_000);
-  expect(work(member).flatMap(({ answers }) => answers)).toEqual([]);
+  expect(work(member).flatMap(({ responses }) => responses)).toEqual([]);
 });

@@ -23,11 +23,11 @@ const orderOf = (text, params, more) => ({
   ...{ foreignKeys: true, looseQuotes: false, ...more },
 });
 const decoded = ({ answer }) => decodeAnswer(answer, Number);
-const run = (text, params = [], more = {}) => decoded(database.carryOut([orderOf(text, params, more)]).done[0]);
+const run = (text, params = [], more = {}) => decoded(database.execute([orderOf(text, params, more)]).done[0]);
 const exec = (text, more = {}) => run(text, null, more);
-const read = (text, params = [], more = {}) => decoded(reader.carryOut(orderOf(text, params, more)).done[0]);
+const read = (text, params = [], more = {}) => decoded(reader.execute(orderOf(text, params, more)).done[0]);
 const begin = (more = {}) => run('', [], { kind: 'begin', ...more });
-const end = (kind) => decoded(database.carryOut([{ kind, id: 1 }]).done[0]);
+const end = (kind) => decoded(database.execute([{ kind, id: 1 }]).done[0]);
 const count = () => read('select count(*) from t').rows[0][0];
 const session = (id, sequence, needsState = false, lastInsertRowid = 0n) => ({
   session: { id, sequence, needsState, lastInsertRowid },
@@ -73,7 +73,7 @@ test('the counters start at 0 in each call and transaction', () => {
   end('commit');
   exec(`create table d(r default (last_insert_rowid()), c default (changes()), n default (total_changes()), v)`);
   const shared = ['insert into t(v) values (1)', 'insert into d(v) values (1)'];
-  database.carryOut(shared.map((text) => orderOf(text, [])));
+  database.execute(shared.map((text) => orderOf(text, [])));
   expect(read('select * from d').rows).toEqual([[0, 0, 0, 1]]);
 });
 
@@ -176,7 +176,7 @@ test('a deferred foreign key is checked for each call and each statement outside
   exec('create table late(t references t deferrable initially deferred)');
   const texts = ['insert into late values (5)', 'insert into t values (5, 0)'];
   expect(exec(`${texts.join(';')}; ${LONG}`).failure).toMatchObject({ errcode: 787, offset: 0 });
-  const { done } = database.carryOut(texts.map((text) => orderOf(text, [])));
+  const { done } = database.execute(texts.map((text) => orderOf(text, [])));
   expect(done.map((one) => decoded(one).failure?.errcode)).toEqual([787, undefined]);
 });
 

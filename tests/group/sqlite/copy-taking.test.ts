@@ -25,7 +25,7 @@ function afterCopy({ reached, isDamaged = false, cut = 0 }) {
   };
   const copySql = (_request, _from, done) => done(succeed({ copy: 1, index: 7, length: bytes.length, bytes, from: 2 }));
   const system = { timers: { after: () => () => undefined } };
-  const writer = { expected: 0, reached, pause: (paused) => paused(), goOn: () => undefined };
+  const writer = { expected: 0, reached, pause: (paused) => paused(), resume: () => undefined };
   const parts = { name: 'shop', path, host: { copySql }, log: SILENT_LOG, system, setAside };
   new DatabaseCopier(parts, writer, { restart: () => undefined }).begin('a test', isDamaged);
   return { file: readFileSync(path).equals(whole) ? 'copy' : readFileSync(path, 'utf8'), aside };

@@ -47,7 +47,7 @@ function world({ expected, copySql }) {
       return { send: (order) => orders.push(order), kill: () => events.onEnd('SIGKILL') };
     },
   };
-  const host = { sql: new SqlState(), applied: 1, copySql, handOver: () => told.push('hand over') > 0 };
+  const host = { sql: new SqlState(), applied: 1, copySql, transferLeadership: () => told.push('hand over') > 0 };
   const database = new MemberDatabase({ name: 'shop', path: join(folder, 'data.db'), host, log, system, expected });
   const passTime = () => {
     for (const work of timers.splice(0)) work();

@@ -144,7 +144,7 @@ function grouped(database, statements) {
     const options = { isScript: params === null, foreignKeys: true, looseQuotes: false };
     return { kind: 'run', id, text, parameters: encodeParameters(params ?? []), ...options };
   });
-  const { done, changes } = database.carryOut(orders);
+  const { done, changes } = database.execute(orders);
   const answers = done.map(({ id, answer }) => {
     const { failure, columns, rows, changes: count } = decodeAnswer(answer, BigInt);
     if (failure !== null) return { error: failure.message, code: failure.errcode };

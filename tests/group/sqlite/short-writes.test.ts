@@ -16,7 +16,7 @@ vi.mock('node:fs', async (original) => {
 
 function answersTo(database, text) {
   const options = { isScript: false, foreignKeys: true, looseQuotes: false };
-  const { done, changes } = database.carryOut([
+  const { done, changes } = database.execute([
     { kind: 'run', id: 1, text, parameters: encodeParameters([]), ...options },
   ]);
   const { rows, failure } = decodeAnswer(done[0].answer, Number);

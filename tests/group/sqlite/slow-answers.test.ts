@@ -41,7 +41,7 @@ beforeEach(() => {
   const host = {
     commit: (commit, done) => (refusal === null ? proposed.push({ commit, done }) : done(fail(refusal))),
     confirm: (_, done) => done(succeed(index)),
-    reach: (_, done) => done(succeed(undefined)),
+    waitForApplied: (_, done) => done(succeed(undefined)),
     sql: state,
     applied: 1,
   };
@@ -205,7 +205,7 @@ test('a leader that has to take a copy of the database lets another member lead'
   parts.host.copySql = () => {
     isAsked = true;
   };
-  parts.host.handOver = () => handedOver.push(isAsked);
+  parts.host.transferLeadership = () => handedOver.push(isAsked);
   const handedOver = [];
   database.expect(50);
   await until(() => isAsked);

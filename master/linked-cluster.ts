@@ -213,7 +213,9 @@ export class LinkedCluster implements Cluster {
     if (!parts.some(({ operation }) => mayMisfit(operation))) return undefined;
     const misfits: string[] = [];
     for (const { key, operation } of parts) {
-      const why = await this.#world.answer<string | null>((done) => client.misfit(key, operation, reply.stamp, done));
+      const why = await this.#world.answer<string | null>((done) =>
+        client.explainNoEffect(key, operation, reply.stamp, done),
+      );
       if (why !== null) misfits.push(describeMisfit(key, why));
     }
     return misfits;

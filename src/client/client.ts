@@ -113,7 +113,7 @@ export class Client {
    * Explains why an operation accepted under `stamp` had no effect; null if it had one, or if that is unknown. This
    * read is not recorded in the session.
    */
-  misfit(key: string, operation: KvOperation, stamp: AcceptStamp, done: Done<string | null>): void {
+  explainNoEffect(key: string, operation: KvOperation, stamp: AcceptStamp, done: Done<string | null>): void {
     if (!mayMisfit(operation)) return done(succeed(null));
     const request = this.session.read(key);
     this.#tryEach<ReadReply<Uint8Array>>(

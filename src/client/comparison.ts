@@ -17,21 +17,21 @@ const PARALLEL_LEVELS = 2;
 const ANY_KEYS = 1_000_000;
 
 /** How many times a key is compared before it counts as different, and the pause between comparisons. */
-const LOOKS = 3;
-const LOOK_AGAIN_MS = 250;
+const CHECKS = 3;
+const RECHECK_MS = 250;
 
 /** With more unsettled keys than this, the comparison is abandoned. */
-const MOVING_KEYS_MAX = 4_096;
+const UNSETTLED_KEYS_MAX = 4_096;
 /** With more unsettled keys than this, they are not rechecked. */
-const MOVING_KEYS_AGAIN = 512;
+const RECHECK_KEYS_MAX = 512;
 
-export interface Compared {
+export interface ComparedReplica {
   readonly origin: Origin;
   digest(request: DigestRequest): Promise<DigestReply>;
 }
 
 /** One replica's state of a key that differs. */
-export interface Shown {
+export interface KeyState {
   readonly origin: Origin;
   /** The last write that changed the value; null if the key is absent there. */
   readonly stamp: AcceptStamp | null;
@@ -41,7 +41,7 @@ export interface Comparison {
   /** The number of keys with a value at the first replica, up to where the comparison stopped. */
   readonly keys: number;
   /** The first key that differs although every replica claims all writes to it; null if there is none. */
-  readonly different: { readonly key: string; readonly shown: readonly Shown[] } | null;
+  readonly different: { readonly key: string; readonly shown: readonly KeyState[] } | null;
   /** The number of unsettled keys: a replica is missing writes to them, so they cannot be compared yet. */
   readonly moving: number;
   /** False if the comparison was abandoned because too many keys were unsettled. */
@@ -54,14 +54,14 @@ export interface Comparison {
  * writes are checked against each replica's version vector.
  */
 export async function compareReplicas(
-  replicas: readonly Compared[],
+  replicas: readonly ComparedReplica[],
   sleep: (ms: number) => Promise<unknown>,
 ): Promise<Comparison> {
-  return new Comparing(replicas, sleep).run();
+  return new Comparator(replicas, sleep).run();
 }
 
 /** A compared key, and the exclusive lower bound with which it was requested. */
-interface Place {
+interface KeyPosition {
   readonly key: string;
   readonly after: string | null;
 }
@@ -72,17 +72,17 @@ interface Range {
   readonly upTo: string | null;
 }
 
-type Different = NonNullable<Comparison['different']>;
+type Difference = NonNullable<Comparison['different']>;
 
-class Comparing {
-  readonly #first: Compared;
-  readonly #others: readonly Compared[];
+class Comparator {
+  readonly #first: ComparedReplica;
+  readonly #others: readonly ComparedReplica[];
   readonly #sleep: (ms: number) => Promise<unknown>;
   #asOf = 0;
   #keys = 0;
-  #moving: Place[] = [];
+  #unsettled: KeyPosition[] = [];
 
-  constructor(replicas: readonly Compared[], sleep: (ms: number) => Promise<unknown>) {
+  constructor(replicas: readonly ComparedReplica[], sleep: (ms: number) => Promise<unknown>) {
     const [first, ...others] = replicas;
     if (first === undefined) throw new BaristaError('ERR_OPTION', 'there is no replica to compare');
     this.#first = first;
@@ -91,15 +91,15 @@ class Comparing {
   }
 
   async run(): Promise<Comparison> {
-    const different = (await this.#compare(null, null, 0)) ?? (await this.#lookAgain());
-    return { keys: this.#keys, different, moving: this.#moving.length, isWhole: !this.#isGivenUp };
+    const different = (await this.#compare(null, null, 0)) ?? (await this.#recheck());
+    return { keys: this.#keys, different, moving: this.#unsettled.length, isWhole: !this.#isAbandoned };
   }
 
-  get #isGivenUp(): boolean {
-    return this.#moving.length > MOVING_KEYS_MAX;
+  get #isAbandoned(): boolean {
+    return this.#unsettled.length > UNSETTLED_KEYS_MAX;
   }
 
-  async #ask(replica: Compared, request: Omit<DigestRequest, 'asOf'>): Promise<DigestReply> {
+  async #ask(replica: ComparedReplica, request: Omit<DigestRequest, 'asOf'>): Promise<DigestReply> {
     const reply = await replica.digest({ ...request, asOf: this.#asOf });
     if (reply.ranges.length === 0) throw new BaristaError('ERR_PROTOCOL', `${replica.origin} sent no digest`);
     this.#asOf = Math.max(this.#asOf, reply.asOf);
@@ -107,8 +107,8 @@ class Comparing {
   }
 
   /** Compares the keys in (`after`, `upTo`]. The first replica chooses the range boundaries. */
-  async #compare(after: string | null, upTo: string | null, level: number): Promise<Different | null> {
-    if (this.#isGivenUp) return null;
+  async #compare(after: string | null, upTo: string | null, level: number): Promise<Difference | null> {
+    if (this.#isAbandoned) return null;
     const keysMax = RANGE_KEYS[level];
     if (keysMax === undefined) return this.#compareKeys(after, upTo);
     const next = (from: string | null): Promise<DigestReply> =>
@@ -118,24 +118,25 @@ class Comparing {
       const end = ranges.at(-1)?.end ?? null;
       const isLast = end === upTo;
       // Prefetch the first replica's next page while the others are queried.
-      const coming = isLast ? null : next(end);
-      coming?.catch(() => undefined);
-      const told = await Promise.all(this.#others.map((replica) => this.#digestsOf(replica, from, ranges)));
+      const nextPage = isLast ? null : next(end);
+      nextPage?.catch(() => undefined);
+      const responses = await Promise.all(this.#others.map((replica) => this.#digestsOf(replica, from, ranges)));
       const differing: Range[] = [];
       for (const [at, range] of ranges.entries()) {
         if (level === 0) this.#keys += range.keys;
-        if (!told.every((digests) => areEqual(digests[at], range))) differing.push({ after: from, upTo: range.end });
+        if (!responses.every((digests) => areEqual(digests[at], range)))
+          differing.push({ after: from, upTo: range.end });
         from = range.end;
       }
       const different = await this.#compareAll(differing, level + 1);
       if (different !== null) return different;
-      if (coming === null || this.#isGivenUp) return null;
-      page = coming;
+      if (nextPage === null || this.#isAbandoned) return null;
+      page = nextPage;
     }
   }
 
   /** Compares several ranges, and returns the first difference. */
-  async #compareAll(ranges: readonly Range[], level: number): Promise<Different | null> {
+  async #compareAll(ranges: readonly Range[], level: number): Promise<Difference | null> {
     if (level <= PARALLEL_LEVELS) {
       const found = await Promise.all(ranges.map(({ after, upTo }) => this.#compare(after, upTo, level)));
       return found.find((one) => one !== null) ?? null;
@@ -149,7 +150,7 @@ class Comparing {
 
   /** Returns the digests of the same ranges at another replica. */
   async #digestsOf(
-    replica: Compared,
+    replica: ComparedReplica,
     after: string | null,
     ranges: readonly RangeDigest[],
   ): Promise<readonly RangeDigest[]> {
@@ -171,7 +172,7 @@ class Comparing {
   }
 
   /** Compares the keys of a range one by one. */
-  async #compareKeys(after: string | null, upTo: string | null): Promise<Different | null> {
+  async #compareKeys(after: string | null, upTo: string | null): Promise<Difference | null> {
     for (let from = after; ; ) {
       const replies = await this.#askAll(from, upTo);
       const end = replies.map(({ ranges }) => ranges.at(-1)?.end ?? null).reduce(lower);
@@ -181,7 +182,7 @@ class Comparing {
       let before = from;
       for (const key of [...keys].sort(compareKeys)) {
         if (end !== null && compareKeys(key, end) > 0) break;
-        const different = await this.#judge({ key, after: before }, replies);
+        const different = await this.#checkKey({ key, after: before }, replies);
         if (different !== null) return different;
         before = key;
       }
@@ -199,34 +200,34 @@ class Comparing {
    * Returns the key if replication lag does not explain why its values differ. A write may arrive between two replies,
    * so the key is rechecked first.
    */
-  async #judge(place: Place, replies: readonly DigestReply[]): Promise<Different | null> {
-    const { key, after } = place;
-    for (let looks = 1, told = replies; ; looks++) {
-      const found = told.map(({ ranges }) => ranges.find(({ end, only }) => only !== undefined && end === key));
+  async #checkKey(position: KeyPosition, replies: readonly DigestReply[]): Promise<Difference | null> {
+    const { key, after } = position;
+    for (let checks = 1, responses = replies; ; checks++) {
+      const found = responses.map(({ ranges }) => ranges.find(({ end, only }) => only !== undefined && end === key));
       const [first, ...others] = found.map((range) => (range === undefined || range.keys === 0 ? null : range.digest));
       if (others.every((digest) => digest === first)) return null;
-      if (isMoving(found, told)) {
-        this.#moving.push(place);
+      if (isUnsettled(found, responses)) {
+        this.#unsettled.push(position);
         return null;
       }
-      if (looks === LOOKS) {
+      if (checks === CHECKS) {
         const origins = [this.#first, ...this.#others].map(({ origin }) => origin);
         return { key, shown: origins.map((origin, at) => ({ origin, stamp: found[at]?.only?.stamp ?? null })) };
       }
-      await this.#sleep(LOOK_AGAIN_MS);
-      told = await this.#askAll(after, key);
+      await this.#sleep(RECHECK_MS);
+      responses = await this.#askAll(after, key);
     }
   }
 
   /** Rechecks the unsettled keys. Most have been replicated by now. */
-  async #lookAgain(): Promise<Different | null> {
-    for (let looks = 0; looks < LOOKS && this.#moving.length > 0; looks++) {
-      if (this.#moving.length > MOVING_KEYS_AGAIN) return null;
-      await this.#sleep(LOOK_AGAIN_MS);
-      const places = this.#moving;
-      this.#moving = [];
-      for (const place of places) {
-        const different = await this.#judge(place, await this.#askAll(place.after, place.key));
+  async #recheck(): Promise<Difference | null> {
+    for (let checks = 0; checks < CHECKS && this.#unsettled.length > 0; checks++) {
+      if (this.#unsettled.length > RECHECK_KEYS_MAX) return null;
+      await this.#sleep(RECHECK_MS);
+      const positions = this.#unsettled;
+      this.#unsettled = [];
+      for (const position of positions) {
+        const different = await this.#checkKey(position, await this.#askAll(position.after, position.key));
         if (different !== null) return different;
       }
     }
@@ -245,7 +246,7 @@ function lower(one: string | null, other: string | null): string | null {
 }
 
 /** True if some replica has a write to the key that another replica does not claim. */
-function isMoving(found: readonly (RangeDigest | undefined)[], replies: readonly DigestReply[]): boolean {
+function isUnsettled(found: readonly (RangeDigest | undefined)[], replies: readonly DigestReply[]): boolean {
   const all = new VersionVector();
   for (const range of found) if (range?.only !== undefined) all.merge(range.only.writes);
   return replies.some(({ seen }) => !seen.dominates(all));

@@ -37,8 +37,8 @@ export class EndpointPool implements Route {
   #retryWindowMs = Number.POSITIVE_INFINITY;
   #cluster: string | null;
   #clock: ClockKind = 'logical';
-  #heard = 0;
-  readonly #underWay = { watches: 0, calls: 0 };
+  #highestAcceptTime = 0;
+  readonly #inFlight = { watches: 0, calls: 0 };
 
   constructor({ addresses, secure, cluster, attemptMs }: PoolOptions) {
     this.#attemptMs = attemptMs;
@@ -49,7 +49,7 @@ export class EndpointPool implements Route {
           address,
           secure,
           attemptMs,
-          (terms) => this.#learn(terms),
+          (terms) => this.#onSettings(terms),
           (acceptTime) => this.hear(acceptTime),
           () => this.#wake(),
         ),
@@ -65,12 +65,13 @@ export class EndpointPool implements Route {
    * local clock, so that one replica with a fast clock cannot make the others reject the next write.
    */
   get heard(): number {
-    const latest = this.#clock === 'hybrid' ? acceptTimeSpan('hybrid', Date.now() + AHEAD_MS_MAX) : this.#heard;
-    return this.#heard <= latest ? this.#heard : 0;
+    const latest =
+      this.#clock === 'hybrid' ? acceptTimeSpan('hybrid', Date.now() + AHEAD_MS_MAX) : this.#highestAcceptTime;
+    return this.#highestAcceptTime <= latest ? this.#highestAcceptTime : 0;
   }
 
   hear(acceptTime: number): void {
-    this.#heard = Math.max(this.#heard, acceptTime);
+    this.#highestAcceptTime = Math.max(this.#highestAcceptTime, acceptTime);
   }
 
   /** Resolves when any replica has responded. At the deadline it rejects with the cause. */
@@ -94,16 +95,16 @@ export class EndpointPool implements Route {
   }
 
   async ask<T>(ask: Ask<T>, options: AskOptions<T>): Promise<T> {
-    const [kind, most] =
+    const [kind, limit] =
       options.isWatch === true ? (['watches', WATCHES_MAX] as const) : (['calls', CALLS_MAX] as const);
-    if (this.#underWay[kind] >= most) {
+    if (this.#inFlight[kind] >= limit) {
       if (kind === 'calls') throw tooManyCalls('this client');
       const advice = 'Close some of them, or watch several keys through a common prefix.';
-      throw new BaristaError('ERR_OVERLOADED', `this client already has the maximum of ${most} open watches`, {
+      throw new BaristaError('ERR_OVERLOADED', `this client already has the maximum of ${limit} open watches`, {
         advice,
       });
     }
-    this.#underWay[kind] += 1;
+    this.#inFlight[kind] += 1;
     const { what, deadline, waitsMs = 0 } = options;
     const time = new LiveTime(deadline);
     const routing = new Routing(this.endpoints, options, options.isWrite === true ? this.#retryWindowMs : undefined);
@@ -130,7 +131,7 @@ export class EndpointPool implements Route {
         step = routing.after(outcome, time);
       }
     } finally {
-      this.#underWay[kind] -= 1;
+      this.#inFlight[kind] -= 1;
     }
   }
 
@@ -173,7 +174,7 @@ export class EndpointPool implements Route {
     for (const wake of [...this.#sleepers]) wake();
   }
 
-  #learn({ cluster, clock, retryWindowMs }: ClusterTerms): void {
+  #onSettings({ cluster, clock, retryWindowMs }: ClusterTerms): void {
     this.#cluster ??= cluster;
     if (cluster !== this.#cluster) {
       throw new BaristaError('ERR_CLUSTER_MISMATCH', `the replica belongs to cluster ${cluster}, not ${this.#cluster}`);
@@ -216,7 +217,7 @@ function closed(): BaristaError {
 const LONG_TRIP_MS = 1_000;
 
 /** The weight of older measurements in the moving average of the round-trip time. */
-const KEPT = 0.7;
+const SMOOTHING = 0.7;
 
 /** One replica of the pool, with its round-trip time and backoff state. */
 class Endpoint {
@@ -225,8 +226,8 @@ class Endpoint {
   /** Uses the clock of `performance.now()`. */
   readonly backoff = new Backoff(Math.random);
   readonly #attemptMs: number;
-  readonly #learn: (terms: ClusterTerms) => void;
-  readonly #hear: (acceptTime: number) => void;
+  readonly #onSettings: (terms: ClusterTerms) => void;
+  readonly #onAcceptTime: (acceptTime: number) => void;
   readonly #onMeasured: () => void;
   #id: ReplicaId | null = null;
   #roundTripMs = Number.POSITIVE_INFINITY;
@@ -234,22 +235,22 @@ class Endpoint {
   #closed = false;
 
   /**
-   * `learn` throws if the replica belongs to another cluster. `hear` receives the replica's accept time. `onMeasured`
+   * `onSettings` throws if the replica belongs to another cluster. `hear` receives the replica's accept time. `onMeasured`
    * is called after each `measure`, successful or not.
    */
   constructor(
     address: Address,
     secure: SecureDialer | undefined,
     attemptMs: number,
-    learn: (terms: ClusterTerms) => void,
+    onSettings: (terms: ClusterTerms) => void,
     hear: (acceptTime: number) => void,
     onMeasured: () => void,
   ) {
     this.address = address;
     this.connection = new ReplicaConnection({ address, secure });
     this.#attemptMs = attemptMs;
-    this.#learn = learn;
-    this.#hear = hear;
+    this.#onSettings = onSettings;
+    this.#onAcceptTime = hear;
     this.#onMeasured = onMeasured;
   }
 
@@ -276,7 +277,7 @@ class Endpoint {
   async measure(): Promise<void> {
     try {
       if (this.#id === null) await this.#identify();
-      await this.#time();
+      await this.#measureRoundTrip();
       this.backoff.succeeded();
     } catch (thrown) {
       this.backoff.failed(toBaristaError(thrown), performance.now());
@@ -295,25 +296,25 @@ class Endpoint {
   }
 
   async #identify(): Promise<void> {
-    const begun = performance.now();
+    const startedAt = performance.now();
     const { origin, terms, seen } = await promised<Status>((done) => this.connection.status(this.#attemptMs, done));
-    this.#learn(terms);
-    this.#hear(seen.highestTime());
+    this.#onSettings(terms);
+    this.#onAcceptTime(seen.highestTime());
     this.#id = replicaIdOf(origin);
-    const took = performance.now() - begun;
+    const took = performance.now() - startedAt;
     if (took < LONG_TRIP_MS) return;
     this.#roundTripMs = took;
     this.#onMeasured();
   }
 
   /** Measures the round-trip time with a request that has no dependencies. */
-  async #time(): Promise<void> {
+  async #measureRoundTrip(): Promise<void> {
     const request = { needs: new VersionVector(), budgetMs: 0 };
-    const begun = performance.now();
+    const startedAt = performance.now();
     const { now = 0 } = await promised<HoldsReply>((done) => this.connection.holds(request, this.#attemptMs, done));
-    const took = performance.now() - begun;
-    this.#hear(now);
+    const took = performance.now() - startedAt;
+    this.#onAcceptTime(now);
     const known = this.#roundTripMs;
-    this.#roundTripMs = Number.isFinite(known) ? KEPT * known + (1 - KEPT) * took : took;
+    this.#roundTripMs = Number.isFinite(known) ? SMOOTHING * known + (1 - SMOOTHING) * took : took;
   }
 }

@@ -17,14 +17,14 @@ import { retrying } from './session/retrying.js';
 /** Limits the attempts of a call before its replica is skipped. */
 const RETRIES = { attemptsMax: 3, pauseMs: 1_000 };
 
-interface Reached {
+interface Connected {
   readonly connection: ReplicaConnection;
   readonly address: Address;
   readonly status: Status;
 }
 
 /** The writes of an origin that a replica is missing: those after an accept time. */
-interface Lack {
+interface MissingWrites {
   readonly replica: Origin;
   readonly origin: Origin;
   readonly after: number;
@@ -45,7 +45,7 @@ export async function verifyReplicas(options: VerifyOptions): Promise<Report> {
   const { timeoutMs, patienceMs } = options;
   const opened: ReplicaConnection[] = [];
   let isWhole = true;
-  const miss = (where: string, thrown: unknown): void => {
+  const skip = (where: string, thrown: unknown): void => {
     isWhole = false;
     options.onSkipped(where, toBaristaError(thrown));
   };
@@ -55,7 +55,7 @@ export async function verifyReplicas(options: VerifyOptions): Promise<Report> {
     return connection;
   };
   try {
-    const replicas = await comparable(await reachAll(options, open, miss), timeoutMs, miss);
+    const replicas = await comparable(await connectAll(options, open, skip), timeoutMs, skip);
     if (replicas.length < 2) {
       const message = replicas.length === 0 ? 'no replica can be compared' : 'there is only one replica to compare';
       const advice = isWhole
@@ -63,7 +63,7 @@ export async function verifyReplicas(options: VerifyOptions): Promise<Report> {
         : 'The lines above explain why the others were skipped.';
       throw new BaristaError('ERR_OPTION', message, { advice });
     }
-    const lacks = await lacksOf(replicas, patienceMs, timeoutMs);
+    const lacks = await missingWritesOf(replicas, patienceMs, timeoutMs);
     const compared = replicas.map(({ connection, address, status: { origin } }) => ({
       origin,
       digest: (asked: DigestRequest) => digest(connection, asked, timeoutMs, printable(nameAddress(address))),
@@ -87,12 +87,12 @@ export async function verifyReplicas(options: VerifyOptions): Promise<Report> {
 }
 
 /** Connects to the given replicas and, transitively, to their peers. Each replica is visited once. */
-async function reachAll(
+async function connectAll(
   { at, timeoutMs }: VerifyOptions,
   open: (address: Address) => ReplicaConnection,
-  miss: (where: string, thrown: unknown) => void,
-): Promise<readonly Reached[]> {
-  const reached = new Map<ReplicaId, Reached>();
+  skip: (where: string, thrown: unknown) => void,
+): Promise<readonly Connected[]> {
+  const reached = new Map<ReplicaId, Connected>();
   const failed = new Map<ReplicaId, unknown>();
   const asked = new Set<string>();
   const left: { readonly address: Address; readonly peer: ReplicaId | null }[] = at.map((address) => ({
@@ -112,21 +112,21 @@ async function reachAll(
       reached.set(id, { connection, address, status });
       left.push(...status.links.map((link) => ({ address: link.address, peer: link.peer })));
     } catch (thrown) {
-      if (peer === null) miss(name, thrown);
+      if (peer === null) skip(name, thrown);
       else failed.set(peer, thrown);
     }
   }
-  for (const [peer, thrown] of failed) if (!reached.has(peer)) miss(`replica ${peer}`, thrown);
+  for (const [peer, thrown] of failed) if (!reached.has(peer)) skip(`replica ${peer}`, thrown);
   return [...reached.values()];
 }
 
 /** Returns the replicas that can be compared. Replicas of release 0.1.0 cannot. */
 async function comparable(
-  reached: readonly Reached[],
+  reached: readonly Connected[],
   timeoutMs: number,
-  miss: (where: string, thrown: unknown) => void,
-): Promise<readonly Reached[]> {
-  const replicas: Reached[] = [];
+  skip: (where: string, thrown: unknown) => void,
+): Promise<readonly Connected[]> {
+  const replicas: Connected[] = [];
   for (const replica of reached) {
     const { connection, address, status } = replica;
     const cluster = reached[0]?.status.terms.cluster;
@@ -140,7 +140,7 @@ async function comparable(
       await digest(connection, nothing, timeoutMs, printable(nameAddress(address)));
       replicas.push(replica);
     } catch (thrown) {
-      miss(`replica ${printable(status.origin)}`, thrown);
+      skip(`replica ${printable(status.origin)}`, thrown);
     }
   }
   return replicas;
@@ -163,7 +163,11 @@ async function digest(
 /**
  * Waits until each replica has the writes that any of them had at the start. Returns the writes that are still missing.
  */
-async function lacksOf(replicas: readonly Reached[], budgetMs: number, timeoutMs: number): Promise<readonly Lack[]> {
+async function missingWritesOf(
+  replicas: readonly Connected[],
+  budgetMs: number,
+  timeoutMs: number,
+): Promise<readonly MissingWrites[]> {
   const needs = new VersionVector();
   for (const { status } of replicas) needs.merge(status.seen);
   const asked = { needs, budgetMs };
@@ -177,7 +181,7 @@ async function lacksOf(replicas: readonly Reached[], budgetMs: number, timeoutMs
 export interface Report extends Comparison {
   readonly replicas: readonly Origin[];
   readonly terms: ClusterTerms | undefined;
-  readonly lacks: readonly Lack[];
+  readonly lacks: readonly MissingWrites[];
   /** The accept time up to which every replica has every write; null if some writes are missing. */
   readonly upTo: number | null;
   /** True if the comparison stopped early, because a replica is missing too many writes. */

@@ -2,18 +2,18 @@ import { BaristaError } from '../../base/errors.js';
 import { promised } from '../../base/outcome.js';
 import { printable } from '../../base/printable.js';
 import type { Bundle } from '../../client/bundle/bundle.js';
-import type { Made } from '../../client/bundle/export.js';
+import type { ExportResult } from '../../client/bundle/export.js';
 import {
-  type BundleReading,
-  type BundleWriting,
+  type BundleReadOptions,
+  type BundleWriteOptions,
   type CheckedBundle,
   exportBundleTo,
   importBundleFrom,
   inspectBundleIn,
 } from '../../client/bundle/file.js';
-import { ReachedReplica } from '../../client/bundle/reached-replica.js';
+import { RemoteBundleReplica } from '../../client/bundle/reached-replica.js';
 import { wrongPassphrase } from '../../client/bundle/sealed.js';
-import { demandOf, wordOfSigner } from '../../client/bundle/signature.js';
+import { formatSigner, requiredSignatureOf } from '../../client/bundle/signature.js';
 import { isVectorText, parseVector, VersionVector } from '../../kv/core/version-vector.js';
 import { authorityFileOf } from '../../net/tls/credentials.js';
 import type { TlsOptions } from '../../net/tls/options.js';
@@ -32,8 +32,10 @@ export async function makeBundle(
 ): Promise<readonly string[]> {
   const how = writingOf(writing);
   const vector = await vectorIn(since, how.passphrase);
-  const source = new ReachedReplica(replica, timeoutMs);
-  const { from, entries, bytes } = await promised<Made>((done) => exportBundleTo(path, source, vector, done, how));
+  const source = new RemoteBundleReplica(replica, timeoutMs);
+  const { from, entries, bytes } = await promised<ExportResult>((done) =>
+    exportBundleTo(path, source, vector, done, how),
+  );
   return [`from ${from}`, `entries ${entries}`, `bytes ${bytes}`];
 }
 
@@ -45,27 +47,30 @@ export async function takeBundle(
   tls: TlsOptions | null,
 ): Promise<readonly string[]> {
   const how = readingOf(reading, tls);
-  const target = new ReachedReplica(replica, timeoutMs);
+  const target = new RemoteBundleReplica(replica, timeoutMs);
   const { head, end, signer } = await promised<CheckedBundle>((done) => importBundleFrom(path, target, done, how));
   return [`from ${head.from}`, `entries ${end.entries}`, ...signedLines(signer)];
 }
 
 /** Returns the line that names the signer, if a signature was required. */
 export function signedLines(signer: SignerName | null): readonly string[] {
-  return signer === null ? [] : [`signed-by ${printable(wordOfSigner(signer))}`];
+  return signer === null ? [] : [`signed-by ${printable(formatSigner(signer))}`];
 }
 
 /** Loads the passphrase and the signer for writing a bundle. */
 export function writingOf({
   encrypt,
   sign,
-}: BundleWritingWords): BundleWriting & { readonly passphrase: string | null } {
+}: BundleWritingWords): BundleWriteOptions & { readonly passphrase: string | null } {
   const signer = sign === undefined ? null : loadSigner({ cert: sign }, Date.now());
   return { passphrase: passphraseIn(encrypt), signer };
 }
 
 /** Loads the passphrase and the required signature for reading a bundle. The CA defaults to that of `tls`. */
-export function readingOf({ decrypt, signedBy, signedCa }: BundleReadingWords, tls: TlsOptions | null): BundleReading {
+export function readingOf(
+  { decrypt, signedBy, signedCa }: BundleReadingWords,
+  tls: TlsOptions | null,
+): BundleReadOptions {
   const passphrase = passphraseIn(decrypt);
   if (signedBy === undefined) {
     if (signedCa === undefined) return { passphrase };
@@ -77,7 +82,7 @@ export function readingOf({ decrypt, signedBy, signedCa }: BundleReadingWords, t
     const advice = "Specify the CA that issued the signers' certificates: --signed-ca ca.crt.";
     throw new BaristaError('ERR_OPTION', '--signed-by requires a CA certificate', { advice });
   }
-  return { passphrase, signed: demandOf(signedBy.includes('any') ? { ca } : { ca, by: signedBy }) };
+  return { passphrase, signed: requiredSignatureOf(signedBy.includes('any') ? { ca } : { ca, by: signedBy }) };
 }
 
 function passphraseIn(path: string | undefined): string | null {

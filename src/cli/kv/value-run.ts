@@ -113,7 +113,7 @@ async function timeAt(replica: ReplicaConnection | undefined, timeoutMs: number)
 async function tellMisfits(client: Client, parts: readonly BatchPart<KvOperation>[], reply: WriteReply): Promise<void> {
   if (reply.kind === 'missing') return;
   for (const { key, operation } of parts) {
-    const why = await promised<string | null>((done) => client.misfit(key, operation, reply.stamp, done));
+    const why = await promised<string | null>((done) => client.explainNoEffect(key, operation, reply.stamp, done));
     if (why !== null) process.stderr.write(`barista: ${describeMisfit(key, why)}\n`);
   }
 }

@@ -8,13 +8,13 @@ import { VersionVector } from '../../kv/core/version-vector.js';
 import type { Write } from '../../kv/core/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { type Bundle, type Part, readPart } from './bundle.js';
-import type { Place } from './format.js';
+import type { BlockPosition } from './format.js';
 
 type Batch = PullBatch<KvOperation>;
 
-/** Progress through the bundle: everything before `place` was read. */
+/** Progress through the bundle: everything before `position` was read. */
 interface Progress {
-  readonly place: Place;
+  readonly position: BlockPosition;
   /** The last accept time of each origin among the writes that were read. */
   readonly passed: VersionVector;
   /** The last snapshot key that was read; null if none was. */
@@ -22,12 +22,12 @@ interface Progress {
 }
 
 /** A pull request, with what the requester has already received. */
-interface Question {
+interface PullContext {
   readonly request: PullRequest;
   readonly resumed: boolean;
   readonly base: VersionVector;
   /** True if the requester still needs the bundle's snapshot. `after` is the last snapshot key that it has. */
-  readonly wantsStore: boolean;
+  readonly needsSnapshot: boolean;
   readonly after: string | null;
 }
 
@@ -44,17 +44,17 @@ export class BundlePeer implements PeerConnection<KvOperation> {
   readonly #bundle: Bundle;
   #progress: Progress;
   /** Caches the part at `#progress`. */
-  #read: { readonly at: number; readonly part: Part | null; readonly next: Place } | null = null;
+  #cached: { readonly at: number; readonly part: Part | null; readonly next: BlockPosition } | null = null;
 
   constructor(bundle: Bundle) {
     this.#bundle = bundle;
-    this.#progress = this.#beginning;
+    this.#progress = this.#initialProgress;
   }
 
   /** Allows one pull at a time. */
   pull(request: PullRequest, _timeoutMs: number, done: Done<Batch>): void {
     const { head, end, store } = this.#bundle;
-    const refusal = this.#refusalOf(request.from);
+    const refusal = this.#rejectionOf(request.from);
     if (refusal !== null) return done(fail(refusal));
     const { resume } = request;
     const resumed = resume !== null && end.seen.dominates(resume.target);
@@ -64,12 +64,12 @@ export class BundlePeer implements PeerConnection<KvOperation> {
         fail(new BaristaError('ERR_BUNDLE_GAP', `${request.from} is missing the writes that the bundle builds on`)),
       );
     }
-    const wantsStore = store !== null && !base.dominates(store.vector);
-    const after = wantsStore && request.store?.time === store.time ? request.store.after : null;
-    const question = { request, resumed, base, wantsStore, after };
-    if (base.dominates(end.seen)) return done(succeed(this.#batch(question, [], null, false)));
-    if (!this.#isPast(question)) this.#progress = this.#beginning;
-    this.#answer(question, done);
+    const needsSnapshot = store !== null && !base.dominates(store.vector);
+    const after = needsSnapshot && request.store?.time === store.time ? request.store.after : null;
+    const pull = { request, resumed, base, needsSnapshot, after };
+    if (base.dominates(end.seen)) return done(succeed(this.#batch(pull, [], null, false)));
+    if (!this.#isPast(pull)) this.#progress = this.#initialProgress;
+    this.#serve(pull, done);
   }
 
   news(_news: UpdateNotice, _timeoutMs: number, done: Done<void>): void {
@@ -82,7 +82,7 @@ export class BundlePeer implements PeerConnection<KvOperation> {
    * Rejects a replica that the exporter would have rejected. This is how a replica that syncs only through bundles
    * learns that it needs a new incarnation.
    */
-  #refusalOf(requester: Origin): BaristaError | null {
+  #rejectionOf(requester: Origin): BaristaError | null {
     const { head, end } = this.#bundle;
     if (end.report.retired.includes(requester)) {
       return new BaristaError(
@@ -93,48 +93,48 @@ export class BundlePeer implements PeerConnection<KvOperation> {
     return null;
   }
 
-  get #beginning(): Progress {
-    return { place: this.#bundle.firstPart, passed: new VersionVector(), passedKey: null };
+  get #initialProgress(): Progress {
+    return { position: this.#bundle.firstPart, passed: new VersionVector(), passedKey: null };
   }
 
   /** True if the requester has received everything that was read so far. */
-  #isPast({ base, wantsStore, after }: Question): boolean {
+  #isPast({ base, needsSnapshot, after }: PullContext): boolean {
     const { passed, passedKey } = this.#progress;
     if (!base.dominates(passed)) return false;
-    if (!wantsStore || passedKey === null) return true;
+    if (!needsSnapshot || passedKey === null) return true;
     return after !== null && compareKeys(passedKey, after) <= 0;
   }
 
-  #answer(question: Question, done: Done<Batch>): void {
+  #serve(pull: PullContext, done: Done<Batch>): void {
     this.#readPart((outcome) => {
       if (!outcome.ok) return done(outcome);
       const { part, next } = outcome.value;
       // No writes follow the sections of a backup.
-      if (part === null || part.chunk !== undefined) return done(succeed(this.#batch(question, [], null, false)));
-      const batch = part.store === null ? this.#writesOf(question, part) : this.#pageOf(question, part.store);
+      if (part === null || part.chunk !== undefined) return done(succeed(this.#batch(pull, [], null, false)));
+      const batch = part.store === null ? this.#writesOf(pull, part) : this.#pageOf(pull, part.store);
       if (batch !== null) return done(succeed(batch));
-      this.#pass(part, next);
-      this.#answer(question, done);
+      this.#advance(part, next);
+      this.#serve(pull, done);
     });
   }
 
   /** Returns a batch of the part's writes that the requester is missing; null if there are none. */
-  #writesOf(question: Question, { writes }: Part): Batch | null {
-    const { base, request } = question;
-    const asked = writes.filter(({ origin, acceptTime }) => !base.covers(origin, acceptTime));
-    return asked.length === 0 ? null : this.#batch(question, firstWhole(asked, request.writesMax), null, true);
+  #writesOf(pull: PullContext, { writes }: Part): Batch | null {
+    const { base, request } = pull;
+    const missing = writes.filter(({ origin, acceptTime }) => !base.covers(origin, acceptTime));
+    return missing.length === 0 ? null : this.#batch(pull, firstWhole(missing, request.writesMax), null, true);
   }
 
-  #pageOf(question: Question, page: SnapshotPage<KvOperation>): Batch | null {
-    const { wantsStore, after } = question;
-    if (!wantsStore || (after !== null && page.upTo !== null && compareKeys(page.upTo, after) <= 0)) return null;
-    if (after === null || page.after === after) return this.#batch(question, [], page, true);
+  #pageOf(pull: PullContext, page: SnapshotPage<KvOperation>): Batch | null {
+    const { needsSnapshot, after } = pull;
+    if (!needsSnapshot || (after !== null && page.upTo !== null && compareKeys(page.upTo, after) <= 0)) return null;
+    if (after === null || page.after === after) return this.#batch(pull, [], page, true);
     const entries = page.entries.filter(({ key }) => compareKeys(key, after) > 0);
-    return this.#batch(question, [], { ...page, after, entries }, true);
+    return this.#batch(pull, [], { ...page, after, entries }, true);
   }
 
   #batch(
-    { request, resumed }: Question,
+    { request, resumed }: PullContext,
     writes: readonly Write<KvOperation>[],
     store: SnapshotPage<KvOperation> | null,
     more: boolean,
@@ -149,19 +149,19 @@ export class BundlePeer implements PeerConnection<KvOperation> {
     return replaced === undefined ? batch : { ...batch, replaced: replaced.clone() };
   }
 
-  #pass({ writes, store }: Part, place: Place): void {
+  #advance({ writes, store }: Part, position: BlockPosition): void {
     const { passed, passedKey } = this.#progress;
     for (const { origin, acceptTime } of writes) passed.raise(origin, acceptTime);
     if (store !== null && store.upTo === null) passed.merge(store.vector);
-    this.#progress = { place, passed, passedKey: store?.upTo ?? passedKey };
+    this.#progress = { position, passed, passedKey: store?.upTo ?? passedKey };
   }
 
   /** Reads the part at `#progress`. A part that is sent in several batches, or requested again, is read only once. */
-  #readPart(done: Done<{ readonly part: Part | null; readonly next: Place }>): void {
-    const { place } = this.#progress;
-    if (this.#read?.at === place.at) return done(succeed(this.#read));
-    readPart(this.#bundle.bytes, place, this.#bundle.head.terms.protocol, (outcome) => {
-      if (outcome.ok) this.#read = { at: place.at, ...outcome.value };
+  #readPart(done: Done<{ readonly part: Part | null; readonly next: BlockPosition }>): void {
+    const { position } = this.#progress;
+    if (this.#cached?.at === position.at) return done(succeed(this.#cached));
+    readPart(this.#bundle.bytes, position, this.#bundle.head.terms.protocol, (outcome) => {
+      if (outcome.ok) this.#cached = { at: position.at, ...outcome.value };
       done(outcome);
     });
   }

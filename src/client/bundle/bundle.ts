@@ -9,7 +9,7 @@ import { areOneBatch } from '../../kv/core/write.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import type { Codec } from '../../rpc/codec.js';
 import { bundleEnd, bundleHead, bundlePart, decoded } from '../../rpc/kv/bundle-codec.js';
-import { type BlockKind, type BundleBytes, damaged, type Place, readBlock, readStart } from './format.js';
+import { type BlockKind, type BlockPosition, type BundleBytes, damaged, readBlock, readStart } from './format.js';
 import { type Section, SectionIndex } from './section-index.js';
 
 export type Part = BundlePart<KvOperation>;
@@ -21,7 +21,7 @@ export interface Bundle {
   /** Identifies the snapshot in the first parts; null if the bundle has none. */
   readonly store: Pick<SnapshotPage<KvOperation>, 'time' | 'vector'> | null;
   readonly bytes: BundleBytes;
-  readonly firstPart: Place;
+  readonly firstPart: BlockPosition;
   /** Null if the bundle is not signed. The signature is not verified yet. */
   readonly signed: Signed | null;
   /** The number of users and replicas that have a permission record in the bundle. */
@@ -49,7 +49,7 @@ export function openBundle(bytes: BundleBytes, done: Done<Bundle>): void {
     readStruct(bytes, start.value, 'head', bundleHead, (outcome) => {
       if (!outcome.ok) return done(outcome);
       const { value: head, next: firstPart } = outcome.value;
-      new Inspection(bytes, head, firstPart, done).go(firstPart);
+      new Validation(bytes, head, firstPart, done).validateFrom(firstPart);
     });
   });
 }
@@ -60,18 +60,18 @@ export function openBundle(bytes: BundleBytes, done: Done<Bundle>): void {
  */
 export function readPart(
   bytes: BundleBytes,
-  place: Place,
+  position: BlockPosition,
   protocol: number,
-  done: Done<{ readonly part: Part | null; readonly next: Place }>,
+  done: Done<{ readonly part: Part | null; readonly next: BlockPosition }>,
 ): void {
-  readBlock(bytes, place, (outcome) => {
+  readBlock(bytes, position, (outcome) => {
     if (!outcome.ok) return done(outcome);
     const { kind, content, next } = outcome.value;
     if (kind === 'end') return done(succeed({ part: null, next }));
-    if (kind === 'head') return done(fail(damaged(place.at, 'it has a second header')));
+    if (kind === 'head') return done(fail(damaged(position.at, 'it has a second header')));
     const part = decoded(bundlePart, content);
     if (typeof part !== 'string') return done(succeed({ part, next }));
-    done(fail(protocol === PROTOCOL_VERSION ? damaged(place.at, part) : foreign(protocol)));
+    done(fail(protocol === PROTOCOL_VERSION ? damaged(position.at, part) : protocolMismatch(protocol)));
   });
 }
 
@@ -80,30 +80,30 @@ export async function* readSection(
   { bytes, head }: Bundle,
   { name, length, first }: Section,
 ): AsyncGenerator<Uint8Array> {
-  for (let [place, offset] = [first, 0]; offset < length; ) {
-    const { part, next } = await promised<{ readonly part: Part | null; readonly next: Place }>((done) =>
-      readPart(bytes, place, head.terms.protocol, done),
+  for (let [position, offset] = [first, 0]; offset < length; ) {
+    const { part, next } = await promised<{ readonly part: Part | null; readonly next: BlockPosition }>((done) =>
+      readPart(bytes, position, head.terms.protocol, done),
     );
-    if (part?.chunk?.name !== name) throw damaged(place.at, 'it changed while it was being read');
+    if (part?.chunk?.name !== name) throw damaged(position.at, 'it changed while it was being read');
     yield part.chunk.bytes;
     offset += part.chunk.bytes.length;
-    place = next;
+    position = next;
   }
 }
 
-function foreign(protocol: number): BaristaError {
+function protocolMismatch(protocol: number): BaristaError {
   const message = `the bundle uses protocol ${protocol}, but this version reads protocol ${PROTOCOL_VERSION}`;
   return new BaristaError('ERR_VERSION_MISMATCH', message);
 }
 
 /** One validation pass over a bundle, from its first part to its end. */
-class Inspection {
+class Validation {
   readonly #bytes: BundleBytes;
   readonly #head: BundleHead;
-  readonly #firstPart: Place;
+  readonly #firstPart: BlockPosition;
   readonly #done: Done<Bundle>;
   /** Covers the writes of the parts that were read. */
-  readonly #brought = new VersionVector();
+  readonly #covered = new VersionVector();
   #store: Bundle['store'] = null;
   /**
    * The last key of the range that the last page covers; null if that page covers all remaining keys, or there was no
@@ -116,56 +116,56 @@ class Inspection {
   readonly #sections = new SectionIndex();
   #signature: Omit<Signed, 'end'> | null = null;
 
-  constructor(bytes: BundleBytes, head: BundleHead, firstPart: Place, done: Done<Bundle>) {
+  constructor(bytes: BundleBytes, head: BundleHead, firstPart: BlockPosition, done: Done<Bundle>) {
     this.#bytes = bytes;
     this.#head = head;
     this.#firstPart = firstPart;
     this.#done = done;
   }
 
-  go(place: Place): void {
-    readPart(this.#bytes, place, this.#head.terms.protocol, (outcome) => {
+  validateFrom(position: BlockPosition): void {
+    readPart(this.#bytes, position, this.#head.terms.protocol, (outcome) => {
       if (!outcome.ok) return this.#done(outcome);
       const { part, next } = outcome.value;
-      if (part === null) return this.#end(place);
-      const wrong = this.#take(part, place);
-      if (wrong !== null) return this.#done(fail(damaged(place.at, wrong)));
-      this.go(next);
+      if (part === null) return this.#end(position);
+      const problem = this.#checkPart(part, position);
+      if (problem !== null) return this.#done(fail(damaged(position.at, problem)));
+      this.validateFrom(next);
     });
   }
 
-  #take(part: Part, place: Place): string | null {
+  #checkPart(part: Part, position: BlockPosition): string | null {
     // The signature does not cover parts after it.
     if (this.#signature !== null) return 'a part follows the signature';
     const { writes, store, signature, chunk } = part;
     const hasStoreData = writes.length > 0 || store !== null;
     if (signature !== undefined) {
       if (hasStoreData || chunk !== undefined) return 'the signature part contains other data';
-      this.#signature = { signature, at: place.at };
+      this.#signature = { signature, at: position.at };
     }
     if (hasStoreData && (chunk !== undefined || !this.#sections.isEmpty)) return 'writes follow a section';
-    if (chunk !== undefined) return this.#sections.add(chunk, place);
+    if (chunk !== undefined) return this.#sections.add(chunk, position);
     for (const { key } of store?.entries ?? writes) {
       if (key.startsWith(PERMISSION_KEYS)) this.#principals.add(key.slice(0, key.lastIndexOf('/')));
     }
-    return store === null ? this.#takeWrites(part) : this.#takePage(part, store);
+    return store === null ? this.#checkWrites(part) : this.#checkPage(part, store);
   }
 
-  #takePage({ writes }: Part, { time, vector, after, entries, upTo }: SnapshotPage<KvOperation>): string | null {
+  #checkPage({ writes }: Part, { time, vector, after, entries, upTo }: SnapshotPage<KvOperation>): string | null {
     if (writes.length > 0 || this.#hasWrites) return 'a snapshot page appears among the writes';
-    const goesOn = this.#store === null ? after === null : this.#upTo !== null && after === this.#upTo;
+    const continues = this.#store === null ? after === null : this.#upTo !== null && after === this.#upTo;
     const isSame = this.#store === null || (this.#store.time === time && this.#store.vector.equals(vector));
-    if (!goesOn || !isSame) return 'a snapshot page does not continue the previous one';
+    if (!continues || !isSame) return 'a snapshot page does not continue the previous one';
     if (upTo !== null && after !== null && compareKeys(upTo, after) <= 0)
       return 'the keys of a snapshot page are out of order';
     this.#store = { time, vector };
-    this.#brought.merge(vector);
+    this.#covered.merge(vector);
     this.#upTo = upTo;
     this.#entries += entries.length;
     return null;
   }
 
-  #takeWrites({ writes }: Part): string | null {
+  #checkWrites({ writes }: Part): string | null {
     if (this.#upTo !== null) return 'the snapshot is incomplete';
     this.#hasWrites = true;
     this.#entries += writes.length;
@@ -173,19 +173,19 @@ class Inspection {
       const before = writes[i - 1];
       if (before !== undefined && areOneBatch(before, write)) continue;
       const { origin, acceptTime } = write;
-      if (this.#head.since.covers(origin, acceptTime) || !this.#brought.raise(origin, acceptTime)) {
+      if (this.#head.since.covers(origin, acceptTime) || !this.#covered.raise(origin, acceptTime)) {
         return 'a write is out of order';
       }
     }
     return null;
   }
 
-  #end(place: Place): void {
-    readStruct(this.#bytes, place, 'end', bundleEnd, (outcome) => {
+  #end(position: BlockPosition): void {
+    readStruct(this.#bytes, position, 'end', bundleEnd, (outcome) => {
       if (!outcome.ok) return this.#done(outcome);
       const { value: end, next, content } = outcome.value;
-      const wrong = this.#wrongEnd(end) ?? (next.at < this.#bytes.size ? 'there are bytes after its end' : null);
-      if (wrong !== null) return this.#done(fail(damaged(place.at, wrong)));
+      const problem = this.#endProblem(end) ?? (next.at < this.#bytes.size ? 'there are bytes after its end' : null);
+      if (problem !== null) return this.#done(fail(damaged(position.at, problem)));
       const signed = this.#signature === null ? null : { ...this.#signature, end: content };
       const [head, store, bytes, firstPart] = [this.#head, this.#store, this.#bytes, this.#firstPart];
       this.#done(
@@ -203,26 +203,26 @@ class Inspection {
     });
   }
 
-  #wrongEnd({ seen, entries }: BundleEnd): string | null {
+  #endProblem({ seen, entries }: BundleEnd): string | null {
     if (this.#upTo !== null) return 'the snapshot is incomplete';
     if (this.#sections.unfinished !== null) return this.#sections.unfinished;
     if (entries !== this.#entries) return `it contains ${this.#entries} entries, but declares ${entries}`;
-    return seen.dominates(this.#brought) ? null : 'it contains writes that its version vector does not cover';
+    return seen.dominates(this.#covered) ? null : 'it contains writes that its version vector does not cover';
   }
 }
 
 function readStruct<T>(
   bytes: BundleBytes,
-  place: Place,
+  position: BlockPosition,
   kind: BlockKind,
   codec: Codec<T>,
-  done: Done<{ readonly value: T; readonly next: Place; readonly content: Buffer }>,
+  done: Done<{ readonly value: T; readonly next: BlockPosition; readonly content: Buffer }>,
 ): void {
-  readBlock(bytes, place, (outcome) => {
+  readBlock(bytes, position, (outcome) => {
     if (!outcome.ok) return done(outcome);
     const { content, next } = outcome.value;
-    if (outcome.value.kind !== kind) return done(fail(damaged(place.at, `the ${kind} block is missing`)));
+    if (outcome.value.kind !== kind) return done(fail(damaged(position.at, `the ${kind} block is missing`)));
     const value = decoded(codec, content);
-    done(typeof value === 'string' ? fail(damaged(place.at, value)) : succeed({ value, next, content }));
+    done(typeof value === 'string' ? fail(damaged(position.at, value)) : succeed({ value, next, content }));
   });
 }

@@ -17,17 +17,17 @@ export abstract class ChunkedBytes implements BundleBytes {
 
   read(at: number, length: number, done: Done<Buffer>): void {
     const parts: Buffer[] = [];
-    const readOn = (from: number, left: number): void => {
+    const readFrom = (from: number, left: number): void => {
       if (left === 0) return done(succeed(parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts)));
       this.#open(Math.floor(from / this.#chunkBytes), (outcome) => {
         if (!outcome.ok) return done(outcome);
         const start = from % this.#chunkBytes;
         const part = outcome.value.subarray(start, start + left);
         parts.push(part);
-        readOn(from + part.length, left - part.length);
+        readFrom(from + part.length, left - part.length);
       });
     };
-    readOn(at, length);
+    readFrom(at, length);
   }
 
   #open(number: number, done: Done<Buffer>): void {

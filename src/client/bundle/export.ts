@@ -13,14 +13,14 @@ import type { BundleService } from '../../kv/core/ports.js';
 import { VersionVector } from '../../kv/core/version-vector.js';
 import type { KvOperation } from '../../kv/machine/kv.js';
 import { bundleEnd, bundleHead, bundlePart, encoded } from '../../rpc/kv/bundle-codec.js';
-import { type BlockKind, makeBlock, type Place, START } from './format.js';
+import { type BlockKind, type BlockPosition, makeBlock, START } from './format.js';
 
 /** A part is complete when it reaches either limit. */
 const PART_WRITES_MAX = 4_096;
 const PART_BYTES_MAX = 1024 * 1024;
 
 /** Limits how often an export may restart because the replica compacted its log or took a new incarnation. */
-const BEGINNINGS_MAX = 8;
+const ATTEMPTS_MAX = 8;
 
 /** Supplies the content of a bundle: a replica in this process, or a remote one. */
 export interface BundleSource extends Pick<BundleService<KvOperation>, 'exportBatch'> {
@@ -46,7 +46,7 @@ export interface BundleSigner {
 }
 
 /** Summarizes a finished bundle. */
-export interface Made {
+export interface ExportResult {
   readonly from: Origin;
   readonly seen: VersionVector;
   /** The number of writes and snapshot keys. */
@@ -63,10 +63,10 @@ export function exportBundle(
   source: BundleSource,
   sink: BundleSink,
   since: VersionVector,
-  done: Done<Made>,
+  done: Done<ExportResult>,
   signer: BundleSigner | null = null,
 ): void {
-  new Export(source, sink, since, signer, done).ask();
+  new Export(source, sink, since, signer, done).requestPart();
 }
 
 class Export {
@@ -74,22 +74,22 @@ class Export {
   readonly #sink: BundleSink;
   #since: VersionVector;
   readonly #signer: BundleSigner | null;
-  readonly #done: Done<Made>;
+  readonly #done: Done<ExportResult>;
   /** The first reply of the current attempt; null before it arrives. */
   #first: ExportReply<KvOperation> | null = null;
-  #beginnings = 0;
+  #attempts = 0;
   #received: VersionVector;
   #target: VersionVector | null = null;
   #store: SnapshotCursor | null = null;
   #entries = 0;
-  #place: Place = START.next;
+  #position: BlockPosition = START.next;
 
   constructor(
     source: BundleSource,
     sink: BundleSink,
     since: VersionVector,
     signer: BundleSigner | null,
-    done: Done<Made>,
+    done: Done<ExportResult>,
   ) {
     this.#source = source;
     this.#sink = sink;
@@ -99,7 +99,7 @@ class Export {
     this.#received = since.clone();
   }
 
-  ask(): void {
+  requestPart(): void {
     const target = this.#target;
     const request: ExportRequest = {
       since: this.#since,
@@ -110,13 +110,13 @@ class Export {
     };
     this.#source.exportBatch(request, (reply) => {
       if (!reply.ok) return this.#done(reply);
-      if (this.#goesOn(reply.value)) return this.#take(reply.value);
-      this.#begin(reply.value);
+      if (this.#continues(reply.value)) return this.#writePart(reply.value);
+      this.#restart(reply.value);
     });
   }
 
   /** False if the reply does not continue this bundle, so that the export must restart. */
-  #goesOn({ batch }: ExportReply<KvOperation>): boolean {
+  #continues({ batch }: ExportReply<KvOperation>): boolean {
     if (this.#first === null || batch.from !== this.#first.batch.from) return false;
     if (batch.store !== null) {
       const isSame = this.#first.batch.store?.vector.equals(batch.store.vector) === true;
@@ -125,7 +125,7 @@ class Export {
     return this.#store === null && batch.resumed === (this.#target !== null);
   }
 
-  #begin(reply: ExportReply<KvOperation>): void {
+  #restart(reply: ExportReply<KvOperation>): void {
     const { terms, batch } = reply;
     // Any other reply continues the abandoned attempt, so the first part must be requested again.
     const isFirst = batch.store === null ? !batch.resumed : batch.store.after === null;
@@ -136,25 +136,25 @@ class Export {
     this.#target = null;
     this.#store = null;
     this.#entries = 0;
-    this.#place = START.next;
-    if (++this.#beginnings > BEGINNINGS_MAX) {
+    this.#position = START.next;
+    if (++this.#attempts > ATTEMPTS_MAX) {
       const message = `the export restarted too often because ${batch.from} keeps compacting its log or changing its incarnation`;
       return this.#done(fail(new BaristaError('ERR_OVERLOADED', message)));
     }
     const head = encoded(bundleHead, { terms, from: batch.from, since: this.#since });
-    const goOn = (): void => (isFirst ? this.#take(reply) : this.ask());
-    const start = this.#then(() => this.#append('head', head, goOn));
+    const proceed = (): void => (isFirst ? this.#writePart(reply) : this.requestPart());
+    const start = this.#then(() => this.#append('head', head, proceed));
     this.#signer?.restart();
     this.#signer?.add(START.bytes);
     this.#sink.restart(this.#then(() => this.#sink.append(START.bytes, start)));
   }
 
-  #take({ batch }: ExportReply<KvOperation>): void {
+  #writePart({ batch }: ExportReply<KvOperation>): void {
     const { writes, store, seen, standing, report, more, replaced, edition, horizon, corrections } = batch;
-    if (store === null) this.#takeWrites(writes, seen);
-    else this.#takePage(store, seen);
-    const goOn = (): void => {
-      if (more) return this.ask();
+    if (store === null) this.#recordWrites(writes, seen);
+    else this.#recordPage(store, seen);
+    const proceed = (): void => {
+      if (more) return this.requestPart();
       if (report === null) return this.#done(fail(new BaristaError('ERR_PROTOCOL', 'the last part has no report')));
       const made = { seen, standing, report, entries: this.#entries, horizon, corrections };
       const optional = {
@@ -163,11 +163,11 @@ class Export {
       };
       const end = encoded(bundleEnd, { ...made, ...optional });
       const finish = (): void =>
-        this.#done(succeed({ from: batch.from, seen, entries: this.#entries, bytes: this.#place.at }));
+        this.#done(succeed({ from: batch.from, seen, entries: this.#entries, bytes: this.#position.at }));
       this.#appendSections(() => this.#sign(end, () => this.#append('end', end, finish)));
     };
-    if (writes.length === 0 && store === null) return goOn();
-    this.#append('part', encoded(bundlePart, { writes, store }), goOn);
+    if (writes.length === 0 && store === null) return proceed();
+    this.#append('part', encoded(bundlePart, { writes, store }), proceed);
   }
 
   #appendSections(next: () => void): void {
@@ -188,13 +188,13 @@ class Export {
     this.#append('part', encoded(bundlePart, { writes: [], store: null, signature }), next);
   }
 
-  #takeWrites(writes: BundlePart<KvOperation>['writes'], seen: VersionVector): void {
+  #recordWrites(writes: BundlePart<KvOperation>['writes'], seen: VersionVector): void {
     for (const { origin, acceptTime } of writes) this.#received.raise(origin, acceptTime);
     this.#target = seen;
     this.#entries += writes.length;
   }
 
-  #takePage({ time, vector, entries, upTo }: SnapshotPage<KvOperation>, seen: VersionVector): void {
+  #recordPage({ time, vector, entries, upTo }: SnapshotPage<KvOperation>, seen: VersionVector): void {
     this.#entries += entries.length;
     this.#store = upTo === null ? null : { time, after: upTo };
     if (upTo !== null) return;
@@ -203,8 +203,8 @@ class Export {
   }
 
   #append(kind: BlockKind, content: Buffer, next: () => void): void {
-    const block = makeBlock(kind, content, this.#place);
-    this.#place = block.next;
+    const block = makeBlock(kind, content, this.#position);
+    this.#position = block.next;
     this.#signer?.add(block.bytes);
     this.#sink.append(block.bytes, this.#then(next));
   }

@@ -5,15 +5,15 @@ import { type Done, fail, type Outcome, promised, succeed } from '../../base/out
 import type { VersionVector } from '../../kv/core/version-vector.js';
 import type { Signer, SignerName } from '../../net/tls/signer.js';
 import { type Bundle, openBundle } from './bundle.js';
-import { type BundleSink, type BundleSource, exportBundle, type Made } from './export.js';
+import { type BundleSink, type BundleSource, type ExportResult, exportBundle } from './export.js';
 import type { BundleBytes } from './format.js';
 import { type BundleTarget, importBundle } from './import.js';
 import { demandSealed, SealedSink, unsealed } from './sealed.js';
-import { CertificateSigner, checkSignature, type SignatureDemand, SteadyBytes } from './signature.js';
+import { CertificateSigner, checkSignature, PinnedBytes, type RequiredSignature } from './signature.js';
 
 /* Reads and writes bundle files. No other bundle module uses the file system. */
 
-export interface BundleWriting {
+export interface BundleWriteOptions {
   /** The passphrase to encrypt the bundle with; null for no encryption. */
   readonly passphrase?: string | null;
   /** Null for an unsigned bundle. */
@@ -25,11 +25,11 @@ export interface BundleWriting {
   readonly check?: (bundle: CheckedBundle) => Promise<void>;
 }
 
-export interface BundleReading {
+export interface BundleReadOptions {
   /** Null if the bundle is not encrypted. */
   readonly passphrase?: string | null;
   /** The required signature; null if none is required. */
-  readonly signed?: SignatureDemand | null;
+  readonly signed?: RequiredSignature | null;
 }
 
 /** A validated bundle. */
@@ -40,7 +40,7 @@ export interface CheckedBundle extends Bundle {
 
 /** The temporary files of this process's exports in progress. */
 const unfinishedFiles = new Set<string>();
-let begun = 0;
+let exportCount = 0;
 
 /** Removes the temporary files of exports in progress. Call it before the process exits. */
 export function removeUnfinished(): void {
@@ -55,23 +55,23 @@ export function exportBundleTo(
   path: string,
   source: BundleSource,
   since: VersionVector,
-  done: Done<Made>,
-  { passphrase = null, signer = null, check }: BundleWriting = {},
+  done: Done<ExportResult>,
+  { passphrase = null, signer = null, check }: BundleWriteOptions = {},
 ): void {
   const failed = (thrown: Error): BaristaError => newFileError('ERR_OUTPUT', thrown, path);
   if (fs.statSync(path, { throwIfNoEntry: false })?.isDirectory() === true) {
     return done(fail(fileError('ERR_OUTPUT', null, 'write', path, 'EISDIR')));
   }
   // The name is unique, since the program may export to the same path concurrently.
-  const unfinished = `${path}.${process.pid}.${++begun}.unfinished`;
+  const unfinished = `${path}.${process.pid}.${++exportCount}.unfinished`;
   unfinishedFiles.add(unfinished);
-  const finish = (made: Outcome<Made>): void => {
+  const finish = (made: Outcome<ExportResult>): void => {
     unfinishedFiles.delete(unfinished);
     done(made);
   };
   fs.open(unfinished, 'w', 0o600, (error, file) => {
     if (error !== null) return finish(fail(failed(error)));
-    const end = (made: Outcome<Made>): void => {
+    const end = (made: Outcome<ExportResult>): void => {
       fs.close(file, () => {
         if (!made.ok) return fs.unlink(unfinished, () => finish(made));
         fs.rename(unfinished, path, (error) => {
@@ -81,7 +81,7 @@ export function exportBundleTo(
       });
     };
     const sink = new FileSink(file, failed);
-    const sync = (made: Outcome<Made>): void => {
+    const sync = (made: Outcome<ExportResult>): void => {
       if (!made.ok) return end(made);
       fs.fsync(file, (error) => {
         if (error !== null) return end(fail(failed(error)));
@@ -95,7 +95,7 @@ export function exportBundleTo(
     const signing = signer === null ? null : new CertificateSigner(signer);
     if (passphrase === null) return exportBundle(source, sink, since, sync, signing);
     const sealed = new SealedSink(sink, passphrase);
-    const seal = (made: Outcome<Made>): void => {
+    const seal = (made: Outcome<ExportResult>): void => {
       if (!made.ok) return end(made);
       sealed.end((ended) => sync(ended.ok ? succeed({ ...made.value, bytes: sealed.bytes }) : ended));
     };
@@ -108,7 +108,7 @@ export function importBundleFrom(
   path: string,
   target: BundleTarget,
   done: Done<CheckedBundle>,
-  reading: BundleReading = {},
+  reading: BundleReadOptions = {},
 ): void {
   withTrustedBundle(path, reading, done, (bundle, end) =>
     importBundle(target, bundle, (outcome) => end(outcome.ok ? succeed(bundle) : outcome)),
@@ -118,7 +118,7 @@ export function importBundleFrom(
 /** Validates the bundle file at `path` as for an import, and keeps it open while `read` runs. */
 export function readBundleIn<T>(
   path: string,
-  reading: BundleReading,
+  reading: BundleReadOptions,
   read: (bundle: CheckedBundle) => Promise<T>,
 ): Promise<T> {
   return promised((done) =>
@@ -134,7 +134,7 @@ export function readBundleIn<T>(
 /** Rejects an unencrypted bundle if a passphrase was given. */
 function withTrustedBundle<T>(
   path: string,
-  reading: BundleReading,
+  reading: BundleReadOptions,
   done: Done<T>,
   work: (bundle: CheckedBundle, end: Done<T>) => void,
 ): void {
@@ -150,13 +150,13 @@ function withTrustedBundle<T>(
  * Validates the bundle file at `path` and returns its head and end. The file is closed afterwards, so the parts cannot
  * be read. Fails with ERR_BUNDLE.
  */
-export function inspectBundleIn(path: string, done: Done<CheckedBundle>, reading: BundleReading = {}): void {
+export function inspectBundleIn(path: string, done: Done<CheckedBundle>, reading: BundleReadOptions = {}): void {
   withBundle(path, reading, done, (bundle, end) => end(succeed(bundle)));
 }
 
 function withBundle<T>(
   path: string,
-  reading: BundleReading,
+  reading: BundleReadOptions,
   done: Done<T>,
   work: (bundle: CheckedBundle, end: Done<T>, file: BundleBytes) => void,
 ): void {
@@ -178,12 +178,12 @@ function withBundle<T>(
 
 function openChecked(
   file: BundleBytes,
-  { passphrase = null, signed = null }: BundleReading,
+  { passphrase = null, signed = null }: BundleReadOptions,
   done: Done<CheckedBundle>,
 ): void {
   unsealed(file, passphrase, (bytes) => {
     if (!bytes.ok) return done(bytes);
-    openBundle(signed === null ? bytes.value : new SteadyBytes(bytes.value), (opened) => {
+    openBundle(signed === null ? bytes.value : new PinnedBytes(bytes.value), (opened) => {
       if (!opened.ok) return done(opened);
       const bundle = opened.value;
       if (signed === null) return done(succeed({ ...bundle, signer: null }));
@@ -207,15 +207,15 @@ class FileBytes implements BundleBytes {
 
   read(at: number, length: number, done: Done<Buffer>): void {
     const bytes = Buffer.allocUnsafe(length);
-    const readOn = (from: number): void => {
+    const readFrom = (from: number): void => {
       if (from === length) return done(succeed(bytes));
       fs.read(this.#file, bytes, from, length - from, at + from, (error, count) => {
         if (error !== null) return done(fail(this.#failed(error)));
         if (count === 0) return done(fail(this.#failed(new Error('it was truncated while it was being read'))));
-        readOn(from + count);
+        readFrom(from + count);
       });
     };
-    readOn(0);
+    readFrom(0);
   }
 }
 

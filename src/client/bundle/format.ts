@@ -35,7 +35,7 @@ const KINDS = ['head', 'part', 'end'] as const;
 export type BlockKind = (typeof KINDS)[number];
 
 /** A position between two blocks of a bundle. */
-export interface Place {
+export interface BlockPosition {
   readonly at: number;
   /** The checksum of everything before `at`. */
   readonly checksum: number;
@@ -46,7 +46,7 @@ export interface Block {
   /** The content, inflated. */
   readonly content: Buffer;
   /** The position of the next block. */
-  readonly next: Place;
+  readonly next: BlockPosition;
 }
 
 /** Random access to the bytes of a bundle. */
@@ -57,7 +57,7 @@ export interface BundleBytes {
 }
 
 /** The first bytes of every bundle, and the position of its first block. */
-export const START: { readonly bytes: Buffer; readonly next: Place } = {
+export const START: { readonly bytes: Buffer; readonly next: BlockPosition } = {
   bytes: MAGIC,
   next: { at: MAGIC.length, checksum: crc32(MAGIC) },
 };
@@ -66,22 +66,22 @@ export const START: { readonly bytes: Buffer; readonly next: Place } = {
 export function makeBlock(
   kind: BlockKind,
   content: Buffer,
-  place: Place,
-): { readonly bytes: Buffer; readonly next: Place } {
+  position: BlockPosition,
+): { readonly bytes: Buffer; readonly next: BlockPosition } {
   const deflated = deflateRawSync(content, { level: LEVEL });
   const head = Buffer.alloc(HEAD_BYTES);
   head.writeUInt8(KINDS.indexOf(kind) + 1, 0);
   head.writeUInt32BE(deflated.length, 1);
-  const checksum = checksumOf(head, deflated, place);
+  const checksum = checksumOf(head, deflated, position);
   head.writeUInt32BE(checksum, SUMMED_BYTES);
   const bytes = Buffer.concat([head, deflated]);
-  return { bytes, next: { at: place.at + bytes.length, checksum } };
+  return { bytes, next: { at: position.at + bytes.length, checksum } };
 }
 
 /** Checks the magic bytes, and returns the position of the first block. */
-export function readStart(bytes: BundleBytes, done: Done<Place>): void {
+export function readStart(bytes: BundleBytes, done: Done<BlockPosition>): void {
   if (bytes.size < MAGIC.length)
-    return done(fail(noBundle(bytes.size === 0 ? 'the file is empty' : 'the file is not a bundle, or is truncated')));
+    return done(fail(notABundle(bytes.size === 0 ? 'the file is empty' : 'the file is not a bundle, or is truncated')));
   bytes.read(0, MAGIC.length, (outcome) => {
     if (!outcome.ok) return done(outcome);
     if (outcome.value.equals(MAGIC)) return done(succeed(START.next));
@@ -90,13 +90,13 @@ export function readStart(bytes: BundleBytes, done: Done<Place>): void {
       return done(
         fail(damaged(0, `it has format version ${outcome.value[VERSION_AT]}, but only version 1 is supported`)),
       );
-    done(fail(noBundle('the file is not a bundle')));
+    done(fail(notABundle('the file is not a bundle')));
   });
 }
 
 /** Reads the block at a position and verifies its checksum. */
-export function readBlock(bytes: BundleBytes, place: Place, done: Done<Block>): void {
-  const { at } = place;
+export function readBlock(bytes: BundleBytes, position: BlockPosition, done: Done<Block>): void {
+  const { at } = position;
   if (at + HEAD_BYTES > bytes.size) return done(fail(damaged(at, 'it is truncated')));
   bytes.read(at, HEAD_BYTES, (head) => {
     if (!head.ok) return done(head);
@@ -106,7 +106,7 @@ export function readBlock(bytes: BundleBytes, place: Place, done: Done<Block>): 
     if (at + HEAD_BYTES + length > bytes.size) return done(fail(damaged(at, 'it is truncated')));
     bytes.read(at + HEAD_BYTES, length, (deflated) => {
       if (!deflated.ok) return done(deflated);
-      const checksum = checksumOf(head.value, deflated.value, place);
+      const checksum = checksumOf(head.value, deflated.value, position);
       if (checksum !== head.value.readUInt32BE(SUMMED_BYTES)) {
         return done(fail(damaged(at, 'the checksum of a block does not match')));
       }
@@ -117,7 +117,7 @@ export function readBlock(bytes: BundleBytes, place: Place, done: Done<Block>): 
   });
 }
 
-function noBundle(message: string): BaristaError {
+function notABundle(message: string): BaristaError {
   return new BaristaError('ERR_BUNDLE', message, {
     advice: 'Specify a file created by `barista backup` or `barista export`.',
   });
@@ -130,7 +130,7 @@ export function damaged(at: number, what: string): BaristaError {
   });
 }
 
-function checksumOf(head: Buffer, deflated: Buffer, { checksum }: Place): number {
+function checksumOf(head: Buffer, deflated: Buffer, { checksum }: BlockPosition): number {
   return crc32(deflated, crc32(head.subarray(0, SUMMED_BYTES), checksum));
 }
 

@@ -16,20 +16,26 @@ import type { TlsOptions } from '../../net/tls/options.js';
 import { loadSigner } from '../../net/tls/signer.js';
 import { checkOptions, Deadline, type OptionNames } from '../session/arguments.js';
 import type { Ask, Pin, Route } from '../session/route.js';
-import type { Made } from './export.js';
-import { type BundleReading, type CheckedBundle, exportBundleTo, importBundleFrom, inspectBundleIn } from './file.js';
-import { ReachedReplica } from './reached-replica.js';
+import type { ExportResult } from './export.js';
+import {
+  type BundleReadOptions,
+  type CheckedBundle,
+  exportBundleTo,
+  importBundleFrom,
+  inspectBundleIn,
+} from './file.js';
+import { RemoteBundleReplica } from './reached-replica.js';
 import { wrongPassphrase } from './sealed.js';
-import { demandOf, wordOfSigner } from './signature.js';
+import { formatSigner, requiredSignatureOf } from './signature.js';
 
 /** The default timeout for one part, which may be 1 MiB over a slow link. */
 const PART_TIMEOUT_MS = 600_000;
 
 /** How long a replica may take to start sending or to acknowledge a part. It may be waiting for its disk. */
-const PART_SILENCE_MS = 30_000;
+const PART_RESPONSE_MS = 30_000;
 
 /** The timeout for notifying a replica that an import was aborted. */
-const GIVE_UP_MS = 1_000;
+const ABORT_TIMEOUT_MS = 1_000;
 
 /** Options for exporting or importing a bundle. */
 export interface BundleOptions {
@@ -119,7 +125,7 @@ export async function inspectBundle(
   options: Pick<ImportOptions, 'passphrase' | 'signed'> = {},
 ): Promise<BundleSummary> {
   checkOptions(options, { passphrase: true, signed: true }, 'inspectBundle');
-  const reading = readingOf(options);
+  const reading = readOptionsOf(options);
   return summaryOf(await promised<CheckedBundle>((done) => inspectBundleIn(checkedPath(path), done, reading)));
 }
 
@@ -127,14 +133,16 @@ export async function inspectBundle(
 export async function exportThrough(route: Route, path: string, options: ExportOptions = {}): Promise<BundleSummary> {
   checkOptions(options, { since: true, sign: true, ...BUNDLE_OPTIONS }, 'exportBundle');
   const replica = new RoutedReplica(route, options);
-  const since = parseVector(checkedText('since', options.since ?? ''));
+  const since = parseVector(checkedString('since', options.since ?? ''));
   const { sign } = options;
   if (sign !== undefined) checkOptions(sign, { cert: true, key: true }, 'sign');
   const writing = {
     passphrase: checkedPassphrase(options),
     signer: sign === undefined ? null : loadSigner(sign, Date.now()),
   };
-  const made = await promised<Made>((done) => exportBundleTo(checkedPath(path), replica.reached, since, done, writing));
+  const made = await promised<ExportResult>((done) =>
+    exportBundleTo(checkedPath(path), replica.remote, since, done, writing),
+  );
   return { from: made.from, seen: `${made.seen}`, entries: made.entries };
 }
 
@@ -142,15 +150,15 @@ export async function exportThrough(route: Route, path: string, options: ExportO
 export async function importThrough(route: Route, path: string, options: ImportOptions = {}): Promise<BundleSummary> {
   checkOptions(options, { signed: true, ...BUNDLE_OPTIONS }, 'importBundle');
   const replica = new RoutedReplica(route, options);
-  const reading = readingOf(options);
+  const reading = readOptionsOf(options);
   return summaryOf(
-    await promised<CheckedBundle>((done) => importBundleFrom(checkedPath(path), replica.reached, done, reading)),
+    await promised<CheckedBundle>((done) => importBundleFrom(checkedPath(path), replica.remote, done, reading)),
   );
 }
 
 /** Sends all requests for one bundle to the replica that answers the first of them. */
 class RoutedReplica implements BundleConnection<KvOperation> {
-  readonly reached: ReachedReplica;
+  readonly remote: RemoteBundleReplica;
   readonly #route: Route;
   readonly #signal: AbortSignal | undefined;
   readonly #pin: Pin = { to: null };
@@ -158,7 +166,7 @@ class RoutedReplica implements BundleConnection<KvOperation> {
   constructor(route: Route, { timeoutMs = PART_TIMEOUT_MS, signal }: BundleOptions) {
     this.#route = route;
     this.#signal = signal;
-    this.reached = new ReachedReplica(this, new Deadline(timeoutMs, signal).timeoutMs);
+    this.remote = new RemoteBundleReplica(this, new Deadline(timeoutMs, signal).timeoutMs);
   }
 
   exportBatch(request: ExportRequest, timeoutMs: number, done: Done<ExportReply<KvOperation>>): void {
@@ -170,19 +178,19 @@ class RoutedReplica implements BundleConnection<KvOperation> {
   }
 
   importBatch(batch: ImportBatch<KvOperation>, timeoutMs: number, done: Done<ImportReply>): void {
-    if (this.#signal?.aborted === true) this.#giveUp(batch.number);
+    if (this.#signal?.aborted === true) this.#abortImport(batch.number);
     this.#askImport(timeoutMs, (connection, ms, answer) => connection.importBatch(batch, ms, answer), done);
   }
 
   #askImport(timeoutMs: number, ask: Ask<ImportReply>, done: Done<ImportReply>): void {
-    let isGivenUp = false;
+    let isAborted = false;
     const asked: Ask<ImportReply> = (connection, ms, answer) =>
       ask(connection, ms, (reply) => {
-        if (isGivenUp && reply.ok && reply.value.request !== null) this.#giveUp(reply.value.number);
+        if (isAborted && reply.ok && reply.value.request !== null) this.#abortImport(reply.value.number);
         answer(reply);
       });
     this.#ask('importBundle', timeoutMs, asked, (reply) => {
-      isGivenUp = !reply.ok;
+      isAborted = !reply.ok;
       done(reply);
     });
   }
@@ -191,9 +199,9 @@ class RoutedReplica implements BundleConnection<KvOperation> {
    * Notifies the replica that the import was aborted. Otherwise it would wait for the next part, and block other
    * bundles from the same exporter until that wait times out.
    */
-  #giveUp(number: number): void {
+  #abortImport(number: number): void {
     const batch = fail<PullBatch<KvOperation>>(new BaristaError('ERR_ABORTED', 'the client aborted the import'));
-    const how = { what: 'importBundle', deadline: new Deadline(GIVE_UP_MS, undefined), pin: this.#pin };
+    const how = { what: 'importBundle', deadline: new Deadline(ABORT_TIMEOUT_MS, undefined), pin: this.#pin };
     this.#route
       .ask<ImportReply>((connection, ms, done) => connection.importBatch({ number, batch }, ms, done), how)
       .catch(() => undefined);
@@ -202,7 +210,7 @@ class RoutedReplica implements BundleConnection<KvOperation> {
   #ask<T>(what: string, timeoutMs: number, ask: Ask<T>, done: Done<T>): void {
     const answered = async (): Promise<T> => {
       const deadline = new Deadline(timeoutMs, this.#signal);
-      return this.#route.ask(ask, { what, deadline, waitsMs: Math.min(timeoutMs, PART_SILENCE_MS), pin: this.#pin });
+      return this.#route.ask(ask, { what, deadline, waitsMs: Math.min(timeoutMs, PART_RESPONSE_MS), pin: this.#pin });
     };
     answered().then(
       (value) => done(succeed(value)),
@@ -213,28 +221,28 @@ class RoutedReplica implements BundleConnection<KvOperation> {
 
 function summaryOf({ head, end, signer }: CheckedBundle): BundleSummary {
   const summary = { from: head.from, seen: `${end.seen}`, entries: end.entries };
-  return signer === null ? summary : { ...summary, signedBy: wordOfSigner(signer) };
+  return signer === null ? summary : { ...summary, signedBy: formatSigner(signer) };
 }
 
-function readingOf(options: Pick<ImportOptions, 'passphrase' | 'signed'>): BundleReading {
+function readOptionsOf(options: Pick<ImportOptions, 'passphrase' | 'signed'>): BundleReadOptions {
   const { signed } = options;
   if (signed !== undefined) checkOptions(signed, { ca: true, by: true }, 'signed');
-  return { passphrase: checkedPassphrase(options), signed: signed === undefined ? null : demandOf(signed) };
+  return { passphrase: checkedPassphrase(options), signed: signed === undefined ? null : requiredSignatureOf(signed) };
 }
 
 function checkedPath(path: string): string {
-  if (checkedText('the path', path) !== '' && !path.includes('\0')) return path;
+  if (checkedString('the path', path) !== '' && !path.includes('\0')) return path;
   throw new BaristaError('ERR_OPTION', `the path ${JSON.stringify(path)} is not a valid file name`);
 }
 
 function checkedPassphrase({ passphrase }: Pick<BundleOptions, 'passphrase'>): string | null {
   if (passphrase === undefined) return null;
-  const wrong = wrongPassphrase(checkedText('passphrase', passphrase));
+  const wrong = wrongPassphrase(checkedString('passphrase', passphrase));
   if (wrong !== null) throw new BaristaError('ERR_OPTION', `the passphrase ${wrong}`);
   return passphrase;
 }
 
-function checkedText(name: string, text: string): string {
+function checkedString(name: string, text: string): string {
   if (typeof text === 'string') return text;
   throw new BaristaError('ERR_OPTION', `${name} must be a string, not ${typeof text}`);
 }

@@ -7,7 +7,7 @@ import type { BundleSource } from './export.js';
 import type { BundleTarget } from './import.js';
 
 /** Exports and imports bundles at a remote replica. */
-export class ReachedReplica implements BundleSource, BundleTarget {
+export class RemoteBundleReplica implements BundleSource, BundleTarget {
   readonly #connection: BundleConnection<KvOperation>;
   readonly #timeoutMs: number;
 
@@ -21,7 +21,7 @@ export class ReachedReplica implements BundleSource, BundleTarget {
     this.#connection.exportBatch(request, this.#timeoutMs, done);
   }
 
-  pullThrough(offer: BundleOffer, way: PeerConnection<KvOperation>, done: Done<void>): void {
-    reversePull(this.#connection, offer, way, this.#timeoutMs, done);
+  pullThrough(offer: BundleOffer, peer: PeerConnection<KvOperation>, done: Done<void>): void {
+    reversePull(this.#connection, offer, peer, this.#timeoutMs, done);
   }
 }

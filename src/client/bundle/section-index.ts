@@ -1,6 +1,6 @@
 import { printable } from '../../base/printable.js';
 import type { SectionChunk } from '../../kv/core/messages/bundle.js';
-import type { Place } from './format.js';
+import type { BlockPosition } from './format.js';
 
 /** The maximum number of sections in a backup. */
 const SECTIONS_MAX = 10_000;
@@ -9,7 +9,7 @@ const SECTIONS_MAX = 10_000;
 export interface Section {
   readonly name: string;
   readonly length: number;
-  readonly first: Place;
+  readonly first: BlockPosition;
 }
 
 /** Collects the sections of a bundle during validation. */
@@ -30,12 +30,12 @@ export class SectionIndex {
     return this.#open === null ? null : `section ${printable(this.#open.name)} is incomplete`;
   }
 
-  /** Adds the chunk at `place`. Returns why it is invalid there, or null. */
-  add({ name, length, offset, bytes }: SectionChunk, place: Place): string | null {
+  /** Adds the chunk at `position`. Returns why it is invalid there, or null. */
+  add({ name, length, offset, bytes }: SectionChunk, position: BlockPosition): string | null {
     if (this.#open !== null && this.#open.name !== name) return this.unfinished;
     if (this.#complete.has(name)) return `section ${printable(name)} occurs twice`;
     if (this.#complete.size === SECTIONS_MAX) return `it has more than ${SECTIONS_MAX} sections`;
-    const open = offset === 0 ? { name, length, first: place, received: 0 } : this.#open;
+    const open = offset === 0 ? { name, length, first: position, received: 0 } : this.#open;
     const received = offset + bytes.length;
     // A streamed section has length 0 until its last chunk, which may be empty.
     const isLast = received === length;

@@ -21,25 +21,25 @@ const PURPOSE = 'barista bundle 1\n';
 const HASH = 'sha256';
 const CHUNK_BYTES = 1024 * 1024;
 
-export interface SignatureDemand extends Pick<Credentials, 'authorities' | 'authorityFile'> {
+export interface RequiredSignature extends Pick<Credentials, 'authorities' | 'authorityFile'> {
   /** The accepted signers; null accepts any replica or user of the cluster. */
   readonly by: readonly SignerName[] | null;
 }
 
 /** Parses the option `signed`. Throws ERR_OPTION for unusable certificates and invalid signer names. */
-export function demandOf({
+export function requiredSignatureOf({
   ca,
   by,
 }: {
   readonly ca: string;
   readonly by?: string | readonly string[];
-}): SignatureDemand {
+}): RequiredSignature {
   const { authorities, authorityFile } = loadCredentials({ ca });
-  return { authorities, authorityFile, by: by === undefined ? null : [by].flat().map(signerIn) };
+  return { authorities, authorityFile, by: by === undefined ? null : [by].flat().map(parseSigner) };
 }
 
 /** Parses a signer name, written like the file names of `barista certs`: `replica-ID` or `user-NAME`. */
-function signerIn(word: string): SignerName {
+function parseSigner(word: string): SignerName {
   const [, kind, name = ''] = /^(replica|user)-(.+)$/su.exec(word) ?? [];
   if (kind === 'replica') return { kind, id: name };
   if (kind === 'user') return { kind, name };
@@ -47,7 +47,7 @@ function signerIn(word: string): SignerName {
   throw new BaristaError('ERR_OPTION', `${JSON.stringify(word)} is not a valid signer name`, { advice });
 }
 
-export function wordOfSigner(signer: SignerName): string {
+export function formatSigner(signer: SignerName): string {
   return signer.kind === 'replica' ? `replica-${signer.id}` : `user-${signer.name}`;
 }
 
@@ -77,10 +77,10 @@ export class CertificateSigner implements BundleSigner {
   }
 }
 
-/** Verifies a bundle's signature and returns the signer. Fails with ERR_BUNDLE unless it meets `demand`. */
+/** Verifies a bundle's signature and returns the signer. Fails with ERR_BUNDLE unless it meets `required`. */
 export function checkSignature(
   { head, signed, bytes }: Bundle,
-  demand: SignatureDemand,
+  required: RequiredSignature,
   now: number,
   done: Done<SignerName>,
 ): void {
@@ -89,18 +89,18 @@ export function checkSignature(
   }
   const chain = certificatesOf(signed);
   if (typeof chain === 'string') return done(refusal(chain, 'Copy the file again, or export a new bundle.'));
-  const wrong = wrongSigner(chain, head.terms.cluster, demand, now);
+  const wrong = wrongSigner(chain, head.terms.cluster, required, now);
   const [own] = chain;
   const signer = own === undefined ? null : subjectOf(own).principal;
   if (wrong !== null || own === undefined || signer === null) {
     return done(refusal(`${wrong}`, 'Sign it with a valid certificate issued by the CA.'));
   }
-  const { by } = demand;
-  if (by !== null && !by.some((one) => wordOfSigner(one) === wordOfSigner(signer))) {
+  const { by } = required;
+  if (by !== null && !by.some((one) => formatSigner(one) === formatSigner(signer))) {
     const message = printable(
-      `the bundle was signed by ${wordOfSigner(signer)}, not by ${by.map(wordOfSigner).join(' or ')}`,
+      `the bundle was signed by ${formatSigner(signer)}, not by ${by.map(formatSigner).join(' or ')}`,
     );
-    return done(refusal(message, `If you trust ${printable(wordOfSigner(signer))}, add it to the accepted signers.`));
+    return done(refusal(message, `If you trust ${printable(formatSigner(signer))}, add it to the accepted signers.`));
   }
   hashUpTo(bytes, signed.at, (hash) => {
     if (!hash.ok) return done(hash);
@@ -130,16 +130,16 @@ function certificatesOf({ signature }: Signed): readonly X509Certificate[] | str
 
 function hashUpTo(bytes: BundleBytes, end: number, done: Done<Hash>): void {
   const hash = createHash(HASH);
-  const readOn = (at: number): void => {
+  const readFrom = (at: number): void => {
     if (at === end) return done(succeed(hash));
     const length = Math.min(CHUNK_BYTES, end - at);
     bytes.read(at, length, (outcome) => {
       if (!outcome.ok) return done(outcome);
       hash.update(outcome.value);
-      readOn(at + length);
+      readFrom(at + length);
     });
   };
-  readOn(0);
+  readFrom(0);
 }
 
 function hashesOf(before: Hash, end: Uint8Array): Buffer {
@@ -150,7 +150,7 @@ function hashesOf(before: Hash, end: Uint8Array): Buffer {
  * Fails a read if the bytes differ from an earlier read, so that the file cannot be swapped after its signature was
  * verified.
  */
-export class SteadyBytes extends ChunkedBytes {
+export class PinnedBytes extends ChunkedBytes {
   readonly size: number;
   readonly #bytes: BundleBytes;
   readonly #hashes = new Map<number, Buffer>();

@@ -31,13 +31,13 @@ export class Election<V = string> {
   readonly path: string;
   readonly #queue: Queue;
   readonly #codec: ValueCodec<V>;
-  readonly #silenceMs: number | undefined;
+  readonly #ttlMs: number | undefined;
 
   constructor(group: Group, path: string, options: ElectionOptions<V> = {}) {
     checkOptions(options, OPTIONS, 'Election');
     this.#queue = new Queue(group, path);
     this.#codec = checkedCodec(options.codec ?? (utf8 as ValueCodec<unknown> as ValueCodec<V>));
-    this.#silenceMs = options.ttlMs ?? options.silenceMs;
+    this.#ttlMs = options.ttlMs ?? options.silenceMs;
     this.path = path;
   }
 
@@ -89,7 +89,7 @@ export class Election<V = string> {
   }
 
   async #contend(what: string, value: V, options: AcquireOptions): Promise<Contender> {
-    const bid = { what, waits: true, value: encodeValue(this.#codec, value), silenceMs: this.#silenceMs };
+    const bid = { what, waits: true, value: encodeValue(this.#codec, value), silenceMs: this.#ttlMs };
     return (await Contender.acquire(this.#queue, bid, options)) as Contender;
   }
 

@@ -19,12 +19,12 @@ const OPTIONS: OptionNames<LockOptions> = { ttlMs: true, silenceMs: 'deprecated'
 export class Lock {
   readonly path: string;
   readonly #queue: Queue;
-  readonly #silenceMs: number | undefined;
+  readonly #ttlMs: number | undefined;
 
   constructor(group: Group, path: string, options: LockOptions = {}) {
     checkOptions(options, OPTIONS, 'Lock');
     this.#queue = new Queue(group, path);
-    this.#silenceMs = options.ttlMs ?? options.silenceMs;
+    this.#ttlMs = options.ttlMs ?? options.silenceMs;
     this.path = path;
   }
 
@@ -45,7 +45,7 @@ export class Lock {
   }
 
   #contend(what: string, waits: boolean, options: AcquireOptions): Promise<Contender | undefined> {
-    const bid = { what, waits, value: new Uint8Array(), silenceMs: this.#silenceMs };
+    const bid = { what, waits, value: new Uint8Array(), silenceMs: this.#ttlMs };
     return Contender.acquire(this.#queue, bid, options);
   }
 }

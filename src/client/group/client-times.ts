@@ -10,12 +10,12 @@ const SPAN_MAX = 1_000;
 /** Assigns a client time to each command of one client, and tracks which commands are complete. */
 export class ClientTimes {
   #last = 0;
-  readonly #underWay = new RingMap<true>();
+  readonly #inFlight = new RingMap<true>();
   #answered = 1;
 
   /** All commands below this client time are complete. */
   get answered(): number {
-    while (this.#answered <= this.#last && this.#underWay.get(this.#answered) === undefined) this.#answered += 1;
+    while (this.#answered <= this.#last && this.#inFlight.get(this.#answered) === undefined) this.#answered += 1;
     return this.#answered;
   }
 
@@ -37,11 +37,11 @@ export class ClientTimes {
       );
     }
     this.#last += 1;
-    this.#underWay.add(this.#last, true);
+    this.#inFlight.add(this.#last, true);
     return this.#last;
   }
 
   end(clientTime: number): void {
-    this.#underWay.take(clientTime);
+    this.#inFlight.take(clientTime);
   }
 }

@@ -10,7 +10,7 @@ import type { ReplicaConnection } from '../../rpc/client.js';
 import type { Deadline } from '../session/arguments.js';
 import { resumeGroup } from './resume-group.js';
 
-export interface ReachedReplica {
+export interface ConnectedReplica {
   readonly address: Address;
   readonly connection: ReplicaConnection;
 }
@@ -21,12 +21,12 @@ export interface ReachedReplica {
  * started with, or else `orderDefault`.
  */
 export async function initGroup(
-  replicas: readonly ReachedReplica[],
+  replicas: readonly ConnectedReplica[],
   deadline: Deadline,
   orderDefault: GroupStatus['order'] = 'raft',
 ): Promise<string> {
   const ask = <Name extends GroupCallName>(
-    { connection }: ReachedReplica,
+    { connection }: ConnectedReplica,
     name: Name,
     request: GroupCalls[Name][0],
   ): Promise<GroupCalls[Name][1]> =>
@@ -45,24 +45,24 @@ export async function initGroup(
     throw new BaristaError('ERR_GROUP', message, { advice: 'Start each with the same --group.' });
   }
   const ids = [...new Set(states.map(({ id }) => id).filter((id) => id !== null))];
-  const begun = states.filter(({ id }) => id !== null).length;
+  const initialized = states.filter(({ id }) => id !== null).length;
   const hasDormant = states.some(({ dormant }) => dormant !== undefined);
   // Empty members could outvote a group that may have committed entries: one that has a quorum, or other members.
   const isOther = ({ id, members: known, last = 0 }: GroupStatus): boolean =>
     id !== null && (hasDormant || last > 0 || known.length !== replicas.length);
-  if (ids.length > 1 || begun > replicas.length / 2 || states.some(isOther)) {
+  if (ids.length > 1 || initialized > replicas.length / 2 || states.some(isOther)) {
     const message = `group ${group} is already initialized`;
     throw new BaristaError('ERR_GROUP', message, {
       advice: 'To change its members, use barista group add or barista group replace.',
     });
   }
   if (hasDormant) {
-    const founders = replicas.map((replica, i) => ({
+    const initialMembers = replicas.map((replica, i) => ({
       ...replica,
       replica: members[i]?.replica ?? '',
       status: states[i] as GroupStatus,
     }));
-    await resumeGroup(founders, deadline);
+    await resumeGroup(initialMembers, deadline);
     return group;
   }
   const order = states.find((state) => state.order !== undefined)?.order ?? orderDefault;

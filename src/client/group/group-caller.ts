@@ -24,7 +24,7 @@ export async function askMembers<Name extends BudgetedName>(
 ): Promise<GroupCalls[Name][1]> {
   type Reply = GroupCalls[Name][1];
   const { what, deadline, waitMs, pin, first = null, trace } = options;
-  const begun = performance.now();
+  const startedAt = performance.now();
   const retry = new GroupRetry(name, request, options);
   const send: Ask<MemberResponse<Reply>> = (connection, timeoutMs, done) => {
     const received: Done<Reply> = (outcome) => done(retry.received(outcome));
@@ -41,7 +41,7 @@ export async function askMembers<Name extends BudgetedName>(
       } catch (thrown) {
         outcome = fail(toBaristaError(thrown));
       }
-      const step = retry.afterRound(outcome, { leftMs: deadline.leftMs, elapsedMs: performance.now() - begun });
+      const step = retry.afterRound(outcome, { leftMs: deadline.leftMs, elapsedMs: performance.now() - startedAt });
       if (step.kind === 'reply') return step.reply;
       if (step.kind === 'wait') await pause(what, deadline, step.ms);
       else {

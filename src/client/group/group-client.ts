@@ -27,7 +27,7 @@ import { TIMEOUT_MS } from '../session/limits.js';
 import type { Route } from '../session/route.js';
 import type { ValueCodec } from '../session/value-codec.js';
 import type { GroupCallOptions } from './call-options.js';
-import { checkNewness } from './check-newness.js';
+import { checkConsistency } from './check-newness.js';
 import { ClientTimes } from './client-times.js';
 import type {
   CreateOptions,
@@ -92,7 +92,7 @@ export class GroupClient {
     this.check = session?.check ?? (() => undefined);
   }
 
-  async agree(what: string, action: ProposeRequest['action'], deadline: Deadline): Promise<Answer> {
+  async propose(what: string, action: ProposeRequest['action'], deadline: Deadline): Promise<Answer> {
     this.check();
     // One write may stay pending while thousands of others complete, so those continue under a new id. A session cannot
     // change its id.
@@ -183,7 +183,7 @@ class GroupSpace<V> {
       }
     }
     const action = { kind: 'change', space: this.#space, changes } as const;
-    const { index, result } = await this.client.agree(what, action, new Deadline(timeoutMs, signal));
+    const { index, result } = await this.client.propose(what, action, new Deadline(timeoutMs, signal));
     if (result.kind === 'changed') return result.nodes.map((node) => ({ ...node, index }));
     throw new NodeError(changes[result.at]?.path ?? '', result.fault, result.version, index);
   }
@@ -210,7 +210,7 @@ class GroupSpace<V> {
   /** Returns a function for reads that share one deadline. */
   #reader(what: string, options: GroupReadOptions): Reader {
     const { timeoutMs = TIMEOUT_MS, signal, at: deprecated = 'current', read: at = deprecated } = options;
-    checkNewness('read', at);
+    checkConsistency('read', at);
     const deadline = new Deadline(timeoutMs, signal);
     this.client.check();
     return (path, part) =>

@@ -12,10 +12,10 @@ import { askMembers } from './group-caller.js';
 import { GroupClient, spacesFor } from './group-client.js';
 
 /** The default and minimum session TTL, in milliseconds. */
-const SILENCE_MS = 10_000;
-const SILENCE_MS_MIN = 1_000;
+const TTL_MS = 10_000;
+const TTL_MS_MIN = 1_000;
 /** The number of heartbeats per TTL. */
-const SIGNS = 4;
+const HEARTBEATS_PER_TTL = 4;
 /** Milliseconds before a heartbeat or a close is repeated, after the client's own call limit has rejected it. */
 const RETRY_MS = 50;
 
@@ -53,39 +53,39 @@ class LiveSession implements GroupSession {
   readonly tree: Tree;
   readonly keys: Keys;
   readonly #client: GroupClient;
-  readonly #silenceMs: number;
+  readonly #ttlMs: number;
   readonly #lost = new AbortController();
   /** Milliseconds since the last acknowledged heartbeat was sent. */
-  #silentMs = startStopwatch();
+  #sinceHeartbeatMs = startStopwatch();
   #timer: NodeJS.Timeout | null = null;
   #closed: Promise<void> | null = null;
 
   static async open(route: Route, options: GroupSessionOptions = {}): Promise<GroupSession> {
     checkOptions(options, OPTIONS, 'session');
-    const { silenceMs = SILENCE_MS, ttlMs = silenceMs, timeoutMs = TIMEOUT_MS, signal } = options;
-    if (!Number.isInteger(ttlMs) || ttlMs < SILENCE_MS_MIN || ttlMs > TIMEOUT_MS_MAX) {
-      const allowed = `an integer from ${SILENCE_MS_MIN} to ${TIMEOUT_MS_MAX} milliseconds`;
+    const { silenceMs = TTL_MS, ttlMs = silenceMs, timeoutMs = TIMEOUT_MS, signal } = options;
+    if (!Number.isInteger(ttlMs) || ttlMs < TTL_MS_MIN || ttlMs > TIMEOUT_MS_MAX) {
+      const allowed = `an integer from ${TTL_MS_MIN} to ${TIMEOUT_MS_MAX} milliseconds`;
       throw new BaristaError('ERR_OPTION', `ttlMs must be ${allowed}, not ${ttlMs}`);
     }
     const session = new LiveSession(route, ttlMs);
     const action = { kind: 'open', timeoutMs: ttlMs } as const;
     const deadline = new Deadline(timeoutMs, signal);
-    const { result } = await session.#client.agree('session', action, deadline);
+    const { result } = await session.#client.propose('session', action, deadline);
     if (result.kind === 'fault') {
       const advice = 'Close sessions that are no longer used, and try again.';
       throw new BaristaError('ERR_OVERLOADED', 'the group has too many open sessions', { advice });
     }
     // The group may count from the first attempt. After a slow or retried one, a heartbeat restarts the count.
-    if (session.#silentMs() > ttlMs / SIGNS) {
-      session.#silentMs = startStopwatch();
+    if (session.#sinceHeartbeatMs() > ttlMs / HEARTBEATS_PER_TTL) {
+      session.#sinceHeartbeatMs = startStopwatch();
       await askMembers(route, 'keepSession', { client: session.id }, { what: 'session', deadline });
     }
-    session.#goOn();
+    session.#scheduleHeartbeat();
     return session;
   }
 
   private constructor(route: Route, silenceMs: number) {
-    this.#silenceMs = silenceMs;
+    this.#ttlMs = silenceMs;
     this.#client = new GroupClient(this.id, route, { check: () => this.#check() });
     ({ tree: this.tree, keys: this.keys } = spacesFor(this.#client));
   }
@@ -95,7 +95,7 @@ class LiveSession implements GroupSession {
   }
 
   close(): Promise<void> {
-    this.#closed ??= this.#end();
+    this.#closed ??= this.#closeInGroup();
     return this.#closed;
   }
 
@@ -106,31 +106,31 @@ class LiveSession implements GroupSession {
   #check(): void {
     if (this.#closed !== null) throw new BaristaError('ERR_CLOSED', 'the session was closed');
     // The timer is late if the machine slept, or the program was busy.
-    if (this.#silentMs() >= this.#silenceMs) this.#lose(silent(this.#silenceMs));
+    if (this.#sinceHeartbeatMs() >= this.#ttlMs) this.#lose(expired(this.#ttlMs));
     if (this.signal.aborted) throw this.signal.reason;
   }
 
-  #goOn(pauseMs = this.#silenceMs / SIGNS): void {
+  #scheduleHeartbeat(pauseMs = this.#ttlMs / HEARTBEATS_PER_TTL): void {
     if (this.#closed !== null || this.signal.aborted) return;
-    const delayMs = Math.min(pauseMs, this.#silenceMs - this.#silentMs());
-    this.#timer = setTimeout(() => void this.#sayAlive(), Math.max(delayMs, 1)).unref();
+    const delayMs = Math.min(pauseMs, this.#ttlMs - this.#sinceHeartbeatMs());
+    this.#timer = setTimeout(() => void this.#sendHeartbeat(), Math.max(delayMs, 1)).unref();
   }
 
-  async #sayAlive(): Promise<void> {
+  async #sendHeartbeat(): Promise<void> {
     const sentMs = startStopwatch();
     try {
-      const leftMs = this.#silenceMs - this.#silentMs();
-      if (leftMs <= 0) throw silent(this.#silenceMs);
+      const leftMs = this.#ttlMs - this.#sinceHeartbeatMs();
+      if (leftMs <= 0) throw expired(this.#ttlMs);
       const how = { what: 'session', deadline: new Deadline(leftMs, undefined) };
       await askMembers(this.#client.route, 'keepSession', { client: this.id }, how);
-      this.#silentMs = sentMs;
+      this.#sinceHeartbeatMs = sentMs;
     } catch (thrown) {
       const error = toBaristaError(thrown);
       if (['ERR_SESSION', 'ERR_CLOSED'].includes(error.code)) return this.#lose(error);
-      if (this.#silentMs() >= this.#silenceMs) return this.#lose(silent(this.#silenceMs, error));
-      if (error.code === 'ERR_OVERLOADED') return this.#goOn(RETRY_MS);
+      if (this.#sinceHeartbeatMs() >= this.#ttlMs) return this.#lose(expired(this.#ttlMs, error));
+      if (error.code === 'ERR_OVERLOADED') return this.#scheduleHeartbeat(RETRY_MS);
     }
-    this.#goOn();
+    this.#scheduleHeartbeat();
   }
 
   #lose(cause: BaristaError): void {
@@ -138,14 +138,14 @@ class LiveSession implements GroupSession {
     const { code, message } = cause;
     this.#lost.abort(code === 'ERR_SESSION' ? cause : new BaristaError('ERR_SESSION', message, { cause }));
     // The session may not have expired in the group yet, and other clients are waiting for its nodes.
-    void this.#end();
+    void this.#closeInGroup();
   }
 
-  async #end(): Promise<void> {
+  async #closeInGroup(): Promise<void> {
     if (this.#timer !== null) clearTimeout(this.#timer);
     const action = { kind: 'end' } as const;
     const request = { client: this.id, clientTime: 0, answered: 0, action };
-    const deadline = new Deadline(Math.min(this.#silenceMs, TIMEOUT_MS), undefined);
+    const deadline = new Deadline(Math.min(this.#ttlMs, TIMEOUT_MS), undefined);
     // If this fails, the session still expires after its TTL.
     await retrying(() => askMembers(this.#client.route, 'agree', request, { what: 'close', deadline }), {
       pauseMs: RETRY_MS,
@@ -155,7 +155,7 @@ class LiveSession implements GroupSession {
   }
 }
 
-function silent(silenceMs: number, cause?: BaristaError): BaristaError {
+function expired(silenceMs: number, cause?: BaristaError): BaristaError {
   const message = `the session expired: no heartbeat was acknowledged for ${silenceMs} ms`;
   return new BaristaError('ERR_SESSION', message, { cause });
 }

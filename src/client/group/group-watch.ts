@@ -52,19 +52,19 @@ export function openGroupWatch<V>(watched: WatchedSpace<V>, options: GroupWatchO
 
 class NodeWatch<V> implements GroupWatch<V> {
   readonly #watched: WatchedSpace<V>;
-  readonly #isDeep: boolean;
+  readonly #isRecursive: boolean;
   readonly #timeoutMs: number;
   readonly #signal: AbortSignal;
-  readonly #ending = new AbortController();
-  readonly #beginning: Promise<void>;
-  #place: number | null = null;
+  readonly #closing = new AbortController();
+  readonly #started: Promise<void>;
+  #deliveredIndex: number | null = null;
   /** By path, the index up to which the loop has seen its state. */
   readonly #known = new Map<string, number>();
   /** The nodes delivered to the loop, each with the index of its last change; null unless the watch is from `start`. */
   readonly #present: Map<string, number> | null;
   #isIterated = false;
   /** The position of the next request. It is ahead of the public cursor while the loop has events to consume. */
-  #cursor = { after: 0, skip: 0 };
+  #requestCursor = { after: 0, skip: 0 };
   /**
    * The next events, which are requested in the background. So the cursor follows the log even while the loop is not
    * waiting, and changes of other nodes cannot expire the watch. Null if there is no such request, or it failed.
@@ -82,32 +82,32 @@ class NodeWatch<V> implements GroupWatch<V> {
     signal: AbortSignal | undefined,
   ) {
     this.#watched = watched;
-    this.#isDeep = isDeep;
+    this.#isRecursive = isDeep;
     this.#timeoutMs = timeoutMs;
-    this.#signal = signal === undefined ? this.#ending.signal : AbortSignal.any([signal, this.#ending.signal]);
+    this.#signal = signal === undefined ? this.#closing.signal : AbortSignal.any([signal, this.#closing.signal]);
     // Each concurrent read, and the background request, listens to the signal.
     setMaxListeners(2 * READS_MAX, this.#signal);
     this.#present = from === 'start' ? new Map() : null;
-    this.#beginning = this.#begin(from);
+    this.#started = this.#begin(from);
     // The loop reports this error.
-    this.#beginning.catch(() => undefined);
+    this.#started.catch(() => undefined);
   }
 
   get cursor(): number | null {
-    return this.#place;
+    return this.#deliveredIndex;
   }
 
   get place(): number | null {
-    return this.#place;
+    return this.#deliveredIndex;
   }
 
   begun(): Promise<void> {
-    return this.#beginning;
+    return this.#started;
   }
 
   close(): void {
     clearTimeout(this.#prefetchTimer);
-    this.#ending.abort();
+    this.#closing.abort();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -120,23 +120,23 @@ class NodeWatch<V> implements GroupWatch<V> {
     }
     this.#isIterated = true;
     try {
-      await this.#beginning;
-      if (this.#present !== null) yield* this.#lookAnew();
+      await this.#started;
+      if (this.#present !== null) yield* this.#relist();
       for (;;) {
         clearTimeout(this.#prefetchTimer);
         const events = await (this.#prefetched ?? this.#poll());
         if (events.kind === 'missed') {
           if (this.#present === null) throw missed(this.#watched.path);
-          yield* this.#lookAnew();
+          yield* this.#relist();
           continue;
         }
         this.#isDelivering = true;
         this.#prefetch(events.upTo, events.skip);
-        yield* this.#tell(events.events, events.upTo);
+        yield* this.#deliver(events.events, events.upTo);
         this.#caughtUp();
       }
     } catch (thrown) {
-      if (!this.#ending.signal.aborted) throw thrown;
+      if (!this.#closing.signal.aborted) throw thrown;
     } finally {
       this.close();
     }
@@ -144,12 +144,12 @@ class NodeWatch<V> implements GroupWatch<V> {
   }
 
   async #begin(from: 'now' | 'start' | number): Promise<void> {
-    this.#place = typeof from === 'number' ? from : (await this.#read(this.#watched.path, null)).index;
-    if (from !== 'start') this.#prefetch(this.#place);
+    this.#deliveredIndex = typeof from === 'number' ? from : (await this.#read(this.#watched.path, null)).index;
+    if (from !== 'start') this.#prefetch(this.#deliveredIndex);
   }
 
   #prefetch(after: number, skip = 0): void {
-    this.#cursor = { after, skip };
+    this.#requestCursor = { after, skip };
     this.#prefetched = null;
     if (this.#signal.aborted) return;
     this.#prefetchTimer = setTimeout(() => {
@@ -165,7 +165,7 @@ class NodeWatch<V> implements GroupWatch<V> {
     for (;;) {
       const events = await this.#next();
       if (events.kind === 'missed' || events.events.length > 0) return events;
-      if (events.upTo > this.#cursor.after) this.#cursor = { after: events.upTo, skip: 0 };
+      if (events.upTo > this.#requestCursor.after) this.#requestCursor = { after: events.upTo, skip: 0 };
       if (!this.#isDelivering) this.#caughtUp();
     }
   }
@@ -173,19 +173,19 @@ class NodeWatch<V> implements GroupWatch<V> {
   /** Records that the loop has consumed all events before the cursor. */
   #caughtUp(): void {
     this.#isDelivering = false;
-    this.#place = this.#cursor.after;
-    this.#forget();
+    this.#deliveredIndex = this.#requestCursor.after;
+    this.#evict();
   }
 
   /** Lists the path again and emits the differences from what was delivered. */
-  async *#lookAnew(): AsyncGenerator<GroupEvent<V>> {
+  async *#relist(): AsyncGenerator<GroupEvent<V>> {
     const { path, space } = this.#watched;
     const first = await this.#read(path, null);
     this.#isDelivering = true;
     this.#prefetch(first.index);
-    const there = new Set<string>();
+    const existing = new Set<string>();
     const present = this.#present as Map<string, number>;
-    const hasBelow = (each: string): boolean => this.#isDeep && (space === 'tree' || each === path);
+    const hasBelow = (each: string): boolean => this.#isRecursive && (space === 'tree' || each === path);
     for (let level = [path]; level.length > 0; ) {
       const below: string[] = [];
       for (let at = 0; at < level.length; at += READS_MAX) {
@@ -197,48 +197,48 @@ class NodeWatch<V> implements GroupWatch<V> {
         );
         for (const [i, reply] of replies.entries()) {
           const each = paths[i] as string;
-          if (reply.node !== null) there.add(each);
-          yield* this.#show(each, reply, first.index);
+          if (reply.node !== null) existing.add(each);
+          yield* this.#emit(each, reply, first.index);
           for (const name of reply.children)
             below.push(space === 'keys' ? name : `${each === '/' ? '' : each}/${name}`);
         }
       }
       level = below;
     }
-    for (const gone of [...present.keys()].filter((each) => !there.has(each))) {
-      yield* this.#show(gone, await this.#read(gone, first.index), first.index);
+    for (const gone of [...present.keys()].filter((each) => !existing.has(each))) {
+      yield* this.#emit(gone, await this.#read(gone, first.index), first.index);
     }
     // Later changes arrive as events, even those that the reads already reflected. `#known` filters those out.
     this.#caughtUp();
   }
 
-  async *#tell(events: readonly WatchedEvent[], upTo: number): AsyncGenerator<GroupEvent<V>> {
+  async *#deliver(events: readonly WatchedEvent[], upTo: number): AsyncGenerator<GroupEvent<V>> {
     const latest = new Map(events.map(({ path, index }) => [path, index]));
-    const news = events.filter(({ path, index }) => latest.get(path) === index);
-    for (let at = 0; at < news.length; at += READS_MAX) {
-      const some = news.slice(at, at + READS_MAX);
+    const newest = events.filter(({ path, index }) => latest.get(path) === index);
+    for (let at = 0; at < newest.length; at += READS_MAX) {
+      const some = newest.slice(at, at + READS_MAX);
       const replies = await Promise.all(some.map(({ path, index }) => this.#read(path, index)));
       for (const [i, { path, index }] of some.entries()) {
         // The changes of one batch share an index.
-        this.#place = news[at + i + 1]?.index === index ? index - 1 : Math.min(index, upTo);
-        if (index > (this.#known.get(path) ?? 0)) yield* this.#show(path, replies[i] as NodeReply, index);
+        this.#deliveredIndex = newest[at + i + 1]?.index === index ? index - 1 : Math.min(index, upTo);
+        if (index > (this.#known.get(path) ?? 0)) yield* this.#emit(path, replies[i] as NodeReply, index);
       }
     }
   }
 
   /** Evicts the paths that no future event can duplicate. */
-  #forget(): void {
-    const place = this.#place as number;
+  #evict(): void {
+    const delivered = this.#deliveredIndex as number;
     if (this.#known.size <= 2 * (this.#present?.size ?? 0) + KNOWN_MIN) return;
     for (const [path, upTo] of this.#known) {
-      if (upTo <= place && this.#present?.has(path) !== true) this.#known.delete(path);
+      if (upTo <= delivered && this.#present?.has(path) !== true) this.#known.delete(path);
     }
   }
 
   /** Emits a node's state unless the loop has seen it. `index` is that of the triggering change. */
-  *#show(path: string, { node, index: upTo }: NodeReply, index: number): Generator<GroupEvent<V>> {
+  *#emit(path: string, { node, index: upTo }: NodeReply, index: number): Generator<GroupEvent<V>> {
     const before = this.#known.get(path) ?? 0;
-    const wasThere = this.#present?.has(path) !== false;
+    const existed = this.#present?.has(path) !== false;
     this.#known.set(path, upTo);
     if (node !== null) {
       const { version, changed } = node;
@@ -248,7 +248,7 @@ class NodeWatch<V> implements GroupWatch<V> {
       yield { path, value: this.#valueOf(path, node.value), version, index: changed };
     } else {
       this.#present?.delete(path);
-      if (wasThere && path !== '/') yield { path, value: undefined, version: 0, index };
+      if (existed && path !== '/') yield { path, value: undefined, version: 0, index };
     }
   }
 
@@ -294,7 +294,7 @@ class NodeWatch<V> implements GroupWatch<V> {
 
   async #next(): Promise<Events> {
     const { route, space, path } = this.#watched;
-    const request = { space, path, isDeep: this.#isDeep, ...this.#cursor };
+    const request = { space, path, isDeep: this.#isRecursive, ...this.#requestCursor };
     const isEnough = (events: Events): boolean => events.kind === 'events';
     const how = {
       what: 'watch',

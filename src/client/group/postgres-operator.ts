@@ -85,7 +85,7 @@ export class PostgresOperator {
     return [`the PostgreSQL of replica ${replica} has restarted, and is ${isPrimary ? 'the primary' : 'a standby'}`];
   }
 
-  async adopt(target: PostgresPeer, others: readonly string[], isSure: boolean): Promise<readonly string[]> {
+  async adopt(target: PostgresPeer, others: readonly string[], isConfirmed: boolean): Promise<readonly string[]> {
     const { number: member, replica, part, postgres } = target;
     if (part !== 'voter' || postgres.hasData !== true)
       throw refusal(`replica ${replica} is not a voter with a database`);
@@ -93,7 +93,7 @@ export class PostgresOperator {
       others.length === 0
         ? []
         : [`${others.join(', ')}: set their data aside in DIR/postgres/data-before-TIME, and copy it`];
-    if (!isSure) {
+    if (!isConfirmed) {
       return [
         `${replica}: its data directory becomes the database of the group, without the commits that only others have`,
         ...rest,

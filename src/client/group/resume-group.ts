@@ -14,23 +14,23 @@ const POLL_MS = 50;
 const SKIPPED_MIN = 2 ** 32;
 
 /** A future member of the new group. */
-export interface Founder extends Pick<GroupMember, 'replica' | 'address'> {
+export interface InitialMember extends Pick<GroupMember, 'replica' | 'address'> {
   readonly connection: ReplicaConnection;
   readonly status: GroupStatus;
 }
 
-type Holder = Founder & { readonly dormant: DormantState };
+type Holder = InitialMember & { readonly dormant: DormantState };
 
 /**
  * Initializes a group from the dormant data of some replicas. The most recent log becomes the group's log. Copies with
  * the same configuration keep their logs and databases; all other replicas join as new members.
  */
-export async function resumeGroup(founders: readonly Founder[], deadline: Deadline): Promise<void> {
-  const holders = founders.flatMap((founder): Holder[] =>
-    founder.status.dormant === undefined ? [] : [{ ...founder, dormant: founder.status.dormant }],
+export async function resumeGroup(initialMembers: readonly InitialMember[], deadline: Deadline): Promise<void> {
+  const holders = initialMembers.flatMap((initial): Holder[] =>
+    initial.status.dormant === undefined ? [] : [{ ...initial, dormant: initial.status.dormant }],
   );
   const { best, copies } = planOf(holders);
-  const group = new NewGroup(founders, deadline);
+  const group = new NewGroup(initialMembers, deadline);
   const { id, isBackup, last } = best.dormant;
   const epoch = Math.max(...holders.map(({ dormant }) => dormant.epoch)) + 1;
   // The clock makes the index grow even if the same backup is restored twice.
@@ -47,10 +47,10 @@ export async function resumeGroup(founders: readonly Founder[], deadline: Deadli
   for (const copy of copies.slice(0, needed)) await resume(copy, []);
   await group.until(() => true);
   for (const copy of copies.slice(needed)) await resume(copy, []);
-  for (const founder of founders) {
-    if (members.some(({ replica }) => replica === founder.replica)) continue;
-    const wasWitness = holders.some((holder) => holder.replica === founder.replica && isWitness(holder));
-    await group.add(founder, wasWitness ? 'witness' : 'voter');
+  for (const initial of initialMembers) {
+    if (members.some(({ replica }) => replica === initial.replica)) continue;
+    const wasWitness = holders.some((holder) => holder.replica === initial.replica && isWitness(holder));
+    await group.add(initial, wasWitness ? 'witness' : 'voter');
   }
 }
 
@@ -99,19 +99,19 @@ function refusal(message: string, advice: string): BaristaError {
   return new BaristaError('ERR_GROUP', message, { advice: `Nothing was changed. ${advice}` });
 }
 
-/** The group being initialized. All its members are in `#founders`. */
+/** The group being initialized. All its members are in `#initialMembers`. */
 class NewGroup {
   readonly id: string = randomUUID();
-  readonly #founders: readonly Founder[];
+  readonly #initialMembers: readonly InitialMember[];
   readonly #deadline: Deadline;
 
-  constructor(founders: readonly Founder[], deadline: Deadline) {
-    this.#founders = founders;
+  constructor(initialMembers: readonly InitialMember[], deadline: Deadline) {
+    this.#initialMembers = initialMembers;
     this.#deadline = deadline;
   }
 
   ask<Name extends GroupCallName>(
-    { connection }: Founder,
+    { connection }: InitialMember,
     name: Name,
     request: GroupCalls[Name][0],
   ): Promise<GroupCalls[Name][1]> {
@@ -121,26 +121,26 @@ class NewGroup {
   }
 
   /** Waits for a leader that a quorum confirms and whose status satisfies `isReady`. Returns it with that status. */
-  async until(isReady: (status: GroupStatus) => boolean): Promise<Founder> {
+  async until(isReady: (status: GroupStatus) => boolean): Promise<InitialMember> {
     for (; ; await this.#pause()) {
-      for (const founder of this.#founders) {
-        const status = await this.ask(founder, 'groupState', undefined);
+      for (const initial of this.#initialMembers) {
+        const status = await this.ask(initial, 'groupState', undefined);
         if (status.id !== this.id || status.leader !== status.number || !isReady(status)) continue;
-        if (await succeeds(this.ask(founder, 'confirm', undefined))) return { ...founder, status };
+        if (await succeeds(this.ask(initial, 'confirm', undefined))) return { ...initial, status };
       }
     }
   }
 
   /** Adds a replica. A voter joins as a learner, and is promoted when it has caught up. */
-  async add(founder: Founder, part: 'voter' | 'witness'): Promise<void> {
+  async add(initial: InitialMember, part: 'voter' | 'witness'): Promise<void> {
     const { status } = await this.until(() => true);
     const { group, members, order = 'raft' } = status;
-    const { replica, address } = founder;
-    const error = joinError(status, founder.status, `replica ${replica}`);
+    const { replica, address } = initial;
+    const error = joinError(status, initial.status, `replica ${replica}`);
     if (error !== null) throw error;
     // As with `barista group add`, a number from the clock was never used before.
     const number = Math.max(Date.now(), ...members.map((member) => member.number + 1));
-    await this.ask(founder, 'found', { group, id: this.id, number, members, order });
+    await this.ask(initial, 'found', { group, id: this.id, number, members, order });
     if (part === 'voter') {
       await this.#set({ number, part: 'learner', replica, address });
       await this.until(({ progress, applied }) =>

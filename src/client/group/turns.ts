@@ -2,16 +2,16 @@ import { succeed } from '../../base/outcome.js';
 import type { Deadline } from '../session/arguments.js';
 
 /** Limits the number of concurrent calls. Further calls wait in FIFO order. */
-export class Turns {
+export class Semaphore {
   #free: number;
   readonly #waiting = new Set<() => void>();
 
-  constructor(most: number) {
-    this.#free = most;
+  constructor(slots: number) {
+    this.#free = slots;
   }
 
   /** Takes a slot if one is free. Returns false if the call must wait. */
-  begin(): boolean {
+  tryAcquire(): boolean {
     if (this.#free === 0) return false;
     this.#free -= 1;
     return true;
@@ -19,11 +19,11 @@ export class Turns {
 
   /** Resolves when the call has a slot. Rejects at the deadline, without holding one. */
   async wait(what: string, deadline: Deadline): Promise<void> {
-    let hasBegun = false;
+    let isGranted = false;
     let next = (): void => undefined;
     const turn = deadline.run<void>(what, (done) => {
       next = () => {
-        hasBegun = true;
+        isGranted = true;
         done(succeed(undefined));
       };
       this.#waiting.add(next);
@@ -33,12 +33,12 @@ export class Turns {
     } catch (thrown) {
       this.#waiting.delete(next);
       // The slot was granted just after the deadline.
-      if (hasBegun) this.end();
+      if (isGranted) this.release();
       throw thrown;
     }
   }
 
-  end(): void {
+  release(): void {
     const [next] = this.#waiting;
     if (next === undefined) {
       this.#free += 1;

@@ -59,24 +59,25 @@ export type OptionNames<Options> = Readonly<Record<keyof Options, true | 'deprec
  * misspelled option would silently do nothing. This runs in every call, so it allocates nothing unless it throws.
  */
 export function checkOptions<Options>(options: Options, known: OptionNames<Options>, call: string): void {
-  if (typeof options !== 'object' || options === null || Array.isArray(options)) throw noOptions(call, options, known);
-  for (const name in options) if (known[name] !== true) checkStrange(call, options, name, known);
+  if (typeof options !== 'object' || options === null || Array.isArray(options))
+    throw notAnOptionsObject(call, options, known);
+  for (const name in options) if (known[name] !== true) checkUnknownOption(call, options, name, known);
 }
 
-function checkStrange<Options>(call: string, options: object, name: string, known: OptionNames<Options>): void {
+function checkUnknownOption<Options>(call: string, options: object, name: string, known: OptionNames<Options>): void {
   if (known[name as keyof Options] === 'deprecated') return;
   // Another library may have added the property to every object.
   if (!Object.hasOwn(options, name) && name in Object.prototype) return;
   if (options instanceof AbortSignal) throw wrong(`${call} takes a signal as an option: { signal }`);
   const names = currentNames(known);
-  throw wrong(`${call} has no option ${JSON.stringify(name)} (it has ${names.join(', ')})${meant(name, names)}`);
+  throw wrong(`${call} has no option ${JSON.stringify(name)} (it has ${names.join(', ')})${suggestion(name, names)}`);
 }
 
 /**
  * Returns `; did you mean "x"?` for a similar option, or an empty string. Two names are similar if one contains the
  * letters of the other in order, or if both have the same letters.
  */
-function meant(word: string, names: readonly string[]): string {
+function suggestion(word: string, names: readonly string[]): string {
   const typed = word.slice(0, WORD_LENGTH_MAX).toLowerCase();
   const near = names.filter((name) => {
     const letters = name.toLowerCase();
@@ -110,11 +111,11 @@ const EXAMPLES: readonly (readonly [name: string, value: (text: string | null) =
   ['prefix', (text) => text ?? '"order/"'],
 ];
 
-function noOptions<Options>(call: string, given: unknown, known: OptionNames<Options>): BaristaError {
+function notAnOptionsObject<Options>(call: string, given: unknown, known: OptionNames<Options>): BaristaError {
   const text = typeof given === 'string' ? JSON.stringify(given.slice(0, 64)) : null;
   const example = EXAMPLES.find(([name]) => name in known);
-  const meant = example === undefined ? '' : `: { ${example[0]}: ${example[1](text)} }`;
-  return wrong(`${call} takes its options as an object${meant}, not ${text ?? kindName(given)}`);
+  const suggestion = example === undefined ? '' : `: { ${example[0]}: ${example[1](text)} }`;
+  return wrong(`${call} takes its options as an object${suggestion}, not ${text ?? kindName(given)}`);
 }
 
 function wrong(message: string): BaristaError {
@@ -158,11 +159,11 @@ export const CONFLICTS_OPTIONS: OptionNames<ConflictsOptions> = { since: true, p
 
 /** Throws ERR_INVALID_KEY if `text` is not a valid key. `what` names it in the message. */
 export function checkText(text: unknown, what = 'the key'): void {
-  const wrong = typeof text === 'string' ? checkKey(text) : noText(text, what);
+  const wrong = typeof text === 'string' ? checkKey(text) : notAString(text, what);
   if (wrong !== null) throw wrong;
 }
 
-function noText(given: unknown, what: string): BaristaError {
+function notAString(given: unknown, what: string): BaristaError {
   const isNumber = typeof given === 'number' || typeof given === 'bigint';
   const name = isNumber ? `the number ${given}` : kindName(given);
   const advice = isNumber ? { advice: `Pass it as a string: ${JSON.stringify(`${given}`)}.` } : {};
@@ -181,8 +182,8 @@ export function checkPrefix(prefix: unknown): void {
 export function checkCollectionPrefix(prefix: unknown): void {
   checkPrefix(prefix);
   if (!/[\p{L}\p{N}]$/u.test(prefix as string)) return;
-  const [given, meant] = [prefix, `${prefix}/`].map((text) => JSON.stringify(text));
-  const message = `the collection prefix ${given} does not end with a separator: use ${meant}`;
+  const [given, suggestion] = [prefix, `${prefix}/`].map((text) => JSON.stringify(text));
+  const message = `the collection prefix ${given} does not end with a separator: use ${suggestion}`;
   const advice = `Otherwise the collection would also contain keys such as ${JSON.stringify(`${prefix}s/1`)}.`;
   throw new BaristaError('ERR_INVALID_KEY', message, { advice });
 }
@@ -191,11 +192,11 @@ export function checkCollectionPrefix(prefix: unknown): void {
  * Returns the full key for a key of a collection. Throws ERR_INVALID_KEY for an invalid key, even if the prefix would
  * make it valid.
  */
-export function keyBehind(prefix: string, key: string): string {
+export function fullKey(prefix: string, key: string): string {
   checkText(key);
-  const whole = prefix + key;
-  const wrong = checkKey(whole);
-  if (wrong === null) return whole;
+  const full = prefix + key;
+  const wrong = checkKey(full);
+  if (wrong === null) return full;
   throw wrong.told(`with the prefix ${JSON.stringify(prefix)}, ${wrong.message}`);
 }
 
@@ -291,8 +292,8 @@ export function checkedMs(name: string, ms: number): number {
  * the monotonic clock stops while the machine sleeps and the wall clock may be set back. So it never underestimates.
  */
 export function startStopwatch(): () => number {
-  const [begun, wall] = [performance.now(), Date.now()];
-  return () => Math.max(performance.now() - begun, Date.now() - wall);
+  const [startedAt, wall] = [performance.now(), Date.now()];
+  return () => Math.max(performance.now() - startedAt, Date.now() - wall);
 }
 
 /** Names the kind of a value for a message: `an array`, `a Promise`, `null`. */
@@ -344,8 +345,8 @@ export function encodeOperation<V>(codec: ValueCodec<V>, operation: Operation<V>
   return encoded;
 }
 
-const WRITTEN = 'a part of the batch is a write that has already started';
-const PARTS =
+const ALREADY_STARTED = 'a part of the batch is a write that has already started';
+const USE_PARTS =
   "Build parts with the collection's `part`: batch([orders.part.put('7', order), stock.part.increment('tea', -1)]).";
 
 /** Encodes a program's batch for replicas. Throws ERR_BATCH if it is invalid. */
@@ -356,7 +357,7 @@ export function encodeParts<V>(codec: ValueCodec<V>, parts: readonly BatchPart<V
   }
   // One extra part is enough for `checkParts` to reject the batch.
   const encoded = parts.slice(0, BATCH_PARTS_MAX + 1).map((part: BatchPart<V>) => {
-    if (part instanceof Promise) throw new BaristaError('ERR_BATCH', WRITTEN, { advice: PARTS });
+    if (part instanceof Promise) throw new BaristaError('ERR_BATCH', ALREADY_STARTED, { advice: USE_PARTS });
     checkText(part?.key);
     const operation = operationOf(part);
     checkFields(operation);
@@ -371,11 +372,11 @@ function encode<V>(codec: ValueCodec<V>, operation: Operation<V>): KvOperation {
   switch (operation?.kind) {
     case 'put':
     case 'putIfAbsent':
-      return { kind: operation.kind, value: encodeValue(codec, operation.value), ...lasting(operation.ttlMs) };
+      return { kind: operation.kind, value: encodeValue(codec, operation.value), ...ttlOption(operation.ttlMs) };
     case 'delete':
       return { kind: 'delete' };
     case 'increment':
-      if (typeof operation.by !== 'number') throw notCounted(operation.by);
+      if (typeof operation.by !== 'number') throw notANumber(operation.by);
       return { kind: 'increment', by: operation.by };
     case 'append':
       if (codec.concatenates !== true) {
@@ -427,7 +428,7 @@ function isPatchProcedure(procedure: string): boolean {
 }
 
 /** Returns the procedure that replicas run for a merge. Throws ERR_OPTION if `create` contradicts the other options. */
-function procedureOf({ procedure, create, expectsAbsent }: MergeTerms): string {
+function procedureOf({ procedure, create, expectsAbsent }: MergeSpec): string {
   if (create !== undefined && typeof create !== 'boolean')
     throw wrong(`create must be a boolean, not ${kindName(create)}`);
   if (create !== false) return String(procedure);
@@ -440,19 +441,19 @@ function procedureOf({ procedure, create, expectsAbsent }: MergeTerms): string {
  * Returns the codec for the value of a merge. A merge patch is a partial value, but a patch with an expectation may
  * become the whole value.
  */
-function codecOfMerge<V>(codec: ValueCodec<V>, merge: MergeTerms): ValueCodec<V> {
+function codecOfMerge<V>(codec: ValueCodec<V>, merge: MergeSpec): ValueCodec<V> {
   const isPatch = isPatchProcedure(merge.procedure) && merge.expects === undefined && merge.expectsAbsent !== true;
   return isPatch ? codecOfFields(codec) : codec;
 }
 
-interface MergeTerms {
+interface MergeSpec {
   readonly procedure: string;
   readonly create?: boolean;
   readonly expects?: unknown;
   readonly expectsAbsent?: boolean;
 }
 
-function notCounted(by: unknown): BaristaError {
+function notANumber(by: unknown): BaristaError {
   const advice = 'The arguments are the key, the number and the options, in that order.';
   return new BaristaError('ERR_INVALID_VALUE', `increment takes an integer, not ${kindName(by)}`, { advice });
 }
@@ -462,7 +463,7 @@ function readsOf(reads: unknown): readonly string[] {
   throw new BaristaError('ERR_OPTION', 'reads must be an array of strings');
 }
 
-export function lasting(ttlMs: number | undefined): { readonly ttlMs?: number } {
+export function ttlOption(ttlMs: number | undefined): { readonly ttlMs?: number } {
   return ttlMs === undefined ? {} : { ttlMs };
 }
 
@@ -523,7 +524,7 @@ export const utf8: ValueCodec<string> = {
 const slab = new Slab(markAsUntransferable);
 
 /** Hints for converting other types to bytes. */
-const BYTES_OF: Readonly<Record<string, string>> = {
+const BYTES_HINTS: Readonly<Record<string, string>> = {
   'an ArrayBuffer': ': pass new Uint8Array(value)',
   'a Blob': ': pass new Uint8Array(await value.arrayBuffer())',
   'a File': ': pass new Uint8Array(await value.arrayBuffer())',
@@ -540,15 +541,16 @@ export const binary: ValueCodec<Uint8Array> = {
   encode: (value) => {
     if (!types.isUint8Array(value)) {
       const given = kindName(value);
-      throw new TypeError(`expected a Uint8Array, not ${given}${BYTES_OF[given] ?? ''}`);
+      throw new TypeError(`expected a Uint8Array, not ${given}${BYTES_HINTS[given] ?? ''}`);
     }
     return new Uint8Array(value);
   },
   decode: (bytes) => slab.copyOf(bytes),
 };
 
-const NO_VALUE = 'Pass a value that the codec accepts, or delete the key.';
-const TAKES = 'Pass a value that the codec accepts, or use another codec: json() for JSON values, binary for bytes.';
+const UNDEFINED_ADVICE = 'Pass a value that the codec accepts, or delete the key.';
+const ENCODE_ADVICE =
+  'Pass a value that the codec accepts, or use another codec: json() for JSON values, binary for bytes.';
 
 /** Returns the codec. Throws ERR_OPTION if it is not one. */
 export function checkedCodec<V>(codec: ValueCodec<V>): ValueCodec<V> {
@@ -559,13 +561,13 @@ export function checkedCodec<V>(codec: ValueCodec<V>): ValueCodec<V> {
   throw new BaristaError('ERR_OPTION', message, { advice: 'Pass json(), utf8, binary or your own codec.' });
 }
 
-const WRITTEN_OTHERWISE =
+const DECODE_ADVICE =
   'Another codec wrote it, or a merge left it incomplete. Read it through its own collection or with binary; to repair it, put a valid value.';
 
 const CODEC = Symbol('codec');
 
 /** Marks a part of a batch to be encoded by this codec instead of the session's. */
-export function ofCodec<V, T extends object>(codec: ValueCodec<V>, part: T): T {
+export function withPartCodec<V, T extends object>(codec: ValueCodec<V>, part: T): T {
   return { ...part, [CODEC]: codec };
 }
 
@@ -583,7 +585,7 @@ function codecOf<V>(part: object, other: ValueCodec<V>): ValueCodec<V> {
  * Encodes `value`. Throws what the codec throws, or ERR_INVALID_VALUE if it returns anything but bytes: a string from
  * JSON.stringify, for example, would be stored as zeros.
  */
-export function bytesBy<V>(codec: ValueCodec<V>, value: V): Uint8Array {
+export function encodeToBytes<V>(codec: ValueCodec<V>, value: V): Uint8Array {
   const bytes: unknown = codec.encode(value);
   if (types.isUint8Array(bytes)) return bytes;
   const advice = 'Its encode() must return a Uint8Array, such as new TextEncoder().encode(text).';
@@ -594,10 +596,10 @@ export function bytesBy<V>(codec: ValueCodec<V>, value: V): Uint8Array {
 /** Encodes `value`. Throws ERR_INVALID_VALUE if the codec rejects it, with the codec's error as the cause. */
 export function encodeValue<V>(codec: ValueCodec<V>, value: V): Uint8Array {
   try {
-    return bytesBy(codec, value);
+    return encodeToBytes(codec, value);
   } catch (thrown) {
-    if (value === undefined) throw wrongValue('the value is undefined', thrown, NO_VALUE);
-    throw wrongValue(`the codec ${codec.name} cannot encode the value: ${messageOf(thrown)}`, thrown, TAKES);
+    if (value === undefined) throw invalidValue('the value is undefined', thrown, UNDEFINED_ADVICE);
+    throw invalidValue(`the codec ${codec.name} cannot encode the value: ${messageOf(thrown)}`, thrown, ENCODE_ADVICE);
   }
 }
 
@@ -607,11 +609,11 @@ export function decodeValue<V>(codec: ValueCodec<V>, key: string, bytes: Uint8Ar
     return codec.decode(bytes);
   } catch (thrown) {
     const what = `the codec ${codec.name} cannot read the value of ${JSON.stringify(key)}: ${messageOf(thrown)}`;
-    throw wrongValue(what, thrown, WRITTEN_OTHERWISE);
+    throw invalidValue(what, thrown, DECODE_ADVICE);
   }
 }
 
-function wrongValue(message: string, thrown: unknown, advice: string): BaristaError {
+function invalidValue(message: string, thrown: unknown, advice: string): BaristaError {
   if (thrown instanceof BaristaError) return thrown;
   return new BaristaError('ERR_INVALID_VALUE', message, { cause: thrown, advice });
 }

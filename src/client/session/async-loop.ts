@@ -22,25 +22,25 @@ export class AsyncLoop<T> implements AsyncIterator<T, undefined> {
   }
 
   next(): Promise<Result<T>> {
-    if (this.#awaited !== null) return this.#inTurn(this.#awaited.then(() => this.#next()));
+    if (this.#awaited !== null) return this.#enqueue(this.#awaited.then(() => this.#next()));
     try {
       const next = this.#next();
-      return next instanceof Promise ? this.#inTurn(next) : Promise.resolve(next);
+      return next instanceof Promise ? this.#enqueue(next) : Promise.resolve(next);
     } catch (thrown) {
       return Promise.reject(thrown);
     }
   }
 
   return(): Promise<Result<T>> {
-    if (this.#awaited !== null) return this.#inTurn(this.#awaited.then(() => this.#end()));
+    if (this.#awaited !== null) return this.#enqueue(this.#awaited.then(() => this.#end()));
     return Promise.resolve(this.#end());
   }
 
-  #inTurn(result: Promise<Result<T>>): Promise<Result<T>> {
-    const passed = (): void => {
+  #enqueue(result: Promise<Result<T>>): Promise<Result<T>> {
+    const settled = (): void => {
       if (this.#awaited === awaited) this.#awaited = null;
     };
-    const awaited = result.then(passed, passed);
+    const awaited = result.then(settled, settled);
     this.#awaited = awaited;
     return result;
   }
@@ -49,23 +49,23 @@ export class AsyncLoop<T> implements AsyncIterator<T, undefined> {
     if (this.#isOver) return this.#end();
     try {
       const item = this.#source.next();
-      return item instanceof Promise ? this.#whenThere(item) : this.#given(item);
+      return item instanceof Promise ? this.#awaitItem(item) : this.#resultOf(item);
     } catch (thrown) {
       this.#end();
       throw thrown;
     }
   }
 
-  async #whenThere(item: Promise<T | null>): Promise<Result<T>> {
+  async #awaitItem(item: Promise<T | null>): Promise<Result<T>> {
     try {
-      return this.#given(await item);
+      return this.#resultOf(await item);
     } catch (thrown) {
       this.#end();
       throw thrown;
     }
   }
 
-  #given(item: T | null): Result<T> {
+  #resultOf(item: T | null): Result<T> {
     return item === null ? this.#end() : { done: false, value: item };
   }
 

@@ -28,16 +28,16 @@ import { decodeWatchCursor } from './watch-cursor.js';
  */
 
 const VERSION = 1;
-const IS_TOLD = 1;
+const IS_DELIVERED = 1;
 const HAS_AFTER = 2;
-const PLACES = "since must be 'start', 'now', a stamp or a cursor";
+const VALID_SINCE = "since must be 'start', 'now', a stamp or a cursor";
 
 export function encodeConflictCursor({ told, target, after }: ConflictCursor, scope: CursorScope): string {
-  const isTold = told.equals(target);
+  const isDelivered = told.equals(target);
   const bytes = new ByteWriter();
   writeScope(bytes, VERSION, scope);
-  bytes.number((isTold ? IS_TOLD : 0) + (after === null ? 0 : HAS_AFTER));
-  writePosition(bytes, { told, target }, isTold);
+  bytes.number((isDelivered ? IS_DELIVERED : 0) + (after === null ? 0 : HAS_AFTER));
+  writePosition(bytes, { told, target }, isDelivered);
   if (after !== null) {
     writeOrigin(bytes, after.origin);
     bytes.number(after.acceptTime);
@@ -50,7 +50,7 @@ function decodeConflictCursor(cursor: string, scope: CursorScope): ConflictCurso
     readScope(bytes, 'conflict cursor', VERSION, scope);
     const flags = bytes.number();
     if (flags > 3) throw new RangeError('unknown flags');
-    const position = readPosition(bytes, (flags & IS_TOLD) !== 0);
+    const position = readPosition(bytes, (flags & IS_DELIVERED) !== 0);
     if ((flags & HAS_AFTER) === 0) return { ...position, after: null };
     const origin = readOrigin(bytes);
     return { ...position, after: { origin, acceptTime: bytes.number() } };
@@ -65,7 +65,7 @@ export function conflictsFrom(since: ConflictsOptions['since'], scope: CursorSco
   checkPrefix(scope.prefix);
   if (since === undefined || since === 'start') return { kind: 'start' };
   if (since === 'now') return { kind: 'now' };
-  if (typeof since !== 'string') return { kind: 'stamp', stamp: checkedStamp(since, PLACES) };
+  if (typeof since !== 'string') return { kind: 'stamp', stamp: checkedStamp(since, VALID_SINCE) };
   if (kindOf(since) !== 'watch cursor') return { kind: 'cursor', cursor: decodeConflictCursor(since, scope) };
   const { told, target } = decodeWatchCursor(since, scope);
   return { kind: 'cursor', cursor: { told, target, after: null } };

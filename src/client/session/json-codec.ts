@@ -55,7 +55,7 @@ export function json<V = JsonValue>(
 }
 
 /** Reports a value that JSON would lose, and the object or array that contains it. */
-class Loss extends TypeError {
+class LossyValueError extends TypeError {
   readonly holder: unknown;
   readonly key: string;
 
@@ -71,7 +71,7 @@ function textOf(value: unknown, bigints: boolean): string {
     const text = JSON.stringify(value, bigints ? markBigints : refuseLossy);
     return bigints ? text.replaceAll(MARKED, '$1') : text;
   } catch (thrown) {
-    if (thrown instanceof Loss) throw new TypeError(`${thrown.message}${placeOf(value, thrown)}`);
+    if (thrown instanceof LossyValueError) throw new TypeError(`${thrown.message}${pathOf(value, thrown)}`);
     if (thrown instanceof RangeError) throw new TypeError('it is nested too deeply', { cause: thrown });
     if (!(thrown instanceof TypeError && thrown.message.includes('circular'))) throw thrown;
     throw new TypeError('it contains a circular reference', { cause: thrown });
@@ -80,7 +80,7 @@ function textOf(value: unknown, bigints: boolean): string {
 
 function refuseLossy(this: unknown, key: string, value: unknown): unknown {
   const loss = lossOf(value) ?? lossIn(this, key, value);
-  if (loss !== null) throw new Loss(loss, this, key);
+  if (loss !== null) throw new LossyValueError(loss, this, key);
   return value;
 }
 
@@ -127,7 +127,7 @@ function lossOfInstance(value: object): string | null {
 }
 
 /** Formats the path of the lossy value within `root`. Returns an empty string for the root itself. */
-function placeOf(root: unknown, { holder, key }: Loss): string {
+function pathOf(root: unknown, { holder, key }: LossyValueError): string {
   const seen = new Set<unknown>();
   const left: (readonly [value: unknown, path: string])[] = [[root, '']];
   for (let next = left.pop(); next !== undefined; next = left.pop()) {

@@ -32,8 +32,8 @@ export function writeScope(bytes: ByteWriter, version: number, { cluster, prefix
 /** Checks what `writeScope` wrote. Throws ERR_TOKEN for another version, cluster or prefix. */
 export function readScope(bytes: ByteReader, kind: Kind, version: number, { cluster, prefix }: CursorScope): void {
   const wrong = (what: string): BaristaError => new BaristaError('ERR_TOKEN', `the ${kind} is for ${what}`);
-  const its = bytes.number();
-  if (its !== version) throw wrong(`version ${its}, not ${version}`);
+  const actual = bytes.number();
+  if (actual !== version) throw wrong(`version ${actual}, not ${version}`);
   if (bytes.number() !== hashText(cluster)) throw wrong(`a cluster other than ${JSON.stringify(cluster)}`);
   if (bytes.number() !== hashText(prefix)) throw wrong(`a prefix other than ${JSON.stringify(prefix)}`);
 }
@@ -42,29 +42,29 @@ export function readScope(bytes: ByteReader, kind: Kind, version: number, { clus
  * Writes the target's highest accept time. Then, for each origin, it writes the distance of the origin's time below
  * that and, unless everything was delivered, the distance of `told` below the origin's time.
  */
-export function writePosition(bytes: ByteWriter, { told, target }: Position, isTold: boolean): void {
+export function writePosition(bytes: ByteWriter, { told, target }: Position, isDelivered: boolean): void {
   const highest = target.highestTime();
   bytes.number(highest);
   bytes.number(target.size);
   for (const [origin, time] of target.sorted()) {
     writeOrigin(bytes, origin);
     bytes.number(highest - time);
-    if (!isTold) bytes.number(time - told.get(origin));
+    if (!isDelivered) bytes.number(time - told.get(origin));
   }
 }
 
 /** Reads the output of `writePosition`. Throws a RangeError for an invalid time. */
-export function readPosition(bytes: ByteReader, isTold: boolean): Position {
+export function readPosition(bytes: ByteReader, isDelivered: boolean): Position {
   const highest = bytes.number();
   const target = new VersionVector();
   const told = new VersionVector();
   readList(bytes, ORIGINS_MAX, () => {
     const origin = readOrigin(bytes);
     const time = highest - bytes.number();
-    const toldTime = isTold ? time : time - bytes.number();
-    if (toldTime < 0 || target.has(origin)) throw new RangeError('invalid time');
+    const deliveredTime = isDelivered ? time : time - bytes.number();
+    if (deliveredTime < 0 || target.has(origin)) throw new RangeError('invalid time');
     target.raise(origin, time);
-    told.raise(origin, toldTime);
+    told.raise(origin, deliveredTime);
   });
   return { told, target };
 }

@@ -7,7 +7,8 @@ import { type AnyProcedure, nameOfProcedure } from './procedures.js';
 
 const MODULE_BYTES_MAX = 16 * 1024 * 1024;
 
-const WANTED = 'Specify a UTF-8 JavaScript module whose default export is a merge procedure or an array of them.';
+const MODULE_ADVICE =
+  'Specify a UTF-8 JavaScript module whose default export is a merge procedure or an array of them.';
 
 /**
  * Loads merge procedures from the default exports of modules: one procedure, or an array. Rejects with ERR_OPTION if a
@@ -36,7 +37,7 @@ async function load(path: string, copy: number): Promise<readonly AnyProcedure[]
         ? `; Node.js ${process.version} cannot load TypeScript: specify the compiled file, or use 22.18 or later`
         : '';
     const message = `cannot load the merge procedures of ${path}: ${code === 'ENOENT' ? 'the file does not exist' : messageOf(thrown)}${hint}`;
-    throw new BaristaError('ERR_OPTION', message, { cause: thrown, advice: WANTED });
+    throw new BaristaError('ERR_OPTION', message, { cause: thrown, advice: MODULE_ADVICE });
   }
   const exported = Array.isArray(module.default) ? module.default : [module.default];
   for (const procedure of exported) {
@@ -44,7 +45,7 @@ async function load(path: string, copy: number): Promise<readonly AnyProcedure[]
       nameOfProcedure(procedure);
     } catch (thrown) {
       const message = `the default export of ${path}: ${messageOf(thrown)}`;
-      throw new BaristaError('ERR_OPTION', message, { cause: thrown, advice: WANTED });
+      throw new BaristaError('ERR_OPTION', message, { cause: thrown, advice: MODULE_ADVICE });
     }
   }
   return exported;

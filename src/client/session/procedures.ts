@@ -3,7 +3,7 @@ import { BaristaError } from '../../base/errors.js';
 import type { Log } from '../../base/log.js';
 import type { Merge } from '../../kv/machine/merge.js';
 import { isProcedureName, type Procedures } from '../../kv/machine/procedures.js';
-import { bytesBy, utf8 } from './arguments.js';
+import { encodeToBytes, utf8 } from './arguments.js';
 import type { ValueCodec } from './value-codec.js';
 
 /** The maximum number of steps that one run of a procedure may spend. */
@@ -80,7 +80,7 @@ export class ProgramProcedures implements ProcedureRegistry {
     const name = nameOfProcedure(procedure);
     let hasThrown = false;
     const onThrow = (thrown: unknown): void => {
-      const error = placeOf(thrown);
+      const error = describeThrown(thrown);
       if (!hasThrown) this.#log.warn({ procedure: name, error }, `merge procedure ${name} threw: ${error}`);
       hasThrown = true;
     };
@@ -130,7 +130,7 @@ export function mergeOf<V>(procedure: MergeProcedure<V>, onThrow: (thrown: unkno
         reads: reads.map(decoded),
         spend,
       });
-      return merged === undefined ? undefined : bytesBy(codec, merged);
+      return merged === undefined ? undefined : encodeToBytes(codec, merged);
     } catch (thrown) {
       onThrow(thrown);
       return undefined;
@@ -142,11 +142,11 @@ export function mergeOf<V>(procedure: MergeProcedure<V>, onThrow: (thrown: unkno
  * Describes the type and source location of a thrown error. Its message is kept out of the log because it may quote a
  * value, as those of `JSON.parse` do.
  */
-function placeOf(thrown: unknown): string {
+function describeThrown(thrown: unknown): string {
   if (!(thrown instanceof Error)) return 'a value that is not an Error';
   const { name, stack = '' } = thrown;
   const head = `${thrown}`;
-  const [, place = 'an unknown location'] =
+  const [, location = 'an unknown location'] =
     (stack.startsWith(head) && /^\s+at (.+)/.exec(stack.slice(head.length))) || [];
-  return `${name} at ${place}`;
+  return `${name} at ${location}`;
 }

@@ -37,7 +37,6 @@ import {
   HISTORY_OPTIONS,
   isJson,
   isOfCollection,
-  lasting,
   MERGE_OPTIONS,
   MERGE_PATCH,
   type OptionNames,
@@ -47,6 +46,7 @@ import {
   SCAN_OPTIONS,
   SESSION_OPTIONS,
   set,
+  ttlOption,
   utf8,
   WATCH_OPTIONS,
 } from './arguments.js';
@@ -109,20 +109,20 @@ import {
   served,
 } from './session-collection.js';
 import { SessionConflicts } from './session-conflicts.js';
-import { dismissing, historyOf, historyRequestOf, restoring, shownBy } from './session-history.js';
+import { dismissing, historyOf, historyRequestOf, restoring, writesReadIn } from './session-history.js';
 import { SessionScan } from './session-scan.js';
 import { SessionWatch } from './session-watch.js';
 import { checkedStamp } from './stamp.js';
 import { decodeToken, encodeToken } from './token.js';
 import type { ValueCodec } from './value-codec.js';
-import { watchBeginning } from './watch-cursor.js';
+import { watchStartOf } from './watch-cursor.js';
 
 const ON_MISSING: readonly OnMissing[] = ['wait', 'try-another', 'report'];
 
 /**
  * Passed as a key's previous needs, so that the write that was read is added to its needs instead of replacing them.
  */
-const ANOTHER = new VersionVector();
+const ADD_TO_NEEDS = new VersionVector();
 
 const NOTHING = new VersionVector();
 
@@ -239,7 +239,7 @@ class ReplicaSession<V> implements Session<V> {
     const value = decodeValue(this.#codec, key, reply.value);
     this.#route.hear(reply.stamp.acceptTime);
     this.#needs.found(key, reply.stamp, before, reply.basis);
-    return { kind: 'found', value, ...markOf(reply) };
+    return { kind: 'found', value, ...stampAndExpiry(reply) };
   }
 
   async getMany(keys: readonly string[], options: ReadManyOptions = {}): Promise<ReadMany<V>> {
@@ -263,7 +263,7 @@ class ReplicaSession<V> implements Session<V> {
       if (found === null) continue;
       const read = tolerate(key, found.stamp, () => ({
         value: decodeValue(this.#codec, key, found.value),
-        ...markOf(found),
+        ...stampAndExpiry(found),
       }));
       if (read !== null) values.set(key, read);
       this.#needs.found(key, found.stamp, before[i] ?? null, found.basis);
@@ -298,12 +298,12 @@ class ReplicaSession<V> implements Session<V> {
       read: ({ key, value, basis, ...found }: ScanEntry<Uint8Array>) => {
         const { stamp } = found;
         const entry = tolerate(key, stamp, () => ({
-          key: this.#told(key),
+          key: this.#visibleKey(key),
           value: decodeValue(this.#codec, key, value),
-          ...markOf(found),
+          ...stampAndExpiry(found),
         }));
         // The snapshot may be older than later reads, so this read adds to the key's needs instead of replacing them.
-        this.#needs.found(key, stamp, ANOTHER, basis);
+        this.#needs.found(key, stamp, ADD_TO_NEEDS, basis);
         return entry;
       },
       skips: ({ value }: ScanEntry<Uint8Array>) =>
@@ -313,7 +313,7 @@ class ReplicaSession<V> implements Session<V> {
   }
 
   put(key: string, value: V, options: PutOptions = {}): Promise<Write> {
-    return this.#change('put', key, { kind: 'put', value, ...lasting(options?.ttlMs) }, options, PUT_OPTIONS);
+    return this.#change('put', key, { kind: 'put', value, ...ttlOption(options?.ttlMs) }, options, PUT_OPTIONS);
   }
 
   delete(key: string, options?: CallOptions): Promise<Write> {
@@ -337,7 +337,7 @@ class ReplicaSession<V> implements Session<V> {
   }
 
   putIfAbsent(key: string, value: V, options: PutOptions = {}): Promise<Write> {
-    const operation = { kind: 'putIfAbsent', value, ...lasting(options?.ttlMs) } as const;
+    const operation = { kind: 'putIfAbsent', value, ...ttlOption(options?.ttlMs) } as const;
     return this.#change('putIfAbsent', key, operation, options, PUT_OPTIONS);
   }
 
@@ -422,11 +422,11 @@ class ReplicaSession<V> implements Session<V> {
     const timeoutMs = checkedMs('timeoutMs', options.timeoutMs ?? WATCH_TIMEOUT_MS);
     const waitMs = checkedMs('waitMs', options.waitMs ?? timeoutMs);
     const onMissing = checkedOnMissing(options.onMissing ?? this.#defaults.onMissing);
-    const beginning = watchBeginning(options.from, { cluster, prefix });
+    const start = watchStartOf(options.from, { cluster, prefix });
     // Throws if the signal has fired.
     void new Deadline(timeoutMs, signal);
     // The session's needs are checked only at the start. After that the watch reports everything that arrives.
-    let needs = beginning.needs ?? this.#needs.readRange((key) => key.startsWith(prefix));
+    let needs = start.needs ?? this.#needs.readRange((key) => key.startsWith(prefix));
     const name = randomBytes(12).toString('base64url') as ClientId;
     const requestOf = (from: WatchFrom, budgetMs: number) => {
       return { prefix, from, needs, changesMax: WATCH_CHANGES, budgetMs, name };
@@ -448,7 +448,7 @@ class ReplicaSession<V> implements Session<V> {
       const how = { what: 'watch', deadline: new Deadline(FORGET_MS, undefined), isWatch: true };
       this.#route.ask((connection, ms, done) => connection.watch(request, ms, done), how).catch(() => undefined);
     };
-    return new SessionWatch<V>({ ask, read: (change) => this.#readChange(change, tolerate), forget }, beginning.from, {
+    return new SessionWatch<V>({ ask, read: (change) => this.#readChange(change, tolerate), forget }, start.from, {
       cluster,
       prefix,
       signal,
@@ -463,12 +463,12 @@ class ReplicaSession<V> implements Session<V> {
       tolerate(key, by, () => ({ value: bytes === null ? undefined : decodeValue(this.#codec, key, bytes) }));
     const current = decoded(change.value, standing);
     const lost = decoded(change.lost, stamp)?.value;
-    this.#needs.found(key, standing, ANOTHER, change.basis);
+    this.#needs.found(key, standing, ADD_TO_NEEDS, change.basis);
     // A change without its value would look like a delete.
     if (current === null) return null;
     const { expires } = change;
     return {
-      key: this.#told(key),
+      key: this.#visibleKey(key),
       value: current.value,
       stamp,
       client,
@@ -490,8 +490,8 @@ class ReplicaSession<V> implements Session<V> {
     );
     if (reply.kind === 'missing') return missingOf(reply.missing);
     const history = historyOf(this.#codec, key, reply, tolerate);
-    const shown = shownBy(reply);
-    if (shown !== null) this.#needs.found(key, shown.last, ANOTHER, shown.all);
+    const shown = writesReadIn(reply);
+    if (shown !== null) this.#needs.found(key, shown.last, ADD_TO_NEEDS, shown.all);
     return history;
   }
 
@@ -522,7 +522,7 @@ class ReplicaSession<V> implements Session<V> {
     const fate = (reply.writes[0] ?? reply.base)?.fate;
     // The session must know the winner, so that the new write is ordered after it, wherever it is accepted.
     const known = fate !== undefined && 'by' in fate && fate.by !== null ? [only, fate.by.stamp] : [only];
-    for (const shown of known) this.#needs.found(key, shown, ANOTHER);
+    for (const shown of known) this.#needs.found(key, shown, ADD_TO_NEEDS);
     deadline.check(call);
     return this.#write(key, operation, { ...options, timeoutMs: deadline.leftMs });
   }
@@ -546,9 +546,9 @@ class ReplicaSession<V> implements Session<V> {
   #readConflict(conflict: CoreConflict<KvOperation>, tolerate: Tolerate): Loss<V> | null {
     const { key, lost, winner } = conflict;
     const operation = tolerate(key, lost.stamp, () => decodeOperation(this.#codec, key, conflict.operation));
-    for (const shown of [lost, winner]) if (shown !== null) this.#needs.found(key, shown.stamp, ANOTHER);
+    for (const shown of [lost, winner]) if (shown !== null) this.#needs.found(key, shown.stamp, ADD_TO_NEEDS);
     if (operation === null) return null;
-    const loss = { ...conflict, key: this.#told(key), operation };
+    const loss = { ...conflict, key: this.#visibleKey(key), operation };
     return conflict.operation.kind === 'total' ? { ...loss, isTotal: true } : loss;
   }
 
@@ -557,7 +557,7 @@ class ReplicaSession<V> implements Session<V> {
   }
 
   /** Strips the collection's prefix. */
-  #told(key: string): string {
+  #visibleKey(key: string): string {
     return this.#hidden === '' ? key : key.slice(this.#hidden.length);
   }
 
@@ -606,7 +606,11 @@ class ReplicaSession<V> implements Session<V> {
  * Returns the stamp and the expiry of a value for the program. The expiry is `endsAt` if there is one, since programs
  * compare it with the wall clock.
  */
-function markOf({ stamp, expires, endsAt = expires }: Omit<FoundValue<unknown>, 'value'>): Omit<Found<never>, 'value'> {
+function stampAndExpiry({
+  stamp,
+  expires,
+  endsAt = expires,
+}: Omit<FoundValue<unknown>, 'value'>): Omit<Found<never>, 'value'> {
   return endsAt === undefined ? { stamp } : { stamp, expires: endsAt };
 }
 
@@ -656,7 +660,7 @@ function checkedOnMissing(onMissing: OnMissing): OnMissing {
 const STATE_OPTIONS: OptionNames<StateOptions> = { timeoutMs: true, signal: true };
 
 /** The state that a write must reach: on how many replicas, and whether stable. */
-interface Wanted {
+interface ReplicationGoal {
   readonly holders: number;
   readonly stable: boolean;
 }
@@ -667,7 +671,7 @@ export const WRITE_STANDS =
 
 /** Returns an accepted write whose progress can be awaited. */
 function accepted(route: Route, stamp: Stamp): WriteProgress & { readonly kind: 'accepted'; readonly stamp: Stamp } {
-  const until = async (call: string, wanted: Wanted, options: StateOptions = {}): Promise<WriteState> => {
+  const until = async (call: string, wanted: ReplicationGoal, options: StateOptions = {}): Promise<WriteState> => {
     checkOptions(options, STATE_OPTIONS, call);
     try {
       return await waitUntil(route, stamp, wanted, options);
@@ -691,8 +695,8 @@ function accepted(route: Route, stamp: Stamp): WriteProgress & { readonly kind: 
 
 function refusedFor(missing: Missing): Omit<RefusedWrite, 'key'> {
   const fail = async (): Promise<never> => {
-    const lacking = missing.missing.map(nameStamp).join(', ');
-    throw new BaristaError('ERR_DEP', `the write was not made: the replica is missing ${lacking}`);
+    const missingStamps = missing.missing.map(nameStamp).join(', ');
+    throw new BaristaError('ERR_DEP', `the write was not made: the replica is missing ${missingStamps}`);
   };
   return { ...missing, replicated: fail, stable: fail, state: fail, effect: fail };
 }
@@ -701,7 +705,7 @@ function refusedFor(missing: Missing): Omit<RefusedWrite, 'key'> {
 export async function waitUntil(
   route: Route,
   stamp: Stamp,
-  wanted: Wanted,
+  wanted: ReplicationGoal,
   options: StateOptions,
 ): Promise<WriteState> {
   const timeoutMs = checkedMs('timeoutMs', options.timeoutMs ?? STATE_TIMEOUT_MS);
@@ -715,11 +719,16 @@ export async function waitUntil(
       { what: 'the state of a write', deadline, waitsMs: budgetMs },
     );
     if (state.holders.length >= wanted.holders && (state.stable || !wanted.stable)) return state;
-    if (performance.now() >= until) throw notThere(stamp, wanted, state, timeoutMs);
+    if (performance.now() >= until) throw replicationTimeout(stamp, wanted, state, timeoutMs);
   }
 }
 
-function notThere(stamp: Stamp, { holders, stable }: Wanted, state: WriteState, timeoutMs: number): BaristaError {
+function replicationTimeout(
+  stamp: Stamp,
+  { holders, stable }: ReplicationGoal,
+  state: WriteState,
+  timeoutMs: number,
+): BaristaError {
   const goal = stable ? 'stable' : `on ${holders} replicas`;
   const message = `the write ${nameStamp(stamp)} succeeded, but after ${timeoutMs} ms is not known to be ${goal}`;
   const here = `it is on ${state.holders.join(', ') || 'none'}`;

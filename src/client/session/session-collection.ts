@@ -6,11 +6,11 @@ import {
   checkOptions,
   checkPrefix,
   checkText,
-  keyBehind,
-  lasting,
-  ofCodec,
+  fullKey,
   SCAN_OPTIONS,
+  ttlOption,
   WATCH_OPTIONS,
+  withPartCodec,
 } from './arguments.js';
 import { allOf } from './async-loop.js';
 import type {
@@ -40,7 +40,8 @@ import { cursorWithin, encodeCursor, positionOf } from './scan-range.js';
 import type { Session } from './session.js';
 import type { ValueCodec } from './value-codec.js';
 
-const LACKING = "Try again once the replicas have synced, or start a new session to read this replica's current data.";
+const MISSING_ADVICE =
+  "Try again once the replicas have synced, or start a new session to read this replica's current data.";
 
 /** Delegates to a session view that has the collection's codec and strips its prefix from keys. */
 export class SessionCollection<V, Parts extends CollectionParts<V> = CollectionParts<V>> implements Collection<V> {
@@ -58,12 +59,12 @@ export class SessionCollection<V, Parts extends CollectionParts<V> = CollectionP
   }
 
   async get(key: string, options?: CallOptions): Promise<V | undefined> {
-    const read = await this.session.get(keyBehind(this.prefix, key), options);
+    const read = await this.session.get(fullKey(this.prefix, key), options);
     return read.kind === 'absent' ? undefined : served(read).value;
   }
 
   async getMany(keys: readonly string[], options?: ReadManyOptions): Promise<ReadonlyMap<string, V>> {
-    const asked = Array.isArray(keys) ? keys.map((key: string) => keyBehind(this.prefix, key)) : keys;
+    const asked = Array.isArray(keys) ? keys.map((key: string) => fullKey(this.prefix, key)) : keys;
     const { values } = served(await this.session.getMany(asked, options));
     return new Map([...values].map(([key, { value }]) => [key.slice(this.prefix.length), value]));
   }
@@ -77,26 +78,26 @@ export class SessionCollection<V, Parts extends CollectionParts<V> = CollectionP
     }
     for (const bound of [prefix, from]) if (bound !== '') checkText(bound, 'a bound of the scan');
     if (before !== undefined) checkText(before, 'a bound of the scan');
-    const whole = {
+    const full = {
       ...others,
       prefix: this.prefix + prefix,
       // The key that equals the prefix does not belong to the collection, so start after it.
       from: this.prefix + (from || (this.prefix === '' ? '' : '\0')),
       ...(before === undefined ? {} : { before: this.prefix + before }),
     };
-    return new CollectionScan(async () => served(await this.session.scan(whole)), encodeCursor(positionOf(whole)));
+    return new CollectionScan(async () => served(await this.session.scan(full)), encodeCursor(positionOf(full)));
   }
 
   put(key: string, value: V, options?: PutOptions): Promise<AcceptedWrite> {
-    return this.made(key, (whole) => this.session.put(whole, value, options));
+    return this.writeKey(key, (full) => this.session.put(full, value, options));
   }
 
   putIfAbsent(key: string, value: V, options?: PutOptions): Promise<AcceptedWrite> {
-    return this.made(key, (whole) => this.session.putIfAbsent(whole, value, options));
+    return this.writeKey(key, (full) => this.session.putIfAbsent(full, value, options));
   }
 
   delete(key: string, options?: CallOptions): Promise<AcceptedWrite> {
-    return this.made(key, (whole) => this.session.delete(whole, options));
+    return this.writeKey(key, (full) => this.session.delete(full, options));
   }
 
   merge(
@@ -106,7 +107,7 @@ export class SessionCollection<V, Parts extends CollectionParts<V> = CollectionP
     options?: MergeOptions<V>,
   ): Promise<AcceptedWrite> {
     if (areOptions(procedure, options)) return this.merge(key, value, undefined, procedure);
-    return this.made(key, (whole) => this.session.merge(whole, value as V, procedure, options));
+    return this.writeKey(key, (full) => this.session.merge(full, value as V, procedure, options));
   }
 
   watch(options: WatchOptions & { readonly prefix?: string } = {}): Watch<V> {
@@ -124,19 +125,19 @@ export class SessionCollection<V, Parts extends CollectionParts<V> = CollectionP
   }
 
   async history(key: string, options?: HistoryOptions): Promise<History<V>> {
-    return served(await this.session.history(keyBehind(this.prefix, key), options));
+    return served(await this.session.history(fullKey(this.prefix, key), options));
   }
 
   restore(key: string, stamp: Stamp, options?: CallOptions): Promise<AcceptedWrite> {
-    return this.made(key, (whole) => this.session.restore(whole, stamp, options));
+    return this.writeKey(key, (full) => this.session.restore(full, stamp, options));
   }
 
   dismiss(key: string, stamp: Stamp, options?: CallOptions): Promise<AcceptedWrite> {
-    return this.made(key, (whole) => this.session.dismiss(whole, stamp, options));
+    return this.writeKey(key, (full) => this.session.dismiss(full, stamp, options));
   }
 
-  protected async made(key: string, write: (whole: string) => Promise<Write>): Promise<AcceptedWrite> {
-    return { ...served(await write(keyBehind(this.prefix, key))), key };
+  protected async writeKey(key: string, write: (full: string) => Promise<Write>): Promise<AcceptedWrite> {
+    return { ...served(await write(fullKey(this.prefix, key))), key };
   }
 }
 
@@ -146,7 +147,7 @@ export class SessionCounters extends SessionCollection<number, CounterParts> imp
   }
 
   increment(key: string, by?: number, options?: CallOptions): Promise<AcceptedWrite> {
-    return this.made(key, (whole) => this.session.increment(whole, by, options));
+    return this.writeKey(key, (full) => this.session.increment(full, by, options));
   }
 }
 
@@ -156,11 +157,11 @@ export class SessionSets extends SessionCollection<readonly string[], SetParts> 
   }
 
   addToSet(key: string, member: string, options?: CallOptions): Promise<AcceptedWrite> {
-    return this.made(key, (whole) => this.session.addToSet(whole, member, options));
+    return this.writeKey(key, (full) => this.session.addToSet(full, member, options));
   }
 
   removeFromSet(key: string, member: string, options?: CallOptions): Promise<AcceptedWrite> {
-    return this.made(key, (whole) => this.session.removeFromSet(whole, member, options));
+    return this.writeKey(key, (full) => this.session.removeFromSet(full, member, options));
   }
 }
 
@@ -170,7 +171,7 @@ class CollectionScan<V> implements Scan<V> {
   readonly #begin: () => Promise<Scan<V>>;
   readonly #from: string;
   #scan: Scan<V> | null = null;
-  #begun: Promise<Scan<V>> | null = null;
+  #started: Promise<Scan<V>> | null = null;
 
   constructor(begin: () => Promise<Scan<V>>, from: string) {
     this.#begin = begin;
@@ -182,8 +183,8 @@ class CollectionScan<V> implements Scan<V> {
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<ScanEntry<V>, undefined> {
-    this.#begun ??= this.#begin();
-    this.#scan = await this.#begun;
+    this.#started ??= this.#begin();
+    this.#scan = await this.#started;
     yield* this.#scan;
   }
 
@@ -198,7 +199,7 @@ export function served<T extends { readonly kind: string }>(answer: T | Missing)
   const { missing } = answer as Missing;
   const [from, stamps] = [missing.map(({ origin }) => replicaIdOf(origin)), missing.map(nameStamp)];
   const message = `the replica is missing writes from ${from.join(', ')} that this session has read or made (${stamps.join(', ')})`;
-  throw new BaristaError('ERR_DEP', message, { advice: LACKING });
+  throw new BaristaError('ERR_DEP', message, { advice: MISSING_ADVICE });
 }
 
 /** True if a merge was given its options in place of a procedure. */
@@ -206,8 +207,8 @@ function areOptions<Options extends object>(third: string | Options, fourth: Opt
   return typeof third === 'object' && third !== null && fourth === undefined;
 }
 
-type Staying = Pick<Lasting, 'ttlMs'>;
-type MergeTerms<V> = Omit<MergeOptions<V>, keyof CallOptions>;
+type TtlOption = Pick<Lasting, 'ttlMs'>;
+type MergePartOptions<V> = Omit<MergeOptions<V>, keyof CallOptions>;
 
 /** Builds the batch parts for one collection. */
 export class SessionParts<V> implements CollectionParts<V> {
@@ -222,14 +223,14 @@ export class SessionParts<V> implements CollectionParts<V> {
     this.#procedure = procedure;
   }
 
-  put(key: string, value: V, options: Staying = {}): BatchPart<never> {
+  put(key: string, value: V, options: TtlOption = {}): BatchPart<never> {
     checkOptions(options, { ttlMs: true }, 'put of a batch');
-    return this.of(key, { kind: 'put', value, ...lasting(options.ttlMs) });
+    return this.of(key, { kind: 'put', value, ...ttlOption(options.ttlMs) });
   }
 
-  putIfAbsent(key: string, value: V, options: Staying = {}): BatchPart<never> {
+  putIfAbsent(key: string, value: V, options: TtlOption = {}): BatchPart<never> {
     checkOptions(options, { ttlMs: true }, 'putIfAbsent of a batch');
-    return this.of(key, { kind: 'putIfAbsent', value, ...lasting(options.ttlMs) });
+    return this.of(key, { kind: 'putIfAbsent', value, ...ttlOption(options.ttlMs) });
   }
 
   delete(key: string): BatchPart<never> {
@@ -239,8 +240,8 @@ export class SessionParts<V> implements CollectionParts<V> {
   merge(
     key: string,
     value: V | FieldsOf<V>,
-    procedure: string | MergeTerms<V> = this.#procedure,
-    options?: MergeTerms<V>,
+    procedure: string | MergePartOptions<V> = this.#procedure,
+    options?: MergePartOptions<V>,
   ): BatchPart<never> {
     if (areOptions(procedure, options)) return this.merge(key, value, undefined, procedure);
     if (options !== undefined)
@@ -250,7 +251,7 @@ export class SessionParts<V> implements CollectionParts<V> {
 
   /** Builds a part that carries this collection's codec, so that any session accepts it in a batch. */
   protected of(key: string, operation: Operation<V>): BatchPart<never> {
-    return ofCodec(this.#codec, { ...operation, key: keyBehind(this.#prefix, key) }) as BatchPart<never>;
+    return withPartCodec(this.#codec, { ...operation, key: fullKey(this.#prefix, key) }) as BatchPart<never>;
   }
 }
 

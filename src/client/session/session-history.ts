@@ -57,7 +57,7 @@ export function historyOf<V>(
  * Returns a page's last write and a vector of all its writes, for the session to record as read. Null for an empty
  * page.
  */
-export function shownBy({ base, writes }: Page): { readonly last: Stamp; readonly all: VersionVector } | null {
+export function writesReadIn({ base, writes }: Page): { readonly last: Stamp; readonly all: VersionVector } | null {
   const stamps = [...(base === null ? [] : [base.stamp]), ...writes.map(({ stamp }) => stamp)];
   const last = stamps.at(-1);
   if (last === undefined) return null;
@@ -80,9 +80,9 @@ function dismissalOf(operation: KvOperation): Dismissal | null {
 
 function baseOf<V>(codec: ValueCodec<V>, key: string, base: CoreBase<KvOperation>): PastBase<V> {
   const { stamp, client, operation, fate } = base;
-  const folding = kvMachine.begin(undefined);
-  folding.apply(operation, stamp.acceptTime);
-  const bytes = folding.value();
+  const accumulator = kvMachine.begin(undefined);
+  accumulator.apply(operation, stamp.acceptTime);
+  const bytes = accumulator.value();
   const value = bytes === undefined ? undefined : decodeValue(codec, key, bytes);
   return { stamp, client, value, isTotal: kvMachine.isTotal(operation), fate };
 }

@@ -35,10 +35,10 @@ export class SessionScan<V> implements Scan<V> {
   #left: number;
   #page: Page;
   /** The number of entries of the current page that were consumed. */
-  #given = 0;
+  #consumed = 0;
   /** The number of invalid values so far. They do not count towards the limit, and enlarge the next pages. */
   #skipped = 0;
-  #begun = false;
+  #isIterated = false;
 
   private constructor(steps: ScanSteps<V>, position: ScanPosition, { limit, hold }: ScanSettings, page: Page) {
     this.#steps = steps;
@@ -73,10 +73,10 @@ export class SessionScan<V> implements Scan<V> {
   }
 
   [Symbol.asyncIterator](): AsyncIterator<ScanEntry<V>, undefined> {
-    if (this.#begun)
+    if (this.#isIterated)
       throw new BaristaError('ERR_OPTION', 'a scan can be iterated only once: start another from its cursor');
-    this.#begun = true;
-    return new AsyncLoop({ next: () => this.#step(), end: () => this.#letGo() });
+    this.#isIterated = true;
+    return new AsyncLoop({ next: () => this.#step(), end: () => this.#release() });
   }
 
   toArray(): Promise<ScanEntry<V>[]> {
@@ -87,10 +87,10 @@ export class SessionScan<V> implements Scan<V> {
   #step(): ScanEntry<V> | null | Promise<ScanEntry<V> | null> {
     if (this.#left <= 0) return null;
     const { entries, upTo } = this.#page;
-    while (this.#given < entries.length) {
-      const entry = entries[this.#given] as PageEntry;
+    while (this.#consumed < entries.length) {
+      const entry = entries[this.#consumed] as PageEntry;
       const read = this.#steps.read(entry);
-      this.#given += 1;
+      this.#consumed += 1;
       this.#after = entry.key;
       if (read === null) {
         this.#skipped += 1;
@@ -108,16 +108,16 @@ export class SessionScan<V> implements Scan<V> {
     const page = await this.#steps.page({ ...this.#from, after, entriesMax, hold: this.#hold, snapshot });
     if (page.kind === 'missing') {
       // This happens only without a snapshot, when a different replica serves this page.
-      const lacking = page.missing.map(nameStamp).join(', ');
-      throw new BaristaError('ERR_DEP', `cannot continue the scan: the replica is missing ${lacking}`);
+      const missingStamps = page.missing.map(nameStamp).join(', ');
+      throw new BaristaError('ERR_DEP', `cannot continue the scan: the replica is missing ${missingStamps}`);
     }
     this.#after = after;
     this.#page = page;
-    this.#given = 0;
+    this.#consumed = 0;
   }
 
   /** Releases the snapshot at the replica, without waiting: it would also expire by itself. */
-  #letGo(): void {
+  #release(): void {
     const { snapshot, upTo } = this.#page;
     if (snapshot === null || upTo === null) return;
     this.#page = { ...this.#page, snapshot: null };

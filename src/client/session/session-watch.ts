@@ -33,11 +33,11 @@ export interface WatchScope {
 export class SessionWatch<V> implements Watch<V> {
   readonly #steps: WatchSteps<V>;
   readonly #scope: WatchScope;
-  readonly #beginning: Promise<void>;
+  readonly #started: Promise<void>;
   /** The position after the last change that the program received. */
   #position: WatchCursor | null;
   /** Aborts the request in flight. All requests share one controller, since controllers are expensive. */
-  readonly #ending = new AbortController();
+  readonly #closing = new AbortController();
   #isClosed = false;
   #isIterated = false;
 
@@ -46,9 +46,9 @@ export class SessionWatch<V> implements Watch<V> {
     this.#steps = steps;
     this.#scope = scope;
     this.#position = from.kind === 'cursor' ? from.cursor : null;
-    this.#beginning = from.kind === 'cursor' ? Promise.resolve() : this.#begin(from);
+    this.#started = from.kind === 'cursor' ? Promise.resolve() : this.#begin(from);
     // The loop over the changes reports this error.
-    this.#beginning.catch(() => undefined);
+    this.#started.catch(() => undefined);
   }
 
   get cursor(): string | null {
@@ -56,12 +56,12 @@ export class SessionWatch<V> implements Watch<V> {
   }
 
   begun(): Promise<void> {
-    return this.#beginning;
+    return this.#started;
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#ending.abort();
+    this.#closing.abort();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -74,7 +74,7 @@ export class SessionWatch<V> implements Watch<V> {
     }
     this.#isIterated = true;
     try {
-      await this.#beginning;
+      await this.#started;
       while (!this.#isClosed) {
         const position = this.#position as WatchCursor;
         const { changes, cursor } = await this.#ask({ kind: 'cursor', cursor: position }, WATCH_SLICE_MS);
@@ -101,7 +101,7 @@ export class SessionWatch<V> implements Watch<V> {
 
   async #ask(from: WatchFrom, budgetMs: number): Promise<Extract<Reply, { kind: 'changes' }>> {
     const { signal } = this.#scope;
-    const ending = this.#ending;
+    const ending = this.#closing;
     const abort = (): void => ending.abort(signal?.reason);
     if (signal?.aborted === true) abort();
     signal?.addEventListener('abort', abort);

@@ -23,10 +23,15 @@ export function checkedStamp(stamp: Stamp, what: string): Stamp {
 /** Parses a stamp, `TIME@ID#INCARNATION`, as `barista log` prints it; null if it is invalid. */
 export function readStamp(text: string): Stamp | null {
   const [, time = '', name = '', incarnation = ''] = /^(\d+)@(.+)#(\d+)$/.exec(text) ?? [];
-  const [acceptTime, life] = [Number(time), Number(incarnation)];
-  if (checkId(name) !== null || !Number.isSafeInteger(acceptTime) || !Number.isSafeInteger(life) || life < 1)
+  const [acceptTime, incarnationNumber] = [Number(time), Number(incarnation)];
+  if (
+    checkId(name) !== null ||
+    !Number.isSafeInteger(acceptTime) ||
+    !Number.isSafeInteger(incarnationNumber) ||
+    incarnationNumber < 1
+  )
     return null;
-  return { acceptTime, origin: originOf(name as ReplicaId, life) };
+  return { acceptTime, origin: originOf(name as ReplicaId, incarnationNumber) };
 }
 
 /** Converts an accept time of a hybrid clock to Unix milliseconds. The result is meaningless with a logical clock. */

@@ -38,15 +38,15 @@ export const TOKEN_KEYS_BYTES_MAX = 1_024;
 export function encodeToken(state: SessionState, cluster: string): string {
   const { guarantees, highest, writeNeeds } = state;
   const origins = new Map<Origin, number>();
-  const placeOf = (origin: Origin): number => {
-    const place = origins.get(origin) ?? origins.size;
-    origins.set(origin, place);
-    return place;
+  const indexOf = (origin: Origin): number => {
+    const index = origins.get(origin) ?? origins.size;
+    origins.set(origin, index);
+    return index;
   };
   const writeVector = (bytes: ByteWriter, needs: VersionVector): void => {
     bytes.number(needs.size);
     for (const [origin, time] of needs.sorted()) {
-      bytes.number(placeOf(origin));
+      bytes.number(indexOf(origin));
       bytes.number(highest - time);
     }
   };

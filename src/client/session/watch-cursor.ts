@@ -22,16 +22,18 @@ import { decodeToken } from './token.js';
  */
 
 const VERSION = 1;
-const IS_TOLD = 1;
-const HAS_STORE = 2;
+const IS_DELIVERED = 1;
+const HAS_SNAPSHOT = 2;
 const HAS_AFTER = 4;
 
 export function encodeWatchCursor({ told, target, store }: WatchCursor, scope: CursorScope): string {
-  const isTold = told.equals(target);
+  const isDelivered = told.equals(target);
   const bytes = new ByteWriter();
   writeScope(bytes, VERSION, scope);
-  bytes.number((isTold ? IS_TOLD : 0) + (store === null ? 0 : HAS_STORE) + (store?.after == null ? 0 : HAS_AFTER));
-  writePosition(bytes, { told, target }, isTold);
+  bytes.number(
+    (isDelivered ? IS_DELIVERED : 0) + (store === null ? 0 : HAS_SNAPSHOT) + (store?.after == null ? 0 : HAS_AFTER),
+  );
+  writePosition(bytes, { told, target }, isDelivered);
   if (store !== null) bytes.number(store.time);
   if (store?.after != null) bytes.text(store.after);
   return toChecksummedText('watch cursor', bytes.take());
@@ -43,8 +45,8 @@ export function decodeWatchCursor(cursor: string, scope: CursorScope): WatchCurs
     readScope(bytes, 'watch cursor', VERSION, scope);
     const flags = bytes.number();
     if (flags > 7) throw new RangeError('unknown flags');
-    const position = readPosition(bytes, (flags & IS_TOLD) !== 0);
-    if ((flags & HAS_STORE) === 0) {
+    const position = readPosition(bytes, (flags & IS_DELIVERED) !== 0);
+    if ((flags & HAS_SNAPSHOT) === 0) {
       if ((flags & HAS_AFTER) !== 0) throw new RangeError('a snapshot key without a snapshot');
       return { ...position, store: null };
     }
@@ -54,10 +56,10 @@ export function decodeWatchCursor(cursor: string, scope: CursorScope): WatchCurs
   });
 }
 
-const PLACES = "from must be 'now', 'start', a stamp, a cursor or a token";
+const VALID_FROM = "from must be 'now', 'start', a stamp, a cursor or a token";
 
 /** Where a watch starts, and which writes the replica must have first. */
-export interface WatchBeginning {
+export interface WatchStart {
   readonly from: WatchFrom;
   readonly needs: VersionVector | null;
 }
@@ -66,11 +68,11 @@ export interface WatchBeginning {
  * Parses the option `from`. Throws ERR_INVALID_KEY for an invalid prefix, ERR_OPTION for an invalid `from`, and
  * ERR_TOKEN for a cursor or token that is corrupt or belongs to another cluster or prefix.
  */
-export function watchBeginning(from: WatchOptions['from'], scope: CursorScope): WatchBeginning {
+export function watchStartOf(from: WatchOptions['from'], scope: CursorScope): WatchStart {
   checkPrefix(scope.prefix);
   if (from === undefined || from === 'now') return { from: { kind: 'now' }, needs: null };
   if (from === 'start') return { from: { kind: 'cursor', cursor: START }, needs: null };
-  if (typeof from !== 'string') return { from: { kind: 'stamp', stamp: checkedStamp(from, PLACES) }, needs: null };
+  if (typeof from !== 'string') return { from: { kind: 'stamp', stamp: checkedStamp(from, VALID_FROM) }, needs: null };
   if (kindOf(from) !== 'token') {
     return { from: { kind: 'cursor', cursor: decodeWatchCursor(from, scope) }, needs: null };
   }

@@ -15,10 +15,10 @@ import {
   UNENDED,
 } from '../../group/machine/sql-values.js';
 import type { GroupCallOptions } from '../group/call-options.js';
-import { checkNewness } from '../group/check-newness.js';
+import { checkConsistency } from '../group/check-newness.js';
 import { ClientTimes } from '../group/client-times.js';
 import { askMembers } from '../group/group-caller.js';
-import { Turns } from '../group/turns.js';
+import { Semaphore } from '../group/turns.js';
 import { checkOptions, Deadline, kindName, type OptionNames } from '../session/arguments.js';
 import { TIMEOUT_MS } from '../session/limits.js';
 import type { Pin, Route } from '../session/route.js';
@@ -35,7 +35,7 @@ import type {
 } from './sql.js';
 import { SqlConnection } from './sql-connection.js';
 import { SqlError, SqlOutcomeError } from './sql-error.js';
-import { copyDatabase, piecesOf } from './sql-files.js';
+import { copyDatabase, readDatabaseChunks } from './sql-files.js';
 import { counterIn, SESSION, type SessionOptions } from './sql-session.js';
 
 /**
@@ -43,9 +43,9 @@ import { counterIn, SESSION, type SessionOptions } from './sql-session.js';
  * former may be waiting for them. The sum is below a client's call limit.
  */
 const CALLS = 768;
-const CALLS_WITHIN = 192;
+const TRANSACTION_CALLS = 192;
 /** The heartbeat interval of a transaction, in milliseconds. */
-const SIGN_MS = 2_500;
+const HEARTBEAT_MS = 2_500;
 /** The default timeout for transferring a whole file, in milliseconds. */
 const FILE_MS = 3_600_000;
 /** SQLITE_READONLY, the low byte of the error code for a write on a read-only connection. */
@@ -61,7 +61,7 @@ const REQUEST_BYTES_MAX = 15 * 1024 * 1024;
 /** The maximum encoded size of the rows that one call returns. In memory they take several times as much. */
 const ROWS_BYTES_MAX = 256 * 1024 * 1024;
 /** A script of at least this many characters is sent in parts. */
-const LONG_TEXT = 4 * 1024 * 1024;
+const LONG_SCRIPT = 4 * 1024 * 1024;
 /**
  * The timeout for releasing a large result at a member, in milliseconds. The member also frees it by itself eventually.
  */
@@ -89,9 +89,9 @@ function newCaller(): Caller {
 }
 
 /** A chunk of a result, with its encoded size. */
-type Piece = SqlAnswer & { readonly bytes: number };
+type Chunk = SqlAnswer & { readonly bytes: number };
 
-interface Asked {
+interface SqlCall {
   readonly call: string;
   readonly kind: SqlRequest['kind'];
   readonly text?: string;
@@ -103,37 +103,37 @@ interface Asked {
 
 /** The calls that a database and a transaction have in common. */
 abstract class SqlCaller<Options extends SqlOptions> {
-  protected abstract ask(asked: Asked): Promise<SqlAnswer>;
+  protected abstract ask(asked: SqlCall): Promise<SqlAnswer>;
   /** Executes a statement, and yields its result in chunks. */
-  protected abstract answers(asked: Omit<Asked, 'kind'>, options: Options): AsyncGenerator<Piece, undefined>;
-  protected abstract readonly turns: Turns;
+  protected abstract resultChunks(asked: Omit<SqlCall, 'kind'>, options: Options): AsyncGenerator<Chunk, undefined>;
+  protected abstract readonly slots: Semaphore;
 
   /**
    * Waits for a slot, then makes the call with the remaining timeout. So a program may start any number of concurrent
    * calls.
    */
-  protected async inTurn<O extends GroupCallOptions, T>(
+  protected async withSlot<O extends GroupCallOptions, T>(
     call: string,
     options: O,
     work: (options: O) => Promise<T>,
   ): Promise<T> {
     let left = options;
-    if (!this.turns.begin()) {
+    if (!this.slots.tryAcquire()) {
       const deadline = new Deadline(options.timeoutMs ?? TIMEOUT_MS, options.signal);
-      await this.turns.wait(call, deadline).catch((thrown) => Promise.reject(advised(thrown, false)));
+      await this.slots.wait(call, deadline).catch((thrown) => Promise.reject(advised(thrown, false)));
       left = { ...options, timeoutMs: deadline.leftMs };
     }
     try {
       return await work(left);
     } finally {
-      this.turns.end();
+      this.slots.release();
     }
   }
 
-  /** Like `inTurn`, for a chunked result. The slot is held until the first chunk arrives. */
-  async *#answersInTurn(asked: Omit<Asked, 'kind'>, given: Options): AsyncGenerator<Piece, undefined> {
-    const { pieces, first } = await this.inTurn(asked.call, given, async (options) => {
-      const begun = this.answers({ ...asked, options }, options);
+  /** Like `withSlot`, for a chunked result. The slot is held until the first chunk arrives. */
+  async *#chunksWithSlot(asked: Omit<SqlCall, 'kind'>, given: Options): AsyncGenerator<Chunk, undefined> {
+    const { pieces, first } = await this.withSlot(asked.call, given, async (options) => {
+      const begun = this.resultChunks({ ...asked, options }, options);
       return { pieces: begun, first: await begun.next() };
     });
     try {
@@ -148,7 +148,7 @@ abstract class SqlCaller<Options extends SqlOptions> {
   async run(sql: string, params?: SqlParams, options: SqlOptions = {}): Promise<SqlRun> {
     checkParams(params);
     checkOptions(options, RUN, 'run');
-    const { changes, lastInsertRowid } = await this.inTurn('run', options, (left) =>
+    const { changes, lastInsertRowid } = await this.withSlot('run', options, (left) =>
       this.ask({ call: 'run', kind: 'run', text: sql, params, options: left }),
     );
     return { changes, lastInsertRowid };
@@ -164,7 +164,7 @@ abstract class SqlCaller<Options extends SqlOptions> {
   }
 
   async get<Row = SqlRow>(sql: string, params?: SqlParams, options = {} as Options): Promise<Row | undefined> {
-    for await (const { columns, rows } of this.#answersInTurn({ call: 'get', text: sql, params, options }, options)) {
+    for await (const { columns, rows } of this.#chunksWithSlot({ call: 'get', text: sql, params, options }, options)) {
       const names = columns.map(({ name }) => name);
       return rows[0] === undefined ? undefined : rowOf(names, rows[0]);
     }
@@ -181,7 +181,7 @@ abstract class SqlCaller<Options extends SqlOptions> {
   }
 
   async *each<Row = SqlRow>(sql: string, params?: SqlParams, options = {} as Options): AsyncGenerator<Row, undefined> {
-    for await (const { columns, rows } of this.#answersInTurn({ call: 'each', text: sql, params, options }, options)) {
+    for await (const { columns, rows } of this.#chunksWithSlot({ call: 'each', text: sql, params, options }, options)) {
       const names = columns.map(({ name }) => name);
       for (const row of rows) yield rowOf(names, row);
     }
@@ -189,7 +189,7 @@ abstract class SqlCaller<Options extends SqlOptions> {
   }
 
   async *pieces(sql: string, params?: SqlParams, options = {} as Options): AsyncGenerator<SqlResult, undefined> {
-    for await (const piece of this.#answersInTurn({ call: 'pieces', text: sql, params, options }, options)) {
+    for await (const piece of this.#chunksWithSlot({ call: 'pieces', text: sql, params, options }, options)) {
       const { changes, lastInsertRowid, columns, rows } = piece;
       yield { changes, lastInsertRowid, columns, rows };
     }
@@ -198,23 +198,23 @@ abstract class SqlCaller<Options extends SqlOptions> {
 
   async exec(text: string, options: SqlOptions = {}): Promise<void> {
     checkOptions(options, RUN, 'exec');
-    await this.inTurn('exec', options, (left) => this.ask({ call: 'exec', kind: 'script', text, options: left }));
+    await this.withSlot('exec', options, (left) => this.ask({ call: 'exec', kind: 'script', text, options: left }));
   }
 
   /**
    * Consumes all chunks of a result, and restarts if the member that holds the rest is lost. Returns the last chunk.
    */
   async #collect(
-    asked: Omit<Asked, 'kind'>,
+    asked: Omit<SqlCall, 'kind'>,
     options: Options,
     rows: unknown[],
-    take: (piece: Piece) => void,
+    take: (piece: Chunk) => void,
   ): Promise<SqlAnswer> {
     for (let tries = 1; ; tries++) {
       let last: SqlAnswer = NOTHING;
       let bytes = 0;
       try {
-        for await (const piece of this.#answersInTurn(asked, options)) {
+        for await (const piece of this.#chunksWithSlot(asked, options)) {
           bytes += piece.bytes;
           if (bytes > ROWS_BYTES_MAX) throw tooManyRows(asked.call);
           take(piece);
@@ -231,7 +231,7 @@ abstract class SqlCaller<Options extends SqlOptions> {
 
 export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase {
   readonly name: string;
-  protected readonly turns = new Turns(CALLS);
+  protected readonly slots = new Semaphore(CALLS);
   readonly #route: Route;
   #caller = newCaller();
   /** The index of the last change that this client has made or seen. */
@@ -252,7 +252,7 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
   }
 
   override async exec(text: string, options: SqlOptions = {}): Promise<void> {
-    if (typeof text !== 'string' || text.length < LONG_TEXT) return super.exec(text, options);
+    if (typeof text !== 'string' || text.length < LONG_SCRIPT) return super.exec(text, options);
     checkOptions(options, RUN, 'exec');
     const connection = new SqlConnection(this, options);
     try {
@@ -270,7 +270,7 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
 
   async #begin(options: SqlOptions): Promise<OpenTransaction> {
     const caller = newCaller();
-    await this.inTurn('begin', options, (left) =>
+    await this.withSlot('begin', options, (left) =>
       this.send(caller, 0, { call: 'begin', kind: 'begin', options: left }),
     );
     return new OpenTransaction(this, caller, options);
@@ -304,7 +304,7 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
 
   async check(options: GroupCallOptions = {}): Promise<readonly SqlDifference[]> {
     checkOptions(options, CALL, 'check');
-    await this.#reach('check', options);
+    await this.#checkAvailable('check', options);
     const { rows } = await this.ask({ call: 'check', kind: 'check', options: { timeoutMs: FILE_MS, ...options } });
     return rows.map(([member, table]) => ({ member: Number(member), table: `${table}` }));
   }
@@ -317,10 +317,10 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
 
   async restore(path: string, options: GroupCallOptions = {}): Promise<void> {
     checkOptions(options, CALL, 'restore');
-    await this.#reach('restore', options);
+    await this.#checkAvailable('restore', options);
     const transaction = await this.#begin({ timeoutMs: FILE_MS, ...options });
     try {
-      await piecesOf(path, (piece) => transaction.replace(piece));
+      await readDatabaseChunks(path, (piece) => transaction.replace(piece));
       await transaction.commit({ timeoutMs: FILE_MS, ...options });
     } finally {
       await transaction.rollback();
@@ -334,12 +334,12 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
   }
 
   /** Fails fast, before a call that may take an hour, if there is no quorum or no member serves SQL. */
-  async #reach(call: string, { signal, timeoutMs = TIMEOUT_MS }: GroupCallOptions): Promise<void> {
+  async #checkAvailable(call: string, { signal, timeoutMs = TIMEOUT_MS }: GroupCallOptions): Promise<void> {
     const options = { timeoutMs: Math.min(timeoutMs, TIMEOUT_MS), ...(signal === undefined ? {} : { signal }) };
     await this.ask({ call, kind: 'read', text: 'select 1', options });
   }
 
-  protected ask(asked: Asked): Promise<SqlAnswer> {
+  protected ask(asked: SqlCall): Promise<SqlAnswer> {
     return this.send(this.#callerNow(), 0, asked);
   }
 
@@ -352,19 +352,22 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
     return this.#caller;
   }
 
-  protected async *answers(asked: Omit<Asked, 'kind'>, options: SqlReadOptions): AsyncGenerator<Piece, undefined> {
+  protected async *resultChunks(
+    asked: Omit<SqlCall, 'kind'>,
+    options: SqlReadOptions,
+  ): AsyncGenerator<Chunk, undefined> {
     checkParams(asked.params);
     checkOptions(options, READ, asked.call);
-    checkNewness('read', options.read ?? 'current');
+    checkConsistency('read', options.read ?? 'current');
     const text = typeof asked.text === 'string' ? asked.text : '';
     const word = firstWordOf(text);
     if (asked.options[SESSION]?.isNeededBy(text) === true) {
       const isQuery = READING.includes(word) && word !== 'PRAGMA' && (word !== 'WITH' || !CHANGING.test(text));
       const atLeader = { ...asked, kind: 'run', options: { ...asked.options, read: 'leader' } } as const;
-      if (isQuery) return yield* this.piecesOf(this.#callerNow(), 0, atLeader);
+      if (isQuery) return yield* this.chunksOf(this.#callerNow(), 0, atLeader);
     } else if (READING.includes(word)) {
       try {
-        return yield* this.piecesOf(this.#callerNow(), 0, { ...asked, kind: 'read' });
+        return yield* this.chunksOf(this.#callerNow(), 0, { ...asked, kind: 'read' });
       } catch (thrown) {
         if (!(thrown instanceof SqlError) || (thrown.errcode & 0xff) !== READ_ONLY) throw thrown;
       }
@@ -379,7 +382,7 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
   }
 
   /** Executes a statement, and yields its result in chunks. All chunks come from the same member. */
-  async *piecesOf(caller: Caller, transaction: number, asked: Asked): AsyncGenerator<Piece, undefined> {
+  async *chunksOf(caller: Caller, transaction: number, asked: SqlCall): AsyncGenerator<Chunk, undefined> {
     const { call, options } = asked;
     const { timeoutMs = TIMEOUT_MS, signal } = options;
     const request = this.#requestFor(caller, transaction, asked);
@@ -410,13 +413,13 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
     return undefined;
   }
 
-  #requestFor(caller: Caller, transaction: number, asked: Asked): SqlRequest {
+  #requestFor(caller: Caller, transaction: number, asked: SqlCall): SqlRequest {
     const { kind, text = '', params, options } = asked;
     if ('text' in asked && typeof asked.text !== 'string') {
       throw new BaristaError('ERR_OPTION', `SQL must be a string, not ${kindName(asked.text)}`);
     }
     const session = kind === 'run' || kind === 'script' || kind === 'begin' ? options[SESSION] : undefined;
-    if (transaction === 0 && kind !== 'script' && session === undefined) refuseOfConnection(text);
+    if (transaction === 0 && kind !== 'script' && session === undefined) rejectCounterCall(text);
     const parameters = encodeParameters(params ?? []);
     const bytes = parameters.length + Buffer.byteLength(text);
     if (bytes > REQUEST_BYTES_MAX) {
@@ -445,7 +448,7 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
     return session === undefined ? request : { session: session.nextCall(text, transaction !== 0), ...request };
   }
 
-  #read({ index, answer: bytes, leader }: SqlReply, { call, options, isSliced }: Asked): SqlAnswer {
+  #read({ index, answer: bytes, leader }: SqlReply, { call, options, isSliced }: SqlCall): SqlAnswer {
     this.#seen = Math.max(this.#seen, index);
     this.#leader = leader ?? this.#leader;
     // `run` discards the rows, so their integers need no range check.
@@ -456,7 +459,7 @@ export class SqlClient extends SqlCaller<SqlReadOptions> implements SqlDatabase 
   }
 
   /** Retries a request until it gets a reply. `transaction` is the client time of its transaction, or 0. */
-  async send(caller: Caller, transaction: number, asked: Asked): Promise<SqlAnswer> {
+  async send(caller: Caller, transaction: number, asked: SqlCall): Promise<SqlAnswer> {
     const { call, kind, options } = asked;
     const { timeoutMs = TIMEOUT_MS, signal } = options;
     const request = this.#requestFor(caller, transaction, asked);
@@ -495,9 +498,9 @@ class OpenTransaction extends SqlCaller<SqlOptions> implements SqlTransaction {
   readonly #database: SqlClient;
   readonly #caller: Caller;
   readonly #options: SessionOptions;
-  readonly #begun: number;
-  readonly #sign: NodeJS.Timeout;
-  protected readonly turns = new Turns(CALLS_WITHIN);
+  readonly #transactionId: number;
+  readonly #heartbeat: NodeJS.Timeout;
+  protected readonly slots = new Semaphore(TRANSACTION_CALLS);
   #isOver = false;
   /** True once the group has reported the transaction as lost, so that none of it takes effect. */
   isLost = false;
@@ -507,12 +510,12 @@ class OpenTransaction extends SqlCaller<SqlOptions> implements SqlTransaction {
     this.#database = database;
     this.#caller = caller;
     this.#options = options;
-    this.#begun = caller.times.last;
-    this.#sign = setInterval(
+    this.#transactionId = caller.times.last;
+    this.#heartbeat = setInterval(
       () => void this.#send({ call: 'keep', kind: 'keep', options: {} }).catch(() => undefined),
-      SIGN_MS,
+      HEARTBEAT_MS,
     );
-    this.#sign.unref();
+    this.#heartbeat.unref();
   }
 
   /** Sends the next chunk of the file that replaces the database. */
@@ -522,7 +525,7 @@ class OpenTransaction extends SqlCaller<SqlOptions> implements SqlTransaction {
 
   async commit(options: GroupCallOptions = {}): Promise<void> {
     checkOptions(options, CALL, 'commit');
-    await this.inTurn('commit', options, (left) => this.ask({ call: 'commit', kind: 'commit', options: left }));
+    await this.withSlot('commit', options, (left) => this.ask({ call: 'commit', kind: 'commit', options: left }));
     this.#end();
   }
 
@@ -539,27 +542,27 @@ class OpenTransaction extends SqlCaller<SqlOptions> implements SqlTransaction {
     return this.rollback();
   }
 
-  protected ask(asked: Asked): Promise<SqlAnswer> {
+  protected ask(asked: SqlCall): Promise<SqlAnswer> {
     this.#checkOpen(asked.call);
     return this.#send({ ...asked, options: { ...this.#options, ...asked.options } });
   }
 
-  protected async *answers(asked: Omit<Asked, 'kind'>, options: SqlOptions): AsyncGenerator<Piece, undefined> {
+  protected async *resultChunks(asked: Omit<SqlCall, 'kind'>, options: SqlOptions): AsyncGenerator<Chunk, undefined> {
     checkParams(asked.params);
     checkOptions(options, RUN, asked.call);
     this.#checkOpen(asked.call);
     const whole = { ...asked, kind: 'run', options: { ...this.#options, ...options } } as const;
     try {
-      return yield* this.#database.piecesOf(this.#caller, this.#begun, whole);
+      return yield* this.#database.chunksOf(this.#caller, this.#transactionId, whole);
     } catch (thrown) {
       this.#note(thrown);
       throw thrown;
     }
   }
 
-  async #send(asked: Asked): Promise<SqlAnswer> {
+  async #send(asked: SqlCall): Promise<SqlAnswer> {
     try {
-      return await this.#database.send(this.#caller, this.#begun, asked);
+      return await this.#database.send(this.#caller, this.#transactionId, asked);
     } catch (thrown) {
       this.#note(thrown);
       throw thrown;
@@ -580,7 +583,7 @@ class OpenTransaction extends SqlCaller<SqlOptions> implements SqlTransaction {
 
   #end(): void {
     this.#isOver = true;
-    clearInterval(this.#sign);
+    clearInterval(this.#heartbeat);
   }
 }
 
@@ -598,7 +601,7 @@ function numberOf(integer: number | bigint): number {
 }
 
 /** Suggested replacements for values that SQLite cannot store. */
-const INSTEAD: Readonly<Record<string, string>> = {
+const REPLACEMENTS: Readonly<Record<string, string>> = {
   undefined: 'null',
   'a boolean': '1 or 0',
   'a Date': 'date.toISOString() or date.getTime()',
@@ -620,7 +623,7 @@ function checkParams(params: unknown): void {
     const isOption = !Array.isArray(params) && Object.hasOwn(READ, name);
     const advice = isOption
       ? 'Options come after the parameters: all(sql, [], options).'
-      : `Pass ${INSTEAD[what] ?? 'null, a number, a 64-bit bigint, a string or a Uint8Array'}.`;
+      : `Pass ${REPLACEMENTS[what] ?? 'null, a number, a 64-bit bigint, a string or a Uint8Array'}.`;
     throw new BaristaError(
       'ERR_INVALID_VALUE',
       `parameter ${Array.isArray(params) ? Number(name) + 1 : name} is ${what}, which SQLite cannot store`,
@@ -634,7 +637,7 @@ function isStorable(value: unknown): boolean {
   return value === null || typeof value === 'number' || typeof value === 'string' || value instanceof Uint8Array;
 }
 
-function refuseOfConnection(text: string): void {
+function rejectCounterCall(text: string): void {
   const name = counterIn(text);
   if (name === null) return;
   throw new SqlError(
@@ -652,9 +655,9 @@ const UNCHANGED: Readonly<Partial<Record<ErrorCode, string>>> = {
 };
 
 /** Adds advice to the error of a call that certainly failed. Within a transaction it may still have been executed. */
-function advised(thrown: unknown, isWithin: boolean): unknown {
+function advised(thrown: unknown, inTransaction: boolean): unknown {
   if (!(thrown instanceof BaristaError)) return thrown;
-  const unchanged = isWithin ? undefined : UNCHANGED[thrown.code];
+  const unchanged = inTransaction ? undefined : UNCHANGED[thrown.code];
   if (unchanged !== undefined) return thrown.advised(unchanged);
   const advice = 'This program has the transaction open. Within a transaction, call tx.run() instead of db.run().';
   return thrown.reason === 'locked-by-caller' ? thrown.advised(advice) : thrown;

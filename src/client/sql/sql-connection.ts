@@ -7,7 +7,7 @@ import { SqlError, SqlOutcomeError } from './sql-error.js';
 import { SESSION, type SessionOptions, SqlSession } from './sql-session.js';
 
 /** The statements that a connection may have to handle itself. */
-const OWN = /^(?:begin|commit|end|rollback|savepoint|release|pragma)\b/i;
+const CONTROL = /^(?:begin|commit|end|rollback|savepoint|release|pragma)\b/i;
 const FOREIGN_KEYS = /^pragma\s+(?:\w+\s*\.\s*)?foreign_keys\s*(?:[=(]\s*\+?(\w+)\s*\)?\s*)?;?\s*$/i;
 /** Comments, and the characters that quote a name or value. */
 const DECORATION = /--.*|\/\*[\s\S]*?\*\/|['"`[\]]/g;
@@ -21,7 +21,7 @@ const SLICE = 2 * LARGE;
 /** The timeout for closing the connection at the leader, in milliseconds. */
 const END_MS = 1_000;
 /** Matches library call names in error messages. They mean nothing to a user who typed a statement. */
-const NAMED = /\b(?:pieces|query|exec|begin|commit)(?:: | (?=took ))/;
+const CALL_NAME = /\b(?:pieces|query|exec|begin|commit)(?:: | (?=took ))/;
 
 export interface ConnectionOptions extends Pick<SqlOptions, 'foreignKeys' | 'looseQuotes'> {
   /** Milliseconds that the group may be unresponsive, or the database locked. A statement may run longer. */
@@ -31,7 +31,7 @@ export interface ConnectionOptions extends Pick<SqlOptions, 'foreignKeys' | 'loo
 type Target = SqlDatabase | SqlTransaction;
 
 /** A result whose first chunk has arrived. */
-interface Begun {
+interface StartedResult {
   readonly first: SqlResult;
   readonly rest: AsyncGenerator<SqlResult, undefined>;
 }
@@ -50,7 +50,7 @@ export class SqlConnection {
   /** The open savepoints of a transaction that a savepoint began. Releasing the first one commits. */
   #savepoints: string[] = [];
   /** Aborts the current statement. */
-  #ending = new AbortController();
+  #current = new AbortController();
 
   /** Integers are returned as `bigint`. */
   constructor(database: SqlDatabase, { foreignKeys = true, looseQuotes = false, timeoutMs }: ConnectionOptions) {
@@ -66,39 +66,39 @@ export class SqlConnection {
 
   /** Stops waiting for the current statement. */
   interrupt(): void {
-    this.#ending.abort();
+    this.#current.abort();
   }
 
   /** Executes one statement, and resolves to its whole result. `signal` interrupts only this statement. */
   async query(statement: string, signal?: AbortSignal): Promise<SqlResult> {
-    const done = OWN.test(statement) ? await this.#own(statement, signal) : null;
+    const done = CONTROL.test(statement) ? await this.#control(statement, signal) : null;
     const { text, params } = withParameters(statement);
-    return done ?? this.#carryOut((target, options) => target.query(text, params, options), signal);
+    return done ?? this.#execute((target, options) => target.query(text, params, options), signal);
   }
 
   /** Executes one statement, and yields its result in chunks, however many rows it has. */
   async *pieces(statement: string, signal?: AbortSignal): AsyncGenerator<SqlResult, undefined> {
-    const done = OWN.test(statement) ? await this.#own(statement, signal) : null;
+    const done = CONTROL.test(statement) ? await this.#control(statement, signal) : null;
     if (done !== null) {
       yield done;
       return undefined;
     }
     const { text, params } = withParameters(statement);
-    const begun = await this.#carryOut<Begun | SqlResult>(async (target, options) => {
+    const started = await this.#execute<StartedResult | SqlResult>(async (target, options) => {
       const pieces = target.pieces(text, params, options);
       const { value } = await pieces.next();
       return { first: value ?? NOTHING, rest: pieces };
     }, signal);
     // A write whose outcome was recovered by a retry returns its whole result at once.
-    if (!('rest' in begun)) yield begun;
+    if (!('rest' in started)) yield started;
     else {
       try {
-        yield begun.first;
-        yield* begun.rest;
+        yield started.first;
+        yield* started.rest;
       } catch (thrown) {
         throw codeOf(thrown) === 'ERR_ABORTED' ? interrupted(thrown, 'There are more rows.') : thrown;
       } finally {
-        await begun.rest.return(undefined);
+        await started.rest.return(undefined);
       }
     }
     return undefined;
@@ -109,7 +109,7 @@ export class SqlConnection {
     let from = 0;
     for (const { text: statement, offset } of statementsOf(text)) {
       const end = offset + statement.length;
-      if (!OWN.test(statement) && statement.length < LARGE) {
+      if (!CONTROL.test(statement) && statement.length < LARGE) {
         if (end - from < SLICE) continue;
         await this.#execSlice(text, from, end, signal);
       } else {
@@ -140,29 +140,29 @@ export class SqlConnection {
   async #execSlice(text: string, from: number, to: number, signal?: AbortSignal): Promise<void> {
     const slice = text.slice(from, to);
     if (slice.trim() === '') return;
-    await atOffset(from, () => this.#carryOut((target, options) => target.exec(slice, options), signal));
+    await atOffset(from, () => this.#execute((target, options) => target.exec(slice, options), signal));
   }
 
   /** Returns the signal for a new statement, which both `interrupt` and the caller can fire. */
-  #begun(caller?: AbortSignal): AbortSignal {
-    this.#ending = new AbortController();
-    const { signal } = this.#ending;
+  #newSignal(caller?: AbortSignal): AbortSignal {
+    this.#current = new AbortController();
+    const { signal } = this.#current;
     return caller === undefined ? signal : AbortSignal.any([caller, signal]);
   }
 
-  #carryOut<T>(work: (target: Target, options: SqlOptions) => Promise<T>, caller?: AbortSignal): Promise<T> {
-    return asTyped(() => this.#carryOutNamed(work, caller));
+  #execute<T>(work: (target: Target, options: SqlOptions) => Promise<T>, caller?: AbortSignal): Promise<T> {
+    return withoutCallName(() => this.#executeCall(work, caller));
   }
 
-  async #carryOutNamed<T>(work: (target: Target, options: SqlOptions) => Promise<T>, caller?: AbortSignal): Promise<T> {
-    const signal = this.#begun(caller);
+  async #executeCall<T>(work: (target: Target, options: SqlOptions) => Promise<T>, caller?: AbortSignal): Promise<T> {
+    const signal = this.#newSignal(caller);
     const options = { ...this.#options, foreignKeys: this.#foreignKeys, signal };
     const transaction = this.#transaction;
     if (transaction === null) {
-      return this.#alone((timeoutMs) => work(this.#database, { ...options, timeoutMs }), signal);
+      return this.#autocommit((timeoutMs) => work(this.#database, { ...options, timeoutMs }), signal);
     }
     try {
-      return await this.#watched(() => work(transaction, { ...options, timeoutMs: TIMEOUT_MS_MAX }));
+      return await this.#withLivenessCheck(() => work(transaction, { ...options, timeoutMs: TIMEOUT_MS_MAX }));
     } catch (thrown) {
       if (codeOf(thrown) === 'ERR_TRANSACTION') await this.close();
       if (!signal.aborted) throw thrown;
@@ -174,7 +174,7 @@ export class SqlConnection {
   }
 
   /** Runs a statement outside a transaction, and keeps waiting while the group reports that it is still executing. */
-  async #alone<T>(work: (timeoutMs: number) => Promise<T>, signal: AbortSignal): Promise<T> {
+  async #autocommit<T>(work: (timeoutMs: number) => Promise<T>, signal: AbortSignal): Promise<T> {
     for (let timeoutMs = this.#timeoutMs; ; timeoutMs = Math.min(2 * timeoutMs, TIMEOUT_MS_MAX)) {
       try {
         return await work(timeoutMs);
@@ -200,22 +200,22 @@ export class SqlConnection {
   }
 
   /** Runs a statement of a transaction, and aborts it if the group stops responding. */
-  async #watched<T>(work: () => Promise<T>): Promise<T> {
-    let silence: unknown = null;
-    const look = (): void => {
+  async #withLivenessCheck<T>(work: () => Promise<T>): Promise<T> {
+    let probeError: unknown = null;
+    const probe = (): void => {
       this.#database.query('select 1', [], { timeoutMs: this.#timeoutMs }).then(
         () => timer.refresh(),
         (thrown) => {
-          silence = thrown;
+          probeError = thrown;
           this.interrupt();
         },
       );
     };
-    const timer = setTimeout(look, this.#timeoutMs);
+    const timer = setTimeout(probe, this.#timeoutMs);
     try {
       return await work();
     } catch (thrown) {
-      throw silence ?? thrown;
+      throw probeError ?? thrown;
     } finally {
       clearTimeout(timer);
     }
@@ -223,15 +223,15 @@ export class SqlConnection {
 
   async #begin(): Promise<void> {
     const options = { ...this.#options, foreignKeys: this.#foreignKeys, timeoutMs: this.#timeoutMs };
-    this.#transaction = await asTyped(() => this.#database.begin(options));
+    this.#transaction = await withoutCallName(() => this.#database.begin(options));
   }
 
   async #commit(caller?: AbortSignal): Promise<void> {
     const transaction = this.#transaction;
     if (transaction === null) throw refusal('cannot commit - no transaction is active');
-    const signal = this.#begun(caller);
+    const signal = this.#newSignal(caller);
     try {
-      await asTyped(() => this.#alone((timeoutMs) => transaction.commit({ timeoutMs, signal }), signal));
+      await withoutCallName(() => this.#autocommit((timeoutMs) => transaction.commit({ timeoutMs, signal }), signal));
     } catch (thrown) {
       // A transaction that SQLite refuses to commit stays open, and can be corrected.
       if (!(thrown instanceof SqlError)) await this.close();
@@ -241,7 +241,7 @@ export class SqlConnection {
   }
 
   /** Handles a statement that controls the connection. Returns null if the database must execute it. */
-  async #own(statement: string, signal?: AbortSignal): Promise<SqlResult | null> {
+  async #control(statement: string, signal?: AbortSignal): Promise<SqlResult | null> {
     const bare = statement.replace(DECORATION, ' ');
     const name = SAVEPOINT.exec(bare)?.[1]?.toLowerCase() ?? null;
     const at = name === null ? -1 : this.#savepoints.lastIndexOf(name);
@@ -293,12 +293,13 @@ export class SqlConnection {
 }
 
 /** Strips the name of the library call from an error. */
-async function asTyped<T>(work: () => Promise<T>): Promise<T> {
+async function withoutCallName<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work();
   } catch (thrown) {
-    if (!(thrown instanceof BaristaError) || thrown instanceof SqlError || !NAMED.test(thrown.message)) throw thrown;
-    throw thrown.told(thrown.message.replace(NAMED, (name) => (name.endsWith(': ') ? '' : 'the statement ')));
+    if (!(thrown instanceof BaristaError) || thrown instanceof SqlError || !CALL_NAME.test(thrown.message))
+      throw thrown;
+    throw thrown.told(thrown.message.replace(CALL_NAME, (name) => (name.endsWith(': ') ? '' : 'the statement ')));
   }
 }
 

@@ -9,12 +9,12 @@ import type { SqlCopyChunk } from '../../group/host/calls.js';
 import type { Deadline } from '../session/arguments.js';
 import type { Pin, Route } from '../session/route.js';
 
-const PIECE_BYTES = 4 * 1024 * 1024;
+const CHUNK_BYTES = 4 * 1024 * 1024;
 /** The timeout for one chunk of a copy, in milliseconds. */
-const PIECE_MS = 60_000;
+const CHUNK_MS = 60_000;
 
 /** Errors from a member that cannot provide a copy, although another member might. */
-const ELSEWHERE: readonly ErrorCode[] = ['ERR_GROUP', 'ERR_NO_MAJORITY'];
+const TRY_ANOTHER: readonly ErrorCode[] = ['ERR_GROUP', 'ERR_NO_MAJORITY'];
 /** The maximum attempts at a copy, and the milliseconds between them. */
 const TRIES_MAX = 10;
 const PAUSE_MS = 1_000;
@@ -23,7 +23,7 @@ const PAUSE_MS = 1_000;
 const FULL = 13;
 
 /** The number of copies that this process has started. */
-let begun = 0;
+let copyCount = 0;
 
 /** Copies one member's database to a file. Restarts if that member is lost, or has not opened the database yet. */
 export async function copyDatabase(route: Route, database: string, path: string, deadline: Deadline): Promise<void> {
@@ -48,14 +48,14 @@ async function copyOnce(
   type Answer = { readonly piece: SqlCopyChunk } | { readonly refusal: BaristaError };
   const pin: Pin = { to: null };
   // The name is unique, since the program may copy to the same path concurrently.
-  const part = `${path}.${++begun}.part`;
+  const part = `${path}.${++copyCount}.part`;
   const file = await open(part, 'w', 0o600);
   try {
     let copy = 0;
     for (let offset = 0, length = 1; offset < length; ) {
       const request = { database, copy, offset };
       // Another member may provide a new copy, but cannot continue this one.
-      const isRefusal = ({ code }: BaristaError): boolean => copy !== 0 || ELSEWHERE.includes(code);
+      const isRefusal = ({ code }: BaristaError): boolean => copy !== 0 || TRY_ANOTHER.includes(code);
       const answer = await route.ask<Answer>(
         (connection, timeoutMs, done) => {
           const answered: Done<SqlCopyChunk> = (outcome) => {
@@ -64,7 +64,7 @@ async function copyOnce(
           };
           connection.call('copySql', request, timeoutMs, answered as Done<never>);
         },
-        { what: 'backup', deadline, waitsMs: PIECE_MS, pin, isEnough: (given) => 'piece' in given },
+        { what: 'backup', deadline, waitsMs: CHUNK_MS, pin, isEnough: (given) => 'piece' in given },
       );
       if ('refusal' in answer) return answer.refusal;
       const { piece } = answer;
@@ -91,7 +91,7 @@ function noDatabase(name: string): BaristaError {
 }
 
 /** Passes an SQLite file to `take` in chunks, after converting it to the page size that groups use. */
-export async function piecesOf(path: string, take: (piece: Uint8Array) => Promise<unknown>): Promise<void> {
+export async function readDatabaseChunks(path: string, take: (piece: Uint8Array) => Promise<unknown>): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'barista-import-'));
   try {
     const whole = join(folder, 'whole.db');
@@ -130,8 +130,8 @@ export async function piecesOf(path: string, take: (piece: Uint8Array) => Promis
     const file = await open(whole, 'r');
     try {
       for (;;) {
-        const piece = new Uint8Array(PIECE_BYTES);
-        const { bytesRead } = await file.read(piece, 0, PIECE_BYTES);
+        const piece = new Uint8Array(CHUNK_BYTES);
+        const { bytesRead } = await file.read(piece, 0, CHUNK_BYTES);
         if (bytesRead === 0) return;
         await take(piece.subarray(0, bytesRead));
       }

@@ -36,11 +36,12 @@ export class SqlSession {
   }
 
   /** Returns the session's part of the next request. */
-  nextCall(text: string, isWithin: boolean): SqlSessionCall {
+  nextCall(text: string, inTransaction: boolean): SqlSessionCall {
     // Only the first statement of a script can ask about an earlier call's changes without making its own. A leader that has
     // answered without a state has no sessions, and would report the counters of other clients.
     const pattern = this.#state === null ? COUNTERS : CHANGES;
-    const needsCounts = this.#sequence > 0 && !isWithin && counterIn(text.split(';', 1)[0] ?? '', pattern) !== null;
+    const needsCounts =
+      this.#sequence > 0 && !inTransaction && counterIn(text.split(';', 1)[0] ?? '', pattern) !== null;
     const lastInsertRowid = this.#state?.lastInsertRowid ?? 0n;
     return { id: this.#id, sequence: ++this.#sequence, needsState: this.hasState || needsCounts, lastInsertRowid };
   }

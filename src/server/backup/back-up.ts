@@ -4,8 +4,8 @@ import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
 import { replicaIdOf } from '../../base/ids.js';
 import { assert, promised } from '../../base/outcome.js';
-import type { Made } from '../../client/bundle/export.js';
-import { type BundleWriting, type CheckedBundle, exportBundleTo } from '../../client/bundle/file.js';
+import type { ExportResult } from '../../client/bundle/export.js';
+import { type BundleWriteOptions, type CheckedBundle, exportBundleTo } from '../../client/bundle/file.js';
 import { syncDirectory } from '../../disk/node/directory.js';
 import type { Status } from '../../kv/core/messages/admin.js';
 import { VersionVector } from '../../kv/core/version-vector.js';
@@ -20,7 +20,7 @@ export interface BackupOptions extends SourceOptions {
   readonly path: string;
   /** The number of this replica's backups to keep in the directory; null keeps all. */
   readonly keep: number | null;
-  readonly writing: BundleWriting;
+  readonly writing: BundleWriteOptions;
 }
 
 export interface Backup {
@@ -52,7 +52,7 @@ export async function backUp(replica: ReplicaConnection, options: BackupOptions)
   const checked: BackupContents[] = [];
   const check = async (bundle: CheckedBundle): Promise<void> =>
     void checked.push(contentsOf(bundle, await readGroup(bundle)));
-  const { bytes } = await promised<Made>((done) =>
+  const { bytes } = await promised<ExportResult>((done) =>
     exportBundleTo(written, source, new VersionVector(), done, { ...writing, check }),
   );
   const [contents] = checked;

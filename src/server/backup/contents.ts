@@ -7,7 +7,7 @@ import { BaristaError, messageOf } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
 import type { Origin } from '../../base/ids.js';
 import { type Bundle, readSection } from '../../client/bundle/bundle.js';
-import { type BundleReading, type CheckedBundle, readBundleIn } from '../../client/bundle/file.js';
+import { type BundleReadOptions, type CheckedBundle, readBundleIn } from '../../client/bundle/file.js';
 import type { Section } from '../../client/bundle/section-index.js';
 import type { SignerName } from '../../net/tls/signer.js';
 import { hasPrimaryRecord } from './primary-record.js';
@@ -75,7 +75,7 @@ export function demandComplete({ head }: Bundle, path: string): void {
 }
 
 /** Checks that a backup can be restored, including SQLite's integrity check of each database. */
-export function verifyBackup(path: string, reading: BundleReading): Promise<BackupContents> {
+export function verifyBackup(path: string, reading: BundleReadOptions): Promise<BackupContents> {
   return readBundleIn(path, reading, async (bundle) => {
     demandComplete(bundle, path);
     const group = await readGroup(bundle);

@@ -7,7 +7,7 @@ import { givenNameOf, incarnationOf, type Origin, originOf, type ReplicaId, repl
 import type { Log } from '../../base/log.js';
 import { type Done, promised, succeed } from '../../base/outcome.js';
 import { readSection } from '../../client/bundle/bundle.js';
-import { type BundleReading, type CheckedBundle, readBundleIn } from '../../client/bundle/file.js';
+import { type BundleReadOptions, type CheckedBundle, readBundleIn } from '../../client/bundle/file.js';
 import { type BundleTarget, importBundle } from '../../client/bundle/import.js';
 import { makeDirectory, syncDirectory } from '../../disk/node/directory.js';
 import { lockDirectory } from '../../disk/node/directory-lock.js';
@@ -43,7 +43,7 @@ export interface RestoreOptions {
   readonly dataDir: string;
   /** The replica's id; null for that of the replica that made the backup. */
   readonly id: string | null;
-  readonly reading: BundleReading;
+  readonly reading: BundleReadOptions;
   /** True to omit the backup's group. */
   readonly isStoreOnly: boolean;
   readonly log: Log;

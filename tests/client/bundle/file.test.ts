@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { promised, succeed } from '../../../src/base/outcome.js';
 import type { Bundle } from '../../../src/client/bundle/bundle.js';
-import type { BundleSource, Made } from '../../../src/client/bundle/export.js';
+import type { BundleSource, ExportResult } from '../../../src/client/bundle/export.js';
 import { exportBundleTo, importBundleFrom, inspectBundleIn } from '../../../src/client/bundle/file.js';
 import type { BundleTarget } from '../../../src/client/bundle/import.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
@@ -21,7 +21,7 @@ world.put(a, 'k');
 const source = a.driver.bundles;
 const path = join(folder, 'bundle');
 
-const exported = (to: string, from: BundleSource = source): Promise<Made> =>
+const exported = (to: string, from: BundleSource = source): Promise<ExportResult> =>
   promised((done) => exportBundleTo(to, from, new VersionVector(), done));
 const imported = (from: string, target: BundleTarget): Promise<Bundle> =>
   promised((done) => importBundleFrom(from, target, done));

@@ -1,6 +1,11 @@
 import { type Done, type Outcome, succeed } from '../../../src/base/outcome.js';
 import { type Bundle, openBundle } from '../../../src/client/bundle/bundle.js';
-import { type BundleSink, type BundleSource, exportBundle, type Made } from '../../../src/client/bundle/export.js';
+import {
+  type BundleSink,
+  type BundleSource,
+  type ExportResult,
+  exportBundle,
+} from '../../../src/client/bundle/export.js';
 import type { BundleBytes } from '../../../src/client/bundle/format.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
 
@@ -54,9 +59,9 @@ export function good<T>(outcome: Outcome<T>): T {
 export function made(
   source: BundleSource,
   since: VersionVector = new VersionVector(),
-): { readonly bytes: Buffer; readonly made: Made } {
+): { readonly bytes: Buffer; readonly made: ExportResult } {
   const sink = new MemorySink();
-  const summary = good(now<Made>((done) => exportBundle(source, sink, since, done)));
+  const summary = good(now<ExportResult>((done) => exportBundle(source, sink, since, done)));
   return { bytes: sink.bytes, made: summary };
 }
 

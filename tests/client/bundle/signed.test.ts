@@ -6,7 +6,7 @@ import { promised, succeed } from '../../../src/base/outcome.js';
 import { seededRandom } from '../../../src/base/random.js';
 import { exportBundleTo, importBundleFrom } from '../../../src/client/bundle/file.js';
 import { makeBlock, readBlock, START } from '../../../src/client/bundle/format.js';
-import { demandOf } from '../../../src/client/bundle/signature.js';
+import { requiredSignatureOf } from '../../../src/client/bundle/signature.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import { issue } from '../../../src/net/tls/issue.js';
 import { loadSigner } from '../../../src/net/tls/signer.js';
@@ -45,7 +45,7 @@ async function imported(demand = { ca: authority.ca }, more = {}, ask = null) {
       else ask(way, done);
     },
   };
-  const signed = demand === null ? null : demandOf(demand);
+  const signed = demand === null ? null : requiredSignatureOf(demand);
   const outcome = await promised((done) => importBundleFrom(path, target, done, { signed, ...more })).catch((e) => e);
   return { offers, outcome };
 }
@@ -201,5 +201,5 @@ test('a bundle that is not signed is taken as ever, and refused where a signatur
 });
 
 test('a demand names replicas and users', () => {
-  expect(() => demandOf({ ca: authority.ca, by: 'ann' })).toThrow('"ann" names nobody who could sign');
+  expect(() => requiredSignatureOf({ ca: authority.ca, by: 'ann' })).toThrow('"ann" names nobody who could sign');
 });

@@ -7,7 +7,7 @@ import { fail, succeed } from '../../../src/base/outcome.js';
 import { openGroup } from '../../../src/client/group/group-session.js';
 import { LocalRoute } from '../../../src/client/session/local-route.js';
 import { SqlClient } from '../../../src/client/sql/sql-client.js';
-import { piecesOf } from '../../../src/client/sql/sql-files.js';
+import { readDatabaseChunks } from '../../../src/client/sql/sql-files.js';
 import { NO_GROUP } from '../../../src/group/host/calls.js';
 import { encodeAnswer, NO_ANSWER, TAKES_LONGER } from '../../../src/group/machine/sql-values.js';
 
@@ -129,7 +129,7 @@ test('a restore names the folder that has no room for it', async () => {
   const path = join(folder, 'large.db');
   writeFileSync(path, 'a database');
   onTestFinished(() => rmSync(path));
-  await expect(piecesOf(path, expect.fail)).rejects.toMatchObject({
+  await expect(readDatabaseChunks(path, expect.fail)).rejects.toMatchObject({
     code: 'ERR_OUTPUT',
     message: `${tmpdir()} has no room for a copy of ${path}`,
   });

@@ -3,7 +3,7 @@ import { type Refused, refused } from '../../../src/base/outcome.js';
 import type { Random } from '../../../src/base/random.js';
 import type { Bundle } from '../../../src/client/bundle/bundle.js';
 import { BundlePeer } from '../../../src/client/bundle/bundle-peer.js';
-import { exportBundle, type Made } from '../../../src/client/bundle/export.js';
+import { type ExportResult, exportBundle } from '../../../src/client/bundle/export.js';
 import type { PullBatch, PullRequest } from '../../../src/kv/core/messages/messages.js';
 import { VersionVector } from '../../../src/kv/core/version-vector.js';
 import type { KvOperation } from '../../../src/kv/machine/kv.js';
@@ -36,7 +36,7 @@ export class Bundles {
     const source = sourceOf(() => node.replica, at, meanwhile, keeps);
     const sink = new MemorySink();
     const writesMax = 1 + this.#random.below(4);
-    const outcome = now<Made>((done) =>
+    const outcome = now<ExportResult>((done) =>
       exportBundle(
         { exportBatch: (request, reply) => source.exportBatch({ ...request, writesMax }, reply) },
         sink,

@@ -12,7 +12,7 @@ import { greeting } from './greeting.js';
 import { Hangups } from './hangups.js';
 import { endWithParent } from './lifeline.js';
 import { openLog } from './log.js';
-import type { Watching } from './metrics/watching.js';
+import type { MonitoringServer } from './metrics/watching.js';
 import type { ServerOptions } from './options.js';
 import { type RunningReplica, startReplica } from './replica.js';
 import { tellServiceManager } from './service-manager.js';
@@ -36,7 +36,7 @@ export async function startServer(options: ServerOptions): Promise<void> {
   // The log has the address too, so a failed announcement is not fatal.
   process.stdout.on('error', (error) => log.warn({}, `cannot write to standard output: ${error.message}`));
   const hangups = new Hangups(log);
-  let watching: Watching | null = null;
+  let watching: MonitoringServer | null = null;
   try {
     watching = await startWatching(options, log);
     const { listener, metadr, postgres, resqlite, baristaSql } = await run(options, isRead, log, watching, hangups);
@@ -78,17 +78,20 @@ export async function startServer(options: ServerOptions): Promise<void> {
 }
 
 /** Loads the monitoring modules only if they are needed. */
-async function startWatching({ metricsAt, cluster, dataDir }: ServerOptions, log: Log): Promise<Watching | null> {
+async function startWatching(
+  { metricsAt, cluster, dataDir }: ServerOptions,
+  log: Log,
+): Promise<MonitoringServer | null> {
   if (metricsAt === null) return null;
-  const { Watching } = await import('./metrics/watching.js');
-  return Watching.start({ ...metricsAt, cluster, dataDir, log });
+  const { MonitoringServer } = await import('./metrics/watching.js');
+  return MonitoringServer.start({ ...metricsAt, cluster, dataDir, log });
 }
 
 async function run(
   options: ServerOptions,
   isGreeted: boolean,
   log: Log,
-  watching: Watching | null,
+  watching: MonitoringServer | null,
   hangups: Hangups,
 ): Promise<Pick<RunningReplica, 'metadr' | 'postgres' | 'resqlite' | 'baristaSql'> & { readonly listener: Listener }> {
   for (const { id } of options.peers) {

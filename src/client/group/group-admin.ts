@@ -399,10 +399,10 @@ export class GroupWork {
     }
   }
 
-  async #memberAt(address: Address, number: number, part: GroupMember['part']): Promise<GroupMember> {
+  async #memberAt(address: Address, memberNumber: number, part: GroupMember['part']): Promise<GroupMember> {
     const { timeoutMs } = this.#request;
     const { origin } = await promised<Status>((done) => this.#to(address).status(timeoutMs, done));
-    return { number, part, replica: givenNameOf(replicaIdOf(origin)), address };
+    return { number: memberNumber, part, replica: givenNameOf(replicaIdOf(origin)), address };
   }
 
   /** Like `#stateAt`, with a short timeout for a replica that may be down. */

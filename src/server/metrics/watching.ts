@@ -36,7 +36,7 @@ interface Page {
  * The HTTP monitoring endpoint: `/metrics` for Prometheus, `/health` for liveness, `/ready` for readiness, and
  * `/primary` and `/replica`, which succeed if the local PostgreSQL has that role.
  */
-export class Watching {
+export class MonitoringServer {
   readonly meter = new Meter(steadyMs, (run) => process.nextTick(run));
   readonly #options: WatchingOptions;
   readonly #exporter = new Exporter();
@@ -62,8 +62,8 @@ export class Watching {
   }
 
   /** Starts listening, even before the replica has started. */
-  static async start(options: WatchingOptions): Promise<Watching> {
-    const watching = new Watching(options);
+  static async start(options: WatchingOptions): Promise<MonitoringServer> {
+    const watching = new MonitoringServer(options);
     const { host, port } = options;
     await new Promise<void>((resolve, reject) => {
       watching.#server.once('error', (cause) => reject(startError(options, cause)));

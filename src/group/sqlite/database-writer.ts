@@ -206,13 +206,13 @@ export class DatabaseWriter {
   }
 
   /** Sends a command to the process. Returns its id. */
-  execute(execute: NewCommand, answered: OnResult): number {
+  execute(command: NewCommand, answered: OnResult): number {
     this.#sendBatch();
-    return this.#send(execute, answered);
+    return this.#send(command, answered);
   }
 
-  #send(execute: NewCommand, answered: OnResult): number {
-    const whole = { id: ++this.#lastCommandId, ...execute } as SqlCommand;
+  #send(command: NewCommand, answered: OnResult): number {
+    const whole = { id: ++this.#lastCommandId, ...command } as SqlCommand;
     this.#pending.add(whole.id, answered);
     if (this.#isOpen) this.#process?.send(whole);
     else this.#held.push(whole);
@@ -330,7 +330,7 @@ export class DatabaseWriter {
       this.#put(entry);
     }
     this.#digestBefore(Number.POSITIVE_INFINITY);
-    for (const execute of this.#held.splice(0)) this.#process?.send(execute);
+    for (const command of this.#held.splice(0)) this.#process?.send(command);
     this.#markApplied(this.#index);
     this.#events.onAnswered();
   }

@@ -329,13 +329,13 @@ class Player {
     for (let batch = this.member.take(); batch !== null; batch = this.member.take()) {
       this.sent.push(...batch.send);
       if (isCut) return;
-      const { state, truncateFrom, entries, committed: agreed, responses: answers, number } = batch;
+      const { state, truncateFrom, entries, committed, responses, number } = batch;
       if (state !== null || truncateFrom !== null || entries.length > 0) {
         const kept = this.records.entries.filter(({ index }) => index < (truncateFrom ?? Number.POSITIVE_INFINITY));
         this.records = { state: state ?? this.records.state, entries: [...kept, ...entries] };
       }
-      this.sent.push(...answers);
-      for (const entry of agreed) this.#apply(entry);
+      this.sent.push(...responses);
+      for (const entry of committed) this.#apply(entry);
       this.member.persisted(number);
     }
   }

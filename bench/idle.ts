@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { nameAddress } from '../src/base/address.js';
+import { formatAddress } from '../src/base/address.js';
 import { freshPath } from './scratch.js';
 import { type Server, startServer } from './servers.js';
 
@@ -52,13 +52,13 @@ async function measure(
 
 async function link(name: string, ...options: string[]): Promise<void> {
   const hub = await start('a', SPEED);
-  const till = await start('b', SPEED, '--peer', `a=${nameAddress(hub.address)}`, ...options);
+  const till = await start('b', SPEED, '--peer', `a=${formatAddress(hub.address)}`, ...options);
   await measure(name, [hub, till], SPEED, 75 * MINUTE_MS, 120 * MINUTE_MS);
 }
 
 async function group(): Promise<void> {
   const members = await Promise.all(['a', 'b', 'c'].map((id) => start(id, 1, '--group', 'bench')));
-  const addresses = members.map(({ address }) => nameAddress(address));
+  const addresses = members.map(({ address }) => formatAddress(address));
   const admin = ['--admin', '--no-token', '--authority', certificates];
   for (const at of addresses) barista('user', 'add', 'ann', ...admin, '--at', at);
   barista('group', 'found', '--at', addresses.join(','), '--tls-cert', `${certificates}/user-ann.crt`);

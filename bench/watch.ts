@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { nameAddress } from '../src/base/address.js';
+import { formatAddress } from '../src/base/address.js';
 import { type Change, type Client, connect } from '../src/client/library.js';
 import { keyOf, put, putRequest, valueFor } from './load.js';
 import { median, type Row, report } from './measure.js';
@@ -36,7 +36,7 @@ async function watching(client: Client, prefix: string): Promise<Changes> {
 }
 
 function clientOf(server: Server): Promise<Client> {
-  return connect({ endpoints: [nameAddress(server.address)] });
+  return connect({ endpoints: [formatAddress(server.address)] });
 }
 
 /** The time from the put until its event is delivered. */

@@ -10,7 +10,7 @@ import { type Guarantee, Session } from '../src/kv/core/session.js';
 import type { VersionVector } from '../src/kv/core/version-vector.js';
 import type { Write } from '../src/kv/core/write.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
-import { mayMisfit } from '../src/kv/machine/misfits.js';
+import { mayMismatch } from '../src/kv/machine/misfits.js';
 import type { Cluster, ClusterOptions, GetResult } from './cluster.js';
 import { describeMisfit } from './format.js';
 import { logPages, storePages } from './pages.js';
@@ -210,7 +210,7 @@ export class LinkedCluster implements Cluster {
         throw isLinked ? thrown : unlinked(clientId);
       });
     if (reply.kind === 'missing') throw lacking(clientId, reply.missing);
-    if (!parts.some(({ operation }) => mayMisfit(operation))) return undefined;
+    if (!parts.some(({ operation }) => mayMismatch(operation))) return undefined;
     const misfits: string[] = [];
     for (const { key, operation } of parts) {
       const why = await this.#world.answer<string | null>((done) =>
@@ -227,7 +227,7 @@ export class LinkedCluster implements Cluster {
   }
 
   writeAhead(clientId: string, key: string, operation: KvOperation, done: Done<void>): boolean {
-    if (mayMisfit(operation) || ('value' in operation && operation.value.length > AHEAD_BYTES_MAX)) return false;
+    if (mayMismatch(operation) || ('value' in operation && operation.value.length > AHEAD_BYTES_MAX)) return false;
     const client = this.#ahead(clientId);
     client?.write(key, operation, (outcome) => {
       if (!outcome.ok) done(outcome);

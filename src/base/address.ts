@@ -5,13 +5,13 @@ export interface Address {
 }
 
 /** Parses `HOST:PORT`, with an IPv6 host in brackets; null if malformed. The port range is not checked. */
-export function readAddress(text: string): Address | null {
+export function parseAddress(text: string): Address | null {
   const [, bracketed, plain, port] = /^(?:\[([^\]]+)\]|([^:=[\]]+)):(\d+)$/s.exec(text) ?? [];
   const host = bracketed ?? plain;
   return host === undefined || port === undefined ? null : { host, port: Number(port) };
 }
 
-/** The inverse of `readAddress`. */
-export function nameAddress({ host, port }: Address): string {
+/** The inverse of `parseAddress`. */
+export function formatAddress({ host, port }: Address): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }

@@ -33,7 +33,7 @@ export function textOf(bytes: Uint8Array): string | null {
 }
 
 /** Decodes UTF-8, replacing invalid sequences with U+FFFD. */
-export function anyTextOf(bytes: Uint8Array): string {
+export function lossyTextOf(bytes: Uint8Array): string {
   return DECODER.decode(bytes);
 }
 
@@ -105,8 +105,8 @@ export class Slab {
 
 const INITIAL_BYTES = 64;
 /** The number of slots in a reader's cache of short strings, which is indexed by hash. */
-const TEXTS_KEPT = 256;
-const TEXT_KEPT_BYTES_MAX = 64;
+const TEXT_CACHE_SLOTS = 256;
+const CACHED_TEXT_BYTES_MAX = 64;
 
 /** The length above which a string is encoded directly into the buffer. */
 const LONG_TEXT = 16 * 1024;
@@ -145,13 +145,13 @@ export class ByteWriter {
 
   /** Writes 4 bytes, little-endian. */
   word(value: number): void {
-    this.#room(4);
+    this.#reserve(4);
     for (let i = 0, rest = value; i < 4; i++, rest >>>= 8) this.#buffer[this.#end++] = rest & 0xff;
   }
 
   /** Writes an integer from 0 to 2^53 - 1 as a varint: 7 bits per byte, lowest first. For mostly small numbers. */
   number(value: number): void {
-    this.#room(8);
+    this.#reserve(8);
     let rest = value;
     while (rest >= 0x80) {
       this.#buffer[this.#end++] = (rest % 0x80) + 0x80;
@@ -162,7 +162,7 @@ export class ByteWriter {
 
   /** Writes an integer from 0 to 2^53 - 1 in 7 bytes. For mostly large numbers. */
   time(value: number): void {
-    this.#room(TIME_BYTES);
+    this.#reserve(TIME_BYTES);
     const buffer = this.#buffer;
     let low = value % LOW_BITS;
     let high = (value - low) / LOW_BITS;
@@ -174,7 +174,7 @@ export class ByteWriter {
     // Most strings are ASCII, for which a loop is faster than a native call.
     const { length } = text;
     if (length < 0x80) {
-      this.#room(1 + length);
+      this.#reserve(1 + length);
       const buffer = this.#buffer;
       const start = this.#end + 1;
       let at = 0;
@@ -190,7 +190,7 @@ export class ByteWriter {
       }
     } else if (length > LONG_TEXT) {
       // Avoids a temporary copy, whose allocation would dominate the cost.
-      this.#room(8 + length);
+      this.#reserve(8 + length);
       const before = this.#end;
       this.number(length);
       if (writeAscii(text, this.#buffer.subarray(this.#end, this.#end + length))) {
@@ -209,7 +209,7 @@ export class ByteWriter {
 
   /** Writes bytes without their length. */
   raw(bytes: Uint8Array): void {
-    this.#room(bytes.length);
+    this.#reserve(bytes.length);
     this.#buffer.set(bytes, this.#end);
     this.#end += bytes.length;
   }
@@ -235,7 +235,7 @@ export class ByteWriter {
     return start;
   }
 
-  #room(bytes: number): void {
+  #reserve(bytes: number): void {
     if (this.#end + bytes <= this.#buffer.length) return;
     const { length } = this;
     // Data returned by `cut` stays in the old buffer.
@@ -249,7 +249,7 @@ export class ByteWriter {
   }
 }
 
-const newTexts = (): string[] => new Array<string>(TEXTS_KEPT).fill('');
+const newTexts = (): string[] => new Array<string>(TEXT_CACHE_SLOTS).fill('');
 
 /** The cache and slab shared by single-use readers, for which allocating their own would cost more than the read. */
 const SHARED = { texts: newTexts(), slab: new Slab() };
@@ -324,11 +324,11 @@ export class ByteReader {
   text(): string {
     const length = this.number();
     const start = this.#take(length);
-    if (length > TEXT_KEPT_BYTES_MAX) return this.#textAt(start);
+    if (length > CACHED_TEXT_BYTES_MAX) return this.#textAt(start);
     const bytes = this.#bytes;
     let hash = length;
     for (let at = start; at < this.#at; at++) hash = (Math.imul(hash, 31) + (bytes[at] as number)) | 0;
-    const slot = (hash ^ (hash >>> 8)) & (TEXTS_KEPT - 1);
+    const slot = (hash ^ (hash >>> 8)) & (TEXT_CACHE_SLOTS - 1);
     const kept = this.#texts[slot] as string;
     if (kept.length === length) {
       let at = 0;
@@ -342,7 +342,7 @@ export class ByteReader {
   }
 
   /** Reads a string, bypassing the cache. */
-  newText(): string {
+  uncachedText(): string {
     const start = this.#take(this.number());
     return this.#textAt(start);
   }
@@ -369,7 +369,7 @@ export class ByteReader {
 
   #textAt(start: number): string {
     const { buffer, byteOffset } = this.#bytes;
-    return anyTextOf(new Uint8Array(buffer, byteOffset + start, this.#at - start));
+    return lossyTextOf(new Uint8Array(buffer, byteOffset + start, this.#at - start));
   }
 
   /** Skips `length` bytes, and returns where they begin. */
@@ -390,7 +390,7 @@ export function sameBytes(a: Uint8Array | undefined, b: Uint8Array | undefined):
 }
 
 /** Concatenates the parts. A single part is returned without copying. */
-export function joined(parts: readonly Uint8Array[]): Uint8Array {
+export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
   const [only] = parts;
   if (only !== undefined && parts.length === 1) return only;
   const bytes = new Uint8Array(parts.reduce((length, part) => length + part.length, 0));

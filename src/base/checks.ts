@@ -8,12 +8,12 @@ export function checkId(id: string): BaristaError | null {
   // A JavaScript program can pass in anything.
   if (typeof id !== 'string') return new BaristaError('ERR_INVALID_ID', 'the id is not a string');
   const wrong =
-    wrongText(id, DEFAULT_LIMITS.idBytesMax) ?? (hasControlCharacter(id) ? 'contains a control character' : null);
+    textProblem(id, DEFAULT_LIMITS.idBytesMax) ?? (hasControlCharacter(id) ? 'contains a control character' : null);
   return wrong === null ? null : new BaristaError('ERR_INVALID_ID', `the id ${wrong}`);
 }
 
 export function checkKey(key: string): BaristaError | null {
-  const wrong = wrongText(key, DEFAULT_LIMITS.keyBytesMax) ?? (key.startsWith(ARCHIVE_KEYS) ? 'is reserved' : null);
+  const wrong = textProblem(key, DEFAULT_LIMITS.keyBytesMax) ?? (key.startsWith(ARCHIVE_KEYS) ? 'is reserved' : null);
   return wrong === null ? null : new BaristaError('ERR_INVALID_KEY', `the key ${wrong}`);
 }
 
@@ -32,20 +32,20 @@ export const TOO_LONG = 'Split the value across several keys, or store it in a f
 export function checkValue(value: Uint8Array): BaristaError | null {
   const { valueBytesMax } = DEFAULT_LIMITS;
   if (value.length <= valueBytesMax) return null;
-  const message = `the value is ${grouped(value.length)} bytes, and the limit is ${grouped(valueBytesMax)}`;
+  const message = `the value is ${formatInteger(value.length)} bytes, and the limit is ${formatInteger(valueBytesMax)}`;
   return new BaristaError('ERR_INVALID_VALUE', message, { advice: TOO_LONG });
 }
 
 /** Formats an integer with thousands separators: `1,048,576`. */
-export function grouped(count: number): string {
+export function formatInteger(count: number): string {
   return String(count).replace(/\B(?=(?:\d{3})+$)/g, ',');
 }
 
-function wrongText(text: string, bytesMax: number): string | null {
+function textProblem(text: string, bytesMax: number): string | null {
   if (text.length === 0) return 'is empty';
   const bytes = utf8Length(text);
   if (bytes < 0) return 'contains a lone surrogate, which cannot be encoded as UTF-8';
-  return bytes > bytesMax ? `is ${grouped(bytes)} bytes, and the limit is ${grouped(bytesMax)}` : null;
+  return bytes > bytesMax ? `is ${formatInteger(bytes)} bytes, and the limit is ${formatInteger(bytesMax)}` : null;
 }
 
 /** True if the string contains a C0, DEL or C1 character. */

@@ -11,7 +11,7 @@ type SeveralCauses = {
   [C in ErrorCode]: (typeof CATALOGUE)[C] extends { readonly several: true } ? C : never;
 }[ErrorCode];
 
-interface Particulars {
+interface ErrorDetails {
   readonly cause?: unknown;
   /** Overrides the default advice for the code. */
   readonly advice?: string;
@@ -34,9 +34,9 @@ export class BaristaError extends Error {
   readonly advice: string;
   readonly #advice: string | undefined;
 
-  constructor(code: Exclude<ErrorCode, SeveralCauses>, message: string, particulars?: Particulars);
-  constructor(code: SeveralCauses, message: string, particulars: Particulars & { readonly advice: string });
-  constructor(code: ErrorCode, message: string, { advice, reason, ...options }: Particulars = {}) {
+  constructor(code: Exclude<ErrorCode, SeveralCauses>, message: string, details?: ErrorDetails);
+  constructor(code: SeveralCauses, message: string, details: ErrorDetails & { readonly advice: string });
+  constructor(code: ErrorCode, message: string, { advice, reason, ...options }: ErrorDetails = {}) {
     super(message, options);
     this.code = code;
     if (reason !== undefined) this.reason = reason;
@@ -45,8 +45,8 @@ export class BaristaError extends Error {
   }
 
   /** Creates an error whose code is only known at run time, for example from another replica's reply. */
-  static of(code: ErrorCode, message: string, particulars: Particulars = {}): BaristaError {
-    return new BaristaError(code as 'ERR_INTERNAL', message, particulars);
+  static of(code: ErrorCode, message: string, details: ErrorDetails = {}): BaristaError {
+    return new BaristaError(code as 'ERR_INTERNAL', message, details);
   }
 
   /** Returns a copy with the given advice, or this error if it already has specific advice. */

@@ -33,35 +33,35 @@ export function incarnationOf(origin: Origin): number {
 }
 
 /** Separates a replica's configured id from the suffix that distinguishes machines with the same id. */
-const NAMESAKE = '~';
-const NAMESAKE_PATTERN = /~(\d{1,9})$/u;
+const SUFFIX_SEPARATOR = '~';
+const SUFFIX_PATTERN = /~(\d{1,9})$/u;
 /** The maximum length of an id before its suffix, in code points. It leaves room for the suffix. */
-const GIVEN_NAME_MAX = 60;
+const BASE_ID_LENGTH_MAX = 60;
 
 /** The id that a replica switches to when another machine uses the same one: `till`, then `till~2`, then `till~3`. */
-export function namesakeOf(id: ReplicaId): ReplicaId {
-  return numbered(id, Number(NAMESAKE_PATTERN.exec(id)?.[1] ?? 1) + 1);
+export function nextSuffixedId(id: ReplicaId): ReplicaId {
+  return withSuffix(id, Number(SUFFIX_PATTERN.exec(id)?.[1] ?? 1) + 1);
 }
 
 /** The id under which a replica quarantines writes with invalid stamps. No replica runs under it. */
-export function setApartFrom(id: ReplicaId): ReplicaId {
-  return numbered(id, 0);
+export function quarantineIdOf(id: ReplicaId): ReplicaId {
+  return withSuffix(id, 0);
 }
 
-export function isSetApart(id: ReplicaId): boolean {
-  return id.endsWith(`${NAMESAKE}0`);
+export function isQuarantineId(id: ReplicaId): boolean {
+  return id.endsWith(`${SUFFIX_SEPARATOR}0`);
 }
 
-function numbered(id: ReplicaId, number: number): ReplicaId {
+function withSuffix(id: ReplicaId, number: number): ReplicaId {
   // Truncates between code points, which take at most four bytes each.
-  const name = [...givenNameOf(id)].slice(0, GIVEN_NAME_MAX).join('');
-  return `${name}${NAMESAKE}${number}` as ReplicaId;
+  const name = [...baseIdOf(id)].slice(0, BASE_ID_LENGTH_MAX).join('');
+  return `${name}${SUFFIX_SEPARATOR}${number}` as ReplicaId;
 }
 
 /** The id that a replica was configured with, without any suffix. */
-export function givenNameOf(id: ReplicaId): string {
+export function baseIdOf(id: ReplicaId): string {
   // Fast path: this runs for every call over TLS, and few ids have a suffix.
-  return id.includes(NAMESAKE) ? id.replace(NAMESAKE_PATTERN, '') : id;
+  return id.includes(SUFFIX_SEPARATOR) ? id.replace(SUFFIX_PATTERN, '') : id;
 }
 
 /** Orders ids by length, then by character, so that numbers compare as numbers: "9" < "10". */
@@ -88,7 +88,7 @@ export function compareKeys(a: string, b: string): number {
 }
 
 /** Orders keys in descending order. */
-export function compareKeysDown(a: string, b: string): number {
+export function compareKeysDescending(a: string, b: string): number {
   return compareKeys(b, a);
 }
 
@@ -99,5 +99,5 @@ function rankCodeUnit(unit: number): number {
 
 /** True if both origins are incarnations of one replica, under any of its derived ids. */
 export function isSameReplica(a: Origin, b: Origin): boolean {
-  return givenNameOf(replicaIdOf(a)) === givenNameOf(replicaIdOf(b));
+  return baseIdOf(replicaIdOf(a)) === baseIdOf(replicaIdOf(b));
 }

@@ -58,7 +58,7 @@ export class SortedMap<K, V> {
   }
 
   /** True if the key comes after all keys of the map. */
-  isBehind(key: K): boolean {
+  isAfterLast(key: K): boolean {
     const last = this.#chunks.at(-1);
     return last === undefined || this.#compare(key, last.keys.at(-1) as K) > 0;
   }
@@ -76,8 +76,8 @@ export class SortedMap<K, V> {
       }
       return;
     }
-    const place = this.#chunkOf(key);
-    const chunk = chunks[place] as Chunk<K, V>;
+    const index = this.#chunkOf(key);
+    const chunk = chunks[index] as Chunk<K, V>;
     const at = this.#firstFrom(chunk, key);
     if (this.#isAt(chunk, at, key)) {
       chunk.values[at] = value;
@@ -87,7 +87,7 @@ export class SortedMap<K, V> {
     chunk.values.splice(at, 0, value);
     if (chunk.keys.length > this.#chunkLengthMax) {
       const half = this.#chunkLengthMax >>> 1;
-      chunks.splice(place + 1, 0, { keys: chunk.keys.splice(half), values: chunk.values.splice(half) });
+      chunks.splice(index + 1, 0, { keys: chunk.keys.splice(half), values: chunk.values.splice(half) });
     }
     this.#size += 1;
     this.#moves += 1;
@@ -95,8 +95,8 @@ export class SortedMap<K, V> {
 
   /** Returns false if the key was absent. */
   delete(key: K): boolean {
-    const place = this.#chunkOf(key);
-    const chunk = this.#chunks[place];
+    const index = this.#chunkOf(key);
+    const chunk = this.#chunks[index];
     if (chunk === undefined) return false;
     const at = this.#firstFrom(chunk, key);
     if (!this.#isAt(chunk, at, key)) return false;
@@ -108,7 +108,7 @@ export class SortedMap<K, V> {
       chunk.keys.splice(at, 1);
       chunk.values.splice(at, 1);
     }
-    if (chunk.keys.length === 0) this.#chunks.splice(place, 1);
+    if (chunk.keys.length === 0) this.#chunks.splice(index, 1);
     this.#size -= 1;
     this.#moves += 1;
     return true;
@@ -126,22 +126,22 @@ export class SortedMap<K, V> {
   cursor(after?: K): SortedCursor<K, V> {
     let passed = after;
     let moves = -1;
-    let place = 0;
+    let index = 0;
     let at = 0;
     /** Seeks to the first unconsumed entry; undefined if there is none. */
     const find = (): Chunk<K, V> | undefined => {
       if (moves !== this.#moves) {
         moves = this.#moves;
-        place = passed === undefined ? 0 : this.#chunkOf(passed);
-        const chunk = this.#chunks[place];
+        index = passed === undefined ? 0 : this.#chunkOf(passed);
+        const chunk = this.#chunks[index];
         at = chunk === undefined || passed === undefined ? 0 : this.#firstAbove(chunk, passed);
       }
       for (;;) {
-        const chunk = this.#chunks[place];
+        const chunk = this.#chunks[index];
         if (chunk === undefined || at < chunk.keys.length) return chunk;
         // The next entry may still be added to this chunk.
-        if (place === this.#chunks.length - 1) return undefined;
-        place += 1;
+        if (index === this.#chunks.length - 1) return undefined;
+        index += 1;
         at = 0;
       }
     };
@@ -159,13 +159,13 @@ export class SortedMap<K, V> {
   }
 
   /** Iterates in descending order from the last key below `before`, or from the end. Any change invalidates it. */
-  *keysDown(before?: K): Generator<K, undefined> {
-    let place = before === undefined ? this.#chunks.length - 1 : this.#chunkOf(before);
-    let chunk = this.#chunks[place];
+  *keysDescending(before?: K): Generator<K, undefined> {
+    let index = before === undefined ? this.#chunks.length - 1 : this.#chunkOf(before);
+    let chunk = this.#chunks[index];
     let at = chunk === undefined ? 0 : before === undefined ? chunk.keys.length : this.#firstFrom(chunk, before);
     while (chunk !== undefined) {
       while (at > 0) yield chunk.keys[--at] as K;
-      chunk = this.#chunks[--place];
+      chunk = this.#chunks[--index];
       at = chunk?.keys.length ?? 0;
     }
     return undefined;
@@ -201,11 +201,11 @@ export class SortedMap<K, V> {
   }
 
   #countUpTo(key: K): number {
-    const place = this.#chunkOf(key);
-    const chunk = this.#chunks[place];
+    const index = this.#chunkOf(key);
+    const chunk = this.#chunks[index];
     if (chunk === undefined) return 0;
     let count = this.#firstAbove(chunk, key);
-    for (let before = 0; before < place; before++) count += this.#chunks[before]?.keys.length ?? 0;
+    for (let before = 0; before < index; before++) count += this.#chunks[before]?.keys.length ?? 0;
     return count;
   }
 }
@@ -222,7 +222,7 @@ export function byNumber(a: number, b: number): number {
 }
 
 /** The maximum probe length. Half of the slots are free, so it is reached only if the keys were chosen to collide. */
-const LOOKS_MAX = 512;
+const PROBES_MAX = 512;
 
 /**
  * An insert-only, open-addressing hash table for tens of thousands of keys. Its index is one typed array, whereas a Map
@@ -236,7 +236,7 @@ export class KeyTable<V> {
   /** Each slot holds the 1-based index of its key in `#keys` (0 if free), followed by the key's hash. */
   #slots: Int32Array;
   /** The fallback index after excessive collisions; otherwise null. */
-  #places: Map<string, number> | null = null;
+  #fallback: Map<string, number> | null = null;
 
   /** `expected` is the approximate number of keys, for preallocation. */
   constructor(expected = 0, slotsMin = SLOTS_MIN) {
@@ -258,8 +258,8 @@ export class KeyTable<V> {
   }
 
   /** The value at this 0-based position in insertion order. */
-  valueAt(place: number): V | undefined {
-    return this.#values[place];
+  valueAt(index: number): V | undefined {
+    return this.#values[index];
   }
 
   has(key: string): boolean {
@@ -267,60 +267,60 @@ export class KeyTable<V> {
   }
 
   get(key: string): V | undefined {
-    const place = this.#find(key);
-    return place === undefined ? undefined : this.#values[place];
+    const index = this.#find(key);
+    return index === undefined ? undefined : this.#values[index];
   }
 
   set(key: string, value: V): void {
-    const place = this.#find(key);
-    if (place === undefined) this.add(key, value);
-    else this.#values[place] = value;
+    const index = this.#find(key);
+    if (index === undefined) this.add(key, value);
+    else this.#values[index] = value;
   }
 
   /** The key must be absent. */
   add(key: string, value: V): void {
-    const place = this.#size++;
-    this.#keys[place] = key;
-    this.#values[place] = value;
-    if (this.#places !== null) {
-      this.#places.set(key, place);
+    const index = this.#size++;
+    this.#keys[index] = key;
+    this.#values[index] = value;
+    if (this.#fallback !== null) {
+      this.#fallback.set(key, index);
       return;
     }
-    if (4 * place >= this.#slots.length) this.#grow();
-    else this.#put(hashOf(key), place);
+    if (4 * index >= this.#slots.length) this.#grow();
+    else this.#put(hashOf(key), index);
   }
 
   #find(key: string): number | undefined {
-    if (this.#places !== null) return this.#places.get(key);
+    if (this.#fallback !== null) return this.#fallback.get(key);
     const slots = this.#slots;
     const hash = hashOf(key);
     const last = slots.length - 2;
     for (let slot = (2 * hash) & last; ; slot = (slot + 2) & last) {
-      const place = (slots[slot] as number) - 1;
-      if (place < 0) return undefined;
-      if (slots[slot + 1] === hash && this.#keys[place] === key) return place;
+      const index = (slots[slot] as number) - 1;
+      if (index < 0) return undefined;
+      if (slots[slot + 1] === hash && this.#keys[index] === key) return index;
     }
   }
 
-  #put(hash: number, place: number): void {
+  #put(hash: number, index: number): void {
     const slots = this.#slots;
     const last = slots.length - 2;
     let slot = (2 * hash) & last;
-    for (let looks = 0; slots[slot] !== 0; looks++) {
+    for (let probes = 0; slots[slot] !== 0; probes++) {
       slot = (slot + 2) & last;
-      if (looks === LOOKS_MAX) {
-        this.#places = new Map(this.keys().map((key, at) => [key, at]));
+      if (probes === PROBES_MAX) {
+        this.#fallback = new Map(this.keys().map((key, at) => [key, at]));
         return;
       }
     }
-    slots[slot] = place + 1;
+    slots[slot] = index + 1;
     slots[slot + 1] = hash;
   }
 
   #grow(): void {
     this.#slots = new Int32Array(2 * this.#slots.length);
-    for (let place = 0; place < this.#size && this.#places === null; place++) {
-      this.#put(hashOf(this.#keys[place] as string), place);
+    for (let index = 0; index < this.#size && this.#fallback === null; index++) {
+      this.#put(hashOf(this.#keys[index] as string), index);
     }
   }
 }
@@ -346,7 +346,7 @@ export function hashOf(key: string): number {
 }
 
 /** The filter's bits per key of the first layer, and its capacity in such layers. A key sets two bits. */
-const BITS_A_KEY = 16;
+const BITS_PER_KEY = 16;
 const LAYERS = 16;
 const BITS_MIN = 2 ** 16;
 const BITS_MAX = 2 ** 24;
@@ -390,7 +390,7 @@ export class BloomFilter {
   }
 
   /** Initializes the filter with the keys of the first frozen layer. */
-  setAside(keys: readonly string[]): void {
+  initialize(keys: readonly string[]): void {
     if (!this.#isTableEmpty || keys.length === 0) return;
     this.#isTableEmpty = false;
     this.#bits = new Int32Array(sizeFor(keys.length) / 32);
@@ -400,7 +400,7 @@ export class BloomFilter {
 
 function sizeFor(keys: number): number {
   let size = BITS_MIN;
-  while (size < Math.min(keys * BITS_A_KEY * LAYERS, BITS_MAX)) size *= 2;
+  while (size < Math.min(keys * BITS_PER_KEY * LAYERS, BITS_MAX)) size *= 2;
   return size;
 }
 

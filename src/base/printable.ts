@@ -1,4 +1,4 @@
-import { grouped } from './checks.js';
+import { formatInteger } from './checks.js';
 
 // C0, DEL, C1, and the two Unicode separators that some programs treat as line breaks.
 // biome-ignore lint/suspicious/noControlCharactersInRegex: these are what is escaped
@@ -34,5 +34,5 @@ export function quoted(word: string): string {
 
 /** Formats a number like `1,000,000`. */
 export function formatCount(number: number): string {
-  return grouped(Math.round(number));
+  return formatInteger(Math.round(number));
 }

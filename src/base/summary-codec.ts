@@ -34,7 +34,7 @@ export interface Share extends Stamp {
 }
 
 const KINDS = ['none', 'sum', 'union', 'other'] as const;
-const [SEEDED, INEXACT, HAS_ANCHOR, MARKS_END] = [4, 8, 16, 32];
+const [SEEDED, INEXACT, HAS_ANCHOR, FLAGS_END] = [4, 8, 16, 32];
 
 export function writeSummary(writer: ByteWriter, summary: Summary, writeOrigin: (origin: Origin) => void): void {
   const { anchor, shares, repeats, kind, isSeeded, isInexact, legacy } = summary;
@@ -65,16 +65,16 @@ export function readSummary(reader: ByteReader, readOrigin: () => Origin): Summa
   };
   const list = <T>(read: () => T): T[] => Array.from({ length: below(ORIGINS_MAX + 1) }, read);
   const stamp = (): Stamp => ({ origin: readOrigin(), acceptTime: reader.number() });
-  const marks = below(MARKS_END);
+  const flags = below(FLAGS_END);
   const legacy = reader.number();
-  const anchor = (marks & HAS_ANCHOR) === 0 ? null : stamp();
+  const anchor = (flags & HAS_ANCHOR) === 0 ? null : stamp();
   const shares = list((): Share => {
     const { origin, acceptTime } = stamp();
     const [first, amount] = [acceptTime - below(acceptTime + 1), reader.number()];
     return { origin, first, acceptTime, sum: amount !== 0 && below(2) === 1 ? -amount : amount };
   });
-  const [isSeeded, isInexact] = [(marks & SEEDED) !== 0, (marks & INEXACT) !== 0];
-  return { anchor, shares, repeats: list(stamp), kind: KINDS[marks % SEEDED] ?? 'other', isSeeded, isInexact, legacy };
+  const [isSeeded, isInexact] = [(flags & SEEDED) !== 0, (flags & INEXACT) !== 0];
+  return { anchor, shares, repeats: list(stamp), kind: KINDS[flags % SEEDED] ?? 'other', isSeeded, isInexact, legacy };
 }
 
 /** The origins that a summary names. */

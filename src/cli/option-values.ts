@@ -1,6 +1,6 @@
 import type { EventEmitter } from 'node:events';
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { type Address, readAddress } from '../base/address.js';
+import { type Address, parseAddress } from '../base/address.js';
 import { checkId } from '../base/checks.js';
 import { RETRY_WINDOW_MS_DEFAULT, RETRY_WINDOW_MS_MAX, TTL_MS_MAX } from '../base/limits.js';
 import { didYouMean } from '../base/nearest.js';
@@ -145,7 +145,7 @@ export function seed(text: string): number {
 
 /** Parses a host name or an IP address. An IPv6 address may have brackets, as in `HOST:PORT`. */
 export function host(text: string): string {
-  if (readAddress(text) !== null)
+  if (parseAddress(text) !== null)
     throw new InvalidArgumentError('Expected a host without a port, such as 127.0.0.1 or [::1].');
   const bare = /^\[(.+)\]$/.exec(text)?.[1] ?? text;
   if (/[[\]]/.test(bare)) throw new InvalidArgumentError('Expected a host such as 127.0.0.1, localhost or [::1].');
@@ -252,7 +252,7 @@ export function singleAddress(text: string): Address {
 
 /** Returns the address; null if the text is not `HOST:PORT`. */
 function addressOf(text: string): Address | null {
-  const address = readAddress(text);
+  const address = parseAddress(text);
   return address === null ? null : { host: address.host, port: port(`${address.port}`) };
 }
 

@@ -12,7 +12,7 @@ import type { Session } from '../kv/core/session.js';
 import { type AcceptStamp, hasSameStamp } from '../kv/core/write.js';
 import { checkOperation, type KvOperation, kvMachine } from '../kv/machine/kv.js';
 import { checkParts } from '../kv/machine/kv-batch.js';
-import { mayMisfit, misfitOf } from '../kv/machine/misfits.js';
+import { describeMismatch, mayMismatch } from '../kv/machine/misfits.js';
 import { startStopwatch } from './session/arguments.js';
 
 type Connection = ClientConnection<KvOperation, Uint8Array>;
@@ -114,7 +114,7 @@ export class Client {
    * read is not recorded in the session.
    */
   explainNoEffect(key: string, operation: KvOperation, stamp: AcceptStamp, done: Done<string | null>): void {
-    if (!mayMisfit(operation)) return done(succeed(null));
+    if (!mayMismatch(operation)) return done(succeed(null));
     const request = this.session.read(key);
     this.#tryEach<ReadReply<Uint8Array>>(
       (connection, answer) => connection.read(request, this.#timeoutMs, answer),
@@ -123,7 +123,7 @@ export class Client {
         const found = outcome.value.kind === 'found' ? outcome.value : null;
         // The operation was the last to change the value.
         if (found !== null && hasSameStamp(found.stamp, stamp)) return done(succeed(null));
-        done(succeed(misfitOf(operation, found?.value)));
+        done(succeed(describeMismatch(operation, found?.value)));
       },
     );
   }

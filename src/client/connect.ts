@@ -1,5 +1,5 @@
 /// <reference lib="esnext.disposable" preserve="true" />
-import { readAddress } from '../base/address.js';
+import { parseAddress } from '../base/address.js';
 import { checkId } from '../base/checks.js';
 import { BaristaError, type ErrorCode } from '../base/errors.js';
 import { secureDialer } from '../net/secure-dialer.js';
@@ -90,7 +90,7 @@ export async function connect(options: ConnectOptions): Promise<Client> {
     );
   }
   const addresses = endpoints.map((text) => {
-    const address = readAddress(`${text}`);
+    const address = parseAddress(`${text}`);
     if (address !== null && address.port >= 1 && address.port <= 65_535) return address;
     throw new BaristaError('ERR_OPTION', `an endpoint must be host:port, not ${JSON.stringify(text)}`);
   });

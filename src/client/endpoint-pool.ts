@@ -1,9 +1,9 @@
-import { type Address, nameAddress } from '../base/address.js';
+import { type Address, formatAddress } from '../base/address.js';
 import { BaristaError, toBaristaError } from '../base/errors.js';
 import { type ReplicaId, replicaIdOf } from '../base/ids.js';
 import { fail, type Outcome, promised, succeed } from '../base/outcome.js';
 import { Backoff } from '../base/retry/backoff.js';
-import { courseAfter } from '../base/retry/failures.js';
+import { classifyFailure } from '../base/retry/failures.js';
 import { expiredError, lastErrorOf, Routing, type RoutingTime, waitMsFor } from '../base/retry/routing.js';
 import { acceptTimeSpan, type ClockKind } from '../kv/core/clock.js';
 import type { Status } from '../kv/core/messages/admin.js';
@@ -88,7 +88,7 @@ export class EndpointPool implements Route {
   /** Resolves when every replica has responded or failed permanently. */
   async reachAll(what: string, deadline: Deadline): Promise<void> {
     const mayAnswer = ({ id, lastError }: Endpoint): boolean =>
-      id === null && (lastError === null || courseAfter(lastError.code) !== null);
+      id === null && (lastError === null || classifyFailure(lastError.code) !== null);
     for (const endpoint of this.endpoints) {
       while (mayAnswer(endpoint)) await this.#awaitOneOf([endpoint], what, deadline);
     }
@@ -255,7 +255,7 @@ class Endpoint {
   }
 
   get name(): string {
-    return nameAddress(this.address);
+    return formatAddress(this.address);
   }
 
   /** The replica's id; null until it has reported it. No request is sent to it before then. */

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Address } from '../base/address.js';
-import { nameAddress } from '../base/address.js';
+import { formatAddress } from '../base/address.js';
 import { BaristaError, toBaristaError } from '../base/errors.js';
 import { type Origin, type ReplicaId, replicaIdOf } from '../base/ids.js';
 import { promised } from '../base/outcome.js';
@@ -66,7 +66,7 @@ export async function verifyReplicas(options: VerifyOptions): Promise<Report> {
     const lacks = await missingWritesOf(replicas, patienceMs, timeoutMs);
     const compared = replicas.map(({ connection, address, status: { origin } }) => ({
       origin,
-      digest: (asked: DigestRequest) => digest(connection, asked, timeoutMs, printable(nameAddress(address))),
+      digest: (asked: DigestRequest) => digest(connection, asked, timeoutMs, printable(formatAddress(address))),
     }));
     const comparison = await compareReplicas(compared, sleep);
     const sum = (way: 'sent' | 'received'): number => opened.reduce((all, { traffic }) => all + traffic[way], 0);
@@ -101,7 +101,7 @@ async function connectAll(
   }));
   for (let next = left.shift(); next !== undefined; next = left.shift()) {
     const { address, peer } = next;
-    const name = printable(nameAddress(address));
+    const name = printable(formatAddress(address));
     if (asked.has(name) || (peer !== null && reached.has(peer))) continue;
     asked.add(name);
     const connection = open(address);
@@ -137,7 +137,7 @@ async function comparable(
       }
       // Requests an empty range, to check that the replica supports digests.
       const nothing = { after: '\u0000', upTo: '\u0000', ends: [], keysMax: 1, details: false, asOf: 0 };
-      await digest(connection, nothing, timeoutMs, printable(nameAddress(address)));
+      await digest(connection, nothing, timeoutMs, printable(formatAddress(address)));
       replicas.push(replica);
     } catch (thrown) {
       skip(`replica ${printable(status.origin)}`, thrown);

@@ -20,7 +20,7 @@ export interface StorageLimits {
   /** The maximum number of table entries in each half of the cache. */
   readonly cachedKeysMax: number;
   /** The number of keys whose first lookup the cache remembers, a power of two. */
-  readonly askedKeys: number;
+  readonly rememberedKeys: number;
   /** An entry with this many writes is long: decoding it again for each write would be too slow. */
   readonly longWritesMin: number;
   /** The maximum number of cached long entries. */
@@ -41,7 +41,7 @@ export const STORAGE_LIMITS: StorageLimits = {
   commitKeys: 8_192,
   arenaBytes: 64 * 1024,
   cachedKeysMax: 16_384,
-  askedKeys: 32_768,
+  rememberedKeys: 32_768,
   longWritesMin: 16,
   longKeysMax: 64,
   slotsMin: SLOTS_MIN,

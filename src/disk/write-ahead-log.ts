@@ -122,7 +122,7 @@ export class WriteAheadLog {
   /** The batch to which records are added. */
   #batch = newBatch(newBuffer(BUFFER_BYTES_MIN));
   /** Records that follow those of the batch, and have not been copied into it yet. */
-  #lying: { readonly bytes: Uint8Array; readonly start: number; end: number } | null = null;
+  #deferred: { readonly bytes: Uint8Array; readonly start: number; end: number } | null = null;
   /** Earlier batches that wait to be written. Each ends its segment. */
   readonly #sealed: Batch[] = [];
   /** The batch that is being written; null if there is none. */
@@ -223,7 +223,7 @@ export class WriteAheadLog {
 
   /** The number of bytes that wait for a flush. The owner must keep it below GROUP_BYTES_MAX. */
   get pendingBytes(): number {
-    const { start = 0, end = 0 } = this.#lying ?? {};
+    const { start = 0, end = 0 } = this.#deferred ?? {};
     return this.#batch.filled - PAYLOAD + end - start;
   }
 
@@ -242,7 +242,7 @@ export class WriteAheadLog {
     const { length } = record;
     if (length > RECORD_BYTES_MAX) assert(false, `record too large: ${length} bytes`);
     if (this.#broken !== null) return;
-    this.#takeLying();
+    this.#copyDeferred();
     const at = this.#reserve(RECORD_HEADER_BYTES + length);
     const { bytes, view } = this.#batch.buffer;
     view.setUint32(at, length, true);
@@ -253,25 +253,25 @@ export class WriteAheadLog {
    * Appends a record, deferring the copy. In memory it must be preceded by its length, in `RECORD_HEADER_BYTES`, and it
    * must not change before the next flush. Adjacent records are copied together.
    */
-  appendLying({ bytes, start, end }: BytesPart): void {
+  appendDeferred({ bytes, start, end }: BytesPart): void {
     assert(!this.#isClosed, 'append to a closed log');
     if (this.#broken !== null) return;
-    const lying = this.#lying;
+    const deferred = this.#deferred;
     const from = start - RECORD_HEADER_BYTES;
-    if (lying !== null && lying.bytes === bytes && lying.end === from) {
-      lying.end = end;
+    if (deferred !== null && deferred.bytes === bytes && deferred.end === from) {
+      deferred.end = end;
       return;
     }
-    this.#takeLying();
-    this.#lying = { bytes, start: from, end };
+    this.#copyDeferred();
+    this.#deferred = { bytes, start: from, end };
   }
 
-  #takeLying(): void {
-    const lying = this.#lying;
-    if (lying === null) return;
-    this.#lying = null;
-    const at = this.#reserve(lying.end - lying.start);
-    this.#batch.buffer.bytes.set(lying.bytes.subarray(lying.start, lying.end), at);
+  #copyDeferred(): void {
+    const deferred = this.#deferred;
+    if (deferred === null) return;
+    this.#deferred = null;
+    const at = this.#reserve(deferred.end - deferred.start);
+    this.#batch.buffer.bytes.set(deferred.bytes.subarray(deferred.start, deferred.end), at);
   }
 
   /** Reserves `length` bytes in the batch, and returns their offset. */
@@ -357,7 +357,7 @@ export class WriteAheadLog {
     }
     this.#isClosed = true;
     this.#closing = [done];
-    this.#refuseWaiting(closedError());
+    this.#failWaiting(closedError());
     if (this.#inFlight === null) this.#finishClose();
   }
 
@@ -449,21 +449,21 @@ export class WriteAheadLog {
     this.#inFlight = null;
     this.#spare = null;
     if (failed !== null) refuse(failed, brokenError(cause));
-    this.#refuseWaiting(brokenError(cause));
+    this.#failWaiting(brokenError(cause));
     this.#finishClose();
   }
 
   /** Drops the unwritten records, and fails the callers that wait for them. */
-  #refuseWaiting(error: BaristaError): void {
+  #failWaiting(error: BaristaError): void {
     const waiting = [...this.#sealed.splice(0), this.#batch];
     this.#batch = newBatch(newBuffer(0));
-    this.#lying = null;
+    this.#deferred = null;
     for (const batch of waiting) refuse(batch, error);
   }
 
   /** Returns the current batch and begins the next. */
   #takeBatch(): Batch {
-    this.#takeLying();
+    this.#copyDeferred();
     const batch = this.#batch;
     this.#batch = newBatch(this.#spare ?? newBuffer(BUFFER_BYTES_MIN));
     this.#spare = null;
@@ -641,8 +641,8 @@ export class SegmentReader {
       }
       const next = offset + GROUP_HEADER_BYTES + group.length + GROUP_END_BYTES;
       const payload = this.#bytes.subarray(offset + GROUP_HEADER_BYTES, next - GROUP_END_BYTES);
-      const isWhole = next <= this.#bytes.length && this.#bytes[next - GROUP_END_BYTES] === END;
-      if (!isWhole || this.#checksum(payload) !== group.payloadChecksum) {
+      const isComplete = next <= this.#bytes.length && this.#bytes[next - GROUP_END_BYTES] === END;
+      if (!isComplete || this.#checksum(payload) !== group.payloadChecksum) {
         const endsFile = next >= this.#bytes.length;
         if (isLast && endsFile && (next > this.#bytes.length || this.#hasZeroSector(written, written, next)))
           return end;
@@ -739,13 +739,13 @@ export class SegmentReader {
     return false;
   }
 
-  #replayGroup(payload: Uint8Array, place: number, replay: (record: Uint8Array) => void): void {
+  #replayGroup(payload: Uint8Array, offset: number, replay: (record: Uint8Array) => void): void {
     const view = new DataView(payload.buffer, payload.byteOffset, payload.byteLength);
     let at = 0;
     while (at < payload.length) {
       const from = at + RECORD_HEADER_BYTES;
       const to = from <= payload.length ? from + view.getUint32(at, true) : Number.POSITIVE_INFINITY;
-      if (to > payload.length) throw corruptLog(this.#name, place + at, 'a record extends beyond its group');
+      if (to > payload.length) throw corruptLog(this.#name, offset + at, 'a record extends beyond its group');
       replay(payload.subarray(from, to));
       at = to;
     }

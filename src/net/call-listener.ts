@@ -5,7 +5,7 @@ import type { Log } from '../base/log.js';
 import { ConnectionTable, type TableEntry } from './connection-table.js';
 import { HELD_BYTES_MAX, IDLE_MS_MIN, LINGER_MS_MAX, STALL_MS_MAX } from './limits.js';
 import { listenAt } from './listen.js';
-import { seldom } from './throttled-log.js';
+import { throttledLog } from './throttled-log.js';
 
 /** Beyond this number, the connection that has been idle longest is evicted. */
 const CONNECTIONS_MAX = 1_000;
@@ -24,7 +24,7 @@ export interface Dialogue<Call> {
   /** Resolves to the reply. Rejects if the connection must be closed. */
   answer(call: Call): Promise<Buffer>;
   /** Resolves to a final reply to send before closing the connection after an error; absent or null: none. */
-  lastWords?(thrown: unknown): Promise<Buffer | null>;
+  finalReply?(thrown: unknown): Promise<Buffer | null>;
 }
 
 export interface CallListener {
@@ -47,7 +47,7 @@ export async function listenToCalls<Call>(
     heldBytesMax: HELD_BYTES_MAX,
     idleMsMin: IDLE_MS_MIN,
   });
-  const refusals = seldom(log);
+  const refusals = throttledLog(log);
   // A client that has half-closed the connection after its last call still expects the reply.
   const server = createServer({ noDelay: true, allowHalfOpen: true }, (socket) => {
     const refusal = table.makeRoom();
@@ -109,7 +109,7 @@ class Connection<Call> implements TableEntry {
       }
       return 'it closed the connection';
     } catch (thrown) {
-      await this.#sendLast((await this.#dialogue.lastWords?.(thrown)) ?? null);
+      await this.#sendLast((await this.#dialogue.finalReply?.(thrown)) ?? null);
       return messageOf(thrown);
     } finally {
       socket.destroy();

@@ -1,7 +1,7 @@
 import dns from 'node:dns';
 import { connect, isIP, type OnReadOpts, type Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import { type Address, nameAddress } from '../base/address.js';
+import { type Address, formatAddress } from '../base/address.js';
 import { DialError } from '../base/dial-error.js';
 import { messageOf } from '../base/errors.js';
 import { systemCodeOf } from '../base/file-error.js';
@@ -50,7 +50,7 @@ export function dial(address: Address, done: Done<Socket>, options: DialOptions 
     if (next < addresses.length) return tryNext();
     if (attempts.size > 0) return;
     end();
-    const message = `cannot connect to ${nameAddress(address)}: ${[...reasons].join('; ')}`;
+    const message = `cannot connect to ${formatAddress(address)}: ${[...reasons].join('; ')}`;
     done(fail(new DialError(address, message, cause)));
   };
   const tryNext = (): void => {

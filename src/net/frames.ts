@@ -3,20 +3,20 @@ import { BaristaError } from '../base/errors.js';
 import { assert } from '../base/outcome.js';
 import {
   BURST_BYTES_MAX,
-  DISTANCE_MS_MAX,
   PAUSES_KNOWN_BYTES_MIN,
+  PROGRESS_INTERVAL_MS,
   QUICK_HANDSHAKE_MS_MAX,
+  ROUND_TRIP_MS_MAX,
   SLOW_RECORD_BYTES_MAX,
   SLOWEST_BYTES_PER_MS,
   STALL_BYTES_MIN,
   STALL_MS_MAX,
-  TOLD_EVERY_MS,
   UPLOAD_MS_MAX,
 } from './limits.js';
 import type { BinaryReader, BinaryWriter } from './thrift.js';
 
 /*
- * Framing for clients and servers: `FrameSplitter` extracts incoming frames, `Outbound` sends frames, and `Patience`
+ * Framing for clients and servers: `FrameSplitter` extracts incoming frames, `Outbound` sends frames, and `AdaptiveTimeout`
  * (client) and `StallTimer` (server) distinguish a slow link from a dead one.
  */
 
@@ -256,7 +256,7 @@ function writeSmallRecords(socket: Socket, bytes: Uint8Array): void {
 /** The factor by which the next pause may exceed earlier ones. */
 const MARGIN = 3;
 /** The decay factor of the longest pause, applied with each chunk. */
-const KEPT = 0.9;
+const DECAY = 0.9;
 
 /** The properties of a call that decide how long it may wait. */
 export interface Waiting {
@@ -270,9 +270,9 @@ export interface Waiting {
  * it. Small replies to other calls do not count, because a replica may serve them and still be stuck on this call. Nor
  * does a trickle of less than STALL_BYTES_MIN in `stallMsMax`. Times are on the caller's clock.
  */
-export class Patience {
+export class AdaptiveTimeout {
   /** When data was last received; initially, when connecting started. */
-  #heardAt: number;
+  #receivedAt: number;
   /** When a large message last made progress. */
   #movedAt = Number.NEGATIVE_INFINITY;
   /** True while a reply has arrived in part. */
@@ -286,30 +286,30 @@ export class Patience {
   /** The longest recent pause between two chunks of a large message. */
   #pauseMs = 0;
   /** The round-trip time of a small call; null before the first reply. */
-  #distanceMs: number | null = null;
+  #roundTripMs: number | null = null;
   readonly #stallMsMax: number;
 
   constructor(now: number, stallMsMax = STALL_MS_MAX) {
-    this.#heardAt = now;
+    this.#receivedAt = now;
     this.#stallMsMax = stallMsMax;
   }
 
   connected(now: number): void {
-    this.#heardAt = now;
+    this.#receivedAt = now;
     this.#movedAt = now;
   }
 
   /** How long the connection has been inactive for this call; 0 if anything was received, even if not its reply. */
   silentMs(now: number, { sentAt }: Waiting): number {
-    const from = this.#silentFrom(sentAt);
-    return this.#heardAt > from ? 0 : now - from;
+    const from = this.#idleFrom(sentAt);
+    return this.#receivedAt > from ? 0 : now - from;
   }
 
   /** Records received bytes. `isPartial` is true if they end in the middle of a frame. */
   received(now: number, bytes: number, isPartial: boolean): void {
     const hasMoved = (isPartial || this.#isReceiving) && this.#moved(now, bytes);
     this.#isReceiving = isPartial;
-    if (hasMoved || !isPartial) this.#heardAt = now;
+    if (hasMoved || !isPartial) this.#receivedAt = now;
   }
 
   /** Records the server's report that `bytes` more of a request have arrived. */
@@ -328,30 +328,30 @@ export class Patience {
    * trip.
    */
   answered(now: number, sentAt: number, wasAlone: boolean): void {
-    const tookMs = Math.min(now - sentAt, DISTANCE_MS_MAX);
-    if (wasAlone || this.#distanceMs === null || tookMs < this.#distanceMs) this.#distanceMs = tookMs;
+    const tookMs = Math.min(now - sentAt, ROUND_TRIP_MS_MAX);
+    if (wasAlone || this.#roundTripMs === null || tookMs < this.#roundTripMs) this.#roundTripMs = tookMs;
   }
 
   /** The current deadline of a call. `large` is the total size of the large requests in flight. */
-  waitsUntil({ sentAt, timeoutMs }: Waiting, large: number, isTold: boolean): number {
-    const from = this.#silentFrom(sentAt);
-    const silenceMs = this.#silenceMs(timeoutMs);
+  deadlineOf({ sentAt, timeoutMs }: Waiting, large: number, reportsProgress: boolean): number {
+    const from = this.#idleFrom(sentAt);
+    const silenceMs = this.#idleLimitMs(timeoutMs);
     if (large === 0) return from + silenceMs;
-    if (isTold) return from + Math.max(silenceMs, 2 * TOLD_EVERY_MS);
+    if (reportsProgress) return from + Math.max(silenceMs, 2 * PROGRESS_INTERVAL_MS);
     return from + silenceMs + Math.min(large / SLOWEST_BYTES_PER_MS, UPLOAD_MS_MAX);
   }
 
   /** The time from which inactivity counts. After a large message the link may pause once more. */
-  #silentFrom(sentAt: number): number {
+  #idleFrom(sentAt: number): number {
     const isMoving = this.#isReceiving || this.#isSending;
     return Math.max(sentAt, this.#movedAt + (isMoving ? 0 : this.#pauseMs));
   }
 
-  #silenceMs(timeoutMs: number): number {
+  #idleLimitMs(timeoutMs: number): number {
     if (this.#isReceiving || this.#isSending) return MARGIN * timeoutMs + this.#nextPauseMs();
     // The round-trip time is unknown before the first reply.
-    if (this.#distanceMs === null) return Math.min(MARGIN * timeoutMs, timeoutMs + DISTANCE_MS_MAX);
-    return Math.max(timeoutMs, MARGIN * this.#distanceMs);
+    if (this.#roundTripMs === null) return Math.min(MARGIN * timeoutMs, timeoutMs + ROUND_TRIP_MS_MAX);
+    return Math.max(timeoutMs, MARGIN * this.#roundTripMs);
   }
 
   #nextPauseMs(): number {
@@ -365,14 +365,14 @@ export class Patience {
    * with them.
    */
   #moved(now: number, bytes: number, burst = bytes): boolean {
-    const isGoingOn = this.#isReceiving || this.#isSending;
-    this.#newBytes = isGoingOn ? this.#newBytes + bytes : bytes;
-    if (!isGoingOn || this.#newBytes >= STALL_BYTES_MIN) {
+    const isInProgress = this.#isReceiving || this.#isSending;
+    this.#newBytes = isInProgress ? this.#newBytes + bytes : bytes;
+    if (!isInProgress || this.#newBytes >= STALL_BYTES_MIN) {
       this.#newBytes = 0;
       this.#enoughAt = now;
     } else if (now - this.#enoughAt >= this.#stallMsMax) return false;
-    const pauseMs = isGoingOn ? Math.min(now - this.#movedAt, this.#stallMsMax) : 0;
-    this.#pauseMs = Math.max(KEPT * this.#pauseMs, pauseMs);
+    const pauseMs = isInProgress ? Math.min(now - this.#movedAt, this.#stallMsMax) : 0;
+    this.#pauseMs = Math.max(DECAY * this.#pauseMs, pauseMs);
     this.#movedAt = now;
     this.#movedBytes += burst;
     return true;
@@ -407,10 +407,10 @@ export class StallTimer {
   watchFrame(splitter: FrameSplitter): void {
     if (this.#timer !== null) return;
     this.clear();
-    let told = 0;
+    let reported = 0;
     let enough = splitter.partialBytes + STALL_BYTES_MIN;
     let since = performance.now();
-    const look = (): void => {
+    const check = (): void => {
       const bytes = splitter.partialBytes;
       const now = performance.now();
       if (bytes >= enough) {
@@ -420,22 +420,22 @@ export class StallTimer {
         this.clear();
         return this.#events.isStalled();
       }
-      if (bytes > told) this.#events.isArriving(bytes);
-      told = bytes;
+      if (bytes > reported) this.#events.isArriving(bytes);
+      reported = bytes;
     };
-    this.#timer = setInterval(look, Math.min(TOLD_EVERY_MS, this.#stallMsMax)).unref();
+    this.#timer = setInterval(check, Math.min(PROGRESS_INTERVAL_MS, this.#stallMsMax)).unref();
   }
 
   /**
-   * Starts monitoring that replies are read, unless it does already. `isPatient` is true if the client has its own
+   * Starts monitoring that replies are read, unless it does already. `hasOwnTimeout` is true if the client has its own
    * timeout.
    */
-  watchReplies(socket: Socket, isPatient: boolean): void {
+  watchReplies(socket: Socket, hasOwnTimeout: boolean): void {
     if (this.#socket !== null) return;
     this.clear();
     this.#socket = socket;
     // Node waits twice as long, because at the first check data may have left since the last write.
-    socket.setTimeout((this.#stallMsMax / 2) * (isPatient ? HIDDEN_FACTOR : 1), this.#events.isStalled);
+    socket.setTimeout((this.#stallMsMax / 2) * (hasOwnTimeout ? HIDDEN_FACTOR : 1), this.#events.isStalled);
   }
 
   clear(): void {

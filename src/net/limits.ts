@@ -73,10 +73,10 @@ export const SLOW_RECORD_BYTES_MAX = 4 * 1024;
 export const QUICK_HANDSHAKE_MS_MAX = 50;
 
 /** A reply within this time shows that a link is fast after all: a busy machine also makes the handshake slow. */
-export const QUICK_ANSWER_MS_MAX = 5;
+export const QUICK_REPLY_MS_MAX = 5;
 
 /** The interval of progress reports on a partial frame, for clients that request them. */
-export const TOLD_EVERY_MS = 500;
+export const PROGRESS_INTERVAL_MS = 500;
 
 /** How long one address of a host is tried alone before the next one is tried too. */
 export const NEXT_ADDRESS_MS = 250;
@@ -91,7 +91,7 @@ export const BURST_BYTES_MAX = 64 * 1024;
 export const PAUSES_KNOWN_BYTES_MIN = 4 * BURST_BYTES_MAX;
 
 /** The longest supported round-trip time. */
-export const DISTANCE_MS_MAX = 5_000;
+export const ROUND_TRIP_MS_MAX = 5_000;
 
 /** The size at which a request may take long to arrive. */
 export const LARGE_REQUEST_BYTES_MIN = 4 * 1024;

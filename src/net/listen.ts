@@ -1,5 +1,5 @@
 import type { Server } from 'node:net';
-import { type Address, nameAddress } from '../base/address.js';
+import { type Address, formatAddress } from '../base/address.js';
 import { BaristaError, messageOf } from '../base/errors.js';
 
 /** Starts listening. Resolves to the bound address, with the actual port if 0 was requested. */
@@ -18,8 +18,11 @@ export function startError(host: string, port: number, cause: unknown): BaristaE
   if (cause instanceof Error && 'code' in cause && cause.code === 'EADDRINUSE') {
     const advice =
       'Another process is listening there, perhaps this replica. Stop it, or choose another port (0 picks a free one).';
-    return new BaristaError('ERR_PORT_IN_USE', `${nameAddress({ host, port })} is in use`, { cause, advice });
+    return new BaristaError('ERR_PORT_IN_USE', `${formatAddress({ host, port })} is in use`, { cause, advice });
   }
   const advice = 'Use an address of this machine (0.0.0.0 for all), and a port that you are allowed to bind.';
-  return new BaristaError('ERR_START', `cannot listen on ${nameAddress({ host, port })}: ${reason}`, { cause, advice });
+  return new BaristaError('ERR_START', `cannot listen on ${formatAddress({ host, port })}: ${reason}`, {
+    cause,
+    advice,
+  });
 }

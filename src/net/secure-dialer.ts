@@ -1,6 +1,6 @@
 import type { X509Certificate } from 'node:crypto';
 import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls';
-import { type Address, nameAddress } from '../base/address.js';
+import { type Address, formatAddress } from '../base/address.js';
 import { BaristaError, messageOf } from '../base/errors.js';
 import { systemCodeOf } from '../base/file-error.js';
 import { type Done, fail, succeed } from '../base/outcome.js';
@@ -29,7 +29,7 @@ interface Session {
 }
 
 /** A connection whose handshake has not finished. */
-interface Begun {
+interface PendingHandshake {
   readonly credentials: Credentials;
   /** The certificate of the session that it offers to resume. */
   readonly resumed: X509Certificate | undefined;
@@ -45,7 +45,7 @@ export class SecureDialer {
   /** The credentials that the cached sessions were established with. */
   #credentials: Credentials;
   readonly #certified: CertifiedConnections;
-  readonly #begun = new WeakMap<TLSSocket, Begun>();
+  readonly #pending = new WeakMap<TLSSocket, PendingHandshake>();
 
   constructor(files: CredentialFiles, token?: string) {
     this.token = token;
@@ -59,7 +59,7 @@ export class SecureDialer {
     const credentials = this.#files.current();
     if (credentials !== this.#credentials) this.#sessions.clear();
     this.#credentials = credentials;
-    const session = this.#sessions.get(nameAddress(address));
+    const session = this.#sessions.get(formatAddress(address));
     const socket = connect({
       ...to,
       secureContext: credentials.context,
@@ -69,13 +69,13 @@ export class SecureDialer {
       checkServerIdentity: () => undefined,
       ...(session === undefined ? {} : { session: session.ticket }),
     });
-    this.#begun.set(socket, { credentials, resumed: session?.certificate });
+    this.#pending.set(socket, { credentials, resumed: session?.certificate });
     return socket;
   }
 
   /** Waits for the handshake, and verifies that the server is a replica, with the id `expects` unless that is null. */
   handshake(socket: TLSSocket, address: Address, expects: string | null, done: Done<TLSSocket>): void {
-    const { credentials, resumed } = this.#begun.get(socket) as Begun;
+    const { credentials, resumed } = this.#pending.get(socket) as PendingHandshake;
     const begun = performance.now();
     let certificate: X509Certificate | undefined;
     const end = (error: BaristaError): void => {
@@ -92,7 +92,7 @@ export class SecureDialer {
         checkServer(socket, certificate, credentials, expects, Date.now());
       } catch (thrown) {
         if (!(thrown instanceof BaristaError)) throw thrown;
-        return end(thrown.told(`cannot connect to ${nameAddress(address)}: ${thrown.message}`));
+        return end(thrown.told(`cannot connect to ${formatAddress(address)}: ${thrown.message}`));
       }
       socket.off('error', onError).off('close', onClose);
       this.#certified.add(socket, certificate as X509Certificate, credentials);
@@ -104,7 +104,7 @@ export class SecureDialer {
     socket.on('session', (ticket) => {
       if (this.#credentials !== credentials || certificate === undefined) return;
       if (this.#sessions.size >= SESSIONS_MAX) this.#sessions.clear();
-      this.#sessions.set(nameAddress(address), { ticket, certificate });
+      this.#sessions.set(formatAddress(address), { ticket, certificate });
     });
   }
 }
@@ -117,7 +117,7 @@ export function secureDialer(tls: ClientTlsOptions | null | undefined): SecureDi
 }
 
 function handshakeError(address: Address, cause: Error | null): BaristaError {
-  const where = nameAddress(address);
+  const where = formatAddress(address);
   const code = systemCodeOf(cause);
   const reason = cause === null ? '' : messageOf(cause);
   if (/protocol.version|unsupported.protocol/i.test(`${code} ${reason}`)) {

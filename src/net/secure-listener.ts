@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { createServer, type Server, type TLSSocket } from 'node:tls';
-import { nameAddress } from '../base/address.js';
+import { formatAddress } from '../base/address.js';
 import { BaristaError, messageOf } from '../base/errors.js';
 import { systemCodeOf } from '../base/file-error.js';
 import type { Log } from '../base/log.js';
@@ -157,7 +157,7 @@ function nameOf(socket: Socket): string {
 }
 
 function plainRefusal({ localAddress: host = '', localPort: port = 0 }: Socket): BaristaError {
-  const where = nameAddress({ host, port });
+  const where = formatAddress({ host, port });
   const message = `${where} requires TLS: specify --tls-ca FILE, and --tls-cert if you have a certificate (library: tls)`;
   return new BaristaError('ERR_TLS', message);
 }

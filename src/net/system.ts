@@ -3,7 +3,7 @@ import type { Clock, Timers } from '../base/time.js';
 export const systemClock: Clock = { now: () => Date.now() };
 
 /** Monotonic milliseconds, unaffected by clock changes. They do not advance while the machine is suspended. */
-export const steadyMs = (): number => performance.now();
+export const monotonicMs = (): number => performance.now();
 
 export const systemTimers: Timers = {
   after: (delayMs, run) => {

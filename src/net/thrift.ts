@@ -20,7 +20,7 @@ export const VERSION_1 = 0x8001;
  * A flag in the third byte of a message's first word, which Thrift leaves unused and its libraries ignore. In a call,
  * it requests progress reports while the frame arrives. In a reply, it says that the server supports them.
  */
-export const TELLS_ARRIVAL = 1;
+export const REPORTS_PROGRESS = 1;
 
 /** A flag of a call over TLS: the link has proved fast, so the server can send full-size records. */
 export const IS_QUICK = 2;
@@ -45,7 +45,7 @@ const NAME_BYTES_MAX = 256;
 /** The beginning of every message: its type, the method, and the sequence id that pairs a reply with its call. */
 export class MessageHeader {
   type = 0;
-  /** Any of `TELLS_ARRIVAL`, `IS_QUICK`, `ACCEPTS_DELTAS` and `HAS_DELTAS`. */
+  /** Any of `REPORTS_PROGRESS`, `IS_QUICK`, `ACCEPTS_DELTAS` and `HAS_DELTAS`. */
   flags = 0;
   sequenceId = 0;
   #nameAt = 0;
@@ -224,7 +224,7 @@ export class BinaryReader {
   }
 
   /** Skips `expected` and returns true if it comes next; otherwise reads nothing. */
-  passes(expected: Uint8Array): boolean {
+  skipIfNext(expected: Uint8Array): boolean {
     if (expected.length > this.#end - this.#at || !this.isAt(this.#at, expected)) return false;
     this.#at += expected.length;
     return true;

@@ -9,7 +9,7 @@ const MESSAGES_MAX = 1_000;
  * Returns a log that emits the same message about the same peer at most once an hour, so that a retrying client cannot
  * flood it.
  */
-export function seldom(log: Log): Log {
+export function throttledLog(log: Log): Log {
   const logged = new Map<string, number>();
   const isNew = ({ peer = null }: LogFields, message: string): boolean => {
     const name = `${peer} ${message}`;

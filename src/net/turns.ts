@@ -17,7 +17,7 @@ export class Turns {
   #accepted = false;
 
   /** True if a connection that has served its first few calls may continue. */
-  mayGoOn(): boolean {
+  mayContinue(): boolean {
     const now = performance.now();
     if (this.#endsAt === null) {
       this.#endsAt = now + TURN_MS;
@@ -32,12 +32,12 @@ export class Turns {
   }
 
   /** Schedules the callback for a later iteration. */
-  wait(goOn: () => void): void {
-    this.#waiting.add(goOn);
+  wait(resume: () => void): void {
+    this.#waiting.add(resume);
   }
 
-  leave(goOn: () => void): void {
-    this.#waiting.delete(goOn);
+  leave(resume: () => void): void {
+    this.#waiting.delete(resume);
   }
 
   /** Reports that a client has connected. More may wait to be accepted. */
@@ -57,9 +57,9 @@ export class Turns {
     if (isPaused) return;
     const endsAt = now + TURN_MS;
     this.#endsAt = endsAt;
-    for (const goOn of this.#waiting) {
-      this.#waiting.delete(goOn);
-      goOn();
+    for (const resume of this.#waiting) {
+      this.#waiting.delete(resume);
+      resume();
       if (performance.now() >= endsAt) return;
     }
   }

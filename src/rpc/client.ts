@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { type Address, nameAddress } from '../base/address.js';
+import { type Address, formatAddress } from '../base/address.js';
 import { BaristaError, toBaristaError } from '../base/errors.js';
 import { type Done, fail, type Outcome } from '../base/outcome.js';
 import { RingMap } from '../base/ring-map.js';
@@ -8,20 +8,20 @@ import { Caller, type CallName } from '../kv/core/calls.js';
 import type { KvOperation } from '../kv/machine/kv.js';
 import { type DialOptions, dial } from '../net/dial.js';
 import { FieldError, malformed } from '../net/field-error.js';
-import { FrameSplitter, Outbound, Patience } from '../net/frames.js';
+import { AdaptiveTimeout, FrameSplitter, Outbound } from '../net/frames.js';
 import {
   BATCH_BYTES_MAX,
   CALLS_IN_FLIGHT_MAX,
   FRAME_BYTES_MAX,
   LARGE_REQUEST_BYTES_MIN,
-  QUICK_ANSWER_MS_MAX,
+  QUICK_REPLY_MS_MAX,
   SILENT_MS_MIN,
   SILENT_TIMEOUTS_MAX,
   STALL_MS_MAX,
   UNSENT_REQUESTS_BYTES_MAX,
 } from '../net/limits.js';
 import type { SecureDialer } from '../net/secure-dialer.js';
-import { BinaryReader, BinaryWriter, HAS_DELTAS, MessageHeader, MessageType, TELLS_ARRIVAL } from '../net/thrift.js';
+import { BinaryReader, BinaryWriter, HAS_DELTAS, MessageHeader, MessageType, REPORTS_PROGRESS } from '../net/thrift.js';
 import { Deltas } from './deltas.js';
 import { applicationException } from './failure-codec.js';
 import { type Method, methodOf } from './services.js';
@@ -48,7 +48,7 @@ export interface ReplicaConnectionOptions {
 /**
  * A connection from a peer, client or operator to a replica. It connects at the first call, reconnects at the next call
  * after a loss, and multiplexes any number of calls. Each call completes exactly once, and asynchronously. A call's
- * `timeoutMs` limits inactivity, not the transfer time of a large message (`Patience`). An inactive connection is
+ * `timeoutMs` limits inactivity, not the transfer time of a large message (`AdaptiveTimeout`). An inactive connection is
  * replaced. A call that was sent and lost may have taken effect, so a write must be retried with the same client time.
  */
 export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
@@ -66,13 +66,13 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
   #sequenceId = 0;
   #idsWrapped = false;
   #silentTimeouts = 0;
-  #patience: Patience;
+  #timeout: AdaptiveTimeout;
   /** The bytes of the current request that the server has reported as received, and the sent bytes not yet reported. */
-  readonly #arrival = { told: 0, untold: 0 };
+  readonly #arrival = { reported: 0, unreported: 0 };
   /** The bytes sent and received, summed over reconnects. */
   readonly traffic = { sent: 0, received: 0 };
   /** True if the server sends progress reports for large requests. */
-  #isTold = false;
+  #reportsProgress = false;
   /** The number and total size of the large requests in flight. */
   readonly #large = { calls: 0, bytes: 0 };
 
@@ -80,15 +80,15 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
     super();
     const { address, name, secure, expects, frameBytesMax, callsInFlightMax, stallMsMax } = options;
     this.#address = address;
-    this.#name = name ?? nameAddress(address);
+    this.#name = name ?? formatAddress(address);
     this.#security = { secure, expects, isBudgeted: options.isBudgeted };
     this.#frameBytesMax = frameBytesMax ?? FRAME_BYTES_MAX;
     this.#callsInFlightMax = callsInFlightMax ?? CALLS_IN_FLIGHT_MAX;
     this.#stallMsMax = stallMsMax ?? STALL_MS_MAX;
-    this.#patience = new Patience(performance.now(), this.#stallMsMax);
+    this.#timeout = new AdaptiveTimeout(performance.now(), this.#stallMsMax);
     this.#pending = new PendingCalls(
-      (call) => this.#patience.waitsUntil(call, this.#large.bytes, this.#isTold),
-      (calls) => this.#giveUp(calls),
+      (call) => this.#timeout.deadlineOf(call, this.#large.bytes, this.#reportsProgress),
+      (calls) => this.#timeOut(calls),
     );
   }
 
@@ -99,11 +99,11 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
 
   call(name: CallName | GroupCallName, request: unknown, timeoutMs: number, done: Done<never>): void {
     // A call with a budget is a long poll: the replica may hold it until an event occurs.
-    const isHeld = ((request as { readonly budgetMs?: number } | undefined)?.budgetMs ?? 0) > 0;
+    const isLongPoll = ((request as { readonly budgetMs?: number } | undefined)?.budgetMs ?? 0) > 0;
     let error: BaristaError | null;
     if (this.#closed) error = this.#closedError();
     else if (this.#pending.size >= this.#callsInFlightMax) error = this.#overloaded('calls');
-    else error = this.#send(methodOf(name, request), request, timeoutMs, isHeld, done as Done<unknown>);
+    else error = this.#send(methodOf(name, request), request, timeoutMs, isLongPoll, done as Done<unknown>);
     // Fail asynchronously, so that a caller that retries immediately does not recurse.
     if (error !== null) process.nextTick(done, fail(error));
   }
@@ -113,7 +113,7 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
     method: Method<unknown, unknown>,
     request: unknown,
     timeoutMs: number,
-    isHeld: boolean,
+    isLongPoll: boolean,
     done: Done<unknown>,
   ): BaristaError | null {
     const socket = this.#socket ?? this.#connect();
@@ -134,24 +134,24 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
       return thrown instanceof FieldError ? thrown.toBaristaError(method.name) : toBaristaError(thrown);
     }
     const bytes = writer.length - before;
-    this.#arrival.untold += bytes;
+    this.#arrival.unreported += bytes;
     this.traffic.sent += bytes;
     if (bytes >= LARGE_REQUEST_BYTES_MIN) this.#countLarge(1, bytes);
     const isAlone = this.#pending.size === this.#pending.held;
     const sentAt = performance.now();
     const deadline = sentAt + timeoutMs;
-    this.#pending.add(sequenceId, { method, done, timeoutMs, isHeld, isAlone, bytes, sentAt, deadline });
+    this.#pending.add(sequenceId, { method, done, timeoutMs, isLongPoll, isAlone, bytes, sentAt, deadline });
     socket.flushSoon();
     return null;
   }
 
   #connect(): ClientSocket {
     const events: ClientSocketEvents = {
-      onReached: () => this.#patience.connected(performance.now()),
-      onConnected: () => this.#patience.connected(performance.now()),
+      onReached: () => this.#timeout.connected(performance.now()),
+      onConnected: () => this.#timeout.connected(performance.now()),
       onBytes: (bytes, isPartial) => {
         this.traffic.received += bytes;
-        this.#patience.received(performance.now(), bytes, isPartial);
+        this.#timeout.received(performance.now(), bytes, isPartial);
       },
       onFrame: (reader) => this.#receive(reader),
       onLost: (error) => this.#drop(error),
@@ -161,9 +161,9 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
     this.#sequenceId = 0;
     this.#idsWrapped = false;
     this.#silentTimeouts = 0;
-    this.#patience = new Patience(performance.now(), this.#stallMsMax);
-    this.#arrival.told = 0;
-    this.#arrival.untold = 0;
+    this.#timeout = new AdaptiveTimeout(performance.now(), this.#stallMsMax);
+    this.#arrival.reported = 0;
+    this.#arrival.unreported = 0;
     this.#large.calls = 0;
     this.#large.bytes = 0;
     const { secure } = this.#security;
@@ -196,7 +196,7 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
       if ((header.flags & HAS_DELTAS) !== 0) this.#socket?.deltas.read(reader);
       if (header.type === MessageType.oneway) {
         if (!header.isNamed(reader, NO_NAME)) throw malformed('unexpected named oneway message');
-        return this.#arriving(header.sequenceId);
+        return this.#onProgress(header.sequenceId);
       }
       call = this.#pending.take(header.sequenceId);
       if (call !== undefined) this.#learn(call);
@@ -224,13 +224,13 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
   }
 
   /** Handles the server's progress report for a request. Reports beyond the bytes sent are ignored. */
-  #arriving(told: number): void {
-    const { told: before, untold } = this.#arrival;
-    const bytes = Math.min(told > before ? told - before : told, untold);
+  #onProgress(reported: number): void {
+    const { reported: before, unreported } = this.#arrival;
+    const bytes = Math.min(reported > before ? reported - before : reported, unreported);
     if (bytes <= 0) return;
-    this.#arrival.told = told;
-    this.#arrival.untold -= bytes;
-    this.#patience.sending(performance.now(), bytes);
+    this.#arrival.reported = reported;
+    this.#arrival.unreported -= bytes;
+    this.#timeout.sending(performance.now(), bytes);
   }
 
   #nextSequenceId(): number {
@@ -245,26 +245,26 @@ export class ReplicaConnection extends Caller<KvOperation, Uint8Array> {
 
   /** Updates the connection's round-trip time, and whether the server reports progress. */
   #learn(call: PendingCall): void {
-    this.#isTold = (this.#header.flags & TELLS_ARRIVAL) !== 0;
+    this.#reportsProgress = (this.#header.flags & REPORTS_PROGRESS) !== 0;
     if (call.bytes >= LARGE_REQUEST_BYTES_MIN) this.#countLarge(-1, -call.bytes);
-    else if (!call.isHeld) {
+    else if (!call.isLongPoll) {
       const now = performance.now();
-      this.#patience.answered(now, call.sentAt, call.isAlone);
-      if (now - call.sentAt <= QUICK_ANSWER_MS_MAX) this.#socket?.outbound.speedUp();
+      this.#timeout.answered(now, call.sentAt, call.isAlone);
+      if (now - call.sentAt <= QUICK_REPLY_MS_MAX) this.#socket?.outbound.speedUp();
     }
   }
 
   #countLarge(calls: number, bytes: number): void {
     this.#large.calls += calls;
     this.#large.bytes += bytes;
-    if (this.#large.calls === 0) this.#patience.sent();
+    if (this.#large.calls === 0) this.#timeout.sent();
   }
 
-  #giveUp(calls: readonly PendingCall[]): void {
+  #timeOut(calls: readonly PendingCall[]): void {
     for (const { bytes } of calls) if (bytes >= LARGE_REQUEST_BYTES_MIN) this.#countLarge(-1, -bytes);
     this.#silentTimeouts += calls.length;
     const now = performance.now();
-    const silentMs = Math.max(...calls.map((call) => this.#patience.silentMs(now, call)));
+    const silentMs = Math.max(...calls.map((call) => this.#timeout.silentMs(now, call)));
     const isLost = silentMs >= SILENT_MS_MIN;
     if (isLost || this.#isUseless()) {
       const message = `closed the connection to ${this.#name}: no data received for ${Math.round(silentMs)} ms`;
@@ -428,7 +428,7 @@ class ClientSocket {
   }
 
   #lost(cause: Error | undefined): BaristaError {
-    const what = `the connection to ${nameAddress(this.#address)} was lost`;
+    const what = `the connection to ${formatAddress(this.#address)} was lost`;
     return new BaristaError('ERR_CONN', cause === undefined ? what : `${what}: ${cause.message}`, { cause });
   }
 }
@@ -440,7 +440,7 @@ interface PendingCall {
   /** The inactivity timeout. */
   readonly timeoutMs: number;
   /** True for a long poll, whose reply the replica may delay. */
-  readonly isHeld: boolean;
+  readonly isLongPoll: boolean;
   /** True if only long polls were in flight when it was sent. */
   readonly isAlone: boolean;
   readonly bytes: number;
@@ -455,15 +455,15 @@ interface PendingCall {
  */
 class PendingCalls {
   readonly #calls = new RingMap<PendingCall>();
-  readonly #waitsUntil: (call: PendingCall) => number;
+  readonly #deadlineOf: (call: PendingCall) => number;
   readonly #onTimeouts: (calls: readonly PendingCall[]) => void;
   #timer: NodeJS.Timeout | null = null;
   #timerAt = Number.POSITIVE_INFINITY;
   /** The number of long polls. They do not delay other calls. */
   held = 0;
 
-  constructor(waitsUntil: (call: PendingCall) => number, onTimeouts: (calls: readonly PendingCall[]) => void) {
-    this.#waitsUntil = waitsUntil;
+  constructor(deadlineOf: (call: PendingCall) => number, onTimeouts: (calls: readonly PendingCall[]) => void) {
+    this.#deadlineOf = deadlineOf;
     this.#onTimeouts = onTimeouts;
   }
 
@@ -473,13 +473,13 @@ class PendingCalls {
 
   add(sequenceId: number, call: PendingCall): void {
     this.#calls.add(sequenceId, call);
-    if (call.isHeld) this.held++;
+    if (call.isLongPoll) this.held++;
     if (call.deadline < this.#timerAt) this.#arm(call.deadline);
   }
 
   take(sequenceId: number): PendingCall | undefined {
     const call = this.#calls.take(sequenceId);
-    if (call?.isHeld === true) this.held--;
+    if (call?.isLongPoll === true) this.held--;
     return call;
   }
 
@@ -513,7 +513,7 @@ class PendingCalls {
     const expired: PendingCall[] = [];
     let earliest = Number.POSITIVE_INFINITY;
     for (const [sequenceId, call] of this.#calls.entries()) {
-      if (call.deadline <= now) call.deadline = this.#waitsUntil(call);
+      if (call.deadline <= now) call.deadline = this.#deadlineOf(call);
       if (call.deadline <= now) {
         this.take(sequenceId);
         expired.push(call);

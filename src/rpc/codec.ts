@@ -409,7 +409,7 @@ class Recent<T> {
     const kept = this.#kept;
     for (let i = 0; i < kept.length; i++) {
       const one = kept[i] as Kept<T>;
-      if (reader.passes(one.bytes)) return one;
+      if (reader.skipIfNext(one.bytes)) return one;
     }
     return null;
   }

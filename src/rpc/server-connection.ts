@@ -29,7 +29,7 @@ import {
   MessageHeader,
   MessageType,
   messageHead,
-  TELLS_ARRIVAL,
+  REPORTS_PROGRESS,
 } from '../net/thrift.js';
 import type { Turns } from '../net/turns.js';
 import { Deltas } from './deltas.js';
@@ -37,7 +37,7 @@ import { applicationException } from './failure-codec.js';
 import { METHODS, type Method, type ReplyForm } from './services.js';
 
 /** The header of a progress report on a partial frame. Its sequence id carries the number of bytes received. */
-const ARRIVAL_HEAD = messageHead(MessageType.oneway, new Uint8Array(), TELLS_ARRIVAL);
+const PROGRESS_HEAD = messageHead(MessageType.oneway, new Uint8Array(), REPORTS_PROGRESS);
 
 /** Shared by all calls that were queued too long, since creating an error costs more than the call. */
 const OVERLOADED = new BaristaError('ERR_OVERLOADED', 'the replica is overloaded: the call was queued for too long');
@@ -96,25 +96,25 @@ export class ServerConnection implements Replier, TableEntry {
   #isBusy = false;
   readonly #backlog = new Backlog();
   /** The arrival time of the current requests; null if they were not queued. */
-  #cameAt: number | null = null;
+  #arrivedAt: number | null = null;
   /** Calls that arrived up to this time are shed. */
-  #refusedUpTo = Number.NEGATIVE_INFINITY;
+  #shedUpTo = Number.NEGATIVE_INFINITY;
   /** The time of the last read while the connection is busy. The next chunk arrived after it. */
   #readAt = 0;
   /** True if the socket was drained while the connection waits for its turn. Reading resumes with the next turn. */
-  #isRead = false;
+  #isDrained = false;
   /** True while the client causes its own delay: it has too many calls in flight, or does not read its replies. */
   #isHeldByClient = false;
   readonly #takeTurn = (): void => {
     this.#awaitsTurn = false;
-    this.#isRead = false;
-    this.#judgeWait();
+    this.#isDrained = false;
+    this.#shedIfLate();
     this.#work();
   };
   /** True once the final message was sent. Further input is discarded. */
   #ended = false;
   /** True if the client requested progress reports. */
-  #tellsArrival = false;
+  #reportsProgress = false;
   readonly #stall: StallTimer;
 
   /** If `refusal` is not null, it is the reply to the first call, after which the connection closes. */
@@ -131,7 +131,7 @@ export class ServerConnection implements Replier, TableEntry {
     this.#stall = new StallTimer(settings.stallMsMax, {
       isArriving: (bytes) => {
         settings.onArriving();
-        this.#tellArrival(bytes);
+        this.#reportProgress(bytes);
       },
       isStalled: () => {
         settings.log.warn(
@@ -143,9 +143,9 @@ export class ServerConnection implements Replier, TableEntry {
     });
     socket.on('data', (chunk: Buffer) => {
       if (this.#ended) return;
-      if (this.#awaitsTurn) return this.#keep(chunk);
+      if (this.#awaitsTurn) return this.#enqueue(chunk);
       this.#splitter.push(chunk);
-      this.#cameAt = null;
+      this.#arrivedAt = null;
       this.#work();
     });
     socket.on('drain', () => this.#work());
@@ -190,7 +190,7 @@ export class ServerConnection implements Replier, TableEntry {
     this.#workSoon();
   }
 
-  blame(message: string, thrown: unknown): void {
+  reportBug(message: string, thrown: unknown): void {
     const fields =
       thrown === undefined ? {} : { error: thrown instanceof Error ? (thrown.stack ?? '') : String(thrown) };
     this.#settings.log.warn({ ...fields, code: toBaristaError(thrown).code }, message);
@@ -201,7 +201,7 @@ export class ServerConnection implements Replier, TableEntry {
     const { writer } = this.#outbound;
     writer.deflates = this.#compresses && call.inflates;
     try {
-      writer.begin(this.#tellsArrival ? form.tellingReplyHead : form.replyHead, call.sequenceId);
+      writer.begin(this.#reportsProgress ? form.progressReplyHead : form.replyHead, call.sequenceId);
       if (form.usesDeltas && this.#sendsDeltas()) this.#deltas.write(writer, form.result, outcome);
       else {
         form.result.write(writer, outcome);
@@ -212,7 +212,7 @@ export class ServerConnection implements Replier, TableEntry {
       writer.abandon();
       const error =
         thrown instanceof FieldError ? thrown.toBaristaError('result', 'ERR_INTERNAL') : toBaristaError(thrown);
-      if (error.code === 'ERR_INTERNAL') this.blame('cannot encode a reply', error);
+      if (error.code === 'ERR_INTERNAL') this.reportBug('cannot encode a reply', error);
       return error;
     }
   }
@@ -261,19 +261,19 @@ export class ServerConnection implements Replier, TableEntry {
   /** Points the reader at the next whole frame. False if there is none yet. */
   #nextFrame(): boolean {
     while (!this.#splitter.next(this.#reader)) {
-      const piece = this.#backlog.next();
-      if (piece === null) return false;
-      this.#splitter.push(piece.chunk);
-      this.#cameAt = piece.cameAt;
+      const queued = this.#backlog.next();
+      if (queued === null) return false;
+      this.#splitter.push(queued.chunk);
+      this.#arrivedAt = queued.arrivedAt;
     }
     return true;
   }
 
   /** Queues data that arrives while others are served, with its arrival time. */
-  #keep(chunk: Buffer): void {
+  #enqueue(chunk: Buffer): void {
     this.#backlog.push(chunk, this.#readAt);
     this.#readAt = performance.now();
-    this.#isRead = chunk.length < READ_BYTES;
+    this.#isDrained = chunk.length < READ_BYTES;
     this.#countHeld();
     this.#adjustFlow(false);
   }
@@ -282,34 +282,34 @@ export class ServerConnection implements Replier, TableEntry {
    * Sheds all queued calls if the oldest has waited too long, so that new ones are served in time. A client that delays
    * only itself is never shed.
    */
-  #judgeWait(): void {
+  #shedIfLate(): void {
     if (!this.#settings.turns.isShared) return this.#restartWait();
     const now = performance.now();
-    if (this.#cameAt !== null && now - this.#cameAt > this.#settings.waitMsMax) this.#refusedUpTo = now;
+    if (this.#arrivedAt !== null && now - this.#arrivedAt > this.#settings.waitMsMax) this.#shedUpTo = now;
   }
 
   /** Resets the queueing time, because so far the client caused its own delay. */
   #restartWait(): void {
     const now = performance.now();
-    if (this.#cameAt !== null) this.#cameAt = now;
+    if (this.#arrivedAt !== null) this.#arrivedAt = now;
     this.#readAt = now;
     this.#backlog.restart(now);
   }
 
   /** The error for the next call if it is shed; otherwise null. */
   get overload(): BaristaError | null {
-    return this.#cameAt !== null && this.#cameAt <= this.#refusedUpTo ? OVERLOADED : null;
+    return this.#arrivedAt !== null && this.#arrivedAt <= this.#shedUpTo ? OVERLOADED : null;
   }
 
   /** Yields to other connections if the time slice is used up. */
   #askForTurn(): void {
     this.#repliedBytes = 0;
-    if (this.#settings.turns.mayGoOn()) return;
+    if (this.#settings.turns.mayContinue()) return;
     this.#awaitsTurn = true;
     const now = performance.now();
     if (!this.#isBusy) this.#readAt = now;
     this.#isBusy = true;
-    this.#cameAt ??= now;
+    this.#arrivedAt ??= now;
     this.#settings.turns.wait(this.#takeTurn);
   }
 
@@ -334,7 +334,7 @@ export class ServerConnection implements Replier, TableEntry {
     const blocked = this.#isBlocked();
     this.#isHeldByClient = this.#isBlockedByClient();
     if (!blocked) this.#isBusy = false;
-    const hasEnough = this.#backlog.bytes > WAITING_BYTES_MAX || (this.#awaitsTurn && this.#isRead);
+    const hasEnough = this.#backlog.bytes > WAITING_BYTES_MAX || (this.#awaitsTurn && this.#isDrained);
     const pauses = this.#isHeldByClient || hasEnough;
     if (pauses !== this.#paused) {
       this.#paused = pauses;
@@ -342,16 +342,16 @@ export class ServerConnection implements Replier, TableEntry {
       else this.#socket.resume();
     }
     if (progressed) this.#stall.clear();
-    if (blocked && this.#isUnread()) this.#stall.watchReplies(this.#socket, this.#tellsArrival);
+    if (blocked && this.#isUnread()) this.#stall.watchReplies(this.#socket, this.#reportsProgress);
     else if (!blocked && this.#splitter.hasPartialFrame) this.#stall.watchFrame(this.#splitter);
     else this.#stall.clear();
   }
 
-  #tellArrival(bytes: number): void {
-    this.#tellsArrival ||= (this.#splitter.partialByteAt(FLAGS_AT) & TELLS_ARRIVAL) !== 0;
-    if (!this.#tellsArrival || this.#ended) return;
+  #reportProgress(bytes: number): void {
+    this.#reportsProgress ||= (this.#splitter.partialByteAt(FLAGS_AT) & REPORTS_PROGRESS) !== 0;
+    if (!this.#reportsProgress || this.#ended) return;
     const { writer } = this.#outbound;
-    writer.begin(ARRIVAL_HEAD, bytes);
+    writer.begin(PROGRESS_HEAD, bytes);
     writer.stop();
     writer.end();
     this.#outbound.flush();
@@ -361,7 +361,7 @@ export class ServerConnection implements Replier, TableEntry {
     const reader = this.#reader;
     const header = this.#header;
     header.read(reader);
-    this.#tellsArrival = (header.flags & TELLS_ARRIVAL) !== 0;
+    this.#reportsProgress = (header.flags & REPORTS_PROGRESS) !== 0;
     if ((header.flags & IS_QUICK) !== 0) this.#outbound.speedUp();
     this.#acceptsDeltas ||= (header.flags & ACCEPTS_DELTAS) !== 0;
     // Later deltas build on these, even if the call is refused.
@@ -441,14 +441,14 @@ export class ServerConnection implements Replier, TableEntry {
   }
 }
 
-interface Piece {
+interface QueuedChunk {
   readonly chunk: Buffer;
-  readonly cameAt: number;
+  readonly arrivedAt: number;
 }
 
 /** Received chunks that have not been served yet, each with its arrival time. */
 class Backlog {
-  #pieces: Piece[] = [];
+  #chunks: QueuedChunk[] = [];
   #at = 0;
   #bytes = 0;
 
@@ -456,27 +456,27 @@ class Backlog {
     return this.#bytes;
   }
 
-  push(chunk: Buffer, cameAt: number): void {
-    this.#pieces.push({ chunk, cameAt });
+  push(chunk: Buffer, arrivedAt: number): void {
+    this.#chunks.push({ chunk, arrivedAt });
     this.#bytes += chunk.length;
   }
 
   /** Removes and returns the oldest chunk; null if there is none. */
-  next(): Piece | null {
-    const piece = this.#pieces[this.#at];
-    if (piece === undefined) return null;
+  next(): QueuedChunk | null {
+    const queued = this.#chunks[this.#at];
+    if (queued === undefined) return null;
     this.#at += 1;
-    this.#bytes -= piece.chunk.length;
-    if (this.#at === this.#pieces.length) {
-      this.#pieces = [];
+    this.#bytes -= queued.chunk.length;
+    if (this.#at === this.#chunks.length) {
+      this.#chunks = [];
       this.#at = 0;
     }
-    return piece;
+    return queued;
   }
 
   /** Resets all arrival times to `now`, because the client caused the delay. */
   restart(now: number): void {
-    this.#pieces = this.#pieces.slice(this.#at).map(({ chunk }) => ({ chunk, cameAt: now }));
+    this.#chunks = this.#chunks.slice(this.#at).map(({ chunk }) => ({ chunk, arrivedAt: now }));
     this.#at = 0;
   }
 }
@@ -498,7 +498,7 @@ export interface Replier {
   readonly overload: BaristaError | null;
   reply<Reply>(form: ReplyForm<Reply>, call: ServedCall, outcome: Outcome<Reply>): void;
   /** Reports that the service broke its contract. */
-  blame(message: string, thrown: unknown): void;
+  reportBug(message: string, thrown: unknown): void;
 }
 
 /** A method in the form that the server needs. */
@@ -533,7 +533,7 @@ function served(method: Method<unknown, unknown>, answer: Answer, metrics: Metri
       if (replier.overload !== null) {
         const refused = fail(replier.overload);
         replier.reply(method, { sequenceId, inflates: false, rows }, refused);
-        metrics?.answered(method.name, refused, since);
+        metrics?.completed(method.name, refused, since);
         return;
       }
       let request: unknown;
@@ -544,14 +544,14 @@ function served(method: Method<unknown, unknown>, answer: Answer, metrics: Metri
         if (!(thrown instanceof FieldError)) throw thrown;
         const refused = fail(thrown.toBaristaError(method.name));
         replier.reply(method, { sequenceId, inflates: false, rows }, refused);
-        metrics?.answered(method.name, refused, since);
+        metrics?.completed(method.name, refused, since);
         return;
       }
       const call = { sequenceId, inflates: reader.senderInflates, rows };
       let answered = false;
       const done = (outcome: Outcome<unknown>): void => {
         if (answered) {
-          replier.blame(`${method.name} replied twice`, undefined);
+          replier.reportBug(`${method.name} replied twice`, undefined);
           return;
         }
         answered = true;
@@ -559,12 +559,12 @@ function served(method: Method<unknown, unknown>, answer: Answer, metrics: Metri
           replier.principal = (outcome.value as AuthenticateReply).user;
         }
         replier.reply(method, call, outcome);
-        metrics?.answered(method.name, outcome, since);
+        metrics?.completed(method.name, outcome, since);
       };
       try {
         answer(request, done, replier.principal);
       } catch (thrown) {
-        replier.blame(`${method.name} threw`, thrown);
+        replier.reportBug(`${method.name} threw`, thrown);
         // A coded error, such as for a corrupt file of the replica, reaches the caller unchanged.
         if (!answered) done(fail(toBaristaError(thrown)));
       }

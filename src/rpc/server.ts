@@ -20,7 +20,7 @@ import {
 } from '../net/limits.js';
 import { startError } from '../net/listen.js';
 import { type Admitted, type Arrival, SecureListener } from '../net/secure-listener.js';
-import { seldom } from '../net/throttled-log.js';
+import { throttledLog } from '../net/throttled-log.js';
 import type { CredentialFiles } from '../net/tls/credential-files.js';
 import { Turns } from '../net/turns.js';
 import { ServerConnection, servedMethods } from './server-connection.js';
@@ -78,7 +78,7 @@ export function listen(options: ListenOptions, done: Done<Listener>): void {
     waitMsMax: options.waitMsMax ?? WAIT_MS_MAX,
     compressReplies: options.compressReplies ?? 'unless-loopback',
     log,
-    refusals: seldom(log),
+    refusals: throttledLog(log),
   };
   const serve = ({ socket, principal, refusal }: Admitted): void => {
     const connection = new ServerConnection(socket, principal, settings, refusal);

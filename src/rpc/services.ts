@@ -31,7 +31,7 @@ import {
 import type { KvOperation } from '../kv/machine/kv.js';
 import { checkParts } from '../kv/machine/kv-batch.js';
 import { FieldError, malformed } from '../net/field-error.js';
-import { ACCEPTS_DELTAS, IS_QUICK, MessageType, messageHead, TELLS_ARRIVAL } from '../net/thrift.js';
+import { ACCEPTS_DELTAS, IS_QUICK, MessageType, messageHead, REPORTS_PROGRESS } from '../net/thrift.js';
 import { bool, type Codec, list, mapped, nullable, optional, recordOf, required, structOf, unionOf } from './codec.js';
 import { failure } from './failure-codec.js';
 import { backupChunk, backupRequest } from './group/backup-codec.js';
@@ -370,7 +370,7 @@ export const authenticateReply: Codec<AuthenticateReply> = structOf<Authenticate
 export interface ReplyForm<Reply> {
   readonly replyHead: Uint8Array;
   /** The header for clients that requested progress reports. */
-  readonly tellingReplyHead: Uint8Array;
+  readonly progressReplyHead: Uint8Array;
   readonly result: Codec<Outcome<Reply>>;
   /** True if its calls and replies may carry vectors and reports as deltas. */
   readonly usesDeltas: boolean;
@@ -476,7 +476,7 @@ function method<Request, Reply>(
   const callName = Buffer.from(`${service}:${name}`);
   const replyName = Buffer.from(name);
   const usesDeltas = DELTA_CALLS.has(call);
-  const flags = TELLS_ARRIVAL | (usesDeltas ? ACCEPTS_DELTAS : 0);
+  const flags = REPORTS_PROGRESS | (usesDeltas ? ACCEPTS_DELTAS : 0);
   return {
     call,
     service,
@@ -486,7 +486,7 @@ function method<Request, Reply>(
     callHead: messageHead(MessageType.call, callName, flags),
     quickCallHead: messageHead(MessageType.call, callName, flags | IS_QUICK),
     replyHead: messageHead(MessageType.reply, replyName),
-    tellingReplyHead: messageHead(MessageType.reply, replyName, TELLS_ARRIVAL),
+    progressReplyHead: messageHead(MessageType.reply, replyName, REPORTS_PROGRESS),
     arguments: argumentsOf(name, request),
     result: resultOf(name, reply),
     usesDeltas,

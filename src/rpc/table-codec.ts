@@ -26,7 +26,7 @@ export function tabular<T>(plain: Codec<T>, form: TableForm<T>): Codec<T> {
     wireType: plain.wireType,
     read: (reader) => {
       const { tables } = reader;
-      if (tables === null || !reader.passes(REFERENCE)) return plain.read(reader);
+      if (tables === null || !reader.skipIfNext(REFERENCE)) return plain.read(reader);
       const index = reader.i32();
       const table = tables[index];
       if (table?.kind !== form.kind) throw malformed(`the message has no unused table ${index} of kind ${form.kind}`);

@@ -11,51 +11,51 @@ import type { CredentialFiles } from '../net/tls/credential-files.js';
 import { type GuardedGroup, guardedGroup } from './access/group-guard.js';
 import { guarded } from './access/guard.js';
 import { isEmpty } from './access/record.js';
-import { Rights, type RightsParts } from './access/rights.js';
+import { PermissionStore, type PermissionStoreParts } from './access/rights.js';
 
 type Service = Answering<KvOperation, Uint8Array>;
 
 /** Enforces permissions on a replica with certificates. */
 export class AccessControl {
-  readonly #rights: Rights;
+  readonly #permissions: PermissionStore;
 
-  constructor(certificates: CredentialFiles, parts: Omit<RightsParts, 'authorities'>) {
-    this.#rights = new Rights({ ...parts, authorities: () => certificates.current().signers });
-    certificates.onChange(() => this.#rights.refreshSoon());
+  constructor(certificates: CredentialFiles, parts: Omit<PermissionStoreParts, 'authorities'>) {
+    this.#permissions = new PermissionStore({ ...parts, authorities: () => certificates.current().signers });
+    certificates.onChange(() => this.#permissions.refreshSoon());
   }
 
   /** The notices about permissions, for the status. */
   notices(): readonly string[] {
-    const notice = this.#rights.notice();
+    const notice = this.#permissions.notice();
     return notice === null ? [] : [notice];
   }
 
   /** Returns the trust policy for a newly opened core. The storage may have rolled back to its durable state. */
   trust(): Trust<KvOperation> {
-    this.#rights.refreshSoon();
-    return this.#rights;
+    this.#permissions.refreshSoon();
+    return this.#permissions;
   }
 
   /** Returns the service for callers over the network. */
   guard(service: Service): Service {
-    const rights = this.#rights;
+    const permissions = this.#permissions;
     const answering = withAnswers<KvOperation, Uint8Array>(service, {
       authenticate: ({ token }, done) => {
-        const user = rights.holderOf(token);
+        const user = permissions.holderOf(token);
         if (user !== null) return done(succeed({ user }));
         done(fail(new BaristaError('ERR_DENIED', 'the token is invalid, expired or revoked')));
       },
     });
-    return guarded(answering, rights);
+    return guarded(answering, permissions);
   }
 
   /** Returns the group service for callers over the network. */
   guardGroup(group: GuardedGroup): GroupService {
-    return guardedGroup(group, this.#rights);
+    return guardedGroup(group, this.#permissions);
   }
 
   isRevoked(replica: string): boolean {
-    return this.#rights.isRevoked(replica as ReplicaId);
+    return this.#permissions.isRevoked(replica as ReplicaId);
   }
 
   /**
@@ -64,10 +64,10 @@ export class AccessControl {
   refusalAtPostgres(principal: Principal): BaristaError | null {
     if (principal.kind === 'replica') {
       const id = principal.id as ReplicaId;
-      if (!this.#rights.isLimited(id)) return null;
+      if (!this.#permissions.isRestricted(id)) return null;
       return new BaristaError('ERR_DENIED', `the permissions of replica ${printable(id)} are restricted or revoked`);
     }
-    const grants = principal.kind === 'user' ? this.#rights.grantsOf(principal) : null;
+    const grants = principal.kind === 'user' ? this.#permissions.grantsOf(principal) : null;
     if (grants !== null && !isEmpty(grants)) return null;
     return new BaristaError(
       'ERR_DENIED',

@@ -1,5 +1,5 @@
 import { BaristaError } from '../base/errors.js';
-import { givenNameOf, type ReplicaId } from '../base/ids.js';
+import { baseIdOf, type ReplicaId } from '../base/ids.js';
 import type { Log } from '../base/log.js';
 import { CredentialFiles } from '../net/tls/credential-files.js';
 import { optionsOfReplica } from '../net/tls/folder.js';
@@ -7,7 +7,7 @@ import type { TlsOptions } from '../net/tls/options.js';
 import { holderOf, subjectOf } from '../net/tls/subject.js';
 
 /** How often the files and their expiry are checked. */
-const LOOK_MS = 60_000;
+const CHECK_MS = 60_000;
 const DAY_MS = 24 * 3_600_000;
 /** The numbers of days before expiry at which the server warns. */
 const WARNED_AT_DAYS = [30, 7, 1, 0];
@@ -30,8 +30,8 @@ export function ownCertificates(tls: TlsOptions, id: string, cluster: string | n
     );
   }
   const { principal, cluster: theirs } = subjectOf(own);
-  const named = principal?.kind === 'replica' ? givenNameOf(principal.id as ReplicaId) : null;
-  if (named !== givenNameOf(id as ReplicaId)) {
+  const named = principal?.kind === 'replica' ? baseIdOf(principal.id as ReplicaId) : null;
+  if (named !== baseIdOf(id as ReplicaId)) {
     const advice = `Specify the certificate of replica ${id}; \`barista certs add DIR replica ${id}\` creates it.`;
     throw new BaristaError('ERR_OPTION', `replica ${id} was given the certificate of ${holderOf(own)}`, { advice });
   }
@@ -56,15 +56,15 @@ export class CertificateWatch {
   constructor(files: CredentialFiles, log: Log) {
     this.#files = files;
     this.#log = log;
-    this.#timer = setInterval(() => this.#look(), LOOK_MS).unref();
-    this.#look();
+    this.#timer = setInterval(() => this.#check(), CHECK_MS).unref();
+    this.#check();
   }
 
   close(): void {
     clearInterval(this.#timer);
   }
 
-  #look(): void {
+  #check(): void {
     const { ends } = this.#files.current();
     const daysLeft = (ends - Date.now()) / DAY_MS;
     const days = WARNED_AT_DAYS.findLast((one) => daysLeft <= one);

@@ -47,7 +47,7 @@ export interface Data {
   id(): ReplicaId;
   incarnation(): number;
   /** Returns this process's run number, which exceeds that of every earlier process that used the data. */
-  beginLife(now: number): number;
+  beginRun(now: number): number;
   /** Durably replaces the incarnation and the id. */
   renew(incarnation: number, id: ReplicaId): void;
   close(done: () => void): void;
@@ -67,7 +67,7 @@ function dataInMemory(given: ReplicaId, first: number): Data {
     links: { load: () => ({ links: [], cut: [] }), save: () => undefined },
     id: () => id,
     incarnation: () => incarnation,
-    beginLife: (now) => now,
+    beginRun: (now) => now,
     renew: (next, name) => {
       [id, incarnation] = [name, next];
     },
@@ -113,7 +113,7 @@ async function dataOnDisk(
     reopenedAs: directory.reopenedAs,
     id: () => directory.id,
     incarnation: () => directory.incarnation,
-    beginLife: (now) => directory.beginLife(now),
+    beginRun: (now) => directory.beginRun(now),
     renew: (next, id) => directory.renew(next, id),
     close: (done) => directory.close(() => done()),
   };

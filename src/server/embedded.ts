@@ -1,6 +1,6 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import { resolve } from 'node:path';
-import { type Address, readAddress } from '../base/address.js';
+import { type Address, parseAddress } from '../base/address.js';
 import { BaristaError } from '../base/errors.js';
 import { type Origin, replicaIdOf } from '../base/ids.js';
 import { RETRY_WINDOW_MS_DEFAULT } from '../base/limits.js';
@@ -291,7 +291,7 @@ function addressesOf({ listen, peers = [], advertise, group, order, sql }: OpenO
 }
 
 function addressOf(what: string, text: string, portMin: number): Address {
-  const address = readAddress(text);
+  const address = parseAddress(text);
   if (address === null) throw new BaristaError('ERR_OPTION', `${what} is ${JSON.stringify(text)}, not host:port`);
   return { ...address, port: portOf(address.port, portMin) };
 }

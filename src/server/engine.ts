@@ -16,7 +16,7 @@ const MASTERED_FLAGS = process.versions.node.startsWith('20.') ? ['--interrupt-b
 
 /** The maximum memory use, including buffers, at which a heap counts as small. */
 const SMALL_BYTES = 128 * 1024 * 1024;
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 
 /**
  * Tunes V8 for a replica. `hasMaster` means that other replicas start at the same time. All code must be loaded first,
@@ -32,5 +32,5 @@ export function tuneEngine(hasMaster: boolean): void {
     // clients send large values. So a small heap may grow fourfold between collections.
     if (isSmall !== wasSmall) setFlagsFromString(`--heap-growing-percent=${isSmall ? 300 : 0}`);
     wasSmall = isSmall;
-  }, LOOK_MS).unref();
+  }, POLL_MS).unref();
 }

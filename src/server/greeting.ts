@@ -1,4 +1,4 @@
-import { type Address, nameAddress } from '../base/address.js';
+import { type Address, formatAddress } from '../base/address.js';
 import type { BaristaSqlPorts } from '../gateways/barista-sql/start.js';
 import { optionsOfReplica } from '../net/tls/folder.js';
 import type { ServerOptions } from './options.js';
@@ -30,23 +30,23 @@ export function greeting(
 ): string {
   // A replica that listens on all addresses is reachable over loopback.
   const host = ['0.0.0.0', '::'].includes(listening.host) ? '127.0.0.1' : listening.host;
-  const at = nameAddress({ host, port: listening.port });
+  const at = formatAddress({ host, port: listening.port });
   // The replica's own certificate has full access to it.
   const how = tls === null ? '' : ` --tls-cert ${optionsOfReplica(tls, id).cert}`;
   return [
-    `Replica ${id} is listening on ${nameAddress(listening)}${isOpen ? ', and anyone who can connect may read and write' : ''}.`,
+    `Replica ${id} is listening on ${formatAddress(listening)}${isOpen ? ', and anyone who can connect may read and write' : ''}.`,
     ...(tls === null ? [] : ['It requires TLS, and authenticates callers.']),
     dataDir === null
       ? 'Its data is in memory, and is lost when it exits. Use --data-dir DIR to persist it.'
       : `It stores its data in ${dataDir}.`,
     ...(peers.length === 0 ? [] : [`It syncs with ${peers.map((peer) => peer.id).join(', ')}.`]),
-    ...(metricsAt === undefined ? [] : [`It serves metrics at http://${nameAddress(metricsAt)}/metrics.`]),
-    ...(metadrAt === undefined ? [] : [`It serves metaDR clients at ${nameAddress(metadrAt)}.`]),
-    ...(postgresAt === undefined ? [] : [`It serves PostgreSQL clients at ${nameAddress(postgresAt)}.`]),
-    ...(postgresDirectAt === undefined ? [] : [`Its local PostgreSQL listens on ${nameAddress(postgresDirectAt)}.`]),
-    ...(resqliteAt === undefined ? [] : [`It serves ReSqlite clients at ${nameAddress(resqliteAt)}.`]),
+    ...(metricsAt === undefined ? [] : [`It serves metrics at http://${formatAddress(metricsAt)}/metrics.`]),
+    ...(metadrAt === undefined ? [] : [`It serves metaDR clients at ${formatAddress(metadrAt)}.`]),
+    ...(postgresAt === undefined ? [] : [`It serves PostgreSQL clients at ${formatAddress(postgresAt)}.`]),
+    ...(postgresDirectAt === undefined ? [] : [`Its local PostgreSQL listens on ${formatAddress(postgresDirectAt)}.`]),
+    ...(resqliteAt === undefined ? [] : [`It serves ReSqlite clients at ${formatAddress(resqliteAt)}.`]),
     ...[baristaSql?.binary, baristaSql?.json].flatMap((port) =>
-      port == null ? [] : [`It serves Barista SQL clients at ${nameAddress({ host: listening.host, port })}.`],
+      port == null ? [] : [`It serves Barista SQL clients at ${formatAddress({ host: listening.host, port })}.`],
     ),
     '',
     'Try in another terminal:',

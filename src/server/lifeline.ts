@@ -5,7 +5,7 @@
  *
  * Ctrl-C and a closed terminal signal the whole process group. The parent handles them, so this process ignores them.
  */
-export function endWithParent(onEnd: () => void): void {
+export function exitWithParent(onEnd: () => void): void {
   let ending = false;
   const end = (): void => {
     if (ending) return;

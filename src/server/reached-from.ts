@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { type Address, nameAddress } from '../base/address.js';
+import { type Address, formatAddress } from '../base/address.js';
 import { BaristaError } from '../base/errors.js';
 import { type Done, fail, type Outcome, succeed } from '../base/outcome.js';
 import { isLoopback } from '../net/compression.js';
@@ -22,12 +22,12 @@ export function reachedFrom(peer: Address, listening: Address, done: Done<Addres
     const host = outcome.value.localAddress;
     outcome.value.destroy();
     if (host !== undefined) done(succeed({ ...listening, host }));
-    else done(fail(new BaristaError('ERR_CONN', `the connection to ${nameAddress(peer)} was lost`)));
+    else done(fail(new BaristaError('ERR_CONN', `the connection to ${formatAddress(peer)} was lost`)));
   };
   const cancel = dial(peer, end);
   const timer = setTimeout(() => {
     cancel();
-    end(fail(new BaristaError('ERR_CONN', `cannot connect to ${nameAddress(peer)} within ${TIMEOUT_MS} ms`)));
+    end(fail(new BaristaError('ERR_CONN', `cannot connect to ${formatAddress(peer)} within ${TIMEOUT_MS} ms`)));
   }, TIMEOUT_MS);
 }
 

@@ -22,9 +22,9 @@ function inspectTable(path: string): TableFindings {
   const { status, signal, stdout, stderr } = spawnSync(process.execPath, [program, path], { encoding: 'utf8' });
   if (status === 0 && stdout.startsWith('{')) return JSON.parse(stdout) as TableFindings;
   const end = signal === null ? `status ${status}` : signal;
-  const lastWords = stderr.trim().split('\n').at(-1) ?? '';
+  const lastLine = stderr.trim().split('\n').at(-1) ?? '';
   return {
     kind: 'damaged',
-    what: `reading it terminated the process with ${end}${lastWords === '' ? '' : `: ${lastWords}`}`,
+    what: `reading it terminated the process with ${end}${lastLine === '' ? '' : `: ${lastLine}`}`,
   };
 }

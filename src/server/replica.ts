@@ -28,7 +28,7 @@ import { type KvOperation, kvMachineWith } from '../kv/machine/kv.js';
 import type { Procedures } from '../kv/machine/procedures.js';
 import type { CallListener } from '../net/call-listener.js';
 import { SecureDialer } from '../net/secure-dialer.js';
-import { steadyMs, systemClock, systemTimers } from '../net/system.js';
+import { monotonicMs, systemClock, systemTimers } from '../net/system.js';
 import type { TlsOptions } from '../net/tls/options.js';
 import { ReplicaConnection } from '../rpc/client.js';
 import { type Listener, listen } from '../rpc/server.js';
@@ -44,7 +44,7 @@ import { reachedFrom } from './reached-from.js';
  * If the clock is behind the last incarnation, the next one is at most this much higher, so that the clock soon catches
  * up.
  */
-const INCARNATIONS_APART = 10_000;
+const INCARNATION_JITTER = 10_000;
 
 /** The database for ReSqlite clients, which cannot select one. */
 const RESQLITE_DATABASE = 'main';
@@ -150,14 +150,14 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
   const origin = (): Origin => originOf(data.id(), data.incarnation());
   const leavesCopies = !options.hasMaster;
   const machine = kvMachineWith(options.procedures);
-  const life = data.beginLife(systemClock.now());
+  const life = data.beginRun(systemClock.now());
   const reincarnate = (done: Done<void>, latest: number, id: ReplicaId): void => {
     const after = Math.max(latest, data.incarnation()) + 1;
     const now = systemClock.now();
     // If the clock is behind, another copy of the same data may also take a new incarnation. A random step avoids a
     // collision.
-    const apart = options.hasMaster || now > after ? 0 : Math.floor(Math.random() * INCARNATIONS_APART);
-    const next = options.hasMaster ? after : Math.max(now, after + apart);
+    const jitter = options.hasMaster || now > after ? 0 : Math.floor(Math.random() * INCARNATION_JITTER);
+    const next = options.hasMaster ? after : Math.max(now, after + jitter);
     try {
       data.renew(next, id);
     } catch (thrown) {
@@ -167,7 +167,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
   };
   const parts = { cluster, self: () => data.id(), storage, clock: systemClock, log };
   const control = certificates === null ? null : new AccessControl(certificates, parts);
-  const config = { life, terms, machine, storage, maxDriftMs, steady: steadyMs };
+  const config = { life, terms, machine, storage, maxDriftMs, steady: monotonicMs };
   let { horizonMs } = options;
   const driver = new Driver({
     openReplica: (peers) => {
@@ -225,7 +225,7 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
           needsLinks: options.hasMaster,
           locate: options.hasMaster ? undefined : locate,
           order: options.order,
-          clock: { now: steadyMs },
+          clock: { now: monotonicMs },
           timers: systemTimers,
           random: { below: (limit) => randomInt(limit) },
           log,
@@ -248,9 +248,9 @@ export async function startReplica(options: ReplicaOptions): Promise<RunningRepl
   const status = (done: Done<Status>): void =>
     driver.status((outcome) => {
       if (!outcome.ok) return done(outcome);
-      const { notices = [], ...told } = outcome.value;
+      const { notices = [], ...rest } = outcome.value;
       const all = [...(disk?.notice == null ? [] : [disk.notice]), ...(control?.notices() ?? []), ...notices];
-      done(succeed({ ...told, notices: all, ...access() }));
+      done(succeed({ ...rest, notices: all, ...access() }));
     });
   const close = (done: () => void): void => {
     disk?.close();

@@ -1,4 +1,4 @@
-import { nameAddress } from '../base/address.js';
+import { formatAddress } from '../base/address.js';
 import { checkId } from '../base/checks.js';
 import { BaristaError } from '../base/errors.js';
 import type { ReplicaId } from '../base/ids.js';
@@ -10,12 +10,12 @@ import type { Listener } from '../rpc/server.js';
 import { tuneEngine } from './engine.js';
 import { greeting } from './greeting.js';
 import { Hangups } from './hangups.js';
-import { endWithParent } from './lifeline.js';
+import { exitWithParent } from './lifeline.js';
 import { openLog } from './log.js';
 import type { MonitoringServer } from './metrics/watching.js';
 import type { ServerOptions } from './options.js';
 import { type RunningReplica, startReplica } from './replica.js';
-import { tellServiceManager } from './service-manager.js';
+import { notifyServiceManager } from './service-manager.js';
 
 /** The time limit for a graceful shutdown. Docker kills a container after ten seconds. */
 const STOP_MS_MAX = 8_000;
@@ -27,8 +27,8 @@ const STOP_MS_MAX = 8_000;
  * terminal it prints sentences. Its log goes to standard error.
  */
 export async function startServer(options: ServerOptions): Promise<void> {
-  if (options.lifeline) endWithParent(() => undefined);
-  const isRead = !options.lifeline && options.json !== true && process.stdout.isTTY === true;
+  if (options.lifeline) exitWithParent(() => undefined);
+  const isInteractive = !options.lifeline && options.json !== true && process.stdout.isTTY === true;
   const log = openLog(options.id, {
     level: options.lifeline && options.logLevel === 'info' ? 'warn' : options.logLevel,
     inWords: process.stderr.isTTY === true && options.json !== true,
@@ -36,15 +36,21 @@ export async function startServer(options: ServerOptions): Promise<void> {
   // The log has the address too, so a failed announcement is not fatal.
   process.stdout.on('error', (error) => log.warn({}, `cannot write to standard output: ${error.message}`));
   const hangups = new Hangups(log);
-  let watching: MonitoringServer | null = null;
+  let monitoring: MonitoringServer | null = null;
   try {
-    watching = await startWatching(options, log);
-    const { listener, metadr, postgres, resqlite, baristaSql } = await run(options, isRead, log, watching, hangups);
+    monitoring = await startMonitoring(options, log);
+    const { listener, metadr, postgres, resqlite, baristaSql } = await run(
+      options,
+      isInteractive,
+      log,
+      monitoring,
+      hangups,
+    );
     const { address, isLocal } = listener;
     const isOpen = options.tls === null && !isLocal;
     const postgresDirectPort = postgres?.state()?.directPort;
     const others = {
-      ...(watching === null ? {} : { metricsPort: watching.address.port }),
+      ...(monitoring === null ? {} : { metricsPort: monitoring.address.port }),
       ...(metadr === null ? {} : { metadrPort: metadr.address.port }),
       ...(postgres === null ? {} : { postgresPort: postgres.address.port }),
       ...(postgresDirectPort === undefined ? {} : { postgresDirectPort }),
@@ -52,10 +58,10 @@ export async function startServer(options: ServerOptions): Promise<void> {
       ...(baristaSql?.ports.binary == null ? {} : { baristaSqlPort: baristaSql.ports.binary }),
       ...(baristaSql?.ports.json == null ? {} : { baristaSqlJsonPort: baristaSql.ports.json }),
     };
-    if (isRead)
+    if (isInteractive)
       process.stdout.write(
         greeting(options, address, isOpen, {
-          metricsAt: watching?.address,
+          metricsAt: monitoring?.address,
           metadrAt: metadr?.address,
           postgresAt: postgres?.address,
           postgresDirectAt:
@@ -68,8 +74,8 @@ export async function startServer(options: ServerOptions): Promise<void> {
     // Node's own modules are cached code too, so let the startup finish first.
     setImmediate(() => tuneEngine(options.runId !== null));
   } catch (error) {
-    watching?.close();
-    if (error instanceof BaristaError && !isRead) {
+    monitoring?.close();
+    if (error instanceof BaristaError && !isInteractive) {
       const { code, message, advice } = error;
       announce({ event: 'failed', code, message, advice });
     }
@@ -78,7 +84,7 @@ export async function startServer(options: ServerOptions): Promise<void> {
 }
 
 /** Loads the monitoring modules only if they are needed. */
-async function startWatching(
+async function startMonitoring(
   { metricsAt, cluster, dataDir }: ServerOptions,
   log: Log,
 ): Promise<MonitoringServer | null> {
@@ -91,7 +97,7 @@ async function run(
   options: ServerOptions,
   isGreeted: boolean,
   log: Log,
-  watching: MonitoringServer | null,
+  monitoring: MonitoringServer | null,
   hangups: Hangups,
 ): Promise<Pick<RunningReplica, 'metadr' | 'postgres' | 'resqlite' | 'baristaSql'> & { readonly listener: Listener }> {
   for (const { id } of options.peers) {
@@ -113,19 +119,19 @@ async function run(
     hasMaster: options.runId !== null,
     procedures,
     log,
-    ...(watching === null ? {} : { metrics: watching.meter }),
+    ...(monitoring === null ? {} : { metrics: monitoring.meter }),
     onShutdown: end,
   });
-  watching?.watch(replica);
+  monitoring?.watch(replica);
   hangups.reload(() => replica.reloadCertificates());
   const { listener, metadr, postgres, resqlite, baristaSql } = replica;
   if (listener === null) throw new BaristaError('ERR_START', `replica ${options.id} is not listening`);
-  if (!options.lifeline) tellServiceManager(process.env, log);
+  if (!options.lifeline) notifyServiceManager(process.env, log);
   // Ctrl-C also reaches the parent, which handles it. A master stops its replicas itself.
   if (!options.lifeline) process.once('SIGINT', end);
   if (options.runId === null) process.once('SIGTERM', end);
   if (options.tls === null && !listener.isLocal) {
-    const at = nameAddress(listener.address);
+    const at = formatAddress(listener.address);
     log.warn(
       {},
       `anyone who can connect to ${at} may read and write: no certificates are configured (--tls-cert, --tls-ca)`,

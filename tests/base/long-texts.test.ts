@@ -15,7 +15,7 @@ test('texts of any length are read as they were written', () => {
       const writer = new ByteWriter();
       for (const text of all) writer.text(text);
       const reader = new ByteReader(writer.cut());
-      expect(all.map(() => reader.newText())).toEqual(all);
+      expect(all.map(() => reader.uncachedText())).toEqual(all);
       expect(reader.remaining).toBe(0);
     }),
   );

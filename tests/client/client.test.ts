@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { BaristaError, ERROR_CODES, type ErrorCode } from '../../src/base/errors.js';
 import { type ClientId, type Origin, originOf, type ReplicaId } from '../../src/base/ids.js';
 import { type Done, fail, type Outcome, promised, succeed } from '../../src/base/outcome.js';
-import { courseAfter } from '../../src/base/retry/failures.js';
+import { classifyFailure } from '../../src/base/retry/failures.js';
 import { Client, type RetryLimit } from '../../src/client/client.js';
 import { isBatch, type Submission } from '../../src/kv/core/calls.js';
 import type { ReadReply, ReadRequest, WriteReply } from '../../src/kv/core/messages/messages.js';
@@ -97,7 +97,7 @@ describe('a client', () => {
     const listed = (name: string): readonly string[] =>
       (new RegExp(`^${name} = frozenset\\(([^)]*)\\)`, 'mu').exec(source)?.[1] ?? '').match(/ERR_\w+/gu) ?? [];
     const codes = (...courses: readonly (string | null)[]) =>
-      ERROR_CODES.filter((code) => courses.includes(courseAfter(code))).toSorted();
+      ERROR_CODES.filter((code) => courses.includes(classifyFailure(code))).toSorted();
     expect(listed('REFUSALS').toSorted()).toEqual(codes('refused', 'unable'));
     expect(listed('TRY_NEXT').toSorted()).toEqual(codes('unreached'));
   });

@@ -103,7 +103,7 @@ describe('a write-ahead log', () => {
     const { log } = open(directory);
     // Two and two that lie one behind the other, each behind its length.
     const bytes = new Uint8Array([0, 1, 0, 0, 0, 97, 2, 0, 0, 0, 98, 98, 0, 1, 0, 0, 0, 99, 1, 0, 0, 0, 100]);
-    const lie = (start: number, end: number): void => log.appendLying({ bytes, start, end });
+    const lie = (start: number, end: number): void => log.appendDeferred({ bytes, start, end });
     log.append(bytesOf('first'));
     lie(5, 6);
     lie(10, 12);

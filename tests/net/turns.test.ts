@@ -10,7 +10,7 @@ import { callFrame } from '../rpc/wire.js';
 
 /** Works until the turn is over, as a connection does that has more to do. */
 function busy(turns: Turns): void {
-  while (turns.mayGoOn());
+  while (turns.mayContinue());
 }
 
 test('those who wait go on one after the other, and the event loop runs between', async () => {
@@ -41,7 +41,7 @@ test('who has left is not called', async () => {
   turns.leave(goOn);
   for (let i = 0; i < 5; i++) await round();
   expect(goOn).not.toHaveBeenCalled();
-  expect(turns.mayGoOn()).toBe(true);
+  expect(turns.mayContinue()).toBe(true);
 });
 
 test('who waits goes on while clients connect without end', async () => {

@@ -1,16 +1,16 @@
 import { describe, expect, test } from 'vitest';
-import { Patience } from '../../src/net/frames.js';
+import { AdaptiveTimeout } from '../../src/net/frames.js';
 import { STALL_MS_MAX } from '../../src/net/limits.js';
 
 const T = 2_000;
 
 /** Until when a call that was sent at `sentAt` waits. */
-const waits = (patience: Patience, sentAt: number, large = 0, isTold = false): number =>
-  patience.waitsUntil({ sentAt, timeoutMs: T }, large, isTold);
+const waits = (patience: AdaptiveTimeout, sentAt: number, large = 0, isTold = false): number =>
+  patience.deadlineOf({ sentAt, timeoutMs: T }, large, isTold);
 
 /** One whose replica is so far away. */
-function known(distanceMs: number): Patience {
-  const patience = new Patience(0);
+function known(distanceMs: number): AdaptiveTimeout {
+  const patience = new AdaptiveTimeout(0);
   patience.connected(0);
   patience.answered(distanceMs, 0, true);
   patience.received(distanceMs, 100, false);
@@ -24,8 +24,8 @@ describe('a call that hears nothing', () => {
 
   test('waits longer for a replica that is far, or whose distance nobody knows yet', () => {
     expect(waits(known(4_000), 10_000)).toBeGreaterThan(10_000 + 2 * 4_000);
-    expect(waits(new Patience(0), 0)).toBeGreaterThan(4_000);
-    expect(new Patience(0).waitsUntil({ sentAt: 0, timeoutMs: 60_000 }, 0, false)).toBeLessThan(70_000);
+    expect(waits(new AdaptiveTimeout(0), 0)).toBeGreaterThan(4_000);
+    expect(new AdaptiveTimeout(0).deadlineOf({ sentAt: 0, timeoutMs: 60_000 }, 0, false)).toBeLessThan(70_000);
   });
 
   test('waits for a large request on its way to a server that does not tell of it', () => {

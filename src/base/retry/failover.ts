@@ -1,6 +1,6 @@
 import type { BaristaError } from '../errors.js';
 import type { Outcome } from '../outcome.js';
-import { courseAfter, mayBeAccepted } from './failures.js';
+import { classifyFailure, mayBeAccepted } from './failures.js';
 
 /** The time of a call, in milliseconds. */
 export interface CallTime {
@@ -63,11 +63,11 @@ export class Failover<Endpoint, Reply> {
       this.#fallback = step;
     } else {
       const { error } = outcome;
-      const course = courseAfter(error.code);
-      if (course === null) return { kind: 'fail', error };
+      const failureClass = classifyFailure(error.code);
+      if (failureClass === null) return { kind: 'fail', error };
       this.#isInDoubt ||= mayBeAccepted(error.code);
-      if (course === 'refused') this.refusal = error;
-      if (course !== 'unable') this.lastError = isOwnTimeout(error, time) ? (this.lastError ?? error) : error;
+      if (failureClass === 'refused') this.refusal = error;
+      if (failureClass !== 'unable') this.lastError = isOwnTimeout(error, time) ? (this.lastError ?? error) : error;
       else if (this.#fallback?.kind !== 'reply') this.#fallback = { kind: 'fail', error };
     }
     this.#position += 1;

@@ -10,13 +10,13 @@ import type { BaristaError, ErrorCode } from '../errors.js';
  * - `refused`: the replica temporarily cannot serve the request. Retry in the same way.
  * - `unable`: the replica cannot serve the request, even later. Try another.
  */
-type Course = 'unreached' | 'refused' | 'unable';
+type FailureClass = 'unreached' | 'refused' | 'unable';
 
 /**
  * Maps error codes to what the client does next, for sessions and commands alike; `clients/python` has the same table.
  * A code that is not listed means that no replica will serve the request.
  */
-const COURSES: Partial<Record<ErrorCode, Course>> = {
+const FAILURE_CLASSES: Partial<Record<ErrorCode, FailureClass>> = {
   ERR_CONN: 'unreached',
   ERR_TIMEOUT: 'unreached',
   ERR_CLOSED: 'unreached',
@@ -33,8 +33,8 @@ const COURSES: Partial<Record<ErrorCode, Course>> = {
 };
 
 /** Returns null if no other replica would serve the request either. */
-export function courseAfter(code: ErrorCode): Course | null {
-  return COURSES[code] ?? null;
+export function classifyFailure(code: ErrorCode): FailureClass | null {
+  return FAILURE_CLASSES[code] ?? null;
 }
 
 /** True if the peer did not respond: there is no connection, or the request timed out. */
@@ -49,12 +49,12 @@ export function isTransient(code: ErrorCode): boolean {
 
 /** True if a write to the store may have been accepted although it failed with this code. */
 export function mayBeAccepted(code: ErrorCode): boolean {
-  return courseAfter(code) === 'unreached' || code === 'ERR_STORAGE';
+  return classifyFailure(code) === 'unreached' || code === 'ERR_STORAGE';
 }
 
 /** True if a member could not reach a leader with a quorum. It retries, since an election may be in progress. */
 export function isLeaderUnavailable(code: ErrorCode): boolean {
-  return courseAfter(code) === 'unreached' || code === 'ERR_NO_MAJORITY';
+  return classifyFailure(code) === 'unreached' || code === 'ERR_NO_MAJORITY';
 }
 
 /** True if a request to a group may still commit: it may be in flight, also from a follower to the leader. */

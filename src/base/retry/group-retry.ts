@@ -139,7 +139,7 @@ export class GroupRetry<Request extends object, Reply> {
     this.#previous = refusal;
     if (pin !== undefined && this.#wasUnpinned) {
       // A refusal does not pin the member. But another member would have to restart a long query.
-      pin.works = refusal.reason === 'still-executing' ? pin.to : null;
+      pin.executing = refusal.reason === 'still-executing' ? pin.to : null;
       pin.to = null;
     }
     const ms = refusal.reason === 'not-bootstrapped' ? BOOTSTRAP_PAUSE_MS : PAUSE_MS;

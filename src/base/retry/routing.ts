@@ -1,9 +1,9 @@
 import { BaristaError } from '../errors.js';
-import { givenNameOf, type ReplicaId } from '../ids.js';
+import { baseIdOf, type ReplicaId } from '../ids.js';
 import type { Outcome } from '../outcome.js';
 import type { Backoff } from './backoff.js';
 import { type CallTime, Failover, type FailoverStep, isOwnTimeout } from './failover.js';
-import { courseAfter } from './failures.js';
+import { classifyFailure } from './failures.js';
 
 export interface RoutedEndpoint {
   /** Null until the replica has identified itself. No request goes to it before that. */
@@ -16,7 +16,7 @@ export interface RoutedEndpoint {
 export interface Pin {
   to: object | null;
   /** The endpoint to try first while `to` is null, because it is executing the request already. */
-  works?: object | null;
+  executing?: object | null;
 }
 
 export interface RoutingRules<Reply> {
@@ -58,7 +58,9 @@ export class Routing<Endpoint extends RoutedEndpoint, Reply> {
     const { nowMs } = time;
     const distance = (endpoint: Endpoint): number => {
       const { id, roundTripMs } = endpoint;
-      return endpoint === pin?.works || (first !== null && id !== null && givenNameOf(id) === first) ? -1 : roundTripMs;
+      return endpoint === pin?.executing || (first !== null && id !== null && baseIdOf(id) === first)
+        ? -1
+        : roundTripMs;
     };
     const available = this.#eligible()
       .filter(({ id, backoff }) => id !== null && backoff.untilMs <= nowMs)
@@ -71,8 +73,8 @@ export class Routing<Endpoint extends RoutedEndpoint, Reply> {
     const { backoff } = this.#current as Endpoint;
     if (outcome.ok) backoff.succeeded();
     else {
-      const course = courseAfter(outcome.error.code);
-      const isAtFault = course !== null && course !== 'unable' && !isOwnTimeout(outcome.error, time);
+      const failureClass = classifyFailure(outcome.error.code);
+      const isAtFault = failureClass !== null && failureClass !== 'unable' && !isOwnTimeout(outcome.error, time);
       if (isAtFault) backoff.failed(outcome.error, time.nowMs);
     }
     return this.#step(this.#failover.after(outcome, time), time);

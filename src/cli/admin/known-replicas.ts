@@ -1,4 +1,4 @@
-import { givenNameOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { baseIdOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { promised } from '../../base/outcome.js';
 import { printable } from '../../base/printable.js';
 import type { Status } from '../../kv/core/messages/admin.js';
@@ -12,10 +12,10 @@ export async function strangerNote(replica: ReplicaConnection, timeoutMs: number
     ...retired.map(replicaIdOf),
     ...links.map(({ peer }) => peer),
   ]);
-  const names = new Set([...known].map(givenNameOf));
+  const names = new Set([...known].map(baseIdOf));
   if (known.has(id as ReplicaId) || names.has(id)) return null;
   const own = replicaIdOf(origin);
-  const others = [...names].filter((name) => name !== givenNameOf(own)).sort();
+  const others = [...names].filter((name) => name !== baseIdOf(own)).sort();
   return printable(
     `replica ${own} does not know replica ${id}, only ${others.length === 0 ? 'itself' : others.join(', ')}`,
   );

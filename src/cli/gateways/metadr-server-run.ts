@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
-import { type Address, nameAddress } from '../../base/address.js';
+import { type Address, formatAddress } from '../../base/address.js';
 import { BaristaError, messageOf } from '../../base/errors.js';
 import { type Done, fail } from '../../base/outcome.js';
 import { askGroup, GroupWork } from '../../client/group/group-admin.js';
@@ -47,7 +47,7 @@ export async function runMetadrServer(
   const { endPoints, self, clientPort } = config;
   const listenAt = host ?? (endPoints.every(isLocal) ? '127.0.0.1' : '0.0.0.0');
   const own = endPoints[self] as Address;
-  const peers = endPoints.flatMap((at, n) => (n === self ? [] : ['--peer', `${n}=${nameAddress(at)}`]));
+  const peers = endPoints.flatMap((at, n) => (n === self ? [] : ['--peer', `${n}=${formatAddress(at)}`]));
   const data = dataDir === null ? [] : ['--data-dir', dataDir];
   const places = ['--host', listenAt, '--port', `${own.port}`, ...peers, ...data];
   const status = await start(['server', '--id', `${self}`, '--cluster', GROUP, '--group', GROUP, ...places]);
@@ -55,7 +55,7 @@ export async function runMetadrServer(
   const members = new Members(config);
   const log = openLog(`${self}`, { level: 'warn', inWords: process.stderr.isTTY === true });
   const { address } = await listenToMetadr({ host: listenAt, port: clientPort }, members.tree(), log);
-  tell(`serving metaDR clients at ${nameAddress(address)}`);
+  tell(`serving metaDR clients at ${formatAddress(address)}`);
   void members.gather();
   return 0;
 }

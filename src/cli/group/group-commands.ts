@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander';
-import { type Address, readAddress } from '../../base/address.js';
+import { type Address, parseAddress } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
 import { quoted } from '../../base/printable.js';
 import { refuseIdleOptions } from '../deeds.js';
@@ -95,7 +95,7 @@ export function addGroupCommands(program: Command, run: Run): void {
       });
     }
     refuseIdleOptions(group, deed, { by: ['replace'], witness: ['add', 'replace'], json: ['status'], yes: ['rescue'] });
-    if (deed === 'add' && readAddress(member ?? '') === null) {
+    if (deed === 'add' && parseAddress(member ?? '') === null) {
       const advice = 'Expected HOST:PORT, such as 127.0.0.1:7070 or [::1]:7070.';
       throw new BaristaError('ERR_OPTION', `group add takes an address, not ${quoted(member ?? '')}`, { advice });
     }

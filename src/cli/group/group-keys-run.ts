@@ -1,4 +1,4 @@
-import { anyTextOf } from '../../base/byte-codec.js';
+import { lossyTextOf } from '../../base/byte-codec.js';
 import { printable } from '../../base/printable.js';
 import { binary, type GroupNode, type GroupPage, NodeError } from '../../client/library.js';
 import type { ClientRequest, ValueOrigin } from '../kv/client-request.js';
@@ -59,7 +59,7 @@ export async function* groupKeysOutput(
 }
 
 function entryLine(entry: GroupNode<Uint8Array>, json: boolean): string {
-  return json ? JSON.stringify(jsonOf(entry)) : `${printable(entry.path)}\t${printable(anyTextOf(entry.value))}`;
+  return json ? JSON.stringify(jsonOf(entry)) : `${printable(entry.path)}\t${printable(lossyTextOf(entry.value))}`;
 }
 
 export async function handleGroupKeys(request: ClientRequest, task: GroupKeysTask): Promise<number> {

@@ -1,4 +1,4 @@
-import { nameAddress } from '../../base/address.js';
+import { formatAddress } from '../../base/address.js';
 import { printable } from '../../base/printable.js';
 import { endOf, type GroupReport } from '../../client/group/group-report.js';
 import { DORMANT_ADVICE, type GroupMember, type GroupStatus } from '../../group/host/calls.js';
@@ -53,7 +53,7 @@ export function groupStatusLines(report: GroupReport): readonly string[] {
       const facts = [place, trouble === 'far behind' ? null : trouble, sql].filter(
         (fact) => fact !== null && fact !== '',
       );
-      return printable(`  ${replica}  ${nameAddress(address)}  ${part}  ${facts.join('; ')}`.trimEnd());
+      return printable(`  ${replica}  ${formatAddress(address)}  ${part}  ${facts.join('; ')}`.trimEnd());
     }),
     ...notices.map((notice) => `notice  ${printable(notice)}`),
   ];
@@ -78,7 +78,7 @@ export function groupStatusJson(report: GroupReport): unknown {
         id: replica,
         number,
         part,
-        at: nameAddress(address),
+        at: formatAddress(address),
         holds,
         behind,
         silentMs,
@@ -124,7 +124,7 @@ function summaryOf(report: GroupReport): GroupSummary {
     notices: [
       ...(report.foreign ?? []).map(
         (address) =>
-          `the replica at ${nameAddress(address)} belongs to another group ${state.group}, as after a restore: restart the members of the unwanted group with --new-incarnation, then barista group add them`,
+          `the replica at ${formatAddress(address)} belongs to another group ${state.group}, as after a restore: restart the members of the unwanted group with --new-incarnation, then barista group add them`,
       ),
       ...noticeOfLeader(report, members, waitsFor),
       ...members.flatMap((member) => noticesOfConfiguration(report, member)),
@@ -157,7 +157,7 @@ function noticeOfLeader(
   const rescue =
     best === undefined
       ? ''
-      : ` If a majority is permanently lost: barista group rescue --at ${nameAddress(best.address)}`;
+      : ` If a majority is permanently lost: barista group rescue --at ${formatAddress(best.address)}`;
   return [`the group has no quorum and rejects writes: it is waiting for ${waitsFor.join(', ')}.${rescue}`];
 }
 
@@ -176,8 +176,8 @@ function noticesOfConfiguration(
   const asker = state.members.find((member) => member.number === state.number);
   const isLost = state.leader === null || (silentMs ?? 0) >= LOST_MS;
   if (elsewhere?.has(number) === true && isLost && asker !== undefined && asker.number !== number) {
-    const at = nameAddress(elsewhere.get(asker.number) ?? asker.address);
-    const link = `barista link ${replica}=${nameAddress(address)} --at ${at}`;
+    const at = formatAddress(elsewhere.get(asker.number) ?? asker.address);
+    const link = `barista link ${replica}=${formatAddress(address)} --at ${at}`;
     notices.push(`${replica} has moved, and ${asker.replica} does not know its new address: ${link}`);
   }
   return notices;
@@ -195,20 +195,20 @@ function noticeOf(
     case null:
       if (part !== 'learner') return [];
       return [
-        `${replica} is not a voter yet: barista group add ${nameAddress(address)} promotes it when it has caught up`,
+        `${replica} is not a voter yet: barista group add ${formatAddress(address)} promotes it when it has caught up`,
       ];
     case 'no answer':
       if (isLeader || (silentMs ?? ALIVE_MS) < ALIVE_MS) {
         return [
-          `${replica} does not respond at ${nameAddress(address)}, but its peers receive its messages: check the address and the firewall`,
+          `${replica} does not respond at ${formatAddress(address)}, but its peers receive its messages: check the address and the firewall`,
         ];
       }
       return [`${replica} does not respond${since}: start it${orReplace}`];
     case 'lost':
-      return [`${replica} has lost its data${hasLeader ? `: ${replace(nameAddress(address))}` : ''}`];
+      return [`${replica} has lost its data${hasLeader ? `: ${replace(formatAddress(address))}` : ''}`];
     case 'disk fails':
       return [
-        `${replica} is inactive because its disk is full or failing, and rejoins automatically when the disk works: see barista status --at ${nameAddress(address)}`,
+        `${replica} is inactive because its disk is full or failing, and rejoins automatically when the disk works: see barista status --at ${formatAddress(address)}`,
       ];
     case 'copying':
       return [`${replica} is copying ${copying.join(', ')} from another member: see its log for progress`];

@@ -1,4 +1,4 @@
-import { nameAddress } from '../../base/address.js';
+import { formatAddress } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
 import { promised } from '../../base/outcome.js';
 import { type Client, connect, type Scan, type ScanOptions, type Session } from '../../client/library.js';
@@ -24,7 +24,7 @@ export async function libraryClient({ at, timeoutMs, tls }: ClientRequest): Prom
     for (const replica of replicas) replica.close();
   }
   return connect({
-    endpoints: at.map(nameAddress),
+    endpoints: at.map(formatAddress),
     timeoutMs: callMs({ timeoutMs }),
     attemptMs: timeoutMs,
     ...(tls === null ? {} : { tls }),

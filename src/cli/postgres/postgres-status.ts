@@ -1,4 +1,4 @@
-import { nameAddress } from '../../base/address.js';
+import { formatAddress } from '../../base/address.js';
 import { printable } from '../../base/printable.js';
 import type { GroupReport } from '../../client/group/group-report.js';
 import { isQuorumChanging, postgresPeersOf, QUORUM_CHANGING } from '../../client/group/postgres-members.js';
@@ -28,11 +28,11 @@ export function postgresJson(host: string, postgres: PostgresState | undefined):
   const { port, role, behind, directPort, isPaused = false, pendingRestart = [], problem } = postgres;
   return {
     postgres: {
-      at: nameAddress({ host, port }),
+      at: formatAddress({ host, port }),
       role,
       behindBytes: behind?.bytes ?? null,
       behindMs: behind?.ms ?? null,
-      directAt: directPort === undefined ? null : nameAddress({ host, port: directPort }),
+      directAt: directPort === undefined ? null : formatAddress({ host, port: directPort }),
       paused: isPaused,
       pendingRestart: pendingRestart.map(printable),
       problem: problem === undefined ? null : printable(problem),

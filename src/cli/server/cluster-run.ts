@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { readAnnouncement } from '../../../master/announcement.js';
 import { childEnvironment } from '../../../master/child-environment.js';
 import { tlsWords } from '../../../master/replica-words.js';
-import { type Address, nameAddress, readAddress } from '../../base/address.js';
+import { type Address, formatAddress, parseAddress } from '../../base/address.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { ReplicaId } from '../../base/ids.js';
 import { promised } from '../../base/outcome.js';
@@ -87,7 +87,7 @@ export async function runCluster(request: ClusterRequest): Promise<void> {
     );
     const replicas = listening.map(({ address, doors }, n) => ({
       id: String(n + 1),
-      at: nameAddress(address),
+      at: formatAddress(address),
       ...doors,
     }));
     const leader = request.group ? await leaderOf(replicas, addresses, request) : undefined;
@@ -161,7 +161,7 @@ async function addressOf({ id, process, exited }: Running): Promise<Listening | 
   if (said.event === 'listening') {
     const { host, port, metadrPort, postgresPort, postgresDirectPort, resqlitePort, baristaSqlPort } = said;
     const doorAt = (door: number | null): string | undefined =>
-      door === null ? undefined : nameAddress({ host, port: door });
+      door === null ? undefined : formatAddress({ host, port: door });
     return {
       address: { host, port },
       doors: {
@@ -226,7 +226,7 @@ function describe(
   const [first, second = first, last = second] = [replicas[0], replicas[1], replicas.at(-1)].map(
     (it) => it && `${it.at}${tls === null ? '' : ` --tls-cert ${optionsOfReplica(tls, it.id).cert}`}`,
   );
-  const postgres = readAddress(replicas.at(-1)?.postgres ?? '');
+  const postgres = parseAddress(replicas.at(-1)?.postgres ?? '');
   // Only the leader serves metaDR clients.
   const metadr = replicas.find(({ id }) => id === leader)?.metadr;
   const resqlite = replicas.at(-1)?.resqlite;

@@ -4,7 +4,7 @@ import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
 import { printable } from '../../base/printable.js';
 import type { BundleSignature } from '../../kv/core/messages/bundle.js';
 import { type Credentials, loadCredentials } from '../../net/tls/credentials.js';
-import { CHAIN_MAX, type Signer, type SignerName, wrongSigner } from '../../net/tls/signer.js';
+import { CHAIN_MAX, type Signer, type SignerName, signerProblem } from '../../net/tls/signer.js';
 import { isSignedWith, signWith } from '../../net/tls/signing.js';
 import { holderOf, subjectOf } from '../../net/tls/subject.js';
 import type { Bundle, Signed } from './bundle.js';
@@ -89,7 +89,7 @@ export function checkSignature(
   }
   const chain = certificatesOf(signed);
   if (typeof chain === 'string') return done(refusal(chain, 'Copy the file again, or export a new bundle.'));
-  const wrong = wrongSigner(chain, head.terms.cluster, required, now);
+  const wrong = signerProblem(chain, head.terms.cluster, required, now);
   const [own] = chain;
   const signer = own === undefined ? null : subjectOf(own).principal;
   if (wrong !== null || own === undefined || signer === null) {

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import type { Address } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
-import { givenNameOf, replicaIdOf } from '../../base/ids.js';
+import { baseIdOf, replicaIdOf } from '../../base/ids.js';
 import type { Done } from '../../base/outcome.js';
 import type { GroupCallName, GroupCalls, GroupMember, GroupStatus } from '../../group/host/calls.js';
 import { joinError } from '../../group/host/joining.js';
@@ -35,7 +35,7 @@ export async function initGroup(
   const members = await Promise.all(
     replicas.map(async ({ address, connection }, i): Promise<GroupMember> => {
       const { origin } = await deadline.run<Status>('found', (done) => connection.status(deadline.leftMs, done));
-      return { number: i + 1, part: 'voter', replica: givenNameOf(replicaIdOf(origin)), address };
+      return { number: i + 1, part: 'voter', replica: baseIdOf(replicaIdOf(origin)), address };
     }),
   );
   const names = [...new Set(states.map(({ group }) => group))];

@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import { type Address, nameAddress } from '../../base/address.js';
+import { type Address, formatAddress } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
-import { givenNameOf, replicaIdOf } from '../../base/ids.js';
+import { baseIdOf, replicaIdOf } from '../../base/ids.js';
 import { type Done, promised } from '../../base/outcome.js';
 import {
   DORMANT_ADVICE,
@@ -214,7 +214,7 @@ export class GroupWork {
   /** Returns the state of a joining replica. Throws if it cannot join the group. */
   async #checkJoiner(state: GroupStatus, address: Address): Promise<GroupStatus> {
     const joiner = await this.#stateAt(address);
-    const name = `the replica at ${nameAddress(address)}`;
+    const name = `the replica at ${formatAddress(address)}`;
     if (joiner.group !== state.group) {
       const message = `${name} was started for group ${joiner.group}, not ${state.group}`;
       throw new BaristaError('ERR_GROUP', message, { advice: `Start it with --group ${state.group}.` });
@@ -236,7 +236,7 @@ export class GroupWork {
     await this.#ask(leader.address, 'confirm', undefined);
     if ((await this.#stateAt(leader.address)).members.some((member) => member.number === number)) {
       const advice = 'If it has lost its data, remove it first.';
-      throw new BaristaError('ERR_GROUP', `the replica at ${nameAddress(address)} is already a member`, { advice });
+      throw new BaristaError('ERR_GROUP', `the replica at ${formatAddress(address)} is already a member`, { advice });
     }
     await this.#ask(address, 'leave', id);
   }
@@ -260,7 +260,7 @@ export class GroupWork {
         return members.some((other) => other.number === number) && index >= applied;
       },
       `replica ${replica} is still catching up, and is not a voter yet`,
-      `To promote it, run: barista group add ${nameAddress(address)}. To wait longer, use --timeout.`,
+      `To promote it, run: barista group add ${formatAddress(address)}. To wait longer, use --timeout.`,
     );
     await this.#change((members) =>
       members.map((member) => (member.number === number ? { ...member, part: 'voter' } : member)),
@@ -378,7 +378,7 @@ export class GroupWork {
           if (id === null) {
             const advice =
               dormant === undefined ? 'Initialize it with all its replicas: barista group init.' : DORMANT_ADVICE;
-            throw new BaristaError('ERR_GROUP', `group ${group} is not initialized at ${nameAddress(address)}`, {
+            throw new BaristaError('ERR_GROUP', `group ${group} is not initialized at ${formatAddress(address)}`, {
               advice,
             });
           }
@@ -402,7 +402,7 @@ export class GroupWork {
   async #memberAt(address: Address, memberNumber: number, part: GroupMember['part']): Promise<GroupMember> {
     const { timeoutMs } = this.#request;
     const { origin } = await promised<Status>((done) => this.#to(address).status(timeoutMs, done));
-    return { number: memberNumber, part, replica: givenNameOf(replicaIdOf(origin)), address };
+    return { number: memberNumber, part, replica: baseIdOf(replicaIdOf(origin)), address };
   }
 
   /** Like `#stateAt`, with a short timeout for a replica that may be down. */
@@ -423,7 +423,7 @@ export class GroupWork {
   }
 
   #to(address: Address): ReplicaConnection {
-    const name = nameAddress(address);
+    const name = formatAddress(address);
     let connection = this.#connections.get(name);
     if (connection === undefined) {
       connection = new ReplicaConnection({ address, secure: secureDialer(this.#tlsAt(name)) });

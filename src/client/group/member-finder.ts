@@ -1,4 +1,4 @@
-import { type Address, nameAddress } from '../../base/address.js';
+import { type Address, formatAddress } from '../../base/address.js';
 import type { GroupMember, GroupStatus } from '../../group/host/calls.js';
 import type { GroupReport } from './group-report.js';
 
@@ -57,7 +57,7 @@ export class MemberFinder {
     const stateAt = async (address: Address): Promise<GroupStatus | null> => {
       const own = await this.#stateAt(address).catch(() => null);
       if (own?.group === state.group && own.id !== null && own.id !== state.id && state.id !== null)
-        foreign.set(nameAddress(address), address);
+        foreign.set(formatAddress(address), address);
       return own;
     };
     const ask = async (member: GroupMember): Promise<void> => {
@@ -88,5 +88,5 @@ function isMemberOf({ id, number }: GroupStatus, group: GroupStatus): boolean {
 }
 
 function addressesOf({ members }: GroupStatus): string {
-  return members.map(({ number, address }) => `${number}=${nameAddress(address)}`).join();
+  return members.map(({ number, address }) => `${number}=${formatAddress(address)}`).join();
 }

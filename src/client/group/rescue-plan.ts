@@ -1,4 +1,4 @@
-import { nameAddress } from '../../base/address.js';
+import { formatAddress } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
 import type { GroupStatus } from '../../group/host/calls.js';
 import { isBehind } from '../../group/raft/entry.js';
@@ -41,7 +41,7 @@ export function rescuePlan(own: GroupStatus, { state, answers }: GroupReport): R
   if (better !== undefined) {
     return refuse(
       `${better.replica} is more up to date than ${self.replica}`,
-      `Use --at ${nameAddress(better.address)}`,
+      `Use --at ${formatAddress(better.address)}`,
     );
   }
   const others = members.filter((member) => member !== self).map(({ replica }) => replica);

@@ -1,4 +1,4 @@
-import { anyTextOf, ByteReader, bytesOf, textOf } from '../../base/byte-codec.js';
+import { ByteReader, bytesOf, lossyTextOf, textOf } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 
 /** Allows for a token with as many origins as a vector can have, and the longest ids. */
@@ -82,7 +82,7 @@ function toBase64Url(bytes: Uint8Array): string {
     left -= 6;
     digits[at] = DIGITS[(bits >> left) & 0x3f] as number;
   }
-  return anyTextOf(digits);
+  return lossyTextOf(digits);
 }
 
 /** Decodes the output of `toBase64Url`; null for any other string. */

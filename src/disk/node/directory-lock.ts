@@ -110,16 +110,16 @@ function takeGeneration(path: string, isGuarded: boolean): string {
       const found = generations(path);
       // Other processes acquired and released the lock meanwhile, so this generation is already stale.
       if (found.at(-1) !== highest + 1) {
-        removeIfThere(own);
+        removeIfExists(own);
         continue;
       }
-      for (const generation of found.slice(0, -1)) removeIfThere(generationFile(path, generation));
+      for (const generation of found.slice(0, -1)) removeIfExists(generationFile(path, generation));
       removeLeftovers(path);
       return own;
     }
     throw new BaristaError('ERR_LOCKED', `${path} is locked: other processes keep acquiring the lock`);
   } finally {
-    removeIfThere(temporary);
+    removeIfExists(temporary);
   }
 }
 
@@ -223,7 +223,7 @@ function isSignalled(pid: number): boolean {
 
 /** Null if there is no such process, or /proc is unavailable. */
 function processState(pid: number): { readonly state: string; readonly startTime: string } | null {
-  const text = readIfThere(`/proc/${pid}/stat`);
+  const text = readIfExists(`/proc/${pid}/stat`);
   if (text === null) return null;
   // The second field is the program name in parentheses, which may contain anything. Fields 3 and 22 come after it.
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
@@ -232,10 +232,10 @@ function processState(pid: number): { readonly state: string; readonly startTime
 }
 
 function bootId(): string | null {
-  return readIfThere('/proc/sys/kernel/random/boot_id')?.trim() ?? null;
+  return readIfExists('/proc/sys/kernel/random/boot_id')?.trim() ?? null;
 }
 
-function readIfThere(file: string): string | null {
+function readIfExists(file: string): string | null {
   try {
     return readFileSync(file, 'utf8');
   } catch {
@@ -243,7 +243,7 @@ function readIfThere(file: string): string | null {
   }
 }
 
-function removeIfThere(file: string): void {
+function removeIfExists(file: string): void {
   try {
     unlinkSync(file);
   } catch (thrown) {
@@ -256,6 +256,6 @@ function removeLeftovers(path: string): void {
   for (const name of readdirSync(path)) {
     const pid = /^lock-(\d+)-\d+\.new$/.exec(name)?.[1];
     if (pid === undefined || isAlive({ pid: Number(pid), startTime: null, bootId: null })) continue;
-    removeIfThere(join(path, name));
+    removeIfExists(join(path, name));
   }
 }

@@ -15,6 +15,6 @@ export function isFull(thrown: unknown): boolean {
 }
 
 /** Wraps a system error as ERR_STORAGE: `cannot append to /data/log-00000001: the disk is full (ENOSPC)`. */
-export function fileFailure(thrown: unknown, doing: string, path: string): BaristaError {
-  return fileError('ERR_STORAGE', thrown, doing, path, codeOf(thrown));
+export function fileFailure(thrown: unknown, action: string, path: string): BaristaError {
+  return fileError('ERR_STORAGE', thrown, action, path, codeOf(thrown));
 }

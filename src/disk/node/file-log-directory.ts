@@ -33,9 +33,9 @@ const BLOCKING_BYTES_MAX = 64 * 1024;
  * Bounds on the zeros preallocated after a file's data; within them, there are as many zeros as data. A sync that
  * leaves the file length unchanged skips the metadata write, which takes about as long as the data write.
  */
-const ROOM_BYTES_MIN = 64 * 1024;
-const ROOM_BYTES_MAX = 1024 * 1024;
-const ZEROS = new Uint8Array(ROOM_BYTES_MAX);
+const PREALLOCATED_BYTES_MIN = 64 * 1024;
+const PREALLOCATED_BYTES_MAX = 1024 * 1024;
+const ZEROS = new Uint8Array(PREALLOCATED_BYTES_MAX);
 
 /**
  * A log directory on the file system. Every failure is ERR_STORAGE, and names the file and the system error. A file
@@ -43,7 +43,7 @@ const ZEROS = new Uint8Array(ROOM_BYTES_MAX);
  */
 export class FileLogDirectory implements LogDirectory {
   readonly #path: string;
-  readonly #pace = new DiskPace();
+  readonly #policy = new SyncPolicy();
 
   /** Durably creates the directory if it does not exist. */
   constructor(path: string) {
@@ -75,7 +75,7 @@ export class FileLogDirectory implements LogDirectory {
         const length = lengthOf(descriptor);
         // An existing file needs this too: its creator may have crashed before syncing the directory.
         syncDirectory(this.#path);
-        return new AppendedFile(path, descriptor, length, this.#pace);
+        return new AppendedFile(path, descriptor, length, this.#policy);
       } catch (thrown) {
         closeSync(descriptor);
         throw thrown;
@@ -130,23 +130,23 @@ export class FileLogDirectory implements LogDirectory {
 class AppendedFile implements LogFile {
   readonly #path: string;
   readonly #descriptor: number;
-  readonly #pace: DiskPace;
+  readonly #policy: SyncPolicy;
   /** The length of the appended data. */
   #length: number;
   /** The length of the file, including preallocated zeros. */
-  #room: number;
+  #allocated: number;
   /** The number of bytes, including zeros, that were written since the last sync began. */
   #unsynced = 0;
   /** True while I/O is in flight. Closing then could redirect the I/O to another file that reuses the descriptor. */
   #isBusy = false;
   #isClosed = false;
 
-  constructor(path: string, descriptor: number, length: number, pace: DiskPace) {
+  constructor(path: string, descriptor: number, length: number, policy: SyncPolicy) {
     this.#path = path;
     this.#descriptor = descriptor;
-    this.#pace = pace;
+    this.#policy = policy;
     this.#length = length;
-    this.#room = length;
+    this.#allocated = length;
   }
 
   get length(): number {
@@ -159,27 +159,27 @@ class AppendedFile implements LogFile {
     try {
       for (let from = 0; from < bytes.length; ) {
         const taken = writeSync(this.#descriptor, bytes, from, bytes.length - from, this.#length);
-        this.#took(taken);
+        this.#wrote(taken);
         from += taken;
       }
     } catch (thrown) {
       return this.#end(thrown, 'append to', done);
     }
-    if (this.#length > this.#room) this.#makeRoom();
+    if (this.#length > this.#allocated) this.#preallocate();
     this.#end(null, 'append to', done);
   }
 
-  #makeRoom(): void {
-    const bytes = Math.min(Math.max(this.#length, ROOM_BYTES_MIN), ROOM_BYTES_MAX);
-    this.#room = this.#length;
+  #preallocate(): void {
+    const bytes = Math.min(Math.max(this.#length, PREALLOCATED_BYTES_MIN), PREALLOCATED_BYTES_MAX);
+    this.#allocated = this.#length;
     // If preallocation fails, a later append reports the full disk.
     ignoreFailure(() => {
-      this.#room += writeSync(this.#descriptor, ZEROS, 0, bytes, this.#length);
+      this.#allocated += writeSync(this.#descriptor, ZEROS, 0, bytes, this.#length);
       this.#unsynced += bytes;
     });
   }
 
-  #took(bytes: number): void {
+  #wrote(bytes: number): void {
     this.#length += bytes;
     this.#unsynced += bytes;
   }
@@ -189,7 +189,7 @@ class AppendedFile implements LogFile {
     if (from === bytes.length) return this.#end(null, 'append to', done);
     write(this.#descriptor, bytes, from, bytes.length - from, this.#length, (error, taken) => {
       if (error !== null) return this.#end(error, 'append to', done);
-      this.#took(taken);
+      this.#wrote(taken);
       this.#write(bytes, from + taken, done);
     });
   }
@@ -199,14 +199,14 @@ class AppendedFile implements LogFile {
     const end = (error: unknown): void => this.#end(error, 'sync', done);
     const bytes = this.#unsynced;
     this.#unsynced = 0;
-    if (!isAwaited || bytes > BLOCKING_BYTES_MAX || !this.#pace.blocks()) return fdatasync(this.#descriptor, end);
+    if (!isAwaited || bytes > BLOCKING_BYTES_MAX || !this.#policy.blocks()) return fdatasync(this.#descriptor, end);
     const start = performance.now();
     try {
       fdatasyncSync(this.#descriptor);
     } catch (thrown) {
       return end(thrown);
     }
-    this.#pace.took(performance.now() - start);
+    this.#policy.took(performance.now() - start);
     end(null);
   }
 
@@ -214,7 +214,7 @@ class AppendedFile implements LogFile {
     assert(!this.#isClosed && !this.#isBusy, `${this.#path} closed twice, or with I/O in flight`);
     this.#isClosed = true;
     // All acknowledged data is synced, so a failure to truncate the zeros or close the file loses nothing.
-    if (this.#room > this.#length) ignoreFailure(() => ftruncateSync(this.#descriptor, this.#length));
+    if (this.#allocated > this.#length) ignoreFailure(() => ftruncateSync(this.#descriptor, this.#length));
     ignoreFailure(() => closeSync(this.#descriptor));
   }
 
@@ -223,9 +223,9 @@ class AppendedFile implements LogFile {
     this.#isBusy = true;
   }
 
-  #end(error: unknown, doing: string, done: Done<void>): void {
+  #end(error: unknown, action: string, done: Done<void>): void {
     this.#isBusy = false;
-    done(error === null ? succeed(undefined) : fail(fileFailure(error, doing, this.#path)));
+    done(error === null ? succeed(undefined) : fail(fileFailure(error, action, this.#path)));
   }
 }
 
@@ -238,7 +238,7 @@ function endOf(bytes: Uint8Array): number {
 
 /** The length of a file without trailing zeros. */
 function lengthOf(descriptor: number): number {
-  const chunk = new Uint8Array(ROOM_BYTES_MIN);
+  const chunk = new Uint8Array(PREALLOCATED_BYTES_MIN);
   let length = fstatSync(descriptor).size;
   while (length > 0) {
     const from = Math.max(0, length - chunk.length);
@@ -257,30 +257,30 @@ function ignoreFailure(call: () => void): void {
   }
 }
 
-function attempt<T>(doing: string, path: string, call: () => T): T {
+function attempt<T>(action: string, path: string, call: () => T): T {
   try {
     return call();
   } catch (thrown) {
-    throw fileFailure(thrown, doing, path);
+    throw fileFailure(thrown, action, path);
   }
 }
 
 /** The longest sync of a fast disk, in milliseconds. */
 export const QUICK_SYNC_MS = 1;
 /** The number of syncs offloaded to the thread pool after a slow one. */
-const HANDED_OVER_MIN = 4;
+const OFFLOADED_MIN = 4;
 /** That number doubles up to this limit while blocking syncs stay slow. */
-const HANDED_OVER_MAX = 256;
+const OFFLOADED_MAX = 256;
 
 /**
  * Decides whether a sync blocks the caller or is offloaded to the thread pool. On a fast disk, a sync is quicker than
  * two thread switches; on a slow disk it must not block the event loop. An occasional slow sync offloads only the next
  * few. A consistently slow disk is probed with one blocking sync in a few hundred.
  */
-export class DiskPace {
+export class SyncPolicy {
   /** The remaining number of syncs to offload. */
   #left = 0;
-  #handedOver = 0;
+  #offloaded = 0;
 
   /** True if the next sync should block. The caller then reports its duration to `took`. */
   blocks(): boolean {
@@ -290,8 +290,8 @@ export class DiskPace {
   }
 
   took(ms: number): void {
-    if (ms <= QUICK_SYNC_MS) this.#handedOver = 0;
-    else this.#handedOver = Math.min(Math.max(2 * this.#handedOver, HANDED_OVER_MIN), HANDED_OVER_MAX);
-    this.#left = this.#handedOver;
+    if (ms <= QUICK_SYNC_MS) this.#offloaded = 0;
+    else this.#offloaded = Math.min(Math.max(2 * this.#offloaded, OFFLOADED_MIN), OFFLOADED_MAX);
+    this.#left = this.#offloaded;
   }
 }

@@ -25,7 +25,7 @@ export interface Login {
 }
 
 /** How to reach the PostgreSQL primary. */
-export interface Way {
+export interface PostgresTarget {
   readonly postgres: Address;
   /** Overrides the idle transaction timeout. */
   readonly transactionIdleMs?: number | undefined;
@@ -34,7 +34,7 @@ export interface Way {
 /** Connects to PostgreSQL on behalf of a client. Calls `onLost` if the connection is lost later. */
 export async function connect(
   { user, database, password }: Login,
-  { postgres, transactionIdleMs = TRANSACTION_IDLE_MS_MAX }: Way,
+  { postgres, transactionIdleMs = TRANSACTION_IDLE_MS_MAX }: PostgresTarget,
   onLost: (client: pg.Client, why: Error) => void,
 ): Promise<pg.Client> {
   const client = new pg.Client({

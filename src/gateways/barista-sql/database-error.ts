@@ -26,15 +26,15 @@ export class DatabaseError extends Error {
 }
 
 /** The codes of errors that come from the server or its connections, not from a statement. */
-const PASSING_STATE = /^(?:08(?!P01)|57P0[1-3]|53300)/;
+const TRANSIENT_STATE = /^(?:08(?!P01)|57P0[1-3]|53300)/;
 /** The messages of `pg` for a lost connection, which has no error code. */
 const LOST = /^(?:Connection terminated|timeout expired|Client has encountered a connection error)/;
 
 /** True if a retry on another connection may succeed. */
-export function isPassing(thrown: unknown): boolean {
+export function isTransient(thrown: unknown): boolean {
   if (thrown instanceof DatabaseError) return false;
   const state = stateOf(thrown);
-  if (state !== null) return PASSING_STATE.test(state);
+  if (state !== null) return TRANSIENT_STATE.test(state);
   // Socket errors have a code.
   return (thrown as { readonly code?: string }).code !== undefined || LOST.test(messageOf(thrown));
 }

@@ -6,7 +6,7 @@ import type pg from 'pg';
  */
 
 /** A session that was not used for this long is removed. */
-const KEPT = '7 days';
+const RETENTION = '7 days';
 
 const NO_SUCH_TABLE = '42P01';
 
@@ -55,7 +55,7 @@ export interface Entry {
 export type Change = Partial<Pick<Entry, 'seq' | 'method' | 'reply' | 'token' | 'transaction'>>;
 
 /** Accesses one client's session row, over a connection with that client's role. */
-export class Ledger {
+export class SessionTable {
   readonly #client: pg.Client;
   /** The client's id and role, escaped for SQL. */
   readonly #id: string;
@@ -125,7 +125,7 @@ export class Ledger {
       on conflict (role, client) do update set seq = excluded.seq, method = excluded.method, reply = null, token = null,
         transaction = null, opened = excluded.opened, used = excluded.used;
       delete from barista_sql.sessions
-        where opened < now() - interval '${KEPT}' and used < now() - interval '${KEPT}';
+        where opened < now() - interval '${RETENTION}' and used < now() - interval '${RETENTION}';
       commit`);
   }
 

@@ -4,7 +4,7 @@ import { type CallListener, type Dialogue, listenToCalls } from '../../net/call-
 import { FieldError } from '../../net/field-error.js';
 import { headOf, readCall, writeException, writeReply } from './calls.js';
 import { callFromJson, headOfJson, replyToJson } from './json.js';
-import { MESSAGE_BYTES_MAX, type Message, MessageSplitter, type Way } from './message-splitter.js';
+import { type Encoding, MESSAGE_BYTES_MAX, type Message, MessageSplitter } from './message-splitter.js';
 import type { BaristaSql } from './service.js';
 
 /** Serves Barista SQL clients on a port: binary or JSON protocol, framed or unframed. */
@@ -17,26 +17,26 @@ function dialogueWith(service: BaristaSql): Dialogue<Message> {
   return {
     splitter,
     async answer(message) {
-      const { way, bytes } = message;
+      const { encoding, bytes } = message;
       try {
         return await packed(
-          way,
-          await answer(service, way.isJson ? callFromJson(bytes, 2 * MESSAGE_BYTES_MAX) : bytes),
+          encoding,
+          await answer(service, encoding.isJson ? callFromJson(bytes, 2 * MESSAGE_BYTES_MAX) : bytes),
         );
       } catch (thrown) {
         if (thrown instanceof FieldError) return refusal(thrown, message);
         throw thrown;
       }
     },
-    lastWords: async (thrown) =>
-      thrown instanceof FieldError && splitter.begun !== null ? refusal(thrown, splitter.begun) : null,
+    finalReply: async (thrown) =>
+      thrown instanceof FieldError && splitter.partial !== null ? refusal(thrown, splitter.partial) : null,
   };
 }
 
 /** The reply to a malformed or truncated message. Some clients hang unless it echoes their call's header. */
-function refusal({ message }: FieldError, { way, bytes }: Message): Promise<Buffer> {
-  const { method, sequenceId } = way.isJson ? headOfJson(bytes) : headOf(bytes);
-  return packed(way, writeException(method, sequenceId, 'protocolError', message));
+function refusal({ message }: FieldError, { encoding, bytes }: Message): Promise<Buffer> {
+  const { method, sequenceId } = encoding.isJson ? headOfJson(bytes) : headOf(bytes);
+  return packed(encoding, writeException(method, sequenceId, 'protocolError', message));
 }
 
 async function answer(service: BaristaSql, bytes: Buffer): Promise<Buffer> {
@@ -46,7 +46,7 @@ async function answer(service: BaristaSql, bytes: Buffer): Promise<Buffer> {
 }
 
 /** Encodes a reply with the protocol and framing of its call. */
-async function packed({ isFramed, isJson }: Way, reply: Buffer): Promise<Buffer> {
+async function packed({ isFramed, isJson }: Encoding, reply: Buffer): Promise<Buffer> {
   const message = isJson ? await replyToJson(reply) : reply;
   if (!isFramed) return message;
   const length = Buffer.alloc(4);

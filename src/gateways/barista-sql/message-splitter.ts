@@ -20,13 +20,13 @@ const LENGTH_BYTES = 4;
 const JSON_DEPTH_MAX = 3 * SKIP_DEPTH_MAX;
 
 /** The protocol and framing of a message, which its reply must match. */
-export interface Way {
+export interface Encoding {
   readonly isFramed: boolean;
   readonly isJson: boolean;
 }
 
 export interface Message {
-  readonly way: Way;
+  readonly encoding: Encoding;
   /** The message without its frame. Valid until the splitter advances. */
   readonly bytes: Buffer;
 }
@@ -44,7 +44,7 @@ export class MessageSplitter implements CallSplitter<Message> {
   #scan: Generator<void, Message> | null = null;
   /** The start of the current message, after its length prefix. */
   #start = 0;
-  #way: Way | null = null;
+  #encoding: Encoding | null = null;
 
   constructor(bytesMax = MESSAGE_BYTES_MAX) {
     this.#bytesMax = bytesMax;
@@ -55,8 +55,10 @@ export class MessageSplitter implements CallSplitter<Message> {
   }
 
   /** The received part of the current message; null until its encoding is known. */
-  get begun(): Message | null {
-    return this.#way === null ? null : { way: this.#way, bytes: this.#held.subarray(this.#start, this.#filled) };
+  get partial(): Message | null {
+    return this.#encoding === null
+      ? null
+      : { encoding: this.#encoding, bytes: this.#held.subarray(this.#start, this.#filled) };
   }
 
   *split(chunk: Buffer): Generator<Message> {
@@ -91,7 +93,7 @@ export class MessageSplitter implements CallSplitter<Message> {
   *#message(): Generator<void, Message> {
     let first = yield* this.#byte();
     while (SPACES.includes(first)) first = yield* this.#byte();
-    this.#way = null;
+    this.#encoding = null;
     const isFramed = first <= FRAMED_MAX;
     this.#start = this.#at - 1;
     let length = 0;
@@ -106,12 +108,12 @@ export class MessageSplitter implements CallSplitter<Message> {
     // Fail early: a client of another protocol, such as psql, may wait for a reply and never complete the apparent
     // frame.
     if (!isJson && first !== BINARY) throw malformed('this is neither the binary protocol of Thrift nor its JSON');
-    const way = { isFramed, isJson };
-    this.#way = way;
+    const encoding = { isFramed, isJson };
+    this.#encoding = encoding;
     if (isFramed) yield* this.#take(length - 1);
     else if (isJson) yield* this.#json();
     else yield* this.#binary();
-    return { way, bytes: this.#held.subarray(this.#start, this.#at) };
+    return { encoding, bytes: this.#held.subarray(this.#start, this.#at) };
   }
 
   /** Consumes `bytes` of the message, and returns their offset. */

@@ -8,7 +8,7 @@ const READ_ONLY = '25006';
 /** Characters whose text and binary forms are identical in every encoding. */
 const PLAIN = /^[\t\n -[\]-~]*$/;
 
-/** Returns the parameters as strings if the statement can run as a `Reading`; otherwise null. */
+/** Returns the parameters as strings if the statement can run as a `PipelinedSelect`; otherwise null. */
 export function plainValues(text: string, parameters: readonly Buffer[]): readonly string[] | null {
   const values = parameters.map((bytes) => bytes.toString('latin1'));
   return values.every((value) => PLAIN.test(value)) && isPlainSelect(text) ? values : null;
@@ -22,14 +22,14 @@ interface Texts {
 }
 
 /** Executes a select together with its session bookkeeping in one round trip. */
-export class Reading implements pg.Submittable {
+export class PipelinedSelect implements pg.Submittable {
   /** Resolves to null if the caller must roll back and execute the call step by step. */
   readonly result: Promise<Content | null>;
   readonly #texts: Texts;
   readonly #statement: Statement;
   /** The number of completed statements. */
   #complete = 0;
-  #counts = false;
+  #isUsable = false;
   #resolve: (content: Content | Promise<Content> | null) => void = () => undefined;
 
   constructor(texts: Texts, statement: Statement) {
@@ -64,7 +64,7 @@ export class Reading implements pg.Submittable {
 
   handleDataRow(row: Parameters<Statement['handleDataRow']>[0]): void {
     if (this.#isAtSelect) this.#statement.handleDataRow(row);
-    else this.#counts = row.fields[0] === 't';
+    else this.#isUsable = row.fields[0] === 't';
   }
 
   handleCommandComplete(): void {
@@ -72,13 +72,13 @@ export class Reading implements pg.Submittable {
   }
 
   handleReadyForQuery(): void {
-    if (!this.#counts) return this.#resolve(null);
+    if (!this.#isUsable) return this.#resolve(null);
     this.#statement.handleReadyForQuery();
     this.#resolve(this.#statement.result);
   }
 
   handleError(error: { readonly code?: string; readonly severity?: string }): void {
-    const isOfSelect = this.#isAtSelect && this.#counts && error.code !== READ_ONLY;
+    const isOfSelect = this.#isAtSelect && this.#isUsable && error.code !== READ_ONLY;
     if (error.severity === 'ERROR' && !isOfSelect) return this.#resolve(null);
     this.#statement.handleError(error);
     this.#resolve(this.#statement.result);

@@ -7,7 +7,7 @@ import type { Change, Entry } from './ledger.js';
 export const OPEN = 'open_connection';
 
 /** Identifies a call within its session. */
-export interface Numbered {
+export interface Sequenced {
   /** The sequence number; null if the call is not deduplicated. */
   readonly seq: bigint | null;
   /** The arrival time, from `performance.now()`. */
@@ -15,10 +15,10 @@ export interface Numbered {
 }
 
 /** The last sequenced call that took effect, and its reply. */
-export type Remembered = Pick<Entry, 'seq' | 'method' | 'reply'>;
+export type LastCall = Pick<Entry, 'seq' | 'method' | 'reply'>;
 
 /** Returns the session update that records a sequenced call. */
-export function mark(method: MethodName, { seq }: Numbered, reply = NOTHING): Change {
+export function mark(method: MethodName, { seq }: Sequenced, reply = NOTHING): Change {
   return seq === null ? {} : { seq, method, reply };
 }
 
@@ -26,16 +26,21 @@ export function mark(method: MethodName, { seq }: Numbered, reply = NOTHING): Ch
  * Returns the stored reply to a call that already took effect; null if the call is new or was read-only. Throws if a
  * later call took effect, or if the call arrived before the session was opened: its client has abandoned it.
  */
-export function replyTo(last: Remembered, method: MethodName, { seq }: Numbered, isOutlived = false): Content | null {
+export function replyTo(
+  last: LastCall,
+  method: MethodName,
+  { seq }: Sequenced,
+  predatesSession = false,
+): Content | null {
   if (seq === null || last.seq === null) return null;
-  if (seq === last.seq && last.method === method && !isOutlived) return last.reply;
-  if (seq > last.seq && !isOutlived) return null;
+  if (seq === last.seq && last.method === method && !predatesSession) return last.reply;
+  if (seq > last.seq && !predatesSession) return null;
   const before = seq === last.seq ? `${last.method} had the same seq_id` : 'a later call took effect before';
   throw new DatabaseError('08P01', `seq_id ${seq} is not new: ${before}`, 'Give each call a higher seq_id.');
 }
 
 /** True for a duplicate of the last call, or one that was delayed while the session continued. */
-export function isRepeatedOpen({ seq: last, method, wasUsedSince }: Entry, { seq }: Numbered): boolean {
+export function isRepeatedOpen({ seq: last, method, wasUsedSince }: Entry, { seq }: Sequenced): boolean {
   if (seq === null || last === null || seq > last) return false;
   return wasUsedSince || (seq === last && method === OPEN);
 }

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { connect } from 'node:net';
-import { type Address, readAddress } from '../../base/address.js';
+import { type Address, parseAddress } from '../../base/address.js';
 import {
   type Call,
   type Connection,
@@ -16,14 +16,14 @@ import {
 import type { Login } from './connection.js';
 import { DatabaseError, toDatabaseError } from './database-error.js';
 import { MessageSplitter } from './message-splitter.js';
-import { type Arrival, ElsewhereError, type Place, Session } from './session.js';
+import { type Arrival, RemoteTransactionError, Session, type SessionContext } from './session.js';
 
 /** The maximum number of sessions whose passwords a member keeps. The least recently used is evicted. */
 const SESSIONS_MAX = 10_000;
 /** The maximum number of PostgreSQL connections that a member keeps for idle clients. */
 const IDLE_CONNECTIONS_MAX = 8;
 /** The connect and reply timeouts for calls forwarded to another member. */
-const REACH_MS_MAX = 3_000;
+const CONNECT_MS_MAX = 3_000;
 const REPLY_MS_MAX = 90_000;
 
 /** The id prefix by which every member recognizes clients of the draft version of the service. */
@@ -31,7 +31,7 @@ const DRAFT = 'draft-';
 const DEFAULT_USER = 'postgres';
 const SEQ = /^[+-]?\d{1,19}$/;
 
-export interface ServiceOptions extends Omit<Place, 'self'> {
+export interface ServiceOptions extends Omit<SessionContext, 'self'> {
   /** Returns the address at which other members reach this service. */
   reachedAt(): Promise<string>;
 }
@@ -40,15 +40,15 @@ export interface ServiceOptions extends Omit<Place, 'self'> {
 export class BaristaSql {
   readonly #reachedAt: () => Promise<string>;
   /** Shared by all sessions. The address is known once the member has joined a group. */
-  readonly #place: Place & { self: string };
+  readonly #context: SessionContext & { self: string };
   /** Keyed by client id, user and database; least recently used first. */
   readonly #sessions = new Map<string, Session>();
   /** The sessions that may have a connection, least recently used first. */
   readonly #connected = new Set<Session>();
 
-  constructor({ reachedAt, ...place }: ServiceOptions) {
+  constructor({ reachedAt, ...context }: ServiceOptions) {
     this.#reachedAt = reachedAt;
-    this.#place = { ...place, self: '' };
+    this.#context = { ...context, self: '' };
   }
 
   close(): void {
@@ -60,7 +60,7 @@ export class BaristaSql {
     const receivedAt = performance.now();
     if (call.name === 'get_version') return versionContent();
     try {
-      this.#place.self = await this.#reachedAt();
+      this.#context.self = await this.#reachedAt();
       switch (call.name) {
         case 'connect':
           return await this.#open({ ...call.params, client_id: `${DRAFT}${randomUUID()}` }, receivedAt);
@@ -84,7 +84,7 @@ export class BaristaSql {
     // A concurrent duplicate of this call must find the same session. A different password must be verified first.
     if (known === undefined) this.#remember(name, session);
     try {
-      await this.#inTurn(session, () => this.#openSession(session, { seq: seqOf(params), receivedAt, gone: null }));
+      await this.#serialize(session, () => this.#openSession(session, { seq: seqOf(params), receivedAt, gone: null }));
     } catch (thrown) {
       if (known === undefined) this.#sessions.delete(name);
       throw thrown;
@@ -103,10 +103,10 @@ export class BaristaSql {
     try {
       await session.open(arrival);
     } catch (thrown) {
-      if (!(thrown instanceof ElsewhereError)) throw thrown;
+      if (!(thrown instanceof RemoteTransactionError)) throw thrown;
       const { user, database } = session.login;
       const connection = { client_id: session.id, user, database };
-      await askMember(thrown.member, { name: 'rollback_txn', connection, query: '', parameters: [] });
+      await forwardToMember(thrown.member, { name: 'rollback_txn', connection, query: '', parameters: [] });
       await session.open({ ...arrival, gone: thrown.member });
     }
   }
@@ -122,19 +122,19 @@ export class BaristaSql {
     const seq = client_id.startsWith(DRAFT) ? null : seqOf(call.connection);
     const arrival = { seq, receivedAt, gone: null };
     this.#remember(name, session);
-    return this.#inTurn(session, async () => {
+    return this.#serialize(session, async () => {
       try {
         return await session.call(call, arrival);
       } catch (thrown) {
-        if (!(thrown instanceof ElsewhereError)) throw thrown;
+        if (!(thrown instanceof RemoteTransactionError)) throw thrown;
         const { member } = thrown;
-        return (await askMember(member, call)) ?? session.call(call, { ...arrival, gone: member });
+        return (await forwardToMember(member, call)) ?? session.call(call, { ...arrival, gone: member });
       }
     });
   }
 
   #begin(id: string, login: Login): Session {
-    return new Session(id, login, id.startsWith(DRAFT) ? 'struct' : 'binary', this.#place);
+    return new Session(id, login, id.startsWith(DRAFT) ? 'struct' : 'binary', this.#context);
   }
 
   /** Fills in omitted fields from the client's existing session, or else with the defaults of PostgreSQL's clients. */
@@ -155,11 +155,11 @@ export class BaristaSql {
     }
   }
 
-  async #inTurn<Result>(session: Session, work: () => Promise<Result>): Promise<Result> {
+  async #serialize<Result>(session: Session, work: () => Promise<Result>): Promise<Result> {
     this.#connected.delete(session);
     this.#connected.add(session);
     try {
-      return await session.inTurn(work);
+      return await session.serialize(work);
     } finally {
       for (const other of this.#connected) {
         if (this.#connected.size <= IDLE_CONNECTIONS_MAX) break;
@@ -187,10 +187,10 @@ function checkText(text: string): void {
 }
 
 /** Forwards a call to another member. Resolves to null if that member does not reply. */
-async function askMember(member: string, call: SessionCall): Promise<Content | null> {
-  const socket = connect({ ...(readAddress(member) as Address), noDelay: true });
+async function forwardToMember(member: string, call: SessionCall): Promise<Content | null> {
+  const socket = connect({ ...(parseAddress(member) as Address), noDelay: true });
   const splitter = new MessageSplitter(Number.MAX_SAFE_INTEGER);
-  let timer = setTimeout(() => socket.destroy(), REACH_MS_MAX);
+  let timer = setTimeout(() => socket.destroy(), CONNECT_MS_MAX);
   socket.once('connect', () => {
     clearTimeout(timer);
     timer = setTimeout(() => socket.destroy(), REPLY_MS_MAX);

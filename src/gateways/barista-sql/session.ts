@@ -3,16 +3,16 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type pg from 'pg';
 import { messageOf } from '../../base/errors.js';
 import { type CellForm, type Content, errorContent, NOTHING, type SessionCall } from './calls.js';
-import { connect, type Login, type Way } from './connection.js';
-import { DatabaseError, isPassing, toDatabaseError } from './database-error.js';
-import { type Entry, Ledger, prepare } from './ledger.js';
-import { plainValues, Reading } from './reading.js';
-import { isRepeatedOpen, mark, type Numbered, OPEN, type Remembered, replyTo } from './retries.js';
+import { connect, type Login, type PostgresTarget } from './connection.js';
+import { DatabaseError, isTransient, toDatabaseError } from './database-error.js';
+import { type Entry, prepare, SessionTable } from './ledger.js';
+import { PipelinedSelect, plainValues } from './reading.js';
+import { isRepeatedOpen, type LastCall, mark, OPEN, replyTo, type Sequenced } from './retries.js';
 import { Statement } from './statement.js';
 
 /** How long a call retries while PostgreSQL is unavailable. */
-const ANSWER_MS_MAX = 60_000;
-const TRY_AGAIN_MS = 50;
+const RETRY_MS_MAX = 60_000;
+const RETRY_PAUSE_MS = 50;
 /** The largest stored reply to a read-only call. If it is larger, a retry reads again. */
 const READ_BYTES_KEPT = 64 * 1024;
 
@@ -24,18 +24,18 @@ const FAILED_STATE = '25P02';
 const FAILED_BEFORE = new DatabaseError(FAILED_STATE, LOSS, 'A statement in it had failed.');
 
 /** The environment that the sessions of a member share. */
-export interface Place extends Way {
+export interface SessionContext extends PostgresTarget {
   /** The address at which other members reach this member's service. */
   readonly self: string;
 }
 
-export interface Arrival extends Numbered {
+export interface Arrival extends Sequenced {
   /** An unreachable member, whose transaction counts as lost; null if none. */
   readonly gone: string | null;
 }
 
 /** Thrown when another member owns the session's transaction, so the call must be forwarded. */
-export class ElsewhereError extends Error {
+export class RemoteTransactionError extends Error {
   readonly member: string;
 
   constructor(member: string) {
@@ -49,14 +49,14 @@ interface Transaction {
   readonly name: string;
   readonly client: pg.Client;
   /** The last call within the transaction. It is forgotten when the transaction ends. */
-  last: Remembered;
+  last: LastCall;
 }
 
 /** The state of one client on this member. */
 export class Session {
   readonly id: string;
   readonly login: Login;
-  readonly #place: Place;
+  readonly #context: SessionContext;
   readonly #cells: CellForm;
   /** The connection for calls outside of a transaction. */
   #client: pg.Client | null = null;
@@ -66,11 +66,11 @@ export class Session {
   #turn: Promise<unknown> = Promise.resolve();
   #waiting = 0;
 
-  constructor(id: string, login: Login, cells: CellForm, place: Place) {
+  constructor(id: string, login: Login, cells: CellForm, context: SessionContext) {
     this.id = id;
     this.login = login;
     this.#cells = cells;
-    this.#place = place;
+    this.#context = context;
   }
 
   get isBusy(): boolean {
@@ -78,7 +78,7 @@ export class Session {
   }
 
   /** Serializes the calls of the session. */
-  async inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
+  async serialize<Result>(work: () => Promise<Result>): Promise<Result> {
     this.#waiting += 1;
     const result = this.#turn.then(work);
     this.#turn = result.catch(() => undefined);
@@ -98,12 +98,12 @@ export class Session {
 
   /** Opens or resets the session: a restarted program may reuse the sequence numbers of its last run. */
   async open(arrival: Arrival): Promise<void> {
-    await this.#persist(async (client, ledger) => {
+    await this.#withRetries(async (client, table) => {
       await prepare(client);
-      const entry = await ledger.begin(arrival.receivedAt, 'read write');
+      const entry = await table.begin(arrival.receivedAt, 'read write');
       if (entry !== null && isRepeatedOpen(entry, arrival)) return;
       await this.#endTransaction(entry, arrival);
-      await ledger.open(arrival.seq, OPEN);
+      await table.open(arrival.seq, OPEN);
     });
   }
 
@@ -129,24 +129,24 @@ export class Session {
     const token = randomUUID();
     let result: Content | null = null;
     const values = plainValues(query, parameters);
-    return this.#persist(async (client, ledger) => {
+    return this.#withRetries(async (client, table) => {
       if (values !== null) {
-        const texts = { before: ledger.readingTexts(seq, receivedAt), select: query, values };
-        const reading = new Reading(texts, new Statement(query, parameters, this.#cells));
+        const texts = { before: table.readingTexts(seq, receivedAt), select: query, values };
+        const reading = new PipelinedSelect(texts, new Statement(query, parameters, this.#cells));
         const read = await client.query(reading).result;
         if (read !== null) return read;
         await client.query('rollback');
       }
-      const entry = opened(await ledger.begin(receivedAt));
+      const entry = opened(await table.begin(receivedAt));
       // The connection may have been lost after the commit succeeded.
       const known = entry.token === token ? result : replyTo(entry, 'execute_sql', arrival, entry.wasOpenedSince);
       if (known !== null) return known;
       result = await this.#run(client, query, parameters);
       if (entry.isReadOnly) await client.query('commit');
-      else if (seq === null) await ledger.commitStatement({ token });
+      else if (seq === null) await table.commitStatement({ token });
       else {
-        const isKept = result.length <= READ_BYTES_KEPT || (await ledger.hasChanged());
-        await ledger.commitStatement({ seq, method: 'execute_sql', reply: isKept ? result : null });
+        const isKept = result.length <= READ_BYTES_KEPT || (await table.hasChanged());
+        await table.commitStatement({ seq, method: 'execute_sql', reply: isKept ? result : null });
       }
       return result;
     });
@@ -162,7 +162,7 @@ export class Session {
       if (arrival.seq !== null) transaction.last = { seq: arrival.seq, method: 'execute_sql_txn', reply };
       return reply;
     } catch (thrown) {
-      if (isPassing(thrown)) this.#drop(transaction.client, thrown);
+      if (isTransient(thrown)) this.#drop(transaction.client, thrown);
       if (this.#transaction === null) throw this.#lossOf();
       throw thrown;
     }
@@ -170,22 +170,22 @@ export class Session {
 
   /** Throws the reason why there is no transaction to execute a statement in. */
   async #withoutTransaction(arrival: Arrival): Promise<never> {
-    return this.#persist(async (_, ledger) => {
-      const entry = opened(await ledger.begin(arrival.receivedAt));
+    return this.#withRetries(async (_, table) => {
+      const entry = opened(await table.begin(arrival.receivedAt));
       throw this.#hasLost(entry, arrival) ? this.#lossOf() : NO_TRANSACTION;
     });
   }
 
   async #begin(arrival: Arrival): Promise<Content> {
     if (this.#transaction !== null) return NOTHING;
-    const name = `${this.#place.self} ${randomUUID()}`;
+    const name = `${this.#context.self} ${randomUUID()}`;
     const last = mark('begin_txn', arrival);
-    await this.#persist(async (client, ledger) => {
-      const entry = opened(await ledger.begin(arrival.receivedAt));
+    await this.#withRetries(async (client, table) => {
+      const entry = opened(await table.begin(arrival.receivedAt));
       if (entry.transaction !== name) {
         if (replyTo(entry, 'begin_txn', arrival, entry.wasOpenedSince) !== null) return;
         this.#hasLost(entry, arrival);
-        await ledger.commit({ ...last, transaction: name });
+        await table.commit({ ...last, transaction: name });
       } else await client.query('rollback');
       await client.query('begin');
       this.#transaction = { name, client, last: { seq: null, method: null, reply: null, ...last } };
@@ -202,8 +202,8 @@ export class Session {
       this.#transaction = null;
       if (await this.#commitTransaction(transaction, arrival)) return NOTHING;
     }
-    return this.#persist(async (_, ledger) => {
-      const entry = opened(await ledger.begin(arrival.receivedAt));
+    return this.#withRetries(async (_, table) => {
+      const entry = opened(await table.begin(arrival.receivedAt));
       // The connection may have been lost after the commit succeeded.
       if (transaction !== null && entry.token === transaction.name) return NOTHING;
       const known = replyTo(entry, 'commit_txn', arrival, entry.wasOpenedSince);
@@ -211,7 +211,7 @@ export class Session {
       if (!this.#hasLost(entry, arrival)) return NOTHING;
       // Store the error for retries, because committing without a transaction would otherwise succeed.
       const reply = errorContent(this.#lossOf());
-      await ledger.commit({ ...mark('commit_txn', arrival, reply), transaction: null });
+      await table.commit({ ...mark('commit_txn', arrival, reply), transaction: null });
       return reply;
     });
   }
@@ -219,14 +219,14 @@ export class Session {
   /** False if the transaction was not committed, or its outcome is unknown. */
   async #commitTransaction({ name, client }: Transaction, arrival: Arrival): Promise<boolean> {
     try {
-      const ledger = new Ledger(client, this.id, this.login.user);
-      if (!(await ledger.endTransaction(name, mark('commit_txn', arrival)))) throw this.#lossOf();
+      const table = new SessionTable(client, this.id, this.login.user);
+      if (!(await table.endTransaction(name, mark('commit_txn', arrival)))) throw this.#lossOf();
       await client.query('commit');
       this.#keep(client);
       return true;
     } catch (thrown) {
       const error = toDatabaseError(thrown);
-      if (isPassing(thrown)) this.#loss = null;
+      if (isTransient(thrown)) this.#loss = null;
       else this.#loss = error.state === FAILED_STATE ? FAILED_BEFORE : error;
       await this.#abort(client);
       return false;
@@ -236,22 +236,22 @@ export class Session {
   async #rollback(arrival: Arrival): Promise<Content> {
     const transaction = this.#transaction;
     if (transaction !== null && replyTo(transaction.last, 'rollback_txn', arrival) !== null) return NOTHING;
-    await this.#persist(async (_, ledger) => {
-      const entry = opened(await ledger.begin(arrival.receivedAt));
+    await this.#withRetries(async (_, table) => {
+      const entry = opened(await table.begin(arrival.receivedAt));
       if (replyTo(entry, 'rollback_txn', arrival, entry.wasOpenedSince) !== null) return;
       if (await this.#endTransaction(entry, arrival)) {
-        await ledger.commit({ ...mark('rollback_txn', arrival), transaction: null });
+        await table.commit({ ...mark('rollback_txn', arrival), transaction: null });
       }
     });
     return NOTHING;
   }
 
   async #close(arrival: Arrival): Promise<Content> {
-    await this.#persist(async (_, ledger) => {
-      const entry = await ledger.begin(arrival.receivedAt);
+    await this.#withRetries(async (_, table) => {
+      const entry = await table.begin(arrival.receivedAt);
       if (entry === null || replyTo(entry, 'close_connection', arrival, entry.wasOpenedSince) !== null) return;
       await this.#endTransaction(entry, arrival);
-      await ledger.close();
+      await table.close();
     });
     this.release();
     return NOTHING;
@@ -269,7 +269,7 @@ export class Session {
   #hasLost({ transaction }: Entry, { gone }: Arrival): boolean {
     if (transaction === null) return false;
     const [member = ''] = transaction.split(' ');
-    if (member !== this.#place.self && member !== gone) throw new ElsewhereError(member);
+    if (member !== this.#context.self && member !== gone) throw new RemoteTransactionError(member);
     return true;
   }
 
@@ -288,17 +288,17 @@ export class Session {
    * Runs idempotent work, retrying on a new connection until PostgreSQL responds. Rolls back a transaction that the
    * work leaves open.
    */
-  async #persist<Result>(work: (client: pg.Client, ledger: Ledger) => Promise<Result>): Promise<Result> {
-    for (const until = performance.now() + ANSWER_MS_MAX; ; await pause(TRY_AGAIN_MS)) {
+  async #withRetries<Result>(work: (client: pg.Client, table: SessionTable) => Promise<Result>): Promise<Result> {
+    for (const until = performance.now() + RETRY_MS_MAX; ; await pause(RETRY_PAUSE_MS)) {
       let client: pg.Client | null = null;
       try {
-        client = this.#client ?? (await connect(this.login, this.#place, (lost, why) => this.#drop(lost, why)));
+        client = this.#client ?? (await connect(this.login, this.#context, (lost, why) => this.#drop(lost, why)));
         this.#client = client;
-        const result = await work(client, new Ledger(client, this.id, this.login.user));
+        const result = await work(client, new SessionTable(client, this.id, this.login.user));
         if (this.#client === client && client.getTransactionStatus() !== 'I') await client.query('rollback');
         return result;
       } catch (thrown) {
-        if (!isPassing(thrown)) {
+        if (!isTransient(thrown)) {
           if (client !== null) await client.query('rollback').catch(() => undefined);
           throw thrown;
         }

@@ -1,4 +1,4 @@
-import { type Address, nameAddress } from '../../base/address.js';
+import { type Address, formatAddress } from '../../base/address.js';
 import type { Log } from '../../base/log.js';
 import type { CallListener } from '../../net/call-listener.js';
 import { listenToBaristaSql } from './listener.js';
@@ -36,7 +36,7 @@ export async function startBaristaSql(
   };
   const service = new BaristaSql({
     postgres,
-    reachedAt: async () => nameAddress({ host: await hostOf(), port: listeners[0]?.address.port ?? 0 }),
+    reachedAt: async () => formatAddress({ host: await hostOf(), port: listeners[0]?.address.port ?? 0 }),
   });
   const listen = async (port: number | null): Promise<number | null> => {
     if (port === null) return null;

@@ -5,7 +5,7 @@ import { DEFAULT_LIMITS } from '../../base/limits.js';
 import { SLOWEST_BYTES_PER_MS } from '../../net/limits.js';
 import { type Call, KEY_BYTES_MAX, procedureNamed, type Result, readResult, writeArgument } from './calls.js';
 import { type Received, RecordSplitter } from './records.js';
-import { type End, readReply, writeCall } from './rpc.js';
+import { type AcceptStatus, readReply, writeCall } from './rpc.js';
 import { XdrError } from './xdr.js';
 
 /** The maximum reply size, reached when listing the children of a node in a full tree. */
@@ -14,14 +14,14 @@ const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
 const ANSWER_MS_MAX = 30_000;
 
 /** The likely cause of each rejection. */
-const REASONS: Readonly<Partial<Record<End, string>>> = {
+const REASONS: Readonly<Partial<Record<AcceptStatus, string>>> = {
   'garbage arguments': `a key has at most ${KEY_BYTES_MAX} bytes, and a value ${DEFAULT_LIMITS.valueBytesMax}`,
   'system error': 'its tree is full',
 };
 
 /** Thrown when the server received a call but did not execute it. */
 export class RefusedError extends Error {
-  constructor(end: End) {
+  constructor(end: AcceptStatus) {
     super(`The server refused the command: ${REASONS[end] ?? end}`);
   }
 }

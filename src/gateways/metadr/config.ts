@@ -1,4 +1,4 @@
-import { type Address, readAddress } from '../../base/address.js';
+import { type Address, parseAddress } from '../../base/address.js';
 
 /** The settings of one of metaDR's servers. */
 export interface MetadrConfig {
@@ -40,7 +40,7 @@ export function readConfig(text: string): MetadrConfig {
         break;
       case 'EndPoints':
         endPoints = value.split(',').map((item) => {
-          const address = readAddress(trimmed(item));
+          const address = parseAddress(trimmed(item));
           if (address !== null && isPort(address.port)) return address;
           throw new ConfigError(`Line, '${line}' does not have a endpoint in a valid ip:port format`);
         });

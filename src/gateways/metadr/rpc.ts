@@ -14,7 +14,7 @@ const AUTH_NONE = [0, 0] as const;
 const AUTH_BYTES_MAX = 400;
 
 /** The values of `accept_stat`, in numeric order. */
-const ENDS = [
+const ACCEPT_STATUSES = [
   'success',
   'program unavailable',
   'program mismatch',
@@ -22,7 +22,7 @@ const ENDS = [
   'garbage arguments',
   'system error',
 ] as const;
-export type End = (typeof ENDS)[number];
+export type AcceptStatus = (typeof ACCEPT_STATUSES)[number];
 
 /** Identifies a remote procedure. */
 export interface Procedure {
@@ -57,18 +57,18 @@ export function writeCall(xid: number, { program, version, procedure }: Procedur
   return recordOf(header, argument);
 }
 
-export function writeReply(xid: number, end: End, content: Uint8Array = new Uint8Array()): Buffer {
-  return recordOf(words(xid, REPLY, ACCEPTED, ...AUTH_NONE, ENDS.indexOf(end)), content);
+export function writeReply(xid: number, end: AcceptStatus, content: Uint8Array = new Uint8Array()): Buffer {
+  return recordOf(words(xid, REPLY, ACCEPTED, ...AUTH_NONE, ACCEPT_STATUSES.indexOf(end)), content);
 }
 
 /** Decodes the reply to a call. Throws an XdrError if it is malformed. */
-export function readReply(message: Buffer, xid: number): { readonly end: End; readonly content: Buffer } {
+export function readReply(message: Buffer, xid: number): { readonly end: AcceptStatus; readonly content: Buffer } {
   const reader = new XdrReader(message);
   if (reader.word() !== xid || reader.word() !== REPLY) throw new XdrError('the answer belongs to no call');
   if (reader.word() !== ACCEPTED) throw new XdrError('the server denied the call');
   reader.word();
   reader.string(AUTH_BYTES_MAX);
-  const end = ENDS[reader.word()];
+  const end = ACCEPT_STATUSES[reader.word()];
   if (end === undefined) throw new XdrError('the answer has an unknown status');
   return { end, content: reader.rest() };
 }

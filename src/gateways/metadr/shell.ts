@@ -1,5 +1,5 @@
 import { getSystemErrorMap } from 'node:util';
-import { readAddress } from '../../base/address.js';
+import { parseAddress } from '../../base/address.js';
 import { messageOf } from '../../base/errors.js';
 import type { Call, ErrorName, Result } from './calls.js';
 import { MetadrClient, RefusedError } from './client.js';
@@ -57,7 +57,7 @@ export async function runShell(words: readonly string[], { input, read, out, err
     await out(Buffer.from(`Connection failed!\nException: ${why}\n`));
     return 1;
   };
-  const address = readAddress(server);
+  const address = parseAddress(server);
   if (address === null || address.port > 65_535) {
     error(`Endpoint, ${server} should be provided in hostIp:portNum format\n`);
     return failed(server);

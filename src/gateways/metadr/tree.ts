@@ -14,7 +14,7 @@ export type Tree = Pick<GroupService, 'groupState' | 'confirm' | 'agree' | 'read
 /** How long a call waits for a quorum; the same as in metaDR. */
 const QUORUM_MS = 2_000;
 /** The interval at which to poll for a leader. */
-const LOOK_MS = 20;
+const POLL_MS = 20;
 
 const FAULTS: Readonly<Partial<Record<NodeFault, ErrorName>>> = {
   exists: 'KEY_ALREADY_PRESENT',
@@ -48,7 +48,7 @@ export class TreeClient {
   }
 
   async #answer(call: Call): Promise<Result> {
-    const wrong = await this.#unreadiness();
+    const wrong = await this.#notReadyReason();
     if (wrong !== null) return errorOf(wrong);
     const path = pathOf(call);
     if (path === null) return errorOf('KEY_MALFORMED');
@@ -76,8 +76,8 @@ export class TreeClient {
   }
 
   /** Returns the reason why this member cannot serve calls; null if it is the leader. Waits during an election. */
-  async #unreadiness(): Promise<ErrorName | null> {
-    for (const until = performance.now() + QUORUM_MS; performance.now() < until; await pause(LOOK_MS)) {
+  async #notReadyReason(): Promise<ErrorName | null> {
+    for (const until = performance.now() + QUORUM_MS; performance.now() < until; await pause(POLL_MS)) {
       const { id, number, leader } = await promised<GroupStatus>((done) => this.#tree.groupState(undefined, done));
       if (id === null) return 'STATUS_NOT_NORMAL';
       if (leader !== null) return leader === number ? null : 'REPLICA_NOT_PRIMARY';

@@ -1,9 +1,17 @@
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect, constants } from 'node:http2';
-import { type Address, nameAddress, readAddress } from '../../base/address.js';
+import { type Address, formatAddress, parseAddress } from '../../base/address.js';
 import { messageOf } from '../../base/errors.js';
 import { SLOWEST_BYTES_PER_MS, STALL_MS_MAX } from '../../net/limits.js';
-import { decodeMessage, endWhenSilent, framed, GrpcError, messageSplitter, SESSION_MEMORY_MB, STATUS } from './grpc.js';
+import {
+  closeWhenUnresponsive,
+  decodeMessage,
+  framed,
+  GrpcError,
+  messageSplitter,
+  SESSION_MEMORY_MB,
+  STATUS,
+} from './grpc.js';
 import { type Content, decode, encode } from './protobuf.js';
 import { COMMAND_REQUEST, COMMAND_RESPONSE, RAFT } from './schema.js';
 
@@ -13,14 +21,14 @@ const WINDOW_BYTES = 1024 * 1024;
 /** The timeout for the server's HTTP/2 settings. */
 const GREETING_MS_MAX = 5_000;
 /** Why a reachable server is unusable, by Node error code. */
-const STRANGE: Readonly<Record<string, string>> = {
+const PROTOCOL_PROBLEMS: Readonly<Record<string, string>> = {
   ABORT_ERR: 'does not speak gRPC, or hangs',
   ERR_HTTP2_ERROR: 'does not speak gRPC',
 };
 /** Matches statements that begin or end a transaction. */
 const BOUNDS = /^\s*(?:begin|savepoint|commit|end|release|rollback)\b/gim;
 /** The maximum number of attempts of a request while following leader redirects. */
-const TRIES_MAX = 5;
+const ATTEMPTS_MAX = 5;
 
 /** Thrown for a statement that was not executed. */
 export class CommandError extends Error {}
@@ -28,7 +36,7 @@ export class CommandError extends Error {}
 /** Thrown when the server is unreachable. Nothing was sent. */
 export class UnreachableError extends GrpcError {
   constructor(server: Address, why: string) {
-    super(STATUS.unavailable, `${nameAddress(server)}: ${why}`);
+    super(STATUS.unavailable, `${formatAddress(server)}: ${why}`);
   }
 }
 
@@ -50,22 +58,22 @@ export class ResqliteClient {
 
   /** Sends statements that return no rows. Rejects with a CommandError, or with a GrpcError if the call failed. */
   async run(command: string): Promise<void> {
-    await this.#ask({ command });
+    await this.#request({ command });
     const bound = command.match(BOUNDS)?.at(-1)?.trim().toLowerCase();
     if (bound !== undefined) this.#isInTransaction = bound === 'begin' || bound === 'savepoint';
   }
 
   /** Returns the rows of the last statement, a line for each. */
   async read(query: string): Promise<string> {
-    return this.#ask({ query });
+    return this.#request({ query });
   }
 
-  async #ask(request: Content): Promise<string> {
+  async #request(request: Content): Promise<string> {
     for (let tries = 1; ; tries++) {
       const { responseStatus, newLeaderId, queryResponse = '' } = await this.#call(request);
       if (responseStatus === undefined) return `${queryResponse}`;
-      const leader = readAddress(`${newLeaderId ?? ''}`);
-      if (responseStatus !== STATUS.failedPrecondition || leader === null || tries === TRIES_MAX) {
+      const leader = parseAddress(`${newLeaderId ?? ''}`);
+      if (responseStatus !== STATUS.failedPrecondition || leader === null || tries === ATTEMPTS_MAX) {
         throw new CommandError(queryResponse === '' ? describe(responseStatus) : `${queryResponse}`);
       }
       this.close();
@@ -73,7 +81,7 @@ export class ResqliteClient {
     }
   }
 
-  async #call(request: Content, isAgain = false): Promise<Content> {
+  async #call(request: Content, isRetry = false): Promise<Content> {
     const session = await this.#open();
     const stream = session.request({
       ':method': 'POST',
@@ -89,7 +97,7 @@ export class ResqliteClient {
     }
     const message = framed(encode(COMMAND_REQUEST, request));
     stream.end(message);
-    const lookNoLonger = endWhenSilent(session, STALL_MS_MAX + message.length / SLOWEST_BYTES_PER_MS);
+    const stopMonitoring = closeWhenUnresponsive(session, STALL_MS_MAX + message.length / SLOWEST_BYTES_PER_MS);
     const splitter = messageSplitter(ANSWER_BYTES_MAX);
     let answer: Content | null = null;
     try {
@@ -97,14 +105,14 @@ export class ResqliteClient {
         for (const message of splitter.split(chunk as Buffer)) answer = decode(COMMAND_RESPONSE, message);
       }
     } catch (thrown) {
-      if (stream.rstCode === constants.NGHTTP2_REFUSED_STREAM && !isAgain) {
+      if (stream.rstCode === constants.NGHTTP2_REFUSED_STREAM && !isRetry) {
         // The server is shutting down and has not processed the request.
         this.close();
         return await this.#call(request, true);
       }
       throw thrown instanceof GrpcError ? thrown : new GrpcError(STATUS.unavailable, messageOf(thrown));
     } finally {
-      lookNoLonger();
+      stopMonitoring();
     }
     const { 'grpc-status': status, 'grpc-message': said = 'the connection was lost' } = end;
     if (status === '0' && answer !== null) return answer;
@@ -117,7 +125,7 @@ export class ResqliteClient {
       this.#isInTransaction = false;
       throw new GrpcError(STATUS.unavailable, 'the connection was lost, and the open transaction with it');
     }
-    const session = connect(`http://${nameAddress(this.#server)}`, {
+    const session = connect(`http://${formatAddress(this.#server)}`, {
       settings: { initialWindowSize: WINDOW_BYTES },
       maxSessionMemory: SESSION_MEMORY_MB,
     });
@@ -129,8 +137,8 @@ export class ResqliteClient {
     } catch (thrown) {
       session.on('error', () => undefined).destroy();
       const cause = thrown instanceof AggregateError ? thrown.errors[0] : thrown;
-      const strange = cause instanceof Error && 'code' in cause ? STRANGE[`${cause.code}`] : undefined;
-      if (strange !== undefined) throw new GrpcError(STATUS.unavailable, `${nameAddress(this.#server)} ${strange}`);
+      const problem = cause instanceof Error && 'code' in cause ? PROTOCOL_PROBLEMS[`${cause.code}`] : undefined;
+      if (problem !== undefined) throw new GrpcError(STATUS.unavailable, `${formatAddress(this.#server)} ${problem}`);
       throw new UnreachableError(this.#server, messageOf(cause));
     }
     // Connection errors surface through its calls.

@@ -58,15 +58,15 @@ const PING_MS = 10_000;
  * Destroys a session that receives nothing for this long, not even a ping reply, because its peer or network has failed
  * silently. Returns a function that stops the monitoring.
  */
-export function endWhenSilent(session: Http2Session, silenceMsMax: number): () => void {
-  let heardBytes = -1;
+export function closeWhenUnresponsive(session: Http2Session, timeoutMs: number): () => void {
+  let receivedBytes = -1;
   let silentMs = 0;
   const timer = setInterval(() => {
     if (session.destroyed) return;
     const { bytesRead } = session.socket;
-    silentMs = bytesRead === heardBytes ? silentMs + PING_MS : 0;
-    heardBytes = bytesRead;
-    if (silentMs < silenceMsMax) session.ping(() => undefined);
+    silentMs = bytesRead === receivedBytes ? silentMs + PING_MS : 0;
+    receivedBytes = bytesRead;
+    if (silentMs < timeoutMs) session.ping(() => undefined);
     else session.destroy(new Error('the other side does not answer any more'));
   }, PING_MS);
   return () => clearInterval(timer);

@@ -1,4 +1,4 @@
-import { anyTextOf } from '../../base/byte-codec.js';
+import { lossyTextOf } from '../../base/byte-codec.js';
 
 /* A table-driven codec for the subset of Protocol Buffers (proto3) that ReSqlite uses. */
 
@@ -85,7 +85,7 @@ function readValue(reader: Reader, form: number, type: Field['type'] | undefined
     }
     case DELIMITED: {
       const bytes = reader.take(reader.varint());
-      if (type === 'string') return anyTextOf(bytes);
+      if (type === 'string') return lossyTextOf(bytes);
       if (type === 'bytes') return bytes;
       return typeof type === 'object' ? decode(type, bytes) : null;
     }

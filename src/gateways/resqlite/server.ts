@@ -6,8 +6,16 @@ import type { CallListener } from '../../net/call-listener.js';
 import { ConnectionTable, type TableEntry } from '../../net/connection-table.js';
 import { HELD_BYTES_MAX, IDLE_MS_MIN, STALL_MS_MAX } from '../../net/limits.js';
 import { listenAt } from '../../net/listen.js';
-import { seldom } from '../../net/throttled-log.js';
-import { encodeMessage, endWhenSilent, framed, GrpcError, messageSplitter, SESSION_MEMORY_MB, STATUS } from './grpc.js';
+import { throttledLog } from '../../net/throttled-log.js';
+import {
+  closeWhenUnresponsive,
+  encodeMessage,
+  framed,
+  GrpcError,
+  messageSplitter,
+  SESSION_MEMORY_MB,
+  STATUS,
+} from './grpc.js';
 
 /** Beyond this number, the connection that has been idle longest is evicted. */
 const CONNECTIONS_MAX = 1_000;
@@ -44,7 +52,7 @@ export async function serveGrpc(at: Address, service: GrpcService): Promise<Call
   });
   const settings = { maxConcurrentStreams: CALLS_MAX, initialWindowSize: WINDOW_BYTES };
   const server = createServer({ settings, maxSessionMemory: SESSION_MEMORY_MB });
-  const refusals = seldom(log);
+  const refusals = throttledLog(log);
   server.on('session', (session) => {
     session.on('error', (error) => log.debug?.({}, `a gRPC connection failed: ${error.message}`));
     const refusal = table.makeRoom();
@@ -56,9 +64,9 @@ export async function serveGrpc(at: Address, service: GrpcService): Promise<Call
     const connection = new Connection(session, service, table);
     table.add(connection);
     // A client that vanished may hold a transaction that blocks other clients.
-    const lookNoLonger = endWhenSilent(session, STALL_MS_MAX);
+    const stopMonitoring = closeWhenUnresponsive(session, STALL_MS_MAX);
     session.on('close', () => {
-      lookNoLonger();
+      stopMonitoring();
       table.remove(connection);
       connection.close();
     });

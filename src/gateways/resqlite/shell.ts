@@ -1,4 +1,4 @@
-import { readAddress } from '../../base/address.js';
+import { parseAddress } from '../../base/address.js';
 import { messageOf } from '../../base/errors.js';
 import { splitSql } from '../../group/machine/split-sql.js';
 import { CommandError, ResqliteClient, UnreachableError } from './client.js';
@@ -51,7 +51,7 @@ export async function runShell(words: readonly string[], streams: ShellStreams):
     return 0;
   }
   // In Go, an address without a host means localhost.
-  const server = readAddress(flags.server.replace(/^:/, 'localhost:'));
+  const server = parseAddress(flags.server.replace(/^:/, 'localhost:'));
   if (server === null || server.port > 65_535) {
     error(`-server is ${flags.server}, not HOST:PORT\n`);
     return 2;

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, joined } from '../../base/byte-codec.js';
+import { ByteReader, ByteWriter, concatBytes } from '../../base/byte-codec.js';
 import { assert, type Done } from '../../base/outcome.js';
 import type { LogDirectory } from '../../disk/log-directory.js';
 import {
@@ -87,7 +87,7 @@ export class GroupLog {
       if (offset === 0) this.#chunks = [];
       this.#chunks.push(bytes);
       if (!isLast) continue;
-      whole = { snapshot, data: joined(this.#chunks) };
+      whole = { snapshot, data: concatBytes(this.#chunks) };
       this.#chunks = [];
     }
     if (whole !== null) return this.begin({ state, ...whole, entries: batch.entries }, done);
@@ -160,7 +160,7 @@ class Replay {
 
   get found(): GroupRecords | null {
     if (this.#state === null || this.#snapshot === null) return null;
-    return { state: this.#state, snapshot: this.#snapshot, data: joined(this.#parts), entries: this.#entries };
+    return { state: this.#state, snapshot: this.#snapshot, data: concatBytes(this.#parts), entries: this.#entries };
   }
 
   take(record: Uint8Array): void {

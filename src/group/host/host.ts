@@ -1,4 +1,4 @@
-import { joined } from '../../base/byte-codec.js';
+import { concatBytes } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
 import type { Random } from '../../base/random.js';
@@ -660,7 +660,7 @@ export class GroupHost {
     if (offset === 0) this.#chunks = [];
     this.#chunks.push(bytes);
     if (!isLast) return;
-    const data = joined(this.#chunks);
+    const data = concatBytes(this.#chunks);
     this.#chunks = [];
     this.#restore(snapshot, data);
     this.#parts.databases?.restore(this.#state.sql.databases(), snapshot.index);

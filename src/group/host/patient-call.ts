@@ -1,5 +1,5 @@
 import type { Done, Outcome } from '../../base/outcome.js';
-import { courseAfter } from '../../base/retry/failures.js';
+import { classifyFailure } from '../../base/retry/failures.js';
 import type { Cancel, Timers } from '../../base/time.js';
 import type { GroupCallName, GroupCalls } from './calls.js';
 import type { GroupConnection } from './ports.js';
@@ -32,7 +32,7 @@ export function callWithLivenessCheck<Name extends GroupCallName>(
     done(outcome);
   };
   const onPolled: Done<never> = (outcome) => {
-    if (!outcome.ok && courseAfter(outcome.error.code) === 'unreached') end(outcome);
+    if (!outcome.ok && classifyFailure(outcome.error.code) === 'unreached') end(outcome);
     else if (!isOver) schedulePoll();
   };
   const schedulePoll = (): void => {

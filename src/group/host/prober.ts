@@ -1,4 +1,4 @@
-import { type Address, nameAddress } from '../../base/address.js';
+import { type Address, formatAddress } from '../../base/address.js';
 import type { Log } from '../../base/log.js';
 import type { Done } from '../../base/outcome.js';
 import type { Cancel, Timers } from '../../base/time.js';
@@ -121,7 +121,7 @@ export class Prober {
   }
 
   #send(number: MemberNumber, member: MemberEntry, address: Address, hasUpdate: boolean, isRetry = false): void {
-    const key = `${number} ${nameAddress(address)}`;
+    const key = `${number} ${formatAddress(address)}`;
     const isFollowed = this.#inFlight.get(key);
     this.#inFlight.set(key, isFollowed !== undefined && (isFollowed || hasUpdate));
     if (isFollowed !== undefined) return;
@@ -140,7 +140,7 @@ export class Prober {
       }
       if (!isSameAddress(address, inUse) && this.reachability.reaches(number) === false) {
         this.addresses.use(member, address);
-        this.#parts.log.info({ peer: replica }, `member ${replica} is now reached at ${nameAddress(address)}`);
+        this.#parts.log.info({ peer: replica }, `member ${replica} is now reached at ${formatAddress(address)}`);
       }
       this.reachability.probed(number, true);
       if (outcome.value === null) this.#setVersion(number, 1);

@@ -1,4 +1,4 @@
-import { anyTextOf } from '../../base/byte-codec.js';
+import { lossyTextOf } from '../../base/byte-codec.js';
 import { BaristaError } from '../../base/errors.js';
 import type { Principal } from '../../base/principal.js';
 import { isReservedKey } from '../../base/reserved-keys.js';
@@ -48,7 +48,7 @@ export function reservedError(
 
 function secretIn(value: Uint8Array | undefined): unknown {
   try {
-    return value === undefined ? undefined : (JSON.parse(anyTextOf(value)) as { readonly secret?: unknown }).secret;
+    return value === undefined ? undefined : (JSON.parse(lossyTextOf(value)) as { readonly secret?: unknown }).secret;
   } catch {
     return undefined;
   }

@@ -1,7 +1,7 @@
 import type { Address } from '../../base/address.js';
 import { checkId } from '../../base/checks.js';
 import { BaristaError } from '../../base/errors.js';
-import { givenNameOf, type ReplicaId } from '../../base/ids.js';
+import { baseIdOf, type ReplicaId } from '../../base/ids.js';
 import type { Log } from '../../base/log.js';
 import { assert, type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
 import { ANYBODY, type Principal } from '../../base/principal.js';
@@ -139,7 +139,7 @@ export class ServedGroup implements GroupService {
 
   hasMember(replica: string): boolean {
     for (const member of this.#host?.members.values() ?? []) {
-      if (givenNameOf(this.#peers.addresses.resolve(member).replica as ReplicaId) === replica) return true;
+      if (baseIdOf(this.#peers.addresses.resolve(member).replica as ReplicaId) === replica) return true;
     }
     return false;
   }
@@ -645,7 +645,7 @@ export class ServedGroup implements GroupService {
     if (member !== undefined && this.#peers.isUnlinked(member)) return done(fail(unlinkedError()));
     if (principal.kind === 'replica' && member !== undefined) {
       const { replica } = this.#peers.addresses.resolve(member);
-      if (replica !== givenNameOf(principal.id as ReplicaId)) {
+      if (replica !== baseIdOf(principal.id as ReplicaId)) {
         return done(
           fail(new BaristaError('ERR_DENIED', `replica ${principal.id} is not member ${sender} of the group`)),
         );

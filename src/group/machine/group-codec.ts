@@ -109,7 +109,7 @@ function writeChange(writer: ByteWriter, change: NodeChange, isTimed: boolean): 
 
 function readChange(reader: ByteReader, isTimed: boolean): NodeChange {
   const kind = oneOf(CHANGES, reader.number());
-  const path = reader.newText();
+  const path = reader.uncachedText();
   const number = reader.number();
   if (kind === 'create') {
     return { kind, path, isEphemeral: number % 2 === 1, isNumbered: number >= 2, value: reader.bytes() };
@@ -140,7 +140,10 @@ export function writeChanged(writer: ByteWriter, result: Changed): void {
 export function readChanged(reader: ByteReader): Changed {
   const code = reader.number();
   if (code === 0) {
-    return { kind: 'changed', nodes: readList(reader, () => ({ path: reader.newText(), version: reader.number() })) };
+    return {
+      kind: 'changed',
+      nodes: readList(reader, () => ({ path: reader.uncachedText(), version: reader.number() })),
+    };
   }
   return { kind: 'fault', fault: oneOf(FAULTS, code - 1), at: reader.number(), version: reader.number() };
 }
@@ -154,7 +157,7 @@ export function writeNode(writer: ByteWriter, path: string, node: Node, format: 
 }
 
 export function readNode(reader: ByteReader, format: number): readonly [string, Node] {
-  const [path, value] = [reader.newText(), reader.bytes()];
+  const [path, value] = [reader.uncachedText(), reader.bytes()];
   const [version, created, changed, numbered] = [reader.number(), reader.number(), reader.number(), reader.number()];
   const session = reader.text();
   const node = { value, version, created, changed, session: session === '' ? null : session, numbered };

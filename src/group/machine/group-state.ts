@@ -218,7 +218,7 @@ export class GroupState {
     this.#lastClient = '';
     this.#clients = new Map(
       readList(reader, () => {
-        const [name, timeout] = [reader.newText(), reader.number()];
+        const [name, timeout] = [reader.uncachedText(), reader.number()];
         if (timeout > 0) this.#sessions.set(name, { timeoutMs: timeout - 1, opened: reader.number() });
         const answered = reader.number();
         const answers = new ResultCache<Answer>();

@@ -73,12 +73,12 @@ export class SqlState {
   }
 
   restore(reader: ByteReader): void {
-    this.#databases = new Map(readList(reader, () => [reader.newText(), reader.number()] as const));
+    this.#databases = new Map(readList(reader, () => [reader.uncachedText(), reader.number()] as const));
     this.#bytes = 0;
     this.#lastClient = '';
     this.#clients = new Map(
       readList(reader, () => {
-        const [name, answered] = [reader.newText(), reader.number()];
+        const [name, answered] = [reader.uncachedText(), reader.number()];
         const answers = new ResultCache<CachedSqlResult>();
         this.#bytes += ENTRY_BYTES;
         for (let left = reader.number(); left > 0; left--) {

@@ -1,4 +1,4 @@
-import { anyTextOf, bytesOf } from '../../base/byte-codec.js';
+import { bytesOf, lossyTextOf } from '../../base/byte-codec.js';
 import { bytesMinOf, STOP, WireType } from '../../base/thrift-types.js';
 
 /*
@@ -184,7 +184,7 @@ export class ThriftReader {
       }
       if (i === at + length) return text;
     }
-    return anyTextOf(this.#bytes.subarray(at, at + length));
+    return lossyTextOf(this.#bytes.subarray(at, at + length));
   }
 
   bytes(): Uint8Array {

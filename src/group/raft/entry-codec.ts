@@ -17,7 +17,7 @@ export function readMembers(reader: ByteReader): Members {
   for (let left = reader.number(); left > 0; left--) {
     const [number, part] = [reader.number(), ROLES[reader.number()]];
     if (part === undefined) throw new RangeError('unknown member role');
-    members.set(number, { part, name: reader.newText() });
+    members.set(number, { part, name: reader.uncachedText() });
   }
   return members;
 }

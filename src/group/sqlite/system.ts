@@ -1,5 +1,5 @@
 import type { Clock, Timers } from '../../base/time.js';
-import { steadyMs } from '../../net/system.js';
+import { monotonicMs } from '../../net/system.js';
 import { SqlProcess, type StartDatabase } from './process/process-handle.js';
 
 /** The clock, timers and processes that a member's databases use. */
@@ -11,7 +11,7 @@ export interface DatabaseSystem {
 }
 
 export const REAL_SYSTEM: DatabaseSystem = {
-  clock: { now: steadyMs },
+  clock: { now: monotonicMs },
   timers: {
     after: (delayMs, run) => {
       // The timer must not keep the program alive.

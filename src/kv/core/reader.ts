@@ -1,6 +1,6 @@
 import { BaristaError } from '../../base/errors.js';
 import { hashText } from '../../base/hash.js';
-import { compareOrigins, type Origin, replicaIdOf, setApartFrom } from '../../base/ids.js';
+import { compareOrigins, type Origin, quarantineIdOf, replicaIdOf } from '../../base/ids.js';
 import { isRefused, type Refused, refused } from '../../base/outcome.js';
 import type { Integration } from './anti-entropy/integration.js';
 import type { Collected } from './anti-entropy/surveyor.js';
@@ -277,7 +277,7 @@ export class Reader<Op, Value> {
   #claimedFor(stamp: AcceptStamp): AcceptStamp {
     const { seen, replaced } = this.#parts.log;
     if (seen.includes(stamp) || !replaced.includes(stamp)) return stamp;
-    const id = setApartFrom(replicaIdOf(stamp.origin));
+    const id = quarantineIdOf(replicaIdOf(stamp.origin));
     const moved = [...seen.entries()].filter(([origin]) => replicaIdOf(origin) === id).sort((a, b) => b[1] - a[1])[0];
     return moved === undefined ? stamp : { origin: moved[0], acceptTime: moved[1] };
   }

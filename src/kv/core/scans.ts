@@ -1,4 +1,4 @@
-import { compareKeys, compareKeysDown } from '../../base/ids.js';
+import { compareKeys, compareKeysDescending } from '../../base/ids.js';
 import { isRefused, type Refused, refused } from '../../base/outcome.js';
 import type { CoreLimits } from './limits.js';
 import type { KeyRange, ScanEntry, ScanReply, ScanRequest } from './messages/read.js';
@@ -129,7 +129,7 @@ export class Snapshots<Op, Value> {
     { seen, asOf, kept }: Pick<Snapshot<Value>, 'seen' | 'asOf' | 'kept'>,
   ): Cut<Value> | Refused {
     const { range, reverse, after } = request;
-    const compare = reverse ? compareKeysDown : compareKeys;
+    const compare = reverse ? compareKeysDescending : compareKeys;
     const page = new Page<Value>(
       Math.min(request.entriesMax, this.#parts.limits.scanEntriesMax),
       this.#parts.limits.scanKeysMax,
@@ -227,7 +227,7 @@ function isAhead(
 ): boolean {
   if (range.from !== null && compareKeys(key, range.from) < 0) return false;
   if (range.before !== null && compareKeys(key, range.before) >= 0) return false;
-  return position === null || (reverse ? compareKeysDown : compareKeys)(key, position) > 0;
+  return position === null || (reverse ? compareKeysDescending : compareKeys)(key, position) > 0;
 }
 
 function bytesOf<Value>(key: string, kept: SavedValue<Value>): number {

@@ -1,5 +1,5 @@
 import { BaristaError, type ErrorCode } from '../../base/errors.js';
-import { namesakeOf, type Origin, originOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { nextSuffixedId, type Origin, originOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import type { Metrics } from '../../base/metrics.js';
 import { type Done, fail, isRefused, outcomeOf, type Refused, succeed } from '../../base/outcome.js';
 import type { Cancel } from '../../base/time.js';
@@ -544,7 +544,7 @@ export class Driver implements Calls, LinkSteps<KvOperation> {
   #reincarnate(): void {
     const { origin: formerly, successor, id } = this.#replica;
     const isShared = this.#superseded > OVERTAKEN_MAX;
-    const next = isShared ? namesakeOf(id) : id;
+    const next = isShared ? nextSuffixedId(id) : id;
     this.#requests = new WeakSet();
     this.#config.reincarnate(
       (outcome) => {

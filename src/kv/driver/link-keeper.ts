@@ -1,4 +1,4 @@
-import { type Address, nameAddress } from '../../base/address.js';
+import { type Address, formatAddress } from '../../base/address.js';
 import { BaristaError, type ErrorCode, toBaristaError } from '../../base/errors.js';
 import { incarnationOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import type { Log } from '../../base/log.js';
@@ -104,7 +104,7 @@ export class LinkKeeper {
       const stored = links.find(({ peer }) => peer === id)?.address;
       const addresses = stored === undefined || isSame(stored, address) ? [address] : [address, stored];
       // The replica waits for named peers as for linked ones.
-      driver.peers.add(id ?? nameAddress(address));
+      driver.peers.add(id ?? formatAddress(address));
       this.#add({ expectedId: id, id, addresses, isNamed: true, by: stored === undefined ? null : 'peer' });
     }
     for (const { peer, address, by } of links) {
@@ -265,7 +265,7 @@ export class LinkKeeper {
     const works = link?.works === true;
     driver.link({ peer, address: works ? link.address : address, incarnation: incarnationOf(origin) }, (linked) => {
       if (!linked.ok) return this.#looked(kept, linked.error);
-      for (const known of kept.addresses) driver.peers.delete(nameAddress(known));
+      for (const known of kept.addresses) driver.peers.delete(formatAddress(known));
       // A peer that cannot reach this replica shows its vector only here.
       driver.heardOf(peer, seen);
       // The peer's link works, and yet the peer has no writes from here: its link leads to another machine with this
@@ -312,7 +312,7 @@ export class LinkKeeper {
     // An existing link reports an unreachable peer itself.
     const isTold = UNREACHABLE.has(error.code) && kept.id !== null && this.#parts.driver.linkTo(kept.id) !== undefined;
     if (kept.failures === 0 && !isTold) {
-      const peer = nameAddress(kept.addresses[0] as Address);
+      const peer = formatAddress(kept.addresses[0] as Address);
       this.#parts.log.warn(
         { code: error.code, peer },
         `cannot link the replica at ${peer} yet, retrying: ${error.message}`,
@@ -343,7 +343,7 @@ export class LinkKeeper {
   }
 
   #wrongAt(address: Address, { origin, terms }: Status, expectedId: ReplicaId | null): BaristaError | null {
-    const where = nameAddress(address);
+    const where = formatAddress(address);
     const id = replicaIdOf(origin);
     const { cluster } = this.#parts;
     if (terms.cluster !== cluster) {
@@ -362,7 +362,7 @@ export class LinkKeeper {
 
 /** The name under which the driver waits for a peer that was not met yet. */
 function nameOf({ expectedId, addresses }: Kept): string {
-  return expectedId ?? nameAddress(addresses[0] as Address);
+  return expectedId ?? formatAddress(addresses[0] as Address);
 }
 
 /** True if the peer's link does not lead to this replica, as far as the peer can tell. */

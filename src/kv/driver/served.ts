@@ -1,5 +1,5 @@
 import { BaristaError } from '../../base/errors.js';
-import { givenNameOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { baseIdOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { fail } from '../../base/outcome.js';
 import { ANYBODY, type Principal } from '../../base/principal.js';
 import { type Answering, withAnswers } from '../core/calls.js';
@@ -38,8 +38,8 @@ export function served(
 /** The error if the caller is not the replica `from`; null if it is, or if authentication is off. */
 function checkPeer(principal: Principal, from: Origin): BaristaError | null {
   if (principal.kind === 'anybody') return null;
-  const id = givenNameOf(replicaIdOf(from));
-  if (principal.kind === 'replica' && givenNameOf(principal.id as ReplicaId) === id) return null;
+  const id = baseIdOf(replicaIdOf(from));
+  if (principal.kind === 'replica' && baseIdOf(principal.id as ReplicaId) === id) return null;
   const shown =
     principal.kind === 'nobody'
       ? 'no certificate'

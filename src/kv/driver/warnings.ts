@@ -1,5 +1,5 @@
 import { adviceOf, type BaristaError, type ErrorCode } from '../../base/errors.js';
-import { givenNameOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { baseIdOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { isUnreachable } from '../../base/retry/failures.js';
 import type { Replica } from '../core/replica.js';
 import type { KvOperation } from '../machine/kv.js';
@@ -134,8 +134,8 @@ function copiedNotice({ id, copied }: Core): string | null {
 
 /** The notice for machines that were started under the same id. All but one of them continue under another id. */
 function namesakesNotice({ origin, id, members }: Core): string | null {
-  const name = givenNameOf(id);
-  const others = members.filter((member) => member !== origin && givenNameOf(replicaIdOf(member)) === name);
+  const name = baseIdOf(id);
+  const others = members.filter((member) => member !== origin && baseIdOf(replicaIdOf(member)) === name);
   if (others.length === 0) return null;
   const they = others.map(replicaIdOf).join(', ');
   return `several machines were started as replica ${name}: this one continues as ${id}, beside ${they}. No write is lost. Restart each under its own id (--id, and with a data directory --new-incarnation), and retire the unused names`;

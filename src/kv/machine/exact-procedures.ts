@@ -21,7 +21,7 @@ import type { Merge } from './merge.js';
 const UNCHANGED = undefined;
 
 /** Keeps the greatest JSON number if `direction` is 1, the least if it is -1. */
-function outermost(direction: number): Merge {
+function extremum(direction: number): Merge {
   return ({ value, current }) => {
     const written = textOf(value);
     if (written === null) return UNCHANGED;
@@ -71,8 +71,8 @@ const firstFreeSlot: Merge = ({ value, current }) => {
 
 /** The exact procedures, by the name of the built-in procedure that each replaces. */
 export const EXACT_PROCEDURES: ReadonlyMap<string, Merge> = new Map([
-  ['highest@1', outermost(1)],
-  ['lowest@1', outermost(-1)],
+  ['highest@1', extremum(1)],
+  ['lowest@1', extremum(-1)],
   ['json-merge-patch@1', jsonMergePatch],
   ['add-to-list@1', addToList],
   ['first-free-slot@1', firstFreeSlot],

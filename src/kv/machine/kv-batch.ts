@@ -1,5 +1,5 @@
 import { utf8Length } from '../../base/byte-codec.js';
-import { grouped } from '../../base/checks.js';
+import { formatInteger } from '../../base/checks.js';
 import { BaristaError } from '../../base/errors.js';
 import { BATCH_BYTES_MAX, BATCH_PARTS_MAX } from '../../base/limits.js';
 import { kvOperationCodec } from './kv.js';
@@ -13,7 +13,7 @@ export function checkParts(
     return parts.length === 0
       ? wrong('the batch is empty', `Add 1 to ${BATCH_PARTS_MAX} operations.`)
       : wrong(
-          `the batch has ${grouped(parts.length)} writes`,
+          `the batch has ${formatInteger(parts.length)} writes`,
           `Split it: a batch has at most ${BATCH_PARTS_MAX} writes.`,
         );
   }
@@ -31,8 +31,8 @@ export function checkParts(
   }
   if (bytes <= BATCH_BYTES_MAX) return null;
   return wrong(
-    `the batch is ${grouped(bytes)} bytes`,
-    `Split it: a batch has at most ${grouped(BATCH_BYTES_MAX)} bytes.`,
+    `the batch is ${formatInteger(bytes)} bytes`,
+    `Split it: a batch has at most ${formatInteger(BATCH_BYTES_MAX)} bytes.`,
   );
 }
 

@@ -20,9 +20,9 @@ const KINDS = {
   putIfAbsent: 7,
   total: 8,
   merge: 9,
-  lastingPut: 10,
-  lastingPutIfAbsent: 11,
-  lastingTotal: 12,
+  expiringPut: 10,
+  expiringPutIfAbsent: 11,
+  expiringTotal: 12,
   readingMerge: 13,
 } as const satisfies Readonly<Record<KvOperation['kind'], number>> & Readonly<Record<string, number>>;
 
@@ -31,11 +31,11 @@ const NOTHING = new Uint8Array();
 function kindOf(operation: KvOperation): number {
   switch (operation.kind) {
     case 'put':
-      return operation.expires === undefined ? KINDS.put : KINDS.lastingPut;
+      return operation.expires === undefined ? KINDS.put : KINDS.expiringPut;
     case 'putIfAbsent':
-      return operation.expires === undefined ? KINDS.putIfAbsent : KINDS.lastingPutIfAbsent;
+      return operation.expires === undefined ? KINDS.putIfAbsent : KINDS.expiringPutIfAbsent;
     case 'total':
-      return operation.expires === undefined ? KINDS.total : KINDS.lastingTotal;
+      return operation.expires === undefined ? KINDS.total : KINDS.expiringTotal;
     case 'merge':
       return operation.reads === undefined ? KINDS.merge : KINDS.readingMerge;
     default:
@@ -58,10 +58,10 @@ function bodyOf(operation: KvOperation): Uint8Array {
     case 'merge':
       return bodyOfMerge(operation);
     case 'total':
-      return operation.expires === undefined ? operation.value : lastingBody(operation.expires, null, operation.value);
+      return operation.expires === undefined ? operation.value : expiringBody(operation.expires, null, operation.value);
     default: {
       const { ttlMs, expires, value } = operation;
-      return expires === undefined ? value : lastingBody(ttlMs ?? 0, expires, value);
+      return expires === undefined ? value : expiringBody(ttlMs ?? 0, expires, value);
     }
   }
 }
@@ -89,11 +89,11 @@ function decode(kind: number, body: Uint8Array): KvOperation {
       return mergeFrom(body, 0);
     case KINDS.readingMerge:
       return readingMergeFrom(body);
-    case KINDS.lastingPut:
-      return lastingFrom('put', body);
-    case KINDS.lastingPutIfAbsent:
-      return lastingFrom('putIfAbsent', body);
-    case KINDS.lastingTotal:
+    case KINDS.expiringPut:
+      return expiringFrom('put', body);
+    case KINDS.expiringPutIfAbsent:
+      return expiringFrom('putIfAbsent', body);
+    case KINDS.expiringTotal:
       return { kind: 'total', expires: timeFrom(body, 0), value: valueFrom(body, TIME_BYTES) };
   }
   throw new RangeError(`invalid operation: kind ${kind} with ${body.length} bytes`);
@@ -102,7 +102,7 @@ function decode(kind: number, body: Uint8Array): KvOperation {
 /** The longest body of an operation of this kind, in bytes. */
 function bodyBytesMax(kind: number): number {
   const { valueBytesMax } = DEFAULT_LIMITS;
-  return kind >= KINDS.lastingPut ? valueBytesMax + 2 * TIME_BYTES : valueBytesMax;
+  return kind >= KINDS.expiringPut ? valueBytesMax + 2 * TIME_BYTES : valueBytesMax;
 }
 
 /** Returns an operation that shares no buffer with other data, copying it if necessary. */
@@ -114,12 +114,12 @@ function detached(operation: KvOperation): KvOperation {
     case 'setRemove':
       return operation;
     case 'append': {
-      const bytes = alone(operation.bytes);
+      const bytes = unshared(operation.bytes);
       return bytes === operation.bytes ? operation : { kind: 'append', bytes };
     }
     default: {
       // `expects` of a merge was copied when the merge was decoded.
-      const value = alone(operation.value);
+      const value = unshared(operation.value);
       if (value === operation.value) return operation;
       // Most operations are plain puts, and spreading a polymorphic object is slower.
       const isPlain = operation.kind === 'put' && operation.expires === undefined && operation.ttlMs === undefined;
@@ -135,7 +135,7 @@ function detached(operation: KvOperation): KvOperation {
 const HEAP_BYTES_MAX = 64;
 
 /** Returns the bytes in a buffer of their own. */
-function alone(bytes: Uint8Array): Uint8Array {
+function unshared(bytes: Uint8Array): Uint8Array {
   const { length } = bytes;
   if (length > HEAP_BYTES_MAX) return bytes.buffer.byteLength === length ? bytes : new Uint8Array(bytes);
   const copy = new Uint8Array(length);
@@ -167,7 +167,7 @@ function memberFrom(body: Uint8Array): string {
 const TIME_BYTES = 8;
 const LOW_BITS = 2 ** 32;
 
-function lastingBody(first: number, second: number | null, value: Uint8Array): Uint8Array {
+function expiringBody(first: number, second: number | null, value: Uint8Array): Uint8Array {
   const valueAt = second === null ? TIME_BYTES : 2 * TIME_BYTES;
   const body = new Uint8Array(valueAt + value.length);
   putTime(body, 0, first);
@@ -190,7 +190,7 @@ function wordFrom(body: Uint8Array, at: number): number {
   return word;
 }
 
-function lastingFrom(kind: 'put' | 'putIfAbsent', body: Uint8Array): KvOperation {
+function expiringFrom(kind: 'put' | 'putIfAbsent', body: Uint8Array): KvOperation {
   const ttlMs = timeFrom(body, 0);
   if (ttlMs > TTL_MS_MAX) throw new RangeError(`invalid time to live: ${ttlMs} ms`);
   return { kind, ttlMs, expires: timeFrom(body, TIME_BYTES), value: valueFrom(body, 2 * TIME_BYTES) };

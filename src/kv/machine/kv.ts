@@ -1,5 +1,5 @@
 import { sameBytes, utf8Length } from '../../base/byte-codec.js';
-import { checkReads, checkValue, grouped, TOO_LONG } from '../../base/checks.js';
+import { checkReads, checkValue, formatInteger, TOO_LONG } from '../../base/checks.js';
 import { BaristaError } from '../../base/errors.js';
 import { Digest } from '../../base/hash.js';
 import { DEFAULT_LIMITS, TTL_MS_MAX } from '../../base/limits.js';
@@ -86,7 +86,7 @@ function accepted(operation: KvOperation, after: (ms: number) => number, amongRe
     const isExact = !amongReleased && EXACT_PROCEDURES.has(operation.procedure);
     return isExact ? { ...operation, exact: true } : operation;
   }
-  if (!mayLast(operation) || operation.ttlMs === undefined) return operation;
+  if (!mayExpire(operation) || operation.ttlMs === undefined) return operation;
   return { ttlMs: operation.ttlMs, ...operation, expires: after(operation.ttlMs) };
 }
 
@@ -105,10 +105,10 @@ function asSent(operation: KvOperation): KvOperation {
     const { exact: _, ...sent } = operation;
     return sent;
   }
-  return mayLast(operation) && operation.ttlMs !== undefined ? { ...operation, expires: 0 } : operation;
+  return mayExpire(operation) && operation.ttlMs !== undefined ? { ...operation, expires: 0 } : operation;
 }
 
-function mayLast(operation: KvOperation): operation is Extract<KvOperation, { kind: 'put' | 'putIfAbsent' }> {
+function mayExpire(operation: KvOperation): operation is Extract<KvOperation, { kind: 'put' | 'putIfAbsent' }> {
   return operation.kind === 'put' || operation.kind === 'putIfAbsent';
 }
 
@@ -157,7 +157,7 @@ export function checkOperation(operation: KvOperation): BaristaError | null {
       const bytes = utf8Length(operation.member);
       if (bytes < 0) return wrong('the member contains a lone surrogate, which cannot be encoded as UTF-8', MEMBERS);
       const { memberBytesMax } = DEFAULT_LIMITS;
-      return bytes <= memberBytesMax ? null : wrong(`the member is ${grouped(bytes)} bytes`, MEMBERS);
+      return bytes <= memberBytesMax ? null : wrong(`the member is ${formatInteger(bytes)} bytes`, MEMBERS);
     }
     case 'merge': {
       if (!isProcedureName(operation.procedure)) {
@@ -171,7 +171,7 @@ export function checkOperation(operation: KvOperation): BaristaError | null {
       return bytes <= valueBytesMax
         ? null
         : wrong(
-            `the value, expected value, procedure name and read keys total ${grouped(bytes)} bytes, and the limit is ${grouped(valueBytesMax)}`,
+            `the value, expected value, procedure name and read keys total ${formatInteger(bytes)} bytes, and the limit is ${formatInteger(valueBytesMax)}`,
             TOO_LONG,
           );
     }
@@ -190,7 +190,7 @@ function checkTtl({ ttlMs, expires }: Lasting): BaristaError | null {
   if (ttlMs === undefined || (Number.isSafeInteger(ttlMs) && ttlMs >= 1 && ttlMs <= TTL_MS_MAX)) return null;
   return wrong(
     `invalid time to live: ${ttlMs} ms`,
-    `Use an integer from 1 to ${grouped(TTL_MS_MAX)} milliseconds (ten years).`,
+    `Use an integer from 1 to ${formatInteger(TTL_MS_MAX)} milliseconds (ten years).`,
   );
 }
 

@@ -28,7 +28,7 @@ const MERGES: ReadonlyMap<string, readonly [value: Reads, current: Reads, kinds:
 ]);
 
 /** False if the operation applies to any value. */
-export function mayMisfit(operation: KvOperation): boolean {
+export function mayMismatch(operation: KvOperation): boolean {
   switch (operation.kind) {
     case 'increment':
     case 'append':
@@ -46,7 +46,7 @@ export function mayMisfit(operation: KvOperation): boolean {
  * Describes the type mismatch or limit that would make the operation a no-op on `current`; null if there is none.
  * `current` is undefined if the key is absent.
  */
-export function misfitOf(operation: KvOperation, current: Uint8Array | undefined): string | null {
+export function describeMismatch(operation: KvOperation, current: Uint8Array | undefined): string | null {
   switch (operation.kind) {
     case 'increment': {
       const there = current === undefined ? 0 : integerOf(current);
@@ -65,13 +65,13 @@ export function misfitOf(operation: KvOperation, current: Uint8Array | undefined
         ? 'the set would exceed 1 MiB'
         : null;
     case 'merge':
-      return misfitOfMerge(operation, current);
+      return describeMergeMismatch(operation, current);
     default:
       return null;
   }
 }
 
-function misfitOfMerge(
+function describeMergeMismatch(
   { procedure, value }: Extract<KvOperation, { kind: 'merge' }>,
   current: Uint8Array | undefined,
 ): string | null {

@@ -1,6 +1,6 @@
 import { EXACT_PROCEDURES, exactUnder } from './exact-procedures.js';
 import type { Merge } from './merge.js';
-import { READY_PROCEDURES } from './ready-procedures.js';
+import { BUILT_IN_PROCEDURES } from './ready-procedures.js';
 
 /** `name@version`: a name of 1 to 64 lower-case letters, digits and hyphens, and a version from 1 to 999,999,999. */
 const NAME = /^[a-z0-9][a-z0-9-]{0,63}@[1-9][0-9]{0,8}$/;
@@ -11,7 +11,7 @@ export function isProcedureName(text: string): boolean {
 
 /** A replica's merge procedures by `name@version`: the built-in ones, and those that the program registered. */
 export class Procedures {
-  readonly #known = new Map<string, Merge>(READY_PROCEDURES);
+  readonly #known = new Map<string, Merge>(BUILT_IN_PROCEDURES);
 
   /** Finds a procedure. If `isExact` is false, the built-in JSON procedures behave as in release 0.1.0. */
   find(name: string, isExact = true): Merge | undefined {

@@ -43,7 +43,7 @@ function keptOf(text: string): readonly string[] | null {
 }
 
 /** Keeps the greatest or the least JSON number. */
-function outermost(isBeyond: (a: number, b: number) => boolean): Merge {
+function extremum(isBeyond: (a: number, b: number) => boolean): Merge {
   return ({ value, current }) => {
     const written = numberOf(value);
     if (written === null) return UNCHANGED;
@@ -100,11 +100,11 @@ function putWhere(holds: (reads: readonly (Uint8Array | undefined)[]) => boolean
   return ({ value, reads = [] }) => (holds(reads) ? value : UNCHANGED);
 }
 
-export const READY_PROCEDURES: readonly (readonly [name: string, merge: Merge])[] = [
+export const BUILT_IN_PROCEDURES: readonly (readonly [name: string, merge: Merge])[] = [
   ['first-wins@1', firstWins],
   ['keep-both@1', keepBoth],
-  ['highest@1', outermost((a, b) => a > b)],
-  ['lowest@1', outermost((a, b) => a < b)],
+  ['highest@1', extremum((a, b) => a > b)],
+  ['lowest@1', extremum((a, b) => a < b)],
   ['json-merge-patch@1', jsonMergePatch],
   ['json-merge-patch-existing@1', jsonMergePatchExisting],
   ['add-to-list@1', addToList],

@@ -50,9 +50,9 @@ export class Checkpoint<Op> {
     this.#format = format;
     this.#meta = meta;
     this.#parts = meta.parts;
-    this.#runs = divideRuns(layer, dictionary, commitWrites);
+    this.#runs = splitRuns(layer, dictionary, commitWrites);
     this.#layer = layer;
-    this.#keys = divideKeys(layer.entries.keys(), Math.min(commitKeys, Math.ceil(layer.entries.size / PARTS_MIN)));
+    this.#keys = splitKeys(layer.entries.keys(), Math.min(commitKeys, Math.ceil(layer.entries.size / PARTS_MIN)));
   }
 
   /** Stores the remaining parts. Completes with null, or with the error and the parts stored so far. */
@@ -89,7 +89,7 @@ export class Checkpoint<Op> {
   }
 }
 
-function divideRuns<Op>(layer: Layer<Op>, dictionary: OriginDictionary, writesMax: number): OriginChanges[][] {
+function splitRuns<Op>(layer: Layer<Op>, dictionary: OriginDictionary, writesMax: number): OriginChanges[][] {
   const parts: OriginChanges[][] = [];
   let left = 0;
   for (const [origin, run] of layer.runs) {
@@ -126,7 +126,7 @@ interface KeyRange {
 const NO_KEYS: KeyRange = { keys: [], from: null };
 
 /** Splits keys into consecutive ranges of about `length` keys. */
-function divideKeys(keys: readonly string[], length: number): KeyRange[] {
+function splitKeys(keys: readonly string[], length: number): KeyRange[] {
   const count = Math.ceil(keys.length / length);
   if (keys.every((key, at) => at === 0 || (keys[at - 1] as string) < key)) {
     return Array.from({ length: count }, (_, i) => ({

@@ -89,7 +89,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
   #leftBytes = 0;
   #leftKeys = 0;
   /** Completed flushes whose callbacks wait for the lagging checkpoint to finish. */
-  #behind: (() => void)[] = [];
+  #checkpointWaiters: (() => void)[] = [];
 
   /** Throws ERR_CORRUPT if the files are corrupt. */
   constructor(config: DurableConfig<Op>) {
@@ -135,7 +135,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
     this.#registerOrigins(write);
     if (!this.#layers.isFirst(write.key)) return this.#record({ kind: 'insert', write, position });
     const change = this.#insertFirst(write);
-    this.#log.appendLying(change);
+    this.#log.appendDeferred(change);
     this.#changed(change.end - change.start);
   }
 
@@ -232,7 +232,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
       return this.#flushAndCheckpoint(done);
     this.#log.flush((flushed) => {
       if (!flushed.ok) this.#failed = true;
-      this.#answerInStep(done, flushed);
+      this.#completeWithBackpressure(done, flushed);
     }, isAwaited);
   }
 
@@ -270,7 +270,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
 
   #afterCheckpoint(next: () => void): void {
     if (this.#layers.frozen === null) next();
-    else this.#behind.push(() => this.#afterCheckpoint(next));
+    else this.#checkpointWaiters.push(() => this.#afterCheckpoint(next));
   }
 
   #open(): WriteAheadLog {
@@ -451,7 +451,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
     // If checkpoints keep failing and the layers are full, the flush succeeds only together with its checkpoint. So
     // memory stays bounded.
     const isLast = this.#isOverfull();
-    const layer = this.#layers.setAside();
+    const layer = this.#layers.freeze();
     this.#leftBytes += this.#logBytes;
     this.#logBytes = 0;
     const meta = {
@@ -467,18 +467,18 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
     };
     this.#log.flushAndRotate((rotated) => {
       if (rotated.ok) {
-        if (isLast) this.#behind.push(() => this.#answerForCheckpoint(done));
+        if (isLast) this.#checkpointWaiters.push(() => this.#completeWithCheckpoint(done));
         this.#commit(layer, { ...meta, segment: rotated.value });
-        if (!isLast) this.#answerInStep(done, succeed(undefined));
+        if (!isLast) this.#completeWithBackpressure(done, succeed(undefined));
       } else {
         this.#failed = true;
-        this.#layers.takeBack();
+        this.#layers.unfreeze();
         done(rotated);
       }
     });
   }
 
-  #answerForCheckpoint(done: Done<void>): void {
+  #completeWithCheckpoint(done: Done<void>): void {
     const failure = this.#checkpointFailure;
     this.#failed ||= failure !== null;
     done(failure === null ? succeed(undefined) : fail(failure));
@@ -499,16 +499,16 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
   }
 
   /** Delays the callback while a checkpoint lags too far behind, so that the layers stay bounded. */
-  #answerInStep(done: Done<void>, outcome: Outcome<void>): void {
+  #completeWithBackpressure(done: Done<void>, outcome: Outcome<void>): void {
     if (this.#layers.frozen !== null && this.#exceeds(CHECKPOINT_LAG_BYTES_MAX, 2 * this.#limits.layerKeysMax))
-      this.#behind.push(() => done(outcome));
+      this.#checkpointWaiters.push(() => done(outcome));
     else done(outcome);
   }
 
   #exceeds(bytes: number, keys: number): boolean {
     const { live } = this.#layers;
     // A key with a long history is rewritten in full, so the checkpoint waits until as much other data has changed.
-    const due = Math.max(bytes, 2 * live.copiedBytesMost);
+    const due = Math.max(bytes, 2 * live.copiedBytesMax);
     return this.#logBytes + live.copiedBytes >= due || live.entries.size >= keys;
   }
 
@@ -522,7 +522,7 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
         this.#leftBytes = 0;
         this.#from = meta.segment;
         this.#parts = [];
-        this.#layers.letGo();
+        this.#layers.dropFrozen();
         // Segments that cannot be removed are removed by the next checkpoint, or when the log is opened.
         this.#log.dropBefore(meta.segment);
         // The changes made meanwhile may be the last for a long time, and may free much of the table.
@@ -530,12 +530,12 @@ export class DurableStorage<Op> implements FlushedStorage<Op> {
       } else {
         this.#parts = failure.parts;
         // The checkpoint failed, but the log still has everything in the layer.
-        layer.storedInPart();
-        this.#layers.takeBack();
+        layer.markPartlyStored();
+        this.#layers.unfreeze();
         this.#leftKeys = this.#layers.live.entries.size;
         this.#config.onCheckpointFailure?.(failure.error);
       }
-      for (const next of this.#behind.splice(0)) next();
+      for (const next of this.#checkpointWaiters.splice(0)) next();
     });
   }
 }

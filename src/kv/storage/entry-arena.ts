@@ -3,7 +3,7 @@ import { STORAGE_LIMITS } from '../../disk/limits.js';
 import { RECORD_HEADER_BYTES } from '../../disk/write-ahead-log.js';
 
 /** The upper bound on an entry's offset within its chunk. */
-const PLACES_A_PIECE = 2 ** 22;
+const OFFSETS_PER_CHUNK = 2 ** 22;
 /** Each entry is prefixed with its length, like a log record. */
 const LENGTH_BYTES = RECORD_HEADER_BYTES;
 
@@ -13,16 +13,16 @@ const LENGTH_BYTES = RECORD_HEADER_BYTES;
  */
 export class EntryArena {
   #writer: ByteWriter | null = null;
-  readonly #pieces: Uint8Array[] = [];
-  readonly #pieceBytes: number;
+  readonly #chunks: Uint8Array[] = [];
+  readonly #chunkBytes: number;
 
-  constructor(pieceBytes = STORAGE_LIMITS.arenaBytes) {
-    this.#pieceBytes = pieceBytes;
+  constructor(chunkBytes = STORAGE_LIMITS.arenaBytes) {
+    this.#chunkBytes = chunkBytes;
   }
 
   /** Returns the writer for the next entry. The entry must be written completely before `keep` is called. */
   begin(): ByteWriter {
-    this.#writer ??= new ByteWriter(this.#pieceBytes);
+    this.#writer ??= new ByteWriter(this.#chunkBytes);
     this.#writer.word(0);
     return this.#writer;
   }
@@ -33,20 +33,20 @@ export class EntryArena {
     const { length } = writer;
     const start = writer.pass();
     const bytes = writer.buffer;
-    if (this.#pieces.at(-1) !== bytes) this.#pieces.push(bytes);
-    if (start + length >= PLACES_A_PIECE) this.#writer = null;
+    if (this.#chunks.at(-1) !== bytes) this.#chunks.push(bytes);
+    if (start + length >= OFFSETS_PER_CHUNK) this.#writer = null;
     let rest = length - LENGTH_BYTES;
     for (let at = start; at < start + LENGTH_BYTES; at++, rest >>>= 8) bytes[at] = rest & 0xff;
-    return (this.#pieces.length - 1) * PLACES_A_PIECE + start;
+    return (this.#chunks.length - 1) * OFFSETS_PER_CHUNK + start;
   }
 
   /** Returns the entry with this number. The result stays valid. */
   at(entry: number): BytesPart {
-    const place = entry % PLACES_A_PIECE;
-    const bytes = this.#pieces[(entry - place) / PLACES_A_PIECE] as Uint8Array;
+    const offset = entry % OFFSETS_PER_CHUNK;
+    const bytes = this.#chunks[(entry - offset) / OFFSETS_PER_CHUNK] as Uint8Array;
     let length = 0;
-    for (let at = LENGTH_BYTES - 1; at >= 0; at--) length = length * 0x100 + (bytes[place + at] as number);
-    const start = place + LENGTH_BYTES;
+    for (let at = LENGTH_BYTES - 1; at >= 0; at--) length = length * 0x100 + (bytes[offset + at] as number);
+    const start = offset + LENGTH_BYTES;
     return { bytes, start, end: start + length };
   }
 
@@ -55,8 +55,8 @@ export class EntryArena {
    * numbers.
    */
   absorb(other: EntryArena): number {
-    const added = this.#pieces.length * PLACES_A_PIECE;
-    this.#pieces.push(...other.#pieces);
+    const added = this.#chunks.length * OFFSETS_PER_CHUNK;
+    this.#chunks.push(...other.#chunks);
     return added;
   }
 }

@@ -102,7 +102,7 @@ export class Layers<Op> {
     if (origin === EXPIRING) return base;
     const isIt = (write: Write<Op> | undefined): boolean => write?.acceptTime === acceptTime && write.origin === origin;
     // Binary search finds the write if the history is ordered by accept time.
-    const at = countBefore(history.length, (place) => (history[place] as Write<Op>).acceptTime < acceptTime);
+    const at = countBefore(history.length, (position) => (history[position] as Write<Op>).acceptTime < acceptTime);
     return (isIt(history[at]) ? history[at] : history.find(isIt)) ?? null;
   }
 
@@ -151,17 +151,17 @@ export class Layers<Op> {
   }
 
   /** Freezes the live layer and begins a new one. Returns the frozen layer, which is to be committed. */
-  setAside(): Layer<Op> {
+  freeze(): Layer<Op> {
     const layer = this.#live;
     this.#frozen = layer;
-    this.#known.setAside(layer.entries.keys());
+    this.#known.initialize(layer.entries.keys());
     this.#live = new Layer(this.#limits, false, layer.entries.size);
     this.#changedBelow();
     return layer;
   }
 
   /** Drops the frozen layer, because the table has its changes. */
-  letGo(): void {
+  dropFrozen(): void {
     // Entries of other keys are unchanged in the table.
     if (this.#frozen !== null) this.#forget(this.#frozen.entries);
     this.#frozen = null;
@@ -178,7 +178,7 @@ export class Layers<Op> {
   }
 
   /** Merges the live layer into the frozen one, which becomes the live layer again. */
-  takeBack(): void {
+  unfreeze(): void {
     const layer = this.#frozen;
     this.#frozen = null;
     if (layer === null) return;
@@ -188,11 +188,11 @@ export class Layers<Op> {
   }
 
   /** Copies an entry, so that it can be changed and kept. */
-  #copyOf({ entry, in: place, bytes }: Found<Op>): Entry<Op> {
+  #copyOf({ entry, in: position, bytes }: Found<Op>): Entry<Op> {
     if (isEmpty(entry)) return noEntry();
     this.#live.copiedBytes += bytes;
-    this.#live.copiedBytesMost = Math.max(this.#live.copiedBytesMost, bytes);
-    return place === 'bytes' ? this.#format.detached(entry) : { base: entry.base, history: [...entry.history] };
+    this.#live.copiedBytesMax = Math.max(this.#live.copiedBytesMax, bytes);
+    return position === 'bytes' ? this.#format.detached(entry) : { base: entry.base, history: [...entry.history] };
   }
 
   /** Finds the entry of a key; null if there is none. */
@@ -225,8 +225,8 @@ export class Layers<Op> {
     return { key, entry: this.#format.decodeEntry(key, stored), in: 'bytes', bytes: stored.end - stored.start };
   }
 
-  #inLayer(layer: Layer<Op>, key: string, entry: Entry<Op> | number, place: Found<Op>['in']): Found<Op> {
-    if (typeof entry !== 'number') return { key, entry, in: place, bytes: 0 };
+  #inLayer(layer: Layer<Op>, key: string, entry: Entry<Op> | number, position: Found<Op>['in']): Found<Op> {
+    if (typeof entry !== 'number') return { key, entry, in: position, bytes: 0 };
     const encoded = layer.encodedEntry(entry);
     const bytes = layer === this.#frozen ? encoded.end - encoded.start : 0;
     return { key, entry: this.#format.decodeEntry(key, encoded), in: 'bytes', bytes };
@@ -279,10 +279,10 @@ class LayerRun<Op> {
   /** The positions at which a write of this layer replaces one in a lower level. */
   readonly #replacing = new Set<string>();
   /** True if the data below this layer may already have some of these writes. */
-  isOverPart: boolean;
+  isPartlyStored: boolean;
 
-  constructor(isOverPart: boolean, chunkLengthMax: number) {
-    this.isOverPart = isOverPart;
+  constructor(isPartlyStored: boolean, chunkLengthMax: number) {
+    this.isPartlyStored = isPartlyStored;
     this.#sorted = new SortedMap(compareRunPositions, chunkLengthMax);
   }
 
@@ -333,7 +333,7 @@ class LayerRun<Op> {
   insertInEntry(write: Write<Op>): void {
     const { acceptTime, key } = write;
     const last = this.#times.at(-1);
-    const isNext = last === undefined ? this.#sorted.isBehind(write) : acceptTime > last;
+    const isNext = last === undefined ? this.#sorted.isAfterLast(write) : acceptTime > last;
     if (!isNext) return this.insert(write, IN_ENTRY);
     this.#times.push(acceptTime);
     this.#keys.push(key);
@@ -341,30 +341,30 @@ class LayerRun<Op> {
 
   insert({ acceptTime, key }: RunPosition, write: Write<Op> | typeof IN_ENTRY): void {
     // Copy the position: using the write itself would keep its value in memory after its removal.
-    const place = { acceptTime, key };
+    const position = { acceptTime, key };
     const { writes } = this;
-    if (writes.get(place) === null) this.#replacing.add(nameOf(place));
-    writes.set(place, write);
+    if (writes.get(position) === null) this.#replacing.add(nameOf(position));
+    writes.set(position, write);
   }
 
   remove({ acceptTime, key }: RunPosition): void {
     // Copy the position: comparisons are much faster if all positions have the same shape.
-    const place = { acceptTime, key };
-    const write = this.writes.get(place);
-    const isBelow = write === undefined || (this.#replacing.size > 0 && this.#replacing.delete(nameOf(place)));
-    if (isBelow || this.isOverPart) this.writes.set(place, null);
-    else if (write !== null) this.writes.delete(place);
+    const position = { acceptTime, key };
+    const write = this.writes.get(position);
+    const isBelow = write === undefined || (this.#replacing.size > 0 && this.#replacing.delete(nameOf(position)));
+    if (isBelow || this.isPartlyStored) this.writes.set(position, null);
+    else if (write !== null) this.writes.delete(position);
   }
 
   /** Applies the changes of the layer above to this one. */
   absorb(above: LayerRun<Op>): void {
-    for (const [place, write] of above.writes.entries()) {
+    for (const [position, write] of above.writes.entries()) {
       if (write === null) {
-        this.remove(place);
+        this.remove(position);
       } else {
-        const isReplacing = above.#replacing.size > 0 && above.#replacing.has(nameOf(place));
-        if (isReplacing && this.writes.get(place) === undefined) this.#replacing.add(nameOf(place));
-        this.insert(place, write);
+        const isReplacing = above.#replacing.size > 0 && above.#replacing.has(nameOf(position));
+        if (isReplacing && this.writes.get(position) === undefined) this.#replacing.add(nameOf(position));
+        this.insert(position, write);
       }
     }
   }
@@ -376,9 +376,9 @@ class LayerRun<Op> {
   added(after: number, upTo: number): number {
     let added = 0;
     const cursor = this.cursor(afterTime(after));
-    for (let place = cursor.key(); place !== undefined && place.acceptTime <= upTo; place = cursor.key()) {
+    for (let position = cursor.key(); position !== undefined && position.acceptTime <= upTo; position = cursor.key()) {
       if (cursor.take() === null) added -= 1;
-      else if (this.#replacing.size === 0 || !this.#replacing.has(nameOf(place))) added += 1;
+      else if (this.#replacing.size === 0 || !this.#replacing.has(nameOf(position))) added += 1;
     }
     return added;
   }
@@ -400,21 +400,21 @@ export class Layer<Op> {
   /** The total size of the entries copied from the table. */
   copiedBytes = 0;
   /** The size of the largest of them. */
-  copiedBytesMost = 0;
-  #isOverPart: boolean;
+  copiedBytesMax = 0;
+  #isPartlyStored: boolean;
   readonly #chunkLengthMax: number;
   readonly #sortedKeys: SortedKeys;
   /** The number of keys, in insertion order, that were already added to `#sortedKeys`. */
   #sorted = 0;
 
   /**
-   * `isOverPart` is true if the data below already has a part of this layer. `expected` is the approximate number of
+   * `isPartlyStored` is true if the data below already has a part of this layer. `expected` is the approximate number of
    * keys.
    */
-  constructor(limits: StorageLimits, isOverPart = false, expected = 0) {
+  constructor(limits: StorageLimits, isPartlyStored = false, expected = 0) {
     this.#chunkLengthMax = limits.chunkLengthMax;
     this.encoded = new EntryArena(limits.arenaBytes);
-    this.#isOverPart = isOverPart;
+    this.#isPartlyStored = isPartlyStored;
     this.entries = new KeyTable(expected, limits.slotsMin);
     this.#sortedKeys = new SortedKeys(this.entries, limits);
   }
@@ -438,22 +438,22 @@ export class Layer<Op> {
   run(origin: Origin): LayerRun<Op> {
     let run = this.runs.get(origin);
     if (run === undefined) {
-      run = new LayerRun(this.#isOverPart, this.#chunkLengthMax);
+      run = new LayerRun(this.#isPartlyStored, this.#chunkLengthMax);
       this.runs.set(origin, run);
     }
     return run;
   }
 
   /** Records that a part of the layer was stored in the data below it. */
-  storedInPart(): void {
-    this.#isOverPart = true;
-    for (const run of this.runs.values()) run.isOverPart = true;
+  markPartlyStored(): void {
+    this.#isPartlyStored = true;
+    for (const run of this.runs.values()) run.isPartlyStored = true;
   }
 
   /** Applies the changes of the layer above to this one. */
   absorb(above: Layer<Op>): void {
     this.copiedBytes += above.copiedBytes;
-    this.copiedBytesMost = Math.max(this.copiedBytesMost, above.copiedBytesMost);
+    this.copiedBytesMax = Math.max(this.copiedBytesMax, above.copiedBytesMax);
     const moved = this.encoded.absorb(above.encoded);
     for (const key of above.entries.keys()) {
       const entry = above.entries.get(key) as Entry<Op> | number;
@@ -505,7 +505,7 @@ export class EntryCache<Op> {
   #youngerBytes = 0;
   #older = new Map<string, Found<Op>>();
   /** The hashes of the keys that were looked up; null before the first lookup. */
-  #asked: Int32Array | null = null;
+  #lookedUp: Int32Array | null = null;
   readonly #limits: StorageLimits;
 
   constructor(limits = STORAGE_LIMITS) {
@@ -524,10 +524,10 @@ export class EntryCache<Op> {
   wants({ key, bytes }: Found<Op>): boolean {
     if (bytes > ENTRY_BYTES_MAX) return false;
     const hash = hashOf(key);
-    this.#asked ??= new Int32Array(this.#limits.askedKeys);
-    const slot = (hash ^ (hash >>> 15)) & (this.#asked.length - 1);
-    if (this.#asked[slot] === hash) return true;
-    this.#asked[slot] = hash;
+    this.#lookedUp ??= new Int32Array(this.#limits.rememberedKeys);
+    const slot = (hash ^ (hash >>> 15)) & (this.#lookedUp.length - 1);
+    if (this.#lookedUp[slot] === hash) return true;
+    this.#lookedUp[slot] = hash;
     return false;
   }
 

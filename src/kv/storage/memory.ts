@@ -184,12 +184,12 @@ export class MemoryStorage<Op> implements FlushedStorage<Op> {
 
 /** The writes with accept times after `after`, up to `upTo`. */
 function* writesOf<Op>(
-  places: SortedMap<RunPosition, Write<Op>> | undefined,
+  positions: SortedMap<RunPosition, Write<Op>> | undefined,
   after: number,
   upTo: number,
 ): Generator<Write<Op>, undefined> {
-  const cursor = places?.cursor(afterTime(after));
-  for (let place = cursor?.key(); place !== undefined && place.acceptTime <= upTo; place = cursor?.key()) {
+  const cursor = positions?.cursor(afterTime(after));
+  for (let position = cursor?.key(); position !== undefined && position.acceptTime <= upTo; position = cursor?.key()) {
     yield cursor?.take() as Write<Op>;
   }
   return undefined;

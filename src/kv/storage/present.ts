@@ -1,4 +1,4 @@
-import { compareKeys, compareKeysDown } from '../../base/ids.js';
+import { compareKeys, compareKeysDescending } from '../../base/ids.js';
 import { isEmpty } from '../core/log/key-history.js';
 import type { Visit } from '../core/ports.js';
 import type { Layer } from './layers.js';
@@ -36,7 +36,7 @@ export function walkPresent<Op>(
   const layers = all.filter((layer) => layer !== null && layer.entries.size > 0) as readonly Layer<Op>[];
   const decode = format.decodeEntry.bind(format);
   if (layers.length === 0) return table.walk(after, reverse, (key, found) => visit(key, decode(key, found)));
-  const compare = reverse ? compareKeysDown : compareKeys;
+  const compare = reverse ? compareKeysDescending : compareKeys;
   const changed = mergeByRank(
     layers.map((layer) => layer.keysBeyond(after, reverse)),
     compare,

@@ -141,10 +141,10 @@ export class RecordFormat<Op> {
     switch (kind) {
       case INSERT: {
         const position = reader.number();
-        return { kind: 'insert', position, write: this.#read(reader, reader.newText()) };
+        return { kind: 'insert', position, write: this.#read(reader, reader.uncachedText()) };
       }
       case FIRST: {
-        const key = reader.newText();
+        const key = reader.uncachedText();
         reader.number();
         return { kind: 'insert', position: 0, write: this.#read(reader, key) };
       }
@@ -282,7 +282,7 @@ export class RecordFormat<Op> {
     if (reader.remaining > 0) this.#readOrigins(reader);
     const delivered = reader.remaining > 0 ? reader.number() - 1 : -1;
     const current = reader.remaining > 0 ? this.#readOrigins(reader) : null;
-    const compaction = reader.remaining > 0 ? { compaction: compactionFrom(reader.newText()) } : {};
+    const compaction = reader.remaining > 0 ? { compaction: compactionFrom(reader.uncachedText()) } : {};
     const state = { baseTime, baseVector, replaced, retired, clock, resume, store, ...compaction };
     return { ...state, ...(delivered < 0 ? {} : { delivered }), ...(current === null ? {} : { current }) };
   }

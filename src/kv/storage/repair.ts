@@ -104,7 +104,7 @@ export function inspectTable<Op>({ table, codec, checksum }: Omit<Stored<Op>, 'd
  * Reassesses the table given a corrupt log. While a checkpoint is partly stored, some keys and the metadata are ahead
  * of the log. Without the complete log up to the start of that checkpoint, the table is inconsistent.
  */
-export function tableBeside(table: TableFindings, { damage }: LogFindings): TableFindings {
+export function reassessTable(table: TableFindings, { damage }: LogFindings): TableFindings {
   if (table.kind === 'damaged' || damage === null || damage.segment >= table.counted) return table;
   return {
     kind: 'damaged',

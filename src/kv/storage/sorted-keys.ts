@@ -29,7 +29,7 @@ export class SortedKeys {
   add(key: string): void {
     this.#unsorted.push(key);
     // Most of these keys were added and removed with no ordered read in between.
-    if (this.#unsorted.length > this.#limits.removedKeysMax + 2 * this.#map.size) this.#startAnew();
+    if (this.#unsorted.length > this.#limits.removedKeysMax + 2 * this.#map.size) this.#rebuild();
   }
 
   /**
@@ -53,19 +53,19 @@ export class SortedKeys {
   *beyond(after: string | null, reverse: boolean): Generator<string, undefined> {
     if (!reverse) return yield* this.after(after ?? undefined);
     this.#sort();
-    for (const key of this.#sorted.keysDown(after ?? undefined)) if (this.#map.has(key)) yield key;
+    for (const key of this.#sorted.keysDescending(after ?? undefined)) if (this.#map.has(key)) yield key;
     return undefined;
   }
 
   #sort(): void {
-    if (this.#sorted.size > this.#limits.removedKeysMax + 2 * this.#map.size) this.#startAnew();
+    if (this.#sorted.size > this.#limits.removedKeysMax + 2 * this.#map.size) this.#rebuild();
     // Sorted keys are all added at the end of an empty map, which is fast.
     if (this.#sorted.size === 0) this.#unsorted.sort(compareKeys);
     for (const key of this.#unsorted) this.#sorted.set(key, null);
     this.#unsorted = [];
   }
 
-  #startAnew(): void {
+  #rebuild(): void {
     this.#sorted = new SortedMap(compareKeys, this.#limits.chunkLengthMax);
     this.#unsorted = [...this.#map.keys()];
   }

@@ -1,4 +1,4 @@
-import { givenNameOf, type ReplicaId } from '../../base/ids.js';
+import { baseIdOf, type ReplicaId } from '../../base/ids.js';
 import type { Operation, StampedWrite } from './operation.js';
 import type { Recording } from './recording.js';
 
@@ -60,5 +60,5 @@ export class LateWrites {
 }
 
 function nameOf(replica: string): string {
-  return givenNameOf(replica as ReplicaId);
+  return baseIdOf(replica as ReplicaId);
 }

@@ -1,4 +1,4 @@
-import { compareIds, type ReplicaId, setApartFrom } from '../../base/ids.js';
+import { compareIds, quarantineIdOf, type ReplicaId } from '../../base/ids.js';
 import type { ChangeName, GuaranteeName, Reading } from './history.js';
 
 /** A client that reads and writes in one session. */
@@ -147,7 +147,7 @@ export function covers(claims: Claims, { origin, time, copies }: StampedWrite): 
 
 /** True for an origin `ID~0`, to which the replica `ID` moves its writes after its disk was copied or its clock corrected. */
 export function isSetApart({ replica }: Origin): boolean {
-  return replica === setApartFrom(replica as ReplicaId);
+  return replica === quarantineIdOf(replica as ReplicaId);
 }
 
 export function nameOrigin({ replica, incarnation }: Pick<Origin, 'replica' | 'incarnation'>): string {

@@ -1,4 +1,4 @@
-import { givenNameOf, type ReplicaId, setApartFrom } from '../../base/ids.js';
+import { baseIdOf, quarantineIdOf, type ReplicaId } from '../../base/ids.js';
 import { countBefore } from '../../base/maps.js';
 import { earliestExpiry, HYBRID_MIN, type Moment } from './expiry.js';
 import {
@@ -57,7 +57,7 @@ export class PossibleStamps {
     this.#recording = recording;
     const { origins, states, lifecycle: lives } = recording;
     const apart = new Set(origins.all.filter(isSetApart).map(({ replica }) => replica));
-    this.#moving = new Set(origins.all.filter(({ replica }) => apart.has(setApartFrom(replica as ReplicaId))));
+    this.#moving = new Set(origins.all.filter(({ replica }) => apart.has(quarantineIdOf(replica as ReplicaId))));
     this.#finals = states.filter(({ final }) => final);
     this.#intact = new Set(this.#finals.map(({ origin }) => origin.replica));
     for (const { event, replica } of lives) if (event === 'lost') this.#intact.delete(replica);
@@ -72,7 +72,7 @@ export class PossibleStamps {
 
   /** True if final states must hold every write of the origin, also those that were moved and that they do not claim. */
   areMovedKept(origin: Origin): boolean {
-    return this.#moving.has(origin) && this.#intact.has(givenNameOf(origin.replica as ReplicaId));
+    return this.#moving.has(origin) && this.#intact.has(baseIdOf(origin.replica as ReplicaId));
   }
 
   /** True if writes of the origin may have been moved. A replica serves sessions that need them by their first stamps. */

@@ -1,5 +1,5 @@
-import { Patience, type Waiting } from '../../net/frames.js';
-import { LARGE_REQUEST_BYTES_MIN, SILENT_MS_MIN, SILENT_TIMEOUTS_MAX, TOLD_EVERY_MS } from '../../net/limits.js';
+import { AdaptiveTimeout, type Waiting } from '../../net/frames.js';
+import { LARGE_REQUEST_BYTES_MIN, PROGRESS_INTERVAL_MS, SILENT_MS_MIN, SILENT_TIMEOUTS_MAX } from '../../net/limits.js';
 
 /** A call in progress. */
 export interface LineCall extends Waiting {
@@ -16,13 +16,13 @@ export interface LineCall extends Waiting {
 export class Line {
   /** True if it drops everything, and neither side notices. */
   isSilent = false;
-  readonly #timeout: Patience;
+  readonly #timeout: AdaptiveTimeout;
   readonly #large = { calls: 0, bytes: 0 };
   #timeouts = 0;
   #reportedAt = Number.NEGATIVE_INFINITY;
 
   constructor(now: number) {
-    this.#timeout = new Patience(now);
+    this.#timeout = new AdaptiveTimeout(now);
     this.#timeout.connected(now);
   }
 
@@ -32,7 +32,7 @@ export class Line {
 
   /** Records that a part of a request has arrived. The caller gets periodic progress reports. */
   arriving(now: number): void {
-    if (now < this.#reportedAt + TOLD_EVERY_MS) return;
+    if (now < this.#reportedAt + PROGRESS_INTERVAL_MS) return;
     this.#reportedAt = now;
     this.#timeout.sending(now);
   }
@@ -50,7 +50,7 @@ export class Line {
 
   /** Returns the call's current deadline. */
   waitsUntil(call: LineCall): number {
-    return this.#timeout.waitsUntil(call, this.#large.bytes, true);
+    return this.#timeout.deadlineOf(call, this.#large.bytes, true);
   }
 
   /** Records a timeout. Returns true if the connection must be closed too. `isIdle`: no other call is in flight. */

@@ -34,7 +34,7 @@ const SMALL_STORAGE: Partial<StorageLimits> = {
   commitWrites: 2,
   arenaBytes: 512,
   cachedKeysMax: 2,
-  askedKeys: 4,
+  rememberedKeys: 4,
   longWritesMin: 2,
   longKeysMax: 2,
   slotsMin: 4,

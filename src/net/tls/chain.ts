@@ -42,9 +42,13 @@ export function issuersOf(
 }
 
 /** Returns the certificate of a TLS peer, followed by the issuers that the peer sent. A resumed session may have none. */
-export function chainOfPeer(shown: X509Certificate): readonly X509Certificate[] {
-  const chain = [shown];
-  for (let next = shown.issuerCertificate; next !== undefined && !chain.includes(next); next = next.issuerCertificate) {
+export function chainOfPeer(presented: X509Certificate): readonly X509Certificate[] {
+  const chain = [presented];
+  for (
+    let next = presented.issuerCertificate;
+    next !== undefined && !chain.includes(next);
+    next = next.issuerCertificate
+  ) {
     chain.push(next);
   }
   return chain;

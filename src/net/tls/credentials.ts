@@ -44,7 +44,7 @@ export function filesOf(options: TlsOptions): readonly string[] {
 export function loadCredentials(options: TlsOptions): Credentials {
   checkTexts(options);
   const { cert } = options;
-  const shown = cert === undefined ? null : loadShown({ ...options, cert });
+  const presented = cert === undefined ? null : loadCertificateAndKey({ ...options, cert });
   const ca = authorityFileOf(options);
   if (ca === undefined)
     throw wrong('no CA certificate was specified, and there is no ca.crt next to the certificate', 'ca');
@@ -52,12 +52,12 @@ export function loadCredentials(options: TlsOptions): Credentials {
   const authorities = renewalsFirst(authoritiesIn(read(ca, 'ca'), nameOf(ca, 'ca')), now);
   const pem = {
     ca: authorities.map(String),
-    ...(shown === null ? {} : { cert: shown.chain.map(String).join(''), key: pemOf(shown.key) }),
+    ...(presented === null ? {} : { cert: presented.chain.map(String).join(''), key: pemOf(presented.key) }),
   };
-  const chain = shown?.chain ?? [];
+  const chain = presented?.chain ?? [];
   const issuers = issuersOf(chain, authorities, now);
   return {
-    own: shown?.chain[0] ?? null,
+    own: presented?.chain[0] ?? null,
     authorities,
     signers: [...new Set([...authorities, ...(issuers ?? [])])],
     authorityFile: nameOf(ca, 'ca'),
@@ -77,19 +77,19 @@ function checkTexts(options: TlsOptions): void {
 /** The `key` option, or the key file next to the certificate. */
 function keyFileOf({ cert, key }: TlsOptions): string | undefined {
   if (key !== undefined || cert === undefined || isPem(cert)) return key;
-  const beside = `${cert.replace(/\.(?:crt|cer|pem|der)$/i, '')}.key`;
-  return existsSync(beside) ? beside : undefined;
+  const sibling = `${cert.replace(/\.(?:crt|cer|pem|der)$/i, '')}.key`;
+  return existsSync(sibling) ? sibling : undefined;
 }
 
 /** The `ca` option, or the ca.crt next to the certificate. */
 export function authorityFileOf({ cert, ca }: TlsOptions): string | undefined {
   if (ca !== undefined || cert === undefined || isPem(cert)) return ca;
-  const beside = join(dirname(cert), `${AUTHORITY}.crt`);
-  return existsSync(beside) ? beside : undefined;
+  const sibling = join(dirname(cert), `${AUTHORITY}.crt`);
+  return existsSync(sibling) ? sibling : undefined;
 }
 
 /** Loads a certificate with its chain and private key. Throws ERR_OPTION if they are invalid. */
-export function loadShown(options: TlsOptions & { readonly cert: string }): {
+export function loadCertificateAndKey(options: TlsOptions & { readonly cert: string }): {
   readonly chain: readonly X509Certificate[];
   readonly key: KeyObject;
 } {

@@ -1,7 +1,7 @@
 import type { KeyObject, X509Certificate } from 'node:crypto';
 import { BaristaError } from '../../base/errors.js';
 import { issuersOf } from './chain.js';
-import { type Credentials, loadShown } from './credentials.js';
+import { type Credentials, loadCertificateAndKey } from './credentials.js';
 import type { TlsOptions } from './options.js';
 import { distinguished, holderOf, type Subject, subjectOf } from './subject.js';
 
@@ -22,15 +22,15 @@ export const CHAIN_MAX = 8;
 export function loadSigner(options: Pick<TlsOptions, 'cert' | 'key'>, now: number): Signer {
   const { cert } = options;
   if (cert === undefined) throw new BaristaError('ERR_OPTION', 'signing requires a certificate (option cert)');
-  const signer = loadShown({ ...options, cert });
+  const signer = loadCertificateAndKey({ ...options, cert });
   const [own] = signer.chain as [X509Certificate];
-  const wrong = subjectOf(own).principal === null ? 'names neither a replica nor a user' : wrongTime(own, now);
+  const wrong = subjectOf(own).principal === null ? 'names neither a replica nor a user' : validityProblem(own, now);
   if (wrong === null) return signer;
   throw new BaristaError('ERR_OPTION', `cannot sign as ${holderOf(own)}: the certificate ${wrong}`);
 }
 
 /** Returns why a signer's certificate is rejected, or null. A trusted CA must have issued it for the cluster. */
-export function wrongSigner(
+export function signerProblem(
   chain: readonly X509Certificate[],
   cluster: string,
   { authorities, authorityFile }: Pick<Credentials, 'authorities' | 'authorityFile'>,
@@ -49,7 +49,7 @@ export function wrongSigner(
     return `${whose} was issued by ${issuer}, but ${authorityFile} contains ${other}`;
   }
   for (const one of [own, ...issuers]) {
-    const wrong = wrongTime(one, now);
+    const wrong = validityProblem(one, now);
     if (wrong === null) continue;
     return one === own ? `${whose} ${wrong}` : `the certificate of "${distinguished(one.subject)}" ${wrong}`;
   }
@@ -58,7 +58,7 @@ export function wrongSigner(
     : `${whose} is for cluster ${subject.cluster}, but the bundle is for ${cluster}`;
 }
 
-function wrongTime(certificate: X509Certificate, now: number): string | null {
+function validityProblem(certificate: X509Certificate, now: number): string | null {
   const [begins, ends] = [Date.parse(certificate.validFrom), Date.parse(certificate.validTo)];
   if (now > ends) return `expired on ${timeText(ends)}`;
   return now < begins ? `is not valid before ${timeText(begins)}, and the local time is ${timeText(now)}` : null;

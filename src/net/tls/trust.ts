@@ -1,7 +1,7 @@
 import type { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
 import { BaristaError } from '../../base/errors.js';
-import { givenNameOf, type ReplicaId } from '../../base/ids.js';
+import { baseIdOf, type ReplicaId } from '../../base/ids.js';
 import type { Principal } from '../../base/principal.js';
 import { chainOfPeer, isRoot, issuersOf, isValidAt } from './chain.js';
 import type { Credentials } from './credentials.js';
@@ -12,46 +12,46 @@ const INTERMEDIATE_HINT =
   " If an intermediate CA issued the certificate, append that CA's certificate to the same file.";
 const NOBODY: Principal = { kind: 'nobody' };
 
-/** Authenticates the client of a connection by its certificate `shown`, if any. Throws ERR_TLS if that is rejected. */
+/** Authenticates the client of a connection by its certificate `presented`, if any. Throws ERR_TLS if that is rejected. */
 export function principalOf(
   socket: TLSSocket,
-  shown: X509Certificate | undefined,
+  presented: X509Certificate | undefined,
   credentials: Credentials,
   now: number,
 ): Principal {
-  if (shown === undefined) return NOBODY;
-  const principal = namedBy(shown);
-  checkCertificate(shown, errorOf(socket), credentials, now);
+  if (presented === undefined) return NOBODY;
+  const principal = namedBy(presented);
+  checkCertificate(presented, errorOf(socket), credentials, now);
   return principal;
 }
 
 /**
- * Throws ERR_TLS unless the server is a replica certified by a trusted CA. `shown` is its certificate; for a resumed
+ * Throws ERR_TLS unless the server is a replica certified by a trusted CA. `presented` is its certificate; for a resumed
  * session, that of the original handshake. `expected` is the id that it must name; null accepts any.
  */
 export function checkServer(
   socket: TLSSocket,
-  shown: X509Certificate | undefined,
+  presented: X509Certificate | undefined,
   credentials: Credentials,
   expected: string | null,
   now: number,
 ): void {
-  if (shown === undefined)
+  if (presented === undefined)
     throw refusal('the server presented no certificate', 'Check that the address belongs to a replica.');
   // Check this first: OpenSSL would only report a wrong purpose for a user's certificate, which is less helpful.
-  const { principal } = subjectOf(shown);
+  const { principal } = subjectOf(presented);
   if (principal?.kind === 'user') {
-    const message = `it presented the certificate of ${holderOf(shown)}, not that of a replica`;
+    const message = `it presented the certificate of ${holderOf(presented)}, not that of a replica`;
     throw refusal(
       message,
       'Start the server with its replica certificate; `barista certs add DIR replica ID` creates one.',
     );
   }
-  checkCertificate(shown, errorOf(socket), credentials, now);
-  const found = namedBy(shown);
-  const id = found.kind === 'replica' ? givenNameOf(found.id as ReplicaId) : null;
-  if (expected === null || id === givenNameOf(expected as ReplicaId)) return;
-  const message = `it presented the certificate of ${holderOf(shown)}, not of replica ${expected}`;
+  checkCertificate(presented, errorOf(socket), credentials, now);
+  const found = namedBy(presented);
+  const id = found.kind === 'replica' ? baseIdOf(found.id as ReplicaId) : null;
+  if (expected === null || id === baseIdOf(expected as ReplicaId)) return;
+  const message = `it presented the certificate of ${holderOf(presented)}, not of replica ${expected}`;
   throw refusal(
     message,
     `Connect to the address of ${expected}, or start that server with the certificate of ${expected}.`,
@@ -59,16 +59,21 @@ export function checkServer(
 }
 
 /** Throws unless the certificate is from a trusted CA, for this cluster, and currently valid. */
-function checkCertificate(shown: X509Certificate, error: string | null, credentials: Credentials, now: number): void {
+function checkCertificate(
+  presented: X509Certificate,
+  error: string | null,
+  credentials: Credentials,
+  now: number,
+): void {
   const { own, authorities, authorityFile } = credentials;
   const checker = own === null ? 'this machine' : holderOf(own);
   const clock = `the clock of ${checker} says ${timeText(now)}`;
-  const chain = chainOfPeer(shown);
+  const chain = chainOfPeer(presented);
   // Verifying the signatures a second time is needed only to name a cause.
   const isSound = error === null && [...chain, ...authorities].every((one) => isValidAt(one, now));
   const issuers = isSound ? [] : issuersOf(chain, authorities, now);
-  for (const one of [shown, ...(issuers ?? [])]) {
-    const whose = one === shown ? holderOf(one) : `CA "${distinguished(one.subject)}"`;
+  for (const one of [presented, ...(issuers ?? [])]) {
+    const whose = one === presented ? holderOf(one) : `CA "${distinguished(one.subject)}"`;
     if (now < Date.parse(one.validFrom)) {
       const message = `the certificate of ${whose} is not valid before ${timeText(Date.parse(one.validFrom))}, and ${clock}`;
       throw refusal(message, 'Correct that clock: it is probably behind.');
@@ -85,26 +90,26 @@ function checkCertificate(shown: X509Certificate, error: string | null, credenti
       const message = `${authorityFile} of ${checker} contains the intermediate CA "${distinguished(top.subject)}" without its root`;
       throw refusal(message, `Add the certificate of "${distinguished(top.issuer)}" to it.`);
     }
-    const issuer = `"${distinguished(shown.issuer)}"`;
+    const issuer = `"${distinguished(presented.issuer)}"`;
     const whose = trusted === issuer ? 'a different CA with the same name' : trusted;
     const message =
       issuers === null
-        ? `the certificate of ${holderOf(shown)} was issued by ${issuer}, but ${checker} trusts ${whose} (${authorityFile})`
-        : `the certificate of ${holderOf(shown)} is not valid: ${error}`;
+        ? `the certificate of ${holderOf(presented)} was issued by ${issuer}, but ${checker} trusts ${whose} (${authorityFile})`
+        : `the certificate of ${holderOf(presented)} is not valid: ${error}`;
     const hint = issuers === null && trusted !== issuer ? INTERMEDIATE_HINT : '';
     throw refusal(message, `Both sides need certificates from the same CA, and its ca.crt.${hint}`);
   }
-  const [theirs, ours] = [subjectOf(shown).cluster, own === null ? null : subjectOf(own).cluster];
+  const [theirs, ours] = [subjectOf(presented).cluster, own === null ? null : subjectOf(own).cluster];
   if (own !== null && theirs !== ours) {
-    const message = `the certificate of ${holderOf(shown)} is for cluster ${theirs}, but that of ${checker} is for ${ours}`;
+    const message = `the certificate of ${holderOf(presented)} is for cluster ${theirs}, but that of ${checker} is for ${ours}`;
     throw refusal(message, 'All certificates of a cluster must have the same O in their subject.');
   }
 }
 
-function namedBy(shown: X509Certificate): Principal {
-  const { principal } = subjectOf(shown);
+function namedBy(presented: X509Certificate): Principal {
+  const { principal } = subjectOf(presented);
   if (principal !== null) return principal;
-  const message = `the certificate of ${holderOf(shown)} names neither a replica nor a user`;
+  const message = `the certificate of ${holderOf(presented)} names neither a replica nor a user`;
   throw refusal(message, 'Its subject must have OU=replica or OU=user, and the ID or user name as CN.');
 }
 

@@ -80,9 +80,9 @@ export const conflict: Codec<Conflict<KvOperation>> = structOf<Conflict<KvOperat
     return { key, lost, operation, rule: late === true ? 'late' : rule, winner, concurrent };
   });
 
-type Told = Extract<ConflictsReply<KvOperation>, { kind: 'conflicts' }>;
+type ConflictsPage = Extract<ConflictsReply<KvOperation>, { kind: 'conflicts' }>;
 
-const conflicts: Codec<Told> = structOf<Told>('Conflicts').buildWith(
+const conflicts: Codec<ConflictsPage> = structOf<ConflictsPage>('Conflicts').buildWith(
   {
     conflicts: required(1, list(conflict)),
     cursor: required(2, conflictCursor),
@@ -91,7 +91,7 @@ const conflicts: Codec<Told> = structOf<Told>('Conflicts').buildWith(
   () => ({ kind: 'conflicts' }),
 );
 
-export const conflictsReply: Codec<ConflictsReply<KvOperation>> = unionOf<Told | Missing>('ConflictsReply')
+export const conflictsReply: Codec<ConflictsReply<KvOperation>> = unionOf<ConflictsPage | Missing>('ConflictsReply')
   .arm(1, 'conflicts', conflicts, (reply) => reply.kind === 'conflicts')
   .arm(2, 'missing', missingReply, (reply) => reply.kind === 'missing')
   .build();

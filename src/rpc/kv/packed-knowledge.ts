@@ -12,7 +12,7 @@ const HAS_AFTER = 1;
 const HAS_OVER = 2;
 const REPLACED = 4;
 const HAS_OVER_TOO = 8;
-const MARKS_MAX = HAS_AFTER + HAS_OVER + REPLACED + HAS_OVER_TOO;
+const FLAGS_MAX = HAS_AFTER + HAS_OVER + REPLACED + HAS_OVER_TOO;
 
 /** An operation that changes nothing, whatever the value. */
 const NOTHING: KvOperation = { kind: 'setRemove', member: '\u0000' };
@@ -97,9 +97,9 @@ class Packer {
   }
 
   #origin(origin: Origin): void {
-    const place = this.#origins.get(origin);
-    this.bytes.number(place ?? this.#origins.size);
-    if (place !== undefined) return;
+    const index = this.#origins.get(origin);
+    this.bytes.number(index ?? this.#origins.size);
+    if (index !== undefined) return;
     this.#origins.set(origin, this.#origins.size);
     this.bytes.text(replicaIdOf(origin));
     this.bytes.number(incarnationOf(origin));
@@ -133,13 +133,13 @@ class Reader {
   }
 
   knowledge(acceptTime: number): Causality {
-    const marks = this.number();
-    if (marks < 1 || marks > MARKS_MAX) throw malformed(`invalid causality flags ${marks}`);
+    const flags = this.number();
+    if (flags < 1 || flags > FLAGS_MAX) throw malformed(`invalid causality flags ${flags}`);
     return {
-      ...((marks & HAS_AFTER) === 0 ? {} : { after: this.#timeBefore(acceptTime) }),
-      ...((marks & HAS_OVER) === 0 ? {} : { over: this.#over(acceptTime) }),
-      ...((marks & HAS_OVER_TOO) === 0 ? {} : { overToo: this.#overToo(acceptTime) }),
-      ...((marks & REPLACED) === 0 ? {} : { replaced: true }),
+      ...((flags & HAS_AFTER) === 0 ? {} : { after: this.#timeBefore(acceptTime) }),
+      ...((flags & HAS_OVER) === 0 ? {} : { over: this.#over(acceptTime) }),
+      ...((flags & HAS_OVER_TOO) === 0 ? {} : { overToo: this.#overToo(acceptTime) }),
+      ...((flags & REPLACED) === 0 ? {} : { replaced: true }),
     };
   }
 
@@ -183,12 +183,12 @@ class Reader {
   }
 
   #origin(): Origin {
-    const place = this.number();
-    if (place > this.#origins.length)
-      throw malformed(`index ${place} is out of range: ${this.#origins.length} are defined`);
-    const known = this.#origins[place];
+    const index = this.number();
+    if (index > this.#origins.length)
+      throw malformed(`index ${index} is out of range: ${this.#origins.length} are defined`);
+    const known = this.#origins[index];
     if (known !== undefined) return known;
-    const id = this.#checked(() => this.bytes.newText());
+    const id = this.#checked(() => this.bytes.uncachedText());
     const wrong = checkId(id);
     if (wrong !== null) throw malformed(wrong.message);
     const incarnation = this.number();

@@ -26,7 +26,7 @@ const DELETE = kvOperationCodec.kindOf({ kind: 'delete' });
 const SHARED_BYTES = 8 * 1024;
 
 /** The size at which a value gets its own buffer. */
-const ALONE_BYTES_MIN = 2 * 1024;
+const UNSHARED_BYTES_MIN = 2 * 1024;
 
 const NO_MEMORY = new Uint8Array(0);
 
@@ -87,49 +87,49 @@ class PackedReader {
     let field = 'origin';
     try {
       const word = this.#number();
-      const marks = word % 4;
+      const flags = word % 4;
       const origin = this.#origin(Math.floor(word / 4));
       field = 'client';
-      const place = this.#client();
-      const client = this.#clients[place] as ClientId;
+      const index = this.#client();
+      const client = this.#clients[index] as ClientId;
       field = 'acceptTime';
       const acceptTime = this.#timeAfter(timeBefore, 1);
       field = 'clientTime';
-      const clientTime = this.#timeAfter(this.#clientTimes[place] as number, 0);
-      this.#clientTimes[place] = clientTime;
+      const clientTime = this.#timeAfter(this.#clientTimes[index] as number, 0);
+      this.#clientTimes[index] = clientTime;
       field = 'key';
       const key = this.#key();
       field = 'operation';
       const operation = this.#operation();
       const write: Write<KvOperation> = { origin, acceptTime, client, clientTime, key, operation };
-      return marks === 0 ? write : marked(write, marks % 2 === 1, marks >= PACKED_PART);
+      return flags === 0 ? write : marked(write, flags % 2 === 1, flags >= PACKED_PART);
     } catch (thrown) {
       throw located(thrown, `.${field}`);
     }
   }
 
-  #origin(place: number): Origin {
+  #origin(index: number): Origin {
     const origins = this.#origins;
-    checkPlace(place, origins.length);
-    if (place === origins.length) {
+    checkIndex(index, origins.length);
+    if (index === origins.length) {
       const id = this.#id() as ReplicaId;
       const incarnation = this.#number();
       if (incarnation < 1) throw new FieldError('ERR_INVALID_TIME', 'invalid incarnation 0');
       origins.push(originOf(id, incarnation));
     }
-    return origins[place] as Origin;
+    return origins[index] as Origin;
   }
 
   /** Reads a client and returns its index. */
   #client(): number {
     const clients = this.#clients;
-    const place = this.#number();
-    checkPlace(place, clients.length);
-    if (place === clients.length) {
+    const index = this.#number();
+    checkIndex(index, clients.length);
+    if (index === clients.length) {
       clients.push(this.#id() as ClientId);
       this.#clientTimes.push(0);
     }
-    return place;
+    return index;
   }
 
   #id(): string {
@@ -191,15 +191,15 @@ class PackedReader {
   /** Copies `length` bytes. The copy may share its memory with other values. */
   #copy(at: number, length: number): Uint8Array {
     if (length === 0) return NO_MEMORY;
-    if (length >= ALONE_BYTES_MIN) return this.#copyAlone(at, length);
+    if (length >= UNSHARED_BYTES_MIN) return this.#copyUnshared(at, length);
     if (at + length > this.#sharedStart + this.#shared.length) {
       this.#sharedStart = at;
-      this.#shared = this.#copyAlone(at, Math.min(SHARED_BYTES, this.#bytes.length - at));
+      this.#shared = this.#copyUnshared(at, Math.min(SHARED_BYTES, this.#bytes.length - at));
     }
     return new Uint8Array(this.#shared.buffer, at - this.#sharedStart, length);
   }
 
-  #copyAlone(at: number, length: number): Uint8Array<ArrayBuffer> {
+  #copyUnshared(at: number, length: number): Uint8Array<ArrayBuffer> {
     const copy = new Uint8Array(length);
     this.#bytes.copy(copy, 0, at, at + length);
     return copy;
@@ -258,6 +258,6 @@ class PackedReader {
   }
 }
 
-function checkPlace(place: number, size: number): void {
-  if (place > size) throw malformed(`index ${place} is out of range: ${size} are defined`);
+function checkIndex(index: number, size: number): void {
+  if (index > size) throw malformed(`index ${index} is out of range: ${size} are defined`);
 }

@@ -22,7 +22,7 @@ const { bodyOf, kindOf, bodyBytesMax } = kvOperationCodec;
 const PUT = kindOf({ kind: 'put', value: new Uint8Array() });
 
 /** The largest size in UTF-8 of one UTF-16 unit. */
-const BYTES_A_UNIT_MAX = 3;
+const BYTES_PER_UNIT_MAX = 3;
 
 /** The largest size of a write without its value: twelve numbers, two ids, a key, and the digits of an increment. */
 const HEAD_BYTES_MAX = 15 * NUMBER_BYTES_MAX + 2 * idBytesMax + keyBytesMax;
@@ -81,13 +81,13 @@ class PackedWriter {
     try {
       this.#origin(origin, (resubmitted === true ? PACKED_RESUBMITTED : 0) + (part === true ? PACKED_PART : 0));
       field = 'client';
-      const place = this.#client(client);
+      const index = this.#client(client);
       field = 'acceptTime';
       this.#difference(checkTime(acceptTime, 1) - this.#acceptTime);
       this.#acceptTime = acceptTime;
       field = 'clientTime';
-      this.#difference(checkTime(clientTime, 0) - (this.#clientTimes[place] as number));
-      this.#clientTimes[place] = clientTime;
+      this.#difference(checkTime(clientTime, 0) - (this.#clientTimes[index] as number));
+      this.#clientTimes[index] = clientTime;
       field = 'key';
       this.#writeKey(key);
       field = 'operation';
@@ -113,17 +113,17 @@ class PackedWriter {
     return bytes;
   }
 
-  #origin(origin: Origin, marks: number): void {
-    const place = this.#origins.get(origin);
-    if (place !== undefined) {
-      this.#number(4 * place + marks);
+  #origin(origin: Origin, flags: number): void {
+    const index = this.#origins.get(origin);
+    if (index !== undefined) {
+      this.#number(4 * index + flags);
       return;
     }
     const incarnation = incarnationOf(origin);
     if (!Number.isSafeInteger(incarnation) || incarnation < 1) {
       throw new FieldError('ERR_INVALID_TIME', `invalid incarnation ${incarnation}`);
     }
-    this.#number(4 * this.#origins.size + marks);
+    this.#number(4 * this.#origins.size + flags);
     this.#origins.set(origin, this.#origins.size);
     this.#id(replicaIdOf(origin));
     this.#number(incarnation);
@@ -132,14 +132,14 @@ class PackedWriter {
   /** Writes a client and returns its index. */
   #client(client: ClientId): number {
     const known = this.#clients.get(client);
-    const place = known ?? this.#clients.size;
-    this.#number(place);
+    const index = known ?? this.#clients.size;
+    this.#number(index);
     if (known === undefined) {
-      this.#clients.set(client, place);
+      this.#clients.set(client, index);
       this.#clientTimes.push(0);
       this.#id(client);
     }
-    return place;
+    return index;
   }
 
   #id(id: string): void {
@@ -256,7 +256,7 @@ class PackedWriter {
     const needed =
       this.#at +
       HEAD_BYTES_MAX +
-      Math.min(BYTES_A_UNIT_MAX * kvMachine.sizeOf(operation), bodyBytesMax(kindOf(operation)));
+      Math.min(BYTES_PER_UNIT_MAX * kvMachine.sizeOf(operation), bodyBytesMax(kindOf(operation)));
     if (needed <= this.#bytes.length) return;
     const larger = Buffer.allocUnsafeSlow(Math.max(needed, this.#bytes.length * 2));
     this.#bytes.copy(larger, 0, 0, this.#at);

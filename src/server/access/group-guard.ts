@@ -1,5 +1,5 @@
 import { BaristaError } from '../../base/errors.js';
-import { givenNameOf, type ReplicaId } from '../../base/ids.js';
+import { baseIdOf, type ReplicaId } from '../../base/ids.js';
 import { type Done, fail, succeed } from '../../base/outcome.js';
 import type { Principal } from '../../base/principal.js';
 import { printable } from '../../base/printable.js';
@@ -21,7 +21,7 @@ export interface GuardedGroup extends GroupService {
  * The calls that members may make to each other. Members forward client requests that they have authorized. Only an
  * operator changes the membership.
  */
-const OF_MEMBERS: ReadonlySet<GroupCallName> = new Set([
+const MEMBER_CALLS: ReadonlySet<GroupCallName> = new Set([
   'agree',
   'keepSession',
   'readNode',
@@ -77,21 +77,26 @@ function refusalOf(
     if (needs !== null) return refusalOfUser(needs, principal, permissions);
     return new BaristaError('ERR_DENIED', `only members of the group may call "${name}"`);
   }
-  const id = givenNameOf(principal.id as ReplicaId) as ReplicaId;
+  const id = baseIdOf(principal.id as ReplicaId) as ReplicaId;
   if (id === permissions.self) return null;
   if (permissions.isRevoked(id)) return revoked(id);
   const isMember = group.hasMember(id);
-  if (isMember ? OF_MEMBERS.has(name) : isOpenToNonMembers(name, request, group, permissions.isLimited(id)))
+  if (isMember ? MEMBER_CALLS.has(name) : isOpenToNonMembers(name, request, group, permissions.isRestricted(id)))
     return null;
   const lack = isMember ? 'is not an admin' : 'is not a member of the group';
   return new BaristaError('ERR_DENIED', `replica ${printable(id)} ${lack}, and may not call "${name}"`);
 }
 
-function isOpenToNonMembers(name: GroupCallName, request: unknown, group: GuardedGroup, isLimited: boolean): boolean {
-  if (name === 'groupState') return !isLimited;
+function isOpenToNonMembers(
+  name: GroupCallName,
+  request: unknown,
+  group: GuardedGroup,
+  isRestricted: boolean,
+): boolean {
+  if (name === 'groupState') return !isRestricted;
   if (name !== 'tell') return false;
   // Messages for another group are never delivered. The error tells a former member that the group was rescued.
   if ((request as RaftRequest).id !== group.id) return true;
   // A member that missed a membership change can only catch up from a leader that it does not know yet.
-  return !isLimited && !group.knowsLeader;
+  return !isRestricted && !group.knowsLeader;
 }

@@ -1,5 +1,5 @@
 import { BaristaError } from '../../base/errors.js';
-import { givenNameOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { baseIdOf, type Origin, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import { type Done, fail } from '../../base/outcome.js';
 import { isAuthority, type Principal } from '../../base/principal.js';
 import { printable } from '../../base/printable.js';
@@ -24,19 +24,19 @@ const WAITING: ReadonlySet<CallName> = new Set(['watch', 'conflicts', 'pull']);
 /** Wraps the store's service with a permission check on every call. */
 export function guarded(service: Service, permissions: Permissions): Service {
   const guard = new Guard(permissions);
-  const methods = service as unknown as Readonly<Record<CallName, (...words: readonly unknown[]) => void>>;
+  const methods = service as unknown as Readonly<Record<CallName, (...args: readonly unknown[]) => void>>;
   const answers = CALL_NAMES.map((name) => {
     // The arguments are the request (if the call has one), `done`, and the principal.
-    const answer = (...words: readonly unknown[]): void => {
-      const [request] = words;
-      const principal = words.at(-1) as Principal;
-      const done = words.at(-2) as Done<unknown>;
+    const answer = (...args: readonly unknown[]): void => {
+      const [request] = args;
+      const principal = args.at(-1) as Principal;
+      const done = args.at(-2) as Done<unknown>;
       const check = (): BaristaError | null => guard.refusalOf(name, request, principal);
       const refusal = check();
       if (refusal !== null) done(fail(refusal));
       else if (name === 'beginImport') methods[name](request, guard.noting(principal, done), principal);
       else if (WAITING.has(name)) methods[name](request, rechecking(check, done), principal);
-      else methods[name](...words);
+      else methods[name](...args);
     };
     return [name, answer];
   });
@@ -69,15 +69,15 @@ class Guard {
 
   /** Other replicas may only replicate writes and maintain their links. */
   #refusalOfReplica(name: CallName, request: unknown, id: string): BaristaError | null {
-    const own = givenNameOf(id as ReplicaId);
+    const own = baseIdOf(id as ReplicaId);
     if (own === this.#permissions.self) return null;
     if (this.#permissions.isRevoked(own as ReplicaId)) return revoked(own);
-    const isOwn = (origin: Origin): boolean => givenNameOf(replicaIdOf(origin)) === own;
+    const isOwn = (origin: Origin): boolean => baseIdOf(replicaIdOf(origin)) === own;
     const may =
       name === 'status' ||
       name === 'importBatch' ||
       ((name === 'pull' || name === 'news') && isOwn((request as { readonly from: Origin }).from)) ||
-      (name === 'link' && givenNameOf((request as LinkRequest).peer) === own) ||
+      (name === 'link' && baseIdOf((request as LinkRequest).peer) === own) ||
       (name === 'beginImport' && (request as BundleOffer).live === true && isOwn((request as BundleOffer).from));
     if (may) return null;
     const message = `replica ${printable(own)} may only replicate its writes, and may not call "${name}"`;
@@ -99,7 +99,7 @@ class Guard {
 
 function nameOf(principal: Principal): string {
   if (principal.kind === 'user') return `user ${principal.name}`;
-  return principal.kind === 'replica' ? `replica ${givenNameOf(principal.id as ReplicaId)}` : principal.kind;
+  return principal.kind === 'replica' ? `replica ${baseIdOf(principal.id as ReplicaId)}` : principal.kind;
 }
 
 /** True if the call lists or writes permission records, and nothing else. */

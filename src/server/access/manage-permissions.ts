@@ -110,9 +110,9 @@ export async function changeUser(
   const { name } = task;
   const stored = records.get(subjectKey('user', name));
   const before = stored?.isTrusted === true ? stored.record : undefined;
-  const isThere = before !== undefined && !isEmpty(before.grants);
+  const exists = before !== undefined && !isEmpty(before.grants);
   const shown = printable(name);
-  if (task.deed === 'add' && isThere) {
+  if (task.deed === 'add' && exists) {
     const advice = `Run barista user change ${shown}, or remove the user first.`;
     throw new BaristaError('ERR_OPTION', `user ${shown} already has permissions: ${describeGrants(before)}`, {
       advice,
@@ -124,7 +124,7 @@ export async function changeUser(
     const message = `the permissions of user ${shown} were signed by another CA`;
     throw new BaristaError('ERR_OPTION', message, { advice: REISSUE_ADVICE });
   }
-  if (task.deed !== 'add' && !isThere && !isUnverified) {
+  if (task.deed !== 'add' && !exists && !isUnverified) {
     const advice = `To list users, run: barista user list. To add this one: barista user add ${shown}.`;
     throw new BaristaError('ERR_OPTION', `user ${shown} has no permissions`, { advice });
   }
@@ -166,24 +166,24 @@ export async function reissue(
   });
 }
 
-/** Changes a replica's restrictions. `strange` is the message for an unknown replica id; null if the id is known. */
+/** Changes a replica's restrictions. `unknownMessage` is the message for an unknown replica id; null if the id is known. */
 export async function limitReplica(
   replica: ReplicaConnection,
   timeoutMs: number,
   task: ReplicaLimit,
   tls: ClientTlsOptions | null,
-  strange: string | null,
+  unknownMessage: string | null,
   notify: (text: string) => void,
 ): Promise<void> {
   const stored = (await readRecords(replica, timeoutMs, tls)).get(subjectKey('replica', task.replica));
   const before = stored?.isTrusted === true ? stored.record : undefined;
-  if (strange !== null && stored === undefined) {
+  if (unknownMessage !== null && stored === undefined) {
     const isRevoked = task.prefixes.length === 0;
     if (isRevoked || task.prefixes.includes('')) {
       const advice = `Nothing was changed. Check the ID.${isRevoked ? ' To lock out a replica that has not joined yet, limit it first: --to PREFIX.' : ''}`;
-      throw new BaristaError('ERR_UNKNOWN_ID', strange, { advice });
+      throw new BaristaError('ERR_UNKNOWN_ID', unknownMessage, { advice });
     }
-    notify(`${strange}; the limits apply when it joins`);
+    notify(`${unknownMessage}; the limits apply when it joins`);
   }
   const record = await write(replica, timeoutMs, task.authority, 'replica', task.replica, before, {
     grants: { ...NO_GRANTS, replicate: task.prefixes },
@@ -230,12 +230,12 @@ export async function write(
   kind: Kind,
   name: string,
   before: AccessRecord | undefined,
-  rights: Pick<AccessRecord, 'grants' | 'token' | 'expires' | 'note'>,
+  permissions: Pick<AccessRecord, 'grants' | 'token' | 'expires' | 'note'>,
 ): Promise<AccessRecord> {
   const authority = authorityIn(folder);
   // Using the clock makes the later of two concurrent changes win.
   const version = Math.max(Date.now(), (before?.version ?? 0) + 1);
-  const record = { cluster: clusterOf(authority), kind, name, version, ...rights };
+  const record = { cluster: clusterOf(authority), kind, name, version, ...permissions };
   await submit(replica, timeoutMs, authority, record);
   return record;
 }

@@ -58,7 +58,7 @@ export function keyOf({ kind, name, version }: AccessRecord, signed: Uint8Array)
 }
 
 /** False if the operation writes a value to a reserved key that does not match the hash in that key. */
-export function mayStand(key: string, operation: KvOperation): boolean {
+export function matchesKey(key: string, operation: KvOperation): boolean {
   if (!isReserved(key)) return true;
   const value = recordIn(operation);
   return value !== null && key.endsWith(`-${hashOf(value)}`);

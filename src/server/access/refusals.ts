@@ -19,7 +19,7 @@ export interface Permissions {
   grantsOf(user: User): Grants | null;
   isRevoked(replica: ReplicaId): boolean;
   /** True unless the replica may write every key. */
-  isLimited(replica: ReplicaId): boolean;
+  isRestricted(replica: ReplicaId): boolean;
 }
 
 /** Returns the error if a user lacks a required permission; otherwise null. */
@@ -47,7 +47,7 @@ export function rechecking<T>(check: () => BaristaError | null, done: Done<T>): 
   };
 }
 
-const DEEDS: Readonly<Record<Role, string>> = {
+const DENIALS: Readonly<Record<Role, string>> = {
   read: 'may not read',
   write: 'may not write',
   replicate: 'may not replicate',
@@ -56,10 +56,10 @@ const DEEDS: Readonly<Record<Role, string>> = {
 
 /** Describes a missing permission by the names that the caller used. */
 function describe({ role, on, database, node }: Need): string {
-  const deed = DEEDS[role];
-  if (role === 'admin') return `${deed}: the call requires the admin role`;
+  const denial = DENIALS[role];
+  if (role === 'admin') return `${denial}: the call requires the admin role`;
   const where = database === undefined ? describeKeys(on, node !== undefined) : `database ${shown(database)}`;
-  return `${deed} ${where}: that requires the ${role} role`;
+  return `${denial} ${where}: that requires the ${role} role`;
 }
 
 function describeKeys(on: Need['on'], isNode: boolean): string {

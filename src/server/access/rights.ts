@@ -1,5 +1,5 @@
 import { createHash, timingSafeEqual, type X509Certificate } from 'node:crypto';
-import { givenNameOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { baseIdOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import type { Log } from '../../base/log.js';
 import type { Principal } from '../../base/principal.js';
 import { printable } from '../../base/printable.js';
@@ -16,16 +16,16 @@ import {
   type Grants,
   isReserved,
   type Kind,
-  mayStand,
+  matchesKey,
   NO_GRANTS,
   RESERVED,
   recordIn,
 } from './record.js';
 
 /** How long new CA certificates may go unnoticed. */
-const LOOK_MS = 60_000;
+const REFRESH_MS = 60_000;
 
-export interface RightsParts {
+export interface PermissionStoreParts {
   readonly cluster: string;
   /** The id of this replica. */
   readonly self: () => ReplicaId;
@@ -37,8 +37,8 @@ export interface RightsParts {
 }
 
 /** The permissions of users and replicas, derived from the signed records in a replica's store. */
-export class Rights implements Trust<KvOperation> {
-  readonly #parts: RightsParts;
+export class PermissionStore implements Trust<KvOperation> {
+  readonly #parts: PermissionStoreParts;
   /** The record in effect for each subject; null before the first read. */
   #current: ReadonlyMap<string, StoredRecord> | null = null;
   /** The record under each reserved key; null if the value is invalid. */
@@ -48,7 +48,7 @@ export class Rights implements Trust<KvOperation> {
   #isRefreshDue = false;
   #readAt = Number.NEGATIVE_INFINITY;
 
-  constructor(parts: RightsParts) {
+  constructor(parts: PermissionStoreParts) {
     this.#parts = parts;
     this.#authorities = parts.authorities();
   }
@@ -86,7 +86,7 @@ export class Rights implements Trust<KvOperation> {
    */
   grantsOf({ name, token }: Extract<Principal, { kind: 'user' }>): Grants | null {
     const record = this.#recordOf('user', name);
-    if (record === undefined || this.#hasEnded(record)) return null;
+    if (record === undefined || this.#hasExpired(record)) return null;
     return token === undefined || token === record.token ? record.grants : null;
   }
 
@@ -98,28 +98,28 @@ export class Rights implements Trust<KvOperation> {
     const due = Buffer.alloc(given.length);
     due.write(record?.token ?? '', 'hex');
     const isRight = timingSafeEqual(due, given);
-    if (!isRight || record?.token == null || this.#hasEnded(record)) return null;
+    if (!isRight || record?.token == null || this.#hasExpired(record)) return null;
     return { kind: 'user', name, token: record.token };
   }
 
   isRevoked(replica: ReplicaId): boolean {
-    return this.#prefixesOf(givenNameOf(replica)).length === 0;
+    return this.#prefixesOf(baseIdOf(replica)).length === 0;
   }
 
-  isLimited(replica: ReplicaId): boolean {
-    return !covers(this.#prefixesOf(givenNameOf(replica)), '');
+  isRestricted(replica: ReplicaId): boolean {
+    return !covers(this.#prefixesOf(baseIdOf(replica)), '');
   }
 
   limitsOf(replica: ReplicaId): ReplicaRestrictions | null {
-    const name = givenNameOf(replica);
+    const name = baseIdOf(replica);
     const prefixes = this.#prefixesOf(name);
     if (covers(prefixes, '') || isWider(prefixes, this.#prefixesOf(this.self))) return null;
-    return this.#limitsFor(name, prefixes);
+    return this.#restrictionsFor(name, prefixes);
   }
 
   own(): ReplicaRestrictions | null {
     const prefixes = this.#prefixesOf(this.self);
-    return covers(prefixes, '') ? null : this.#limitsFor(this.self, prefixes);
+    return covers(prefixes, '') ? null : this.#restrictionsFor(this.self, prefixes);
   }
 
   refusalOf(key: string, operation: KvOperation): string | null {
@@ -135,15 +135,15 @@ export class Rights implements Trust<KvOperation> {
   }
 
   isValid(key: string, operation: KvOperation): boolean {
-    return mayStand(key, operation);
+    return matchesKey(key, operation);
   }
 
   /** This replica's configured id. */
   get self(): string {
-    return givenNameOf(this.#parts.self());
+    return baseIdOf(this.#parts.self());
   }
 
-  #limitsFor(name: string, prefixes: readonly string[]): ReplicaRestrictions {
+  #restrictionsFor(name: string, prefixes: readonly string[]): ReplicaRestrictions {
     return {
       isRevoked: prefixes.length === 0,
       // Permission records carry their own signature, so any replica may deliver them.
@@ -152,7 +152,7 @@ export class Rights implements Trust<KvOperation> {
       isForged: (key, operation) =>
         key.startsWith(`${RESERVED}replica/`) && this.#stored(key, operation as KvOperation)?.isTrusted !== true,
       isTrustedFor: (origin) => {
-        const other = givenNameOf(replicaIdOf(origin));
+        const other = baseIdOf(replicaIdOf(origin));
         return other === name || isWider(prefixes, this.#prefixesOf(other));
       },
     };
@@ -162,10 +162,10 @@ export class Rights implements Trust<KvOperation> {
   #prefixesOf(name: string): readonly string[] {
     const record = this.#recordOf('replica', name);
     if (record === undefined) return ALL;
-    return this.#hasEnded(record) ? NO_GRANTS.replicate : record.grants.replicate;
+    return this.#hasExpired(record) ? NO_GRANTS.replicate : record.grants.replicate;
   }
 
-  #hasEnded({ expires }: AccessRecord): boolean {
+  #hasExpired({ expires }: AccessRecord): boolean {
     return expires !== null && expires <= this.#parts.clock.now();
   }
 
@@ -176,7 +176,7 @@ export class Rights implements Trust<KvOperation> {
 
   #records(): ReadonlyMap<string, StoredRecord> {
     const now = this.#parts.clock.now();
-    if (this.#current !== null && !this.#isStale && Math.abs(now - this.#readAt) <= LOOK_MS) return this.#current;
+    if (this.#current !== null && !this.#isStale && Math.abs(now - this.#readAt) <= REFRESH_MS) return this.#current;
     const { log, storage } = this.#parts;
     const authorities = this.#parts.authorities();
     if (authorities !== this.#authorities) {
@@ -189,7 +189,8 @@ export class Rights implements Trust<KvOperation> {
       if (!isReserved(key)) return false;
       const there = this.#known.get(key);
       // All valid writes to the key have the same value.
-      const isRecord = ({ operation }: Write<KvOperation>): boolean => there !== undefined || mayStand(key, operation);
+      const isRecord = ({ operation }: Write<KvOperation>): boolean =>
+        there !== undefined || matchesKey(key, operation);
       const write = [...history, ...(base === null ? [] : [base])].find(isRecord);
       if (write !== undefined)
         known.set(key, there === undefined ? this.#stored(key, write.operation, authorities) : there);

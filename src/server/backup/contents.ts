@@ -66,7 +66,7 @@ function postgresOf({ postgres, baseBackup }: BackedUpGroup): GroupContents['pos
 }
 
 /** Rejects an incremental bundle. */
-export function demandComplete({ head }: Bundle, path: string): void {
+export function requireComplete({ head }: Bundle, path: string): void {
   if (head.since.size === 0) return;
   const advice = 'Specify a full backup, as created by `barista backup`.';
   throw new BaristaError('ERR_BUNDLE_GAP', `${path} is incremental: it has only the changes since an earlier bundle`, {
@@ -77,7 +77,7 @@ export function demandComplete({ head }: Bundle, path: string): void {
 /** Checks that a backup can be restored, including SQLite's integrity check of each database. */
 export function verifyBackup(path: string, reading: BundleReadOptions): Promise<BackupContents> {
   return readBundleIn(path, reading, async (bundle) => {
-    demandComplete(bundle, path);
+    requireComplete(bundle, path);
     const group = await readGroup(bundle);
     for (const [name, section] of group?.databases ?? []) {
       const damage = await checkDatabase(bundle, section);

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { checkId } from '../../base/checks.js';
 import { BaristaError } from '../../base/errors.js';
 import { fileError } from '../../base/file-error.js';
-import { givenNameOf, incarnationOf, type Origin, originOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
+import { baseIdOf, incarnationOf, type Origin, originOf, type ReplicaId, replicaIdOf } from '../../base/ids.js';
 import type { Log } from '../../base/log.js';
 import { type Done, promised, succeed } from '../../base/outcome.js';
 import { readSection } from '../../client/bundle/bundle.js';
@@ -18,7 +18,7 @@ import { Procedures } from '../../kv/machine/procedures.js';
 import { systemClock } from '../../net/system.js';
 import { RESTORING_FILE } from '../data.js';
 import { startReplica } from '../replica.js';
-import { type BackupContents, contentsOf, demandComplete } from './contents.js';
+import { type BackupContents, contentsOf, requireComplete } from './contents.js';
 import { restoreArchive } from './postgres-archive.js';
 import { restoreGroup } from './restore-group.js';
 import { readGroup } from './sections.js';
@@ -77,10 +77,10 @@ export async function restoreData(options: RestoreOptions): Promise<Restored> {
 async function restoreBundle(bundle: CheckedBundle, options: RestoreOptions): Promise<Restored> {
   const { path, dataDir, log, onProgress } = options;
   const { head, end } = bundle;
-  demandComplete(bundle, path);
+  requireComplete(bundle, path);
   const group = options.isStoreOnly ? null : await readGroup(bundle);
   const contents = contentsOf(bundle, group);
-  const id = options.id ?? givenNameOf(replicaIdOf(head.from));
+  const id = options.id ?? baseIdOf(replicaIdOf(head.from));
   const known = [...end.seen.entries()].map(([origin]) => origin).filter((origin) => replicaIdOf(origin) === id);
   const incarnation = Math.max(systemClock.now(), ...known.map((origin) => incarnationOf(origin) + 1));
   begin(dataDir);
@@ -107,9 +107,9 @@ async function restoreBundle(bundle: CheckedBundle, options: RestoreOptions): Pr
     try {
       const { bundles } = replica.driver;
       const target: BundleTarget = {
-        pullThrough: (offer, way, done) => {
+        pullThrough: (offer, source, done) => {
           const told = (taken: number): void => onProgress(taken, end.entries, 'writes and keys');
-          bundles.pullThrough({ ...offer, from: BACKUP }, new Renamed(way, told), done);
+          bundles.pullThrough({ ...offer, from: BACKUP }, new Renamed(source, told), done);
         },
       };
       await promised<void>((done) => importBundle(target, bundle, done));
@@ -166,18 +166,18 @@ function begin(dataDir: string): void {
 
 /** Wraps a bundle so that its batches appear to come from `BACKUP`. */
 class Renamed implements PeerConnection<KvOperation> {
-  readonly #way: PeerConnection<KvOperation>;
-  readonly #told: (taken: number) => void;
+  readonly #source: PeerConnection<KvOperation>;
+  readonly #onProgress: (taken: number) => void;
   #taken = 0;
 
-  constructor(way: PeerConnection<KvOperation>, told: (taken: number) => void) {
-    this.#way = way;
-    this.#told = told;
+  constructor(source: PeerConnection<KvOperation>, told: (taken: number) => void) {
+    this.#source = source;
+    this.#onProgress = told;
   }
 
   pull(...[request, timeoutMs, done]: Parameters<PeerConnection<KvOperation>['pull']>): void {
-    this.#told(this.#taken);
-    this.#way.pull(request, timeoutMs, (outcome) => {
+    this.#onProgress(this.#taken);
+    this.#source.pull(request, timeoutMs, (outcome) => {
       if (!outcome.ok) return done(outcome);
       const { value: batch } = outcome;
       this.#taken += batch.store?.entries.length ?? batch.writes.length;
@@ -190,6 +190,6 @@ class Renamed implements PeerConnection<KvOperation> {
   }
 
   close(): void {
-    this.#way.close();
+    this.#source.close();
   }
 }

@@ -3,7 +3,7 @@ import { printable } from '../../base/printable.js';
 const BLOCK_BYTES = 512;
 
 /** A chunk of a file in a tar archive, or a directory. An empty file has one empty chunk. */
-export interface TarPiece {
+export interface TarChunk {
   /** A relative path, separated by `/`, without `.` or `..` components. */
   readonly path: string;
   readonly isFolder: boolean;
@@ -17,10 +17,10 @@ export interface TarPiece {
 export class TarError extends Error {}
 
 /** Reads a tar archive as PostgreSQL writes it. Rejects links, special files, and paths that escape the directory. */
-export async function* readTar(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<TarPiece, void> {
+export async function* readTar(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<TarChunk, void> {
   const header = Buffer.alloc(BLOCK_BYTES);
   let filled = 0;
-  let file: TarPiece | null = null;
+  let file: TarChunk | null = null;
   // The bytes of the file that have been read, including the padding of its last block.
   let offset = 0;
   for await (const chunk of chunks) {
@@ -46,7 +46,7 @@ export async function* readTar(chunks: AsyncIterable<Uint8Array>): AsyncGenerato
   if (file !== null || filled > 0) throw new TarError('is truncated');
 }
 
-function parseHeader(header: Buffer): TarPiece {
+function parseHeader(header: Buffer): TarChunk {
   const text = (at: number, length: number): string => header.toString('utf8', at, at + length).split('\0')[0] ?? '';
   const octal = (at: number, length: number): number => Number(`0o${text(at, length).trim()}`);
   // The checksum field counts as spaces.

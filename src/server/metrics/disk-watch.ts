@@ -3,10 +3,10 @@ import { join } from 'node:path';
 import { BaristaError } from '../../base/errors.js';
 import { systemCodeOf } from '../../base/file-error.js';
 import { LOG_FOLDER } from '../../kv/storage/node/data-directory.js';
-import { diskFault, diskRoom } from './disk.js';
+import { diskFault, diskSpace } from './disk.js';
 
 /** The interval between disk checks. */
-const LOOK_MS = 1_000;
+const CHECK_MS = 1_000;
 
 /**
  * Monitors the data directory of a running replica. The OS keeps accepting writes to deleted files, and discards them
@@ -23,7 +23,7 @@ export class DiskWatch {
   constructor(dataDir: string, onGone: (error: BaristaError) => void) {
     this.#dataDir = dataDir;
     this.#onGone = onGone;
-    void this.#look();
+    void this.#check();
   }
 
   /** Describes a disk problem and its remedy; null if there is none. */
@@ -36,7 +36,7 @@ export class DiskWatch {
     if (this.#timer !== null) clearTimeout(this.#timer);
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const refused = await access(join(this.#dataDir, LOG_FOLDER)).catch((thrown: unknown) => thrown);
     if (this.#closed) return;
     if (systemCodeOf(refused) === 'ENOENT') {
@@ -45,8 +45,8 @@ export class DiskWatch {
       this.#notice = `${message}. ${advice}`;
       return this.#onGone(new BaristaError('ERR_STORAGE', message, { advice }));
     }
-    const fault = diskFault(await diskRoom(this.#dataDir));
+    const fault = diskFault(await diskSpace(this.#dataDir));
     this.#notice = fault === null ? null : `${fault}. See "When a disk fails" in docs/operate/clusters.md`;
-    if (!this.#closed) this.#timer = setTimeout(() => void this.#look(), LOOK_MS).unref();
+    if (!this.#closed) this.#timer = setTimeout(() => void this.#check(), CHECK_MS).unref();
   }
 }

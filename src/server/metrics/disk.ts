@@ -7,21 +7,21 @@ import { messageOf } from '../../base/errors.js';
 const FREE_BYTES_MIN = 32 * 1024 * 1024;
 
 /** The disk that holds a data directory, in bytes. */
-export interface DiskRoom {
+export interface DiskSpace {
   readonly free: number;
   readonly size: number;
   /** Why the directory is not writable; null if it is. */
   readonly refusal: string | null;
 }
 
-export interface DiskUse extends DiskRoom {
+export interface DiskUse extends DiskSpace {
   /** The files of the write-ahead log, and those of the table. */
   readonly log: number;
   readonly table: number;
 }
 
 /** Returns the state of the disk under a data directory. Nothing is free if the directory is gone. */
-export async function diskRoom(dataDir: string): Promise<DiskRoom> {
+export async function diskSpace(dataDir: string): Promise<DiskSpace> {
   const [{ bavail, blocks, bsize }, refusal] = await Promise.all([
     statfs(dataDir).catch(() => ({ bavail: 0, blocks: 0, bsize: 0 })),
     access(dataDir, constants.W_OK).then(
@@ -32,15 +32,15 @@ export async function diskRoom(dataDir: string): Promise<DiskRoom> {
   return { free: bavail * bsize, size: blocks * bsize, refusal };
 }
 
-/** Like `diskRoom`, and adds the space that the replica's files use. */
+/** Like `diskSpace`, and adds the space that the replica's files use. */
 export async function diskUse(dataDir: string): Promise<DiskUse> {
   const folders = ['log', 'table'].map((name) => bytesIn(join(dataDir, name)));
-  const [room, log = 0, table = 0] = await Promise.all([diskRoom(dataDir), ...folders]);
-  return { ...room, log, table };
+  const [space, log = 0, table = 0] = await Promise.all([diskSpace(dataDir), ...folders]);
+  return { ...space, log, table };
 }
 
 /** Describes why the disk rejects writes, or soon will; null if it is healthy. */
-export function diskFault({ free, refusal }: DiskRoom): string | null {
+export function diskFault({ free, refusal }: DiskSpace): string | null {
   if (refusal !== null) return `its data directory is not writable: ${refusal}`;
   if (free >= FREE_BYTES_MIN) return null;
   return `its disk is full: ${Math.floor(free / 2 ** 20)} MiB are free, and it needs ${FREE_BYTES_MIN / 2 ** 20}`;

@@ -24,15 +24,15 @@ export class Durations {
 }
 
 /** The result of a call. ERR_DEP counts replies that lack writes the caller has seen elsewhere. */
-export type Ending = 'ok' | ErrorCode;
+export type ResultCode = 'ok' | ErrorCode;
 
 /** Counts operations by result, and records their durations. */
-export class Work {
-  readonly endings = new Map<Ending, number>([['ok', 0]]);
+export class OperationStats {
+  readonly results = new Map<ResultCode, number>([['ok', 0]]);
   readonly durations = new Durations();
 
-  ended(how: Ending): void {
-    this.endings.set(how, (this.endings.get(how) ?? 0) + 1);
+  ended(how: ResultCode): void {
+    this.results.set(how, (this.results.get(how) ?? 0) + 1);
   }
 }
 
@@ -41,9 +41,9 @@ export class Work {
  * share two readings: one when the first arrives, and one at the end of the turn, when the replies are sent.
  */
 export class Meter implements Metrics {
-  readonly calls = new Map<string, Work>();
-  readonly flushes = new Work();
-  readonly checkpoints = new Work();
+  readonly calls = new Map<string, OperationStats>();
+  readonly flushes = new OperationStats();
+  readonly checkpoints = new OperationStats();
   readonly #clock: () => number;
   readonly #endOfTurn: (run: () => void) => void;
   readonly #settle = (): void => this.#endTurn();
@@ -68,26 +68,26 @@ export class Meter implements Metrics {
     return this.#now;
   }
 
-  answered(method: string, outcome: Outcome<unknown>, since: number): void {
-    let work = this.calls.get(method);
-    if (work === undefined) {
-      work = new Work();
-      this.calls.set(method, work);
+  completed(method: string, outcome: Outcome<unknown>, since: number): void {
+    let stats = this.calls.get(method);
+    if (stats === undefined) {
+      stats = new OperationStats();
+      this.calls.set(method, stats);
     }
-    this.#add(work, outcome.ok ? (isLacking(outcome.value) ? 'ERR_DEP' : 'ok') : outcome.error.code, since);
+    this.#add(stats, outcome.ok ? (isLacking(outcome.value) ? 'ERR_DEP' : 'ok') : outcome.error.code, since);
   }
 
   flushed(outcome: Outcome<void>, since: number): void {
-    this.#add(this.flushes, endingOf(outcome), since);
+    this.#add(this.flushes, resultCodeOf(outcome), since);
   }
 
   checkpointed(outcome: Outcome<void>, since: number): void {
-    this.#add(this.checkpoints, endingOf(outcome), since);
+    this.#add(this.checkpoints, resultCodeOf(outcome), since);
   }
 
-  #add(work: Work, how: Ending, since: number): void {
-    work.ended(how);
-    this.#ended.push(work.durations);
+  #add(stats: OperationStats, how: ResultCode, since: number): void {
+    stats.ended(how);
+    this.#ended.push(stats.durations);
     this.#since.push(since);
     this.now();
   }
@@ -102,7 +102,7 @@ export class Meter implements Metrics {
   }
 }
 
-function endingOf(outcome: Outcome<void>): Ending {
+function resultCodeOf(outcome: Outcome<void>): ResultCode {
   return outcome.ok ? 'ok' : outcome.error.code;
 }
 

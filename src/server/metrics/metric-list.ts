@@ -4,7 +4,7 @@ import type { Status } from '../../kv/core/messages/admin.js';
 import type { Observation, PeerObservation } from '../../kv/driver/observation.js';
 import type { Load } from '../../net/connection-table.js';
 import type { DiskUse } from './disk.js';
-import { BOUNDS_SECONDS, type Meter, type Work } from './meter.js';
+import { BOUNDS_SECONDS, type Meter, type OperationStats } from './meter.js';
 
 /** The state from which the metrics of one scrape are computed. */
 export interface Readings {
@@ -54,10 +54,10 @@ export const METRICS: readonly MetricKind[] = [
   counter(
     'barista_calls_total',
     'Completed calls by method and code; ERR_DEP: required writes were missing',
-    ({ meter }) => [...meter.calls].flatMap(([method, work]) => endingsOf(work, { method })),
+    ({ meter }) => [...meter.calls].flatMap(([method, stats]) => resultsOf(stats, { method })),
   ),
   histogram('barista_call_seconds', 'Time from the arrival of a call to its reply', ({ meter }) =>
-    [...meter.calls].flatMap(([method, work]) => classesOf(work, { method })),
+    [...meter.calls].flatMap(([method, stats]) => bucketsOf(stats, { method })),
   ),
   gauge('barista_waiting_calls', 'Calls currently waiting, by what they wait for', ({ replica }) =>
     Object.entries(replica.waiting).map(([what, count]) => [count, { for: what }]),
@@ -65,12 +65,12 @@ export const METRICS: readonly MetricKind[] = [
   gauge('barista_connections', 'Open connections from clients and replicas', ({ load }) => [[load.connections]]),
   gauge('barista_held_bytes', 'Memory used by partially received or sent messages', ({ load }) => [[load.heldBytes]]),
 
-  counter('barista_flushes_total', 'Flushes that calls waited for, by code', ({ meter }) => endingsOf(meter.flushes)),
+  counter('barista_flushes_total', 'Flushes that calls waited for, by code', ({ meter }) => resultsOf(meter.flushes)),
   histogram('barista_flush_seconds', 'Longest wait of any call for each flush', ({ meter }) =>
-    classesOf(meter.flushes),
+    bucketsOf(meter.flushes),
   ),
-  counter('barista_checkpoints_total', 'Checkpoints, by code', ({ meter }) => endingsOf(meter.checkpoints)),
-  histogram('barista_checkpoint_seconds', 'Duration of checkpoints', ({ meter }) => classesOf(meter.checkpoints)),
+  counter('barista_checkpoints_total', 'Checkpoints, by code', ({ meter }) => resultsOf(meter.checkpoints)),
+  histogram('barista_checkpoint_seconds', 'Duration of checkpoints', ({ meter }) => bucketsOf(meter.checkpoints)),
 
   gauge('barista_keys', 'Approximate number of keys', ({ replica }) => [[replica.keys]]),
   gauge('barista_log_writes', 'Writes in the log that are not compacted yet', ({ replica }) => [[replica.logWrites]]),
@@ -234,15 +234,15 @@ function seconds(ms: number | null): Sample[] {
   return ms === null ? [] : [[ms / 1_000]];
 }
 
-function endingsOf({ endings }: Work, labels: Labels = {}): Sample[] {
+function resultsOf({ results: endings }: OperationStats, labels: Labels = {}): Sample[] {
   return [...endings].map(([code, count]: ['ok' | ErrorCode, number]) => [count, { ...labels, code }]);
 }
 
-function classesOf({ durations }: Work, labels: Labels = {}): Sample[] {
+function bucketsOf({ durations }: OperationStats, labels: Labels = {}): Sample[] {
   let upTo = 0;
-  const classes = Array.from(durations.counts, (count, at): Sample => {
+  const buckets = Array.from(durations.counts, (count, at): Sample => {
     upTo += count;
     return [upTo, { ...labels, le: `${BOUNDS_SECONDS[at] ?? '+Inf'}` }, '_bucket'];
   });
-  return [...classes, [durations.seconds, labels, '_sum'], [upTo, labels, '_count']];
+  return [...buckets, [durations.seconds, labels, '_sum'], [upTo, labels, '_count']];
 }

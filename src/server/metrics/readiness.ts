@@ -1,19 +1,19 @@
 import type { Observation, PeerObservation } from '../../kv/driver/observation.js';
-import { type DiskRoom, diskFault } from './disk.js';
+import { type DiskSpace, diskFault } from './disk.js';
 
 /** The maximum number of writes that a ready replica may be known to be missing. */
-const LACKING_MAX = 10_000;
+const LAG_WRITES_MAX = 10_000;
 
 /**
  * Returns why clients should prefer another replica; null if this one is ready. A replica that reaches no peer is
  * ready, since it can serve on its own.
  */
-export function unreadiness({ refusal, isBehind, peers }: Observation, disk: DiskRoom | null): string | null {
+export function notReadyReason({ refusal, isBehind, peers }: Observation, disk: DiskSpace | null): string | null {
   if (refusal !== null) return `it rejects writes: ${refusal}`;
   const fault = disk === null ? null : diskFault(disk);
   if (fault !== null) return fault;
   if (isBehind) return `it is catching up${from(peers.find(({ left }) => left > 0))}`;
-  const far = peers.find(({ left }) => left > LACKING_MAX);
+  const far = peers.find(({ left }) => left > LAG_WRITES_MAX);
   if (far !== undefined) return `it is catching up${from(far)}`;
   const untried = peers.find(({ isTried }) => !isTried);
   if (untried !== undefined && peers.every(({ currentAgoMs }) => currentAgoMs === null)) {

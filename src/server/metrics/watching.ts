@@ -1,26 +1,26 @@
 import { createServer, type Server, type ServerResponse } from 'node:http';
-import { type Address, nameAddress } from '../../base/address.js';
+import { type Address, formatAddress } from '../../base/address.js';
 import { BaristaError, messageOf } from '../../base/errors.js';
 import { systemCodeOf } from '../../base/file-error.js';
 import type { Log } from '../../base/log.js';
 import { promised } from '../../base/outcome.js';
 import type { GroupStatus, PostgresState } from '../../group/host/calls.js';
 import { DESCRIPTORS } from '../../net/descriptors.js';
-import { steadyMs } from '../../net/system.js';
+import { monotonicMs } from '../../net/system.js';
 import type { RunningReplica } from '../replica.js';
 import { version } from '../version.js';
 import { diskUse } from './disk.js';
 import { Exporter } from './exporter.js';
 import { Meter } from './meter.js';
 import type { Readings } from './metric-list.js';
-import { unreadiness } from './readiness.js';
+import { notReadyReason } from './readiness.js';
 
 const CONNECTIONS_MAX = 64;
 /** How long a client may take to send its request. */
 const REQUEST_MS_MAX = 10_000;
 
 /** The address of the monitoring endpoint, and the replica that it reports on. */
-export interface WatchingOptions extends Address {
+export interface MonitoringOptions extends Address {
   readonly cluster: string;
   readonly dataDir: string | null;
   readonly log: Log;
@@ -37,8 +37,8 @@ interface Page {
  * `/primary` and `/replica`, which succeed if the local PostgreSQL has that role.
  */
 export class MonitoringServer {
-  readonly meter = new Meter(steadyMs, (run) => process.nextTick(run));
-  readonly #options: WatchingOptions;
+  readonly meter = new Meter(monotonicMs, (run) => process.nextTick(run));
+  readonly #options: MonitoringOptions;
   readonly #exporter = new Exporter();
   readonly #server: Server;
   readonly #pages: Readonly<Record<string, () => Page | Promise<Page>>> = {
@@ -50,7 +50,7 @@ export class MonitoringServer {
   };
   #replica: RunningReplica | null = null;
 
-  private constructor(options: WatchingOptions) {
+  private constructor(options: MonitoringOptions) {
     this.#options = options;
     this.#server = createServer({ requestTimeout: REQUEST_MS_MAX }, ({ method, url = '' }, response) => {
       void this.#answer(method, url.split('?')[0] ?? '', response);
@@ -62,14 +62,14 @@ export class MonitoringServer {
   }
 
   /** Starts listening, even before the replica has started. */
-  static async start(options: WatchingOptions): Promise<MonitoringServer> {
-    const watching = new MonitoringServer(options);
+  static async start(options: MonitoringOptions): Promise<MonitoringServer> {
+    const monitoring = new MonitoringServer(options);
     const { host, port } = options;
     await new Promise<void>((resolve, reject) => {
-      watching.#server.once('error', (cause) => reject(startError(options, cause)));
-      watching.#server.listen(port, host, resolve);
+      monitoring.#server.once('error', (cause) => reject(startError(options, cause)));
+      monitoring.#server.listen(port, host, resolve);
     });
-    return watching;
+    return monitoring;
   }
 
   get address(): Address {
@@ -139,7 +139,7 @@ export class MonitoringServer {
       disk,
       access: this.#replica.access(),
       group: await groupOf(this.#replica),
-      unready: unreadiness(replica, disk),
+      unready: notReadyReason(replica, disk),
       version: version(),
       cluster,
     };
@@ -153,7 +153,7 @@ async function groupOf({ group }: RunningReplica): Promise<GroupStatus | null> {
 }
 
 function startError(address: Address, cause: Error): BaristaError {
-  const at = nameAddress(address);
+  const at = formatAddress(address);
   if (systemCodeOf(cause) === 'EADDRINUSE') {
     const advice = 'Choose another --metrics-port (0 picks a free one).';
     return new BaristaError('ERR_PORT_IN_USE', `${at} (--metrics-port) is in use`, { cause, advice });

@@ -97,7 +97,7 @@ describe.runIf(MISSING === null)("Barista SQL's protocol", () => {
         const splitter = new MessageSplitter();
         const found = [];
         for (let at = 0; at < all.length; at += length) {
-          for (const { way, bytes } of splitter.split(Buffer.from(all.subarray(at, at + length)))) {
+          for (const { encoding: way, bytes } of splitter.split(Buffer.from(all.subarray(at, at + length)))) {
             found.push(way.isFramed ? frame(bytes) : Buffer.from(bytes));
           }
         }

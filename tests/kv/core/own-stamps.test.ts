@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { givenNameOf, namesakeOf, type ReplicaId, setApartFrom } from '../../../src/base/ids.js';
+import { baseIdOf, nextSuffixedId, quarantineIdOf, type ReplicaId } from '../../../src/base/ids.js';
 import { OwnStamps } from '../../../src/kv/core/membership/copies.js';
 import {
   copyOf,
@@ -92,8 +92,8 @@ test('a peer that claims part of a cut transfer does not make its source look li
 
 test('names of machines that share an id are told from it, and are ids themselves', () => {
   const till = 'till' as ReplicaId;
-  const names = [till, namesakeOf(till), namesakeOf(namesakeOf(till)), setApartFrom(till)];
+  const names = [till, nextSuffixedId(till), nextSuffixedId(nextSuffixedId(till)), quarantineIdOf(till)];
   expect(names).toEqual(['till', 'till~2', 'till~3', 'till~0']);
-  expect(names.map(givenNameOf)).toEqual(names.map(() => 'till'));
-  expect(Buffer.byteLength(namesakeOf('\u{1F6A2}'.repeat(64) as ReplicaId))).toBeLessThanOrEqual(256);
+  expect(names.map(baseIdOf)).toEqual(names.map(() => 'till'));
+  expect(Buffer.byteLength(nextSuffixedId('\u{1F6A2}'.repeat(64) as ReplicaId))).toBeLessThanOrEqual(256);
 });

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type KvOperation, kvMachine } from '../../../src/kv/machine/kv.js';
-import { mayMisfit, misfitOf } from '../../../src/kv/machine/misfits.js';
+import { describeMismatch, mayMismatch } from '../../../src/kv/machine/misfits.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const merge = (procedure: string, value: string): KvOperation => {
@@ -45,9 +45,9 @@ describe('why an operation does not apply', () => {
     fc.assert(
       fc.property(fc.constantFrom(...OPERATIONS), fc.constantFrom(undefined, ...TEXTS), (operation, text) => {
         const current = text === undefined ? undefined : bytes(text);
-        const why = misfitOf(operation, current);
+        const why = describeMismatch(operation, current);
         if (why === null) return;
-        expect(mayMisfit(operation)).toBe(true);
+        expect(mayMismatch(operation)).toBe(true);
         expect(kvMachine.begin(current).apply(operation, 0), why).toBe(false);
       }),
       { numRuns: 2_000 },
@@ -64,6 +64,6 @@ describe('why an operation does not apply', () => {
     [merge('add-to-list@1', '7'), '{"a":1}', '"{\\"a\\":1}" is not the JSON array that add-to-list@1 requires'],
     [merge('highest@1', '7'), '9', null],
   ])('%o, %s: %s', (operation, text, why) => {
-    expect(misfitOf(operation, bytes(text))).toBe(why);
+    expect(describeMismatch(operation, bytes(text))).toBe(why);
   });
 });

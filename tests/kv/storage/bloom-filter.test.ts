@@ -8,19 +8,19 @@ describe('the Bloom filter of the keys in a storage', () => {
   test('no key that came is new, and most of the others are', () => {
     const known = new BloomFilter(true);
     expect(known.isTableEmpty).toBe(true);
-    known.setAside(keysFrom(0, 5_000));
+    known.initialize(keysFrom(0, 5_000));
     expect(known.isTableEmpty).toBe(false);
     for (const key of keysFrom(5_000, 5_000)) known.add(key);
-    known.setAside(keysFrom(5_000, 5_000));
+    known.initialize(keysFrom(5_000, 5_000));
     expect(keysFrom(0, 10_000).filter((key) => known.isNew(key))).toEqual([]);
     expect(keysFrom(10_000, 10_000).filter((key) => known.isNew(key)).length).toBeGreaterThan(9_900);
   });
 
   test('nothing is known of a table that had something when it was opened, or of far too many keys', () => {
     const opened = new BloomFilter(false);
-    opened.setAside(keysFrom(0, 10));
+    opened.initialize(keysFrom(0, 10));
     const full = new BloomFilter(true);
-    full.setAside(['the first']);
+    full.initialize(['the first']);
     for (const key of keysFrom(0, 100_000)) full.add(key);
     for (const known of [opened, full]) {
       expect([known.isTableEmpty, known.isNew('one that never came')]).toEqual([false, false]);

@@ -183,7 +183,7 @@ describe('a data directory', () => {
     const lives: number[] = [];
     for (const now of [1_000, 2_000, 500, 500, 3_000]) {
       const data = open();
-      lives.push(data.beginLife(now));
+      lives.push(data.beginRun(now));
       await close(data);
     }
     expect(lives).toEqual([1_000, 2_000, 2_001, 2_002, 3_000]);
@@ -193,7 +193,7 @@ describe('a data directory', () => {
     const incarnation = await visit();
     editIdentity((stored) => ({ ...stored, format: 2 }));
     const data = open();
-    data.beginLife(1);
+    data.beginRun(1);
     await close(data);
     expect(data.incarnation).toBe(incarnation);
     expect(JSON.parse(readFileSync(join(path, 'replica.json'), 'utf8'))).toMatchObject({ format: 3 });
@@ -305,7 +305,7 @@ describe('a copy of a data directory', () => {
     if (tool === 'rsync -a' && !hasTool(spawnSync('rsync', ['--version']).status === 0, 'rsync: apt install rsync'))
       skip();
     const data = open();
-    data.beginLife(1);
+    data.beginRun(1);
     shell('cp -a . ../backup');
     await put(data, 2);
     await close(data);
@@ -321,7 +321,7 @@ describe('a copy of a data directory', () => {
     editIdentity(({ mark, ...stored }) => ({ ...stored, mark: { ...(mark as object), link: undefined } }));
     rmSync(join(path, 'mark-link'));
     const data = open();
-    data.beginLife(1);
+    data.beginRun(1);
     await close(data);
     expect(await visit()).toBe(7);
     shell('cp -a . ../backup && cp -a ../backup/. .');

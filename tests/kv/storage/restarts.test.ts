@@ -32,7 +32,7 @@ function onDisk(): (now: number) => Run {
     // As a server does, it offers the wall clock as the incarnation of new data.
     const data = DataDirectory.open(folder, identity, now, kvOperationCodec);
     const close = (): Promise<void> => promised<void>((done) => data.close(done));
-    return { origin: originOf(data.id, data.incarnation), life: data.beginLife(now), storage: data.storage, close };
+    return { origin: originOf(data.id, data.incarnation), life: data.beginRun(now), storage: data.storage, close };
   };
 }
 

@@ -8,7 +8,7 @@ import { secureDialer } from '../../../src/net/secure-dialer.js';
 import { loadCredentials } from '../../../src/net/tls/credentials.js';
 import { issue } from '../../../src/net/tls/issue.js';
 import { readPem } from '../../../src/net/tls/pem.js';
-import { wrongSigner } from '../../../src/net/tls/signer.js';
+import { signerProblem } from '../../../src/net/tls/signer.js';
 import { ReplicaConnection } from '../../../src/rpc/client.js';
 import { runHere } from '../../cli/here.js';
 import { addressOf, codeOf, eventually, Shop } from '../../server/access/shop.js';
@@ -99,7 +99,7 @@ describe.skipIf(!hasOpenssl)('with certificates of OpenSSL', () => {
         (await runHere(['user', 'add', 'ann', '--read', '--authority', 'c', '--at', addressOf(hub)], { cwd })).status,
       ).toBe(0);
       const credentials = loadCredentials(tls);
-      expect(wrongSigner([credentials.own], 'shop', credentials, Date.now())).toBeNull();
+      expect(signerProblem([credentials.own], 'shop', credentials, Date.now())).toBeNull();
     },
   );
 

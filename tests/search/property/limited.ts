@@ -1,6 +1,6 @@
 import {
+  baseIdOf,
   type ClientId,
-  givenNameOf,
   incarnationOf,
   type Origin,
   originOf,
@@ -52,7 +52,7 @@ const WINDOW = 2;
 const SETTLING_MIN = 3;
 const SETTLING_MAX = 12;
 
-const nameOf = (id: string): string => givenNameOf(id as ReplicaId);
+const nameOf = (id: string): string => baseIdOf(id as ReplicaId);
 
 /** True if `id` may write all that `other` may, and more. */
 function isAbove(view: View, id: string, other: string): boolean {

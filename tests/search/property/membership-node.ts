@@ -1,8 +1,8 @@
 import { crc32 } from 'node:zlib';
 import {
-  givenNameOf,
+  baseIdOf,
   incarnationOf,
-  namesakeOf,
+  nextSuffixedId,
   type Origin,
   originOf,
   type ReplicaId,
@@ -273,7 +273,7 @@ export class Node {
     this.#replica = this.#open(origin);
     if (!this.#replica.hasLeft) return;
     const isShared = this.#overtaken > OVERTAKEN_MAX;
-    const id = isShared ? namesakeOf(this.id) : this.id;
+    const id = isShared ? nextSuffixedId(this.id) : this.id;
     if (isShared) this.#overtaken = 0;
     this.#replica = this.#open(
       this.#originAfter(id, Math.max(this.#replica.membership.latestOf(id), incarnationOf(origin))),
@@ -305,7 +305,7 @@ export class Node {
     const insert = storage.insert.bind(storage);
     storage.insert = (write, position) => {
       insert(write, position);
-      if (givenNameOf(replicaIdOf(write.origin)) !== this.#parts.id || write.replaced === true) return;
+      if (baseIdOf(replicaIdOf(write.origin)) !== this.#parts.id || write.replaced === true) return;
       this.#stamped.push(write);
     };
     return storage;

@@ -1,4 +1,4 @@
-import { type ClientId, givenNameOf, namesakeOf, originOf, type ReplicaId } from '../../../src/base/ids.js';
+import { baseIdOf, type ClientId, nextSuffixedId, originOf, type ReplicaId } from '../../../src/base/ids.js';
 import { pickOf, type Random, seededRandom } from '../../../src/base/random.js';
 import { Replica } from '../../../src/kv/core/replica.js';
 import type { VersionVector } from '../../../src/kv/core/version-vector.js';
@@ -274,8 +274,8 @@ class History {
   #clone(machine: Machine): void {
     const storage = copyOf(machine.storage);
     let id = machine.replica.id;
-    while (this.#machines.some(({ replica }) => replica.id === id)) id = namesakeOf(id);
-    const replica = this.#open(storage, this.#newOrigin(`${givenNameOf(id)}${this.#machines.length}`));
+    while (this.#machines.some(({ replica }) => replica.id === id)) id = nextSuffixedId(id);
+    const replica = this.#open(storage, this.#newOrigin(`${baseIdOf(id)}${this.#machines.length}`));
     this.#machines.push({ ...machine, storage, replica, side: this.#random.below(2) });
   }
 

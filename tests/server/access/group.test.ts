@@ -126,7 +126,7 @@ test.each([
   ['of a group that was rescued without it', 'till', 'former', true, true],
 ])('consensus messages of an unknown replica %s', async (_, sender, id, knowsLeader, isPassedOn) => {
   const group = { ...NO_GROUP, id: 'id', knowsLeader, hasMember: () => false, tell: (_, done) => done(succeed({})) };
-  const guarded = guardedGroup(group, { self: 'hub', isRevoked: () => false, isLimited: (one) => one === 'till' });
+  const guarded = guardedGroup(group, { self: 'hub', isRevoked: () => false, isRestricted: (one) => one === 'till' });
   const told = promised((done) => guarded.tell({ id }, done, { kind: 'replica', id: sender }));
   expect(await codeOf(told)).toBe(isPassedOn ? 'done' : DENIED);
 });

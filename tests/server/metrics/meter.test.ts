@@ -29,24 +29,24 @@ function classesOf(method: string): readonly (number | undefined)[] {
 
 test('calls count by method and ending, from their arrival to the end of the turn in which they were answered', () => {
   const since = meter.now();
-  meter.answered('get', succeed({ kind: 'found' }), since);
-  meter.answered('get', succeed({ kind: 'missing' }), since);
-  meter.answered('get', fail(new BaristaError('ERR_OVERLOADED', 'too much')), since);
+  meter.completed('get', succeed({ kind: 'found' }), since);
+  meter.completed('get', succeed({ kind: 'missing' }), since);
+  meter.completed('get', fail(new BaristaError('ERR_OVERLOADED', 'too much')), since);
   now += 3;
   endTurn();
   now += 1_000;
-  meter.answered('put', succeed({ kind: 'accepted' }), since);
+  meter.completed('put', succeed({ kind: 'accepted' }), since);
   endTurn();
   now += 60_000;
-  meter.answered('watch', succeed({}), since);
+  meter.completed('watch', succeed({}), since);
   endTurn();
-  expect(Object.fromEntries(meter.calls.get('get')?.endings ?? [])).toEqual({ ok: 1, ERR_DEP: 1, ERR_OVERLOADED: 1 });
+  expect(Object.fromEntries(meter.calls.get('get')?.results ?? [])).toEqual({ ok: 1, ERR_DEP: 1, ERR_OVERLOADED: 1 });
   expect([classesOf('get'), classesOf('put'), classesOf('watch')]).toEqual([[0.005, 0.005, 0.005], [2.5], [undefined]]);
   expect(meter.calls.get('put')?.durations.seconds).toBe(1.003);
 });
 
 test('a turn reads the clock twice, however many calls it answers', () => {
-  for (let i = 0; i < 1_000; i++) meter.answered('get', succeed({}), meter.now());
+  for (let i = 0; i < 1_000; i++) meter.completed('get', succeed({}), meter.now());
   endTurn();
   expect(readings).toBe(2);
 });

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { unreadiness } from '../../../src/server/metrics/readiness.js';
+import { notReadyReason } from '../../../src/server/metrics/readiness.js';
 
 const PEER = {
   peer: 'hub',
@@ -33,5 +33,5 @@ test.each([
   ['the disk is nearly full', {}, { free: 5.5 * 2 ** 20 }, 'its disk is full: 5 MiB are free, and it needs 32'],
   ['the disk is read-only', {}, { refusal: 'EROFS' }, 'its data directory is not writable: EROFS'],
 ])('%s', (_, replica, disk, why) => {
-  expect(unreadiness({ ...REPLICA, ...replica }, disk === null ? null : { ...DISK, ...disk })).toBe(why);
+  expect(notReadyReason({ ...REPLICA, ...replica }, disk === null ? null : { ...DISK, ...disk })).toBe(why);
 });

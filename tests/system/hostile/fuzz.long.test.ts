@@ -221,7 +221,7 @@ class CallReader {
       this.refused++;
       if (outcome.error.code === 'ERR_INTERNAL') this.#problem = outcome.error;
     },
-    blame: (said, thrown) => {
+    reportBug: (said, thrown) => {
       this.#problem = thrown ?? said;
     },
   };

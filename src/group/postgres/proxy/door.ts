@@ -2,7 +2,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Address } from '../../../base/address.js';
 import { messageOf } from '../../../base/errors.js';
-import { givenNameOf, type ReplicaId } from '../../../base/ids.js';
+import { baseIdOf, type ReplicaId } from '../../../base/ids.js';
 import type { Log } from '../../../base/log.js';
 import type { Principal } from '../../../base/principal.js';
 import { DESCRIPTORS, NO_DESCRIPTORS } from '../../../net/descriptors.js';
@@ -283,8 +283,7 @@ export class PostgresProxy {
   async #serveMember(socket: Socket, request: MemberRequest, principal: Principal | null): Promise<void> {
     const backend = this.#backend;
     const hasCertificates = this.#tlsAcceptor?.hasCertificates === true;
-    const certified =
-      principal?.kind === 'replica' ? backend.numberOf(givenNameOf(principal.id as ReplicaId)) : undefined;
+    const certified = principal?.kind === 'replica' ? backend.numberOf(baseIdOf(principal.id as ReplicaId)) : undefined;
     const member = hasCertificates ? certified : request.member;
     const isCurrent = (): boolean => request.epoch === backend.epoch && backend.isPrimary;
     const isKnown =

@@ -4,7 +4,7 @@ import type { Log } from '../../../base/log.js';
 import type { Principal } from '../../../base/principal.js';
 import { STALL_MS_MAX } from '../../../net/limits.js';
 import { type Admitted, type Arrival, SecureListener, type SecureListenerParts } from '../../../net/secure-listener.js';
-import { seldom } from '../../../net/throttled-log.js';
+import { throttledLog } from '../../../net/throttled-log.js';
 import type { CredentialFiles } from '../../../net/tls/credential-files.js';
 import type { HostCertificate } from '../server/host-certificate.js';
 
@@ -29,7 +29,7 @@ export class TlsAcceptor {
       files: access?.files ?? null,
       protocols: ['postgresql'],
       handshakeMsMax: STALL_MS_MAX,
-      log: seldom(log),
+      log: throttledLog(log),
       onSettled: (arrival, admitted) => {
         this.#arrivals.get(arrival)?.(admitted);
         this.#arrivals.delete(arrival);

@@ -129,10 +129,10 @@ function readSession(reader: ByteReader): SqlSessionCall | undefined {
   const mode = reader.number();
   if (mode === 0) return undefined;
   return {
-    id: reader.newText(),
+    id: reader.uncachedText(),
     sequence: reader.number(),
     needsState: mode === 2,
-    lastInsertRowid: BigInt(reader.newText()),
+    lastInsertRowid: BigInt(reader.uncachedText()),
   };
 }
 
@@ -172,7 +172,7 @@ function readCommand(reader: ByteReader): SqlCommand {
     case 'checkpoint':
       return { kind, id, index: reader.number() };
     case 'copy':
-      return { kind, id, path: reader.newText() };
+      return { kind, id, path: reader.uncachedText() };
     default:
       return { kind, id };
   }

@@ -2,7 +2,7 @@ import { hashText } from '../../../base/hash.js';
 import {
   compareOrigins,
   incarnationOf,
-  isSetApart,
+  isQuarantineId,
   type Origin,
   type ReplicaId,
   replicaIdOf,
@@ -67,7 +67,7 @@ export class Membership {
       this.#madeFromSeen = this.#seen.size;
       this.#madeFromRetired = this.#retired.size;
       this.#newest = newestOf(this.#self, this.#seen);
-      const isActive = (origin: Origin): boolean => !this.#retired.has(origin) && !isSetApart(replicaIdOf(origin));
+      const isActive = (origin: Origin): boolean => !this.#retired.has(origin) && !isQuarantineId(replicaIdOf(origin));
       this.#view = [...this.#newest.values()].filter(isActive).sort(compareOrigins);
       this.#inView = new Set(this.#view);
       this.#viewName = hashText(this.#view.join(' '));

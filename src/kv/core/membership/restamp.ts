@@ -1,5 +1,5 @@
 import { hashText } from '../../../base/hash.js';
-import { type Origin, originOf, replicaIdOf, setApartFrom } from '../../../base/ids.js';
+import { type Origin, originOf, quarantineIdOf, replicaIdOf } from '../../../base/ids.js';
 import { WRONG_MS } from '../clock.js';
 import { iterable } from '../compaction/archive.js';
 import { positionOf } from '../log/key-history.js';
@@ -30,7 +30,7 @@ export function moveWrites<Op, Value>(
   shift: Shift | null = null,
 ): Origin {
   const claimed = log.seen.get(origin);
-  const apart = originOf(setApartFrom(replicaIdOf(origin)), hashText(`${origin} ${claimed} ${salt}`) || 1);
+  const apart = originOf(quarantineIdOf(replicaIdOf(origin)), hashText(`${origin} ${claimed} ${salt}`) || 1);
   const times = new Map<number, number>();
   const moved = (stamp: AcceptStamp): AcceptStamp => {
     if (stamp.origin !== origin || stamp.acceptTime <= after) return stamp;

@@ -12,7 +12,7 @@ import { FileLogDirectory } from '../../../disk/node/file-log-directory.js';
 import { DurableStorage } from '../durable.js';
 import type { OperationCodec } from '../record-format.js';
 import {
-  found,
+  createIdentity,
   type Identity,
   isCopied,
   ownMark,
@@ -20,7 +20,7 @@ import {
   type StoredIdentity,
   withLink,
   writeIdentity,
-  writeLife,
+  writeRunNumber,
 } from './identity-file.js';
 import { LmdbTable } from './lmdb-table.js';
 import { tableFileFault } from './table-file.js';
@@ -61,7 +61,7 @@ export class DataDirectory<Op> {
   }
 
   /**
-   * Opens the directory, or creates one with the incarnation `newIncarnation`. With `takeNew`, an existing directory
+   * Opens the directory, or creates one with the incarnation `newIncarnation`. With `takeNewIncarnation`, an existing directory
    * also gets a new incarnation, at least `newIncarnation`. It may then be a copy, even of another replica's directory.
    *
    * Throws ERR_LOCKED if another process, thread or container uses the directory, ERR_COPIED if it is a copy,
@@ -74,7 +74,7 @@ export class DataDirectory<Op> {
     newIncarnation: number,
     codec: OperationCodec<Op>,
     onCheckpointFailure: (error: BaristaError) => void = () => undefined,
-    takeNew = false,
+    takeNewIncarnation = false,
     metrics?: Metrics,
   ): DataDirectory<Op> {
     // An empty path would mean the working directory.
@@ -84,7 +84,7 @@ export class DataDirectory<Op> {
     });
     const lock = lockDirectory(path);
     try {
-      const stored = ownIdentity(path, identity, newIncarnation, takeNew);
+      const stored = ownIdentity(path, identity, newIncarnation, takeNewIncarnation);
       // An earlier release, an operator or a copy may have left them open to others.
       for (const name of attempt('list', path, () => readdirSync(path))) {
         if (DATA_FOLDER.test(name)) restrictToOwner(join(path, name));
@@ -106,7 +106,7 @@ export class DataDirectory<Op> {
     return this.#identity.incarnation;
   }
 
-  /** The incarnation that the directory took when it was last opened with `takeNew`. */
+  /** The incarnation that the directory took when it was last opened with `takeNewIncarnation`. */
   get reopenedAs(): number | undefined {
     return this.#identity.reopenedAs;
   }
@@ -120,9 +120,9 @@ export class DataDirectory<Op> {
    * Durably assigns this process its run number. It exceeds that of every earlier process, even if the clock was set
    * back, so peers never mistake this process for an older one.
    */
-  beginLife(now: number): number {
+  beginRun(now: number): number {
     const life = Math.max(now, (this.#identity.life ?? 0) + 1);
-    this.#identity = writeLife(this.#path, withLink(this.#path, { ...this.#identity, life }));
+    this.#identity = writeRunNumber(this.#path, withLink(this.#path, { ...this.#identity, life }));
     return life;
   }
 
@@ -150,17 +150,22 @@ export class DataDirectory<Op> {
   }
 }
 
-function ownIdentity(path: string, wanted: Identity, newIncarnation: number, takeNew: boolean): StoredIdentity {
+function ownIdentity(
+  path: string,
+  wanted: Identity,
+  newIncarnation: number,
+  takeNewIncarnation: boolean,
+): StoredIdentity {
   const stored = readIdentity(path);
-  if (stored === null) return found(path, wanted, newIncarnation);
+  if (stored === null) return createIdentity(path, wanted, newIncarnation);
   const copied = isCopied(path, stored.mark);
-  if (copied && !takeNew) {
+  if (copied && !takeNewIncarnation) {
     const owner = `replica ${stored.id}#${stored.incarnation}`;
     throw new BaristaError('ERR_COPIED', `${path} is a copy of the data directory of ${owner}, or was restored`);
   }
-  const isShared = stored.namesake !== undefined && takeNew;
+  const isShared = stored.namesake !== undefined && takeNewIncarnation;
   checkIdentity(path, copied || isShared ? { ...stored, id: wanted.id } : stored, wanted);
-  if (!takeNew) return stored;
+  if (!takeNewIncarnation) return stored;
   const incarnation = Math.max(newIncarnation, stored.incarnation + 1);
   return writeIdentity(path, {
     ...withoutNamesake(stored),
@@ -223,10 +228,10 @@ function located(path: string, damage: BaristaError): BaristaError {
   return new BaristaError('ERR_CORRUPT', `${where}${damage.message}`, { cause: damage });
 }
 
-function attempt<T>(doing: string, path: string, work: () => T): T {
+function attempt<T>(action: string, path: string, work: () => T): T {
   try {
     return work();
   } catch (thrown) {
-    throw fileFailure(thrown, doing, path);
+    throw fileFailure(thrown, action, path);
   }
 }

@@ -117,7 +117,7 @@ function parsed(text: string): StoredIdentity | null {
 }
 
 /** Creates the identity of a new directory. */
-export function found(path: string, identity: Identity, incarnation: number): StoredIdentity {
+export function createIdentity(path: string, identity: Identity, incarnation: number): StoredIdentity {
   const mark = ownMark(path);
   return writeIdentity(path, { format: FORMAT, ...identity, incarnation, founded: incarnation, mark });
 }
@@ -132,7 +132,7 @@ export function writeIdentity(path: string, identity: StoredIdentity): StoredIde
  * Writes an identity in which only the run number has changed. If the disk is full, overwrites the file in place, so
  * that a replica can still start and serve reads.
  */
-export function writeLife(path: string, identity: StoredIdentity): StoredIdentity {
+export function writeRunNumber(path: string, identity: StoredIdentity): StoredIdentity {
   try {
     return writeIdentity(path, identity);
   } catch (thrown) {
@@ -171,8 +171,8 @@ function isOther(file: string, birth: Birth): boolean {
     const { ino, birthtimeNs, ctimeNs } = lstatSync(file, { bigint: true });
     if (birth.inode !== `${ino}`) return true;
     // Some file systems without creation times report the change time instead, which the touch above just set.
-    const isBirthTold = birthtimeNs !== 0n && birthtimeNs !== ctimeNs;
-    return isBirthTold && birth.bornNs !== '0' && birth.bornNs !== `${birthtimeNs}`;
+    const hasBirthTime = birthtimeNs !== 0n && birthtimeNs !== ctimeNs;
+    return hasBirthTime && birth.bornNs !== '0' && birth.bornNs !== `${birthtimeNs}`;
   } catch (thrown) {
     if (codeOf(thrown) === 'ENOENT') return true;
     throw fileFailure(thrown, 'mark', file);

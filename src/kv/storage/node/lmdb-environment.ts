@@ -154,7 +154,7 @@ const OPTIONS = { encoding: 'binary', keyEncoder } as const;
 function databasesOf({ root, hasTails }: OpenedRoot): LmdbEnvironment {
   const options = OPTIONS;
   // The adapter's types omit encoders.
-  const walked = { name: 'entries', ...options, encoder: passing() };
+  const walked = { name: 'entries', ...options, encoder: zeroCopyEncoder() };
   return {
     root,
     entries: root.openDB({ name: 'entries', ...options }),
@@ -198,7 +198,7 @@ interface Stats extends Tree {
 }
 
 /** Creates a zero-copy decoder, which returns LMDB's memory in one shared object. */
-function passing() {
+function zeroCopyEncoder() {
   const found: { bytes: Uint8Array; start: number; end: number } = { bytes: new Uint8Array(), start: 0, end: 0 };
   const decode = (bytes: Uint8Array, length: number): BytesPart => {
     found.bytes = bytes;
@@ -244,7 +244,7 @@ function reasonOf(thrown: unknown): Promise<unknown> {
 }
 
 /** Synchronously closes a table with no commit in flight, so that the same file can be reopened. */
-export function closeAtOnce(root: RootDatabase): void {
+export function closeSynchronously(root: RootDatabase): void {
   // Otherwise `close` first awaits long-finished commits, and nothing could be read meanwhile.
   Object.assign(root, { _endWrites: undefined });
   void root.close();

@@ -124,7 +124,7 @@ export class Repacking {
    * Replaces the old file with the new one, which must have the same contents. The caller must sync the directory.
    * Throws if there was a commit since the copy.
    */
-  takePlace(): void {
+  replaceOriginal(): void {
     if (this.isAbandoned) throw new Error('the table has changed');
     renameSync(join(this.#folder, DATA_FILE), join(this.#path, DATA_FILE));
   }

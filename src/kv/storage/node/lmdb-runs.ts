@@ -127,11 +127,11 @@ export class LmdbRuns {
     // No record is empty, and arrays that start empty over-allocate.
     let time = start + reader.number();
     const times = [time];
-    const keys = [reader.newText()];
+    const keys = [reader.uncachedText()];
     while (reader.remaining > 0) {
       time += reader.number();
       times.push(time);
-      keys.push(reader.newText());
+      keys.push(reader.uncachedText());
     }
     return { start, times, keys };
   }

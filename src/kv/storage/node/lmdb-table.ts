@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { BytesPart } from '../../../base/byte-codec.js';
 import { BaristaError } from '../../../base/errors.js';
-import { compareKeys, compareKeysDown } from '../../../base/ids.js';
+import { compareKeys, compareKeysDescending } from '../../../base/ids.js';
 import { type Done, fail, succeed } from '../../../base/outcome.js';
 import { syncDirectory } from '../../../disk/node/directory.js';
 import { fileFailure } from '../../../disk/node/file-failure.js';
@@ -12,7 +12,7 @@ import { removeLeftover } from '../../../disk/node/remove-leftover.js';
 import { EMPTY_TABLE, type RunChanges, type RunWrites, type Table, type TableChanges } from '../table.js';
 import { EntryJoiner, headLength, mayHaveTail, spaceOf } from './lmdb-entries.js';
 import {
-  closeAtOnce,
+  closeSynchronously,
   DATA_FILE,
   DIRECT_KEY_BYTES_MAX,
   LEAST_KEY,
@@ -45,10 +45,10 @@ const DIGEST_BYTES = 32;
 const KEYS_READ = 256;
 
 /** The overhead of a commit for branch pages and the free list. */
-const SPACE_BESIDE_BYTES = 64 * 1024;
+const COMMIT_OVERHEAD_BYTES = 64 * 1024;
 
 /** The disk space that repacking must leave free. */
-const ROOM_LEFT_BYTES = 32 * 1024 * 1024;
+const RESERVED_BYTES = 32 * 1024 * 1024;
 
 const META = 'meta';
 /** The name prefix of the temporary directories for repacking. */
@@ -140,15 +140,15 @@ export class LmdbTable implements Table {
       try {
         this.#opened.meta.getBinaryFast(META);
       } catch {
-        this.#openAnew();
+        this.#reopen();
       }
     }
     return this.#environment;
   }
 
   /** Reopens the table after a failed commit. */
-  #openAnew(): void {
-    if (this.#opened !== null) closeAtOnce(this.#opened.root);
+  #reopen(): void {
+    if (this.#opened !== null) closeSynchronously(this.#opened.root);
     this.#opened = null;
     try {
       this.#open();
@@ -173,41 +173,41 @@ export class LmdbTable implements Table {
   }
 
   *keys(after?: string): Generator<string, undefined> {
-    for (const key of this.#inOrder(this.#read(after === undefined ? LEAST_KEY : firstAlike(after)))) {
+    for (const key of this.#inOrder(this.#read(after === undefined ? LEAST_KEY : prefixStart(after)))) {
       if (after === undefined || compareKeys(key, after) > 0) yield key;
     }
     return undefined;
   }
 
   walk(after: string | null, reverse: boolean, visit: (key: string, found: BytesPart) => boolean): void {
-    const compare = reverse ? compareKeysDown : compareKeys;
+    const compare = reverse ? compareKeysDescending : compareKeys;
     let isBeyond = after === null;
     const give = (key: string, found: BytesPart | undefined): boolean => {
       isBeyond ||= compare(key, after as string) > 0;
       return !isBeyond || found === undefined || visit(key, found);
     };
-    let alike: Buffer[] = [];
-    const giveAlike = (): boolean => {
-      const keys = alike.map((key) => this.#textOf(key)).sort(compare);
-      alike = [];
+    let samePrefix: Buffer[] = [];
+    const visitSamePrefix = (): boolean => {
+      const keys = samePrefix.map((key) => this.#textOf(key)).sort(compare);
+      samePrefix = [];
       return keys.every((key) => give(key, this.entry(key)));
     };
     const range = reverse
-      ? { reverse, end: LEAST_KEY, inclusiveEnd: true, ...(after === null ? {} : { start: lastAlike(after) }) }
-      : { start: after === null ? LEAST_KEY : firstAlike(after) };
+      ? { reverse, end: LEAST_KEY, inclusiveEnd: true, ...(after === null ? {} : { start: prefixEnd(after) }) }
+      : { start: after === null ? LEAST_KEY : prefixStart(after) };
     const { walked, tails, pageBytes } = this.#toRead();
     for (const { key, value } of walked.getRange(range)) {
       const isInParts = tails !== null && mayHaveTail(value.end, pageBytes) && typeof key === 'string';
       let found = isInParts ? this.entry(key) : value;
-      if (alike.length > 0 && (typeof key === 'string' || !isAlike(key, alike[0] as Buffer))) {
-        if (!giveAlike()) return;
+      if (samePrefix.length > 0 && (typeof key === 'string' || !haveSamePrefix(key, samePrefix[0] as Buffer))) {
+        if (!visitSamePrefix()) return;
         // Reading those entries has overwritten the current one.
         if (typeof key === 'string') found = this.entry(key);
       }
-      if (typeof key !== 'string') alike.push(key);
+      if (typeof key !== 'string') samePrefix.push(key);
       else if (!give(key, found)) return;
     }
-    giveAlike();
+    visitSamePrefix();
   }
 
   run(ordinal: number, after: number, upTo: number): Iterator<RunWrites> {
@@ -237,7 +237,7 @@ export class LmdbTable implements Table {
       const records = recordsOf(entries, this.#environment.pageBytes);
       const changedRuns = [...runs];
       if (records.some(({ tail }) => tail !== null)) this.#needTails();
-      this.#checkRoom(records, changedRuns);
+      this.#checkSpace(records, changedRuns);
       committed = this.#environment;
       await transact(committed.root, () => {
         for (const [ordinal, changes] of changedRuns) this.#runs.change(ordinal, changes);
@@ -255,7 +255,7 @@ export class LmdbTable implements Table {
       },
       (cause: unknown) => {
         this.#isCommitting = false;
-        if (committed === null || committed === this.#opened) this.#openAnew();
+        if (committed === null || committed === this.#opened) this.#reopen();
         done(fail(fileFailure(cause, 'write a checkpoint to', join(this.#path, DATA_FILE))));
       },
     );
@@ -307,12 +307,12 @@ export class LmdbTable implements Table {
     const old = this.#environment;
     const { file, free } = spaceIn(old);
     // The copy must not use up the disk space that the log needs.
-    if (freeBytes(this.#path) < file - free + Math.min(file - free, ROOM_LEFT_BYTES)) return;
+    if (freeBytes(this.#path) < file - free + Math.min(file - free, RESERVED_BYTES)) return;
     const repacked = await work.copy(old);
     if (repacked === null) return;
     // Nothing is awaited until the file is replaced, so no commit can interleave.
     try {
-      work.takePlace();
+      work.replaceOriginal();
     } catch (thrown) {
       await work.discard(repacked);
       throw thrown;
@@ -345,18 +345,18 @@ export class LmdbTable implements Table {
    * sorted here.
    */
   *#inOrder(stored: Iterable<string | Buffer>): Generator<string> {
-    let alike: string[] = [];
+    let samePrefix: string[] = [];
     let last: Buffer | null = null;
     for (const key of stored) {
-      if (last !== null && (typeof key === 'string' || !isAlike(key, last))) {
-        yield* alike.sort(compareKeys);
-        alike = [];
+      if (last !== null && (typeof key === 'string' || !haveSamePrefix(key, last))) {
+        yield* samePrefix.sort(compareKeys);
+        samePrefix = [];
       }
       last = typeof key === 'string' ? null : key;
       if (typeof key === 'string') yield key;
-      else alike.push(this.#textOf(key));
+      else samePrefix.push(this.#textOf(key));
     }
-    yield* alike.sort(compareKeys);
+    yield* samePrefix.sort(compareKeys);
   }
 
   /** Reads the keys from `start` on, a few hundred at a time. */
@@ -384,7 +384,7 @@ export class LmdbTable implements Table {
    * Throws if the disk lacks space for the commit. LMDB would notice only halfway through, and may then abort the
    * process.
    */
-  #checkRoom(records: readonly EntryRecord[], runs: readonly (readonly [number, RunChanges])[]): void {
+  #checkSpace(records: readonly EntryRecord[], runs: readonly (readonly [number, RunChanges])[]): void {
     const left = freeBytes(this.#path) + spaceIn(this.#environment).free;
     if (left < spaceFor(this.#environment, records, runs)) {
       throw Object.assign(new Error('no space left on device'), { code: 'ENOSPC' });
@@ -452,7 +452,7 @@ function spaceFor(
 ): number {
   const leavesOf = (database: { getStats(): unknown }): number =>
     (database.getStats() as { treeLeafPageCount: number }).treeLeafPageCount;
-  let bytes = SPACE_BESIDE_BYTES;
+  let bytes = COMMIT_OVERHEAD_BYTES;
   for (const { key, head, tail } of records) {
     if (head !== null) bytes += 2 * key.length + spaceOf(head.end - head.start, pageBytes);
     if (tail !== null) bytes += 2 * (tail.end - tail.start);
@@ -503,17 +503,17 @@ function digestKey(key: Buffer): Buffer {
 }
 
 /** True if two long keys have the same stored prefix. */
-function isAlike(a: Buffer, b: Buffer): boolean {
+function haveSamePrefix(a: Buffer, b: Buffer): boolean {
   return a.compare(b, 0, DIRECT_KEY_BYTES_MAX, 0, DIRECT_KEY_BYTES_MAX) === 0;
 }
 
 /** The position of a key, or of the first long key with the same prefix. */
-function firstAlike(key: string): string | Buffer {
+function prefixStart(key: string): string | Buffer {
   return longKey(key)?.subarray(0, DIRECT_KEY_BYTES_MAX) ?? key;
 }
 
 /** The position of a key, or the end of the long keys with the same prefix. */
-function lastAlike(key: string): string | Buffer {
-  const first = firstAlike(key);
+function prefixEnd(key: string): string | Buffer {
+  const first = prefixStart(key);
   return typeof first === 'string' ? first : Buffer.concat([first, Buffer.alloc(DIGEST_BYTES + 1, 0xff)]);
 }

@@ -10,7 +10,7 @@ import { fileFailure } from '../../../disk/node/file-failure.js';
 import { FileLogDirectory } from '../../../disk/node/file-log-directory.js';
 import { FIRST_SEGMENT, segmentName } from '../../../disk/write-ahead-log.js';
 import type { OperationCodec } from '../record-format.js';
-import { inspectLog, type LogFindings, type TableFindings, tableBeside } from '../repair.js';
+import { inspectLog, type LogFindings, reassessTable, type TableFindings } from '../repair.js';
 import { EMPTY_TABLE } from '../table.js';
 import { LOG_FOLDER, TABLE_FOLDER } from './data-directory.js';
 import { readIdentity, type StoredIdentity, writeIdentity } from './identity-file.js';
@@ -100,7 +100,7 @@ function inspect<Op>(
     const table = LmdbTable.toRead(tablePath);
     try {
       const log = inspectLog({ directory, table, codec, checksum: crc32 }, found.segment);
-      found = tableBeside(found, log);
+      found = reassessTable(found, log);
       if (found.kind === 'sound') return { table: found, log };
     } finally {
       table.close(() => undefined);
@@ -128,7 +128,7 @@ function repair(path: string, identity: StoredIdentity, table: TableFindings, lo
         if (segment > damage.segment) moved.unshift(moveAside(join(logPath, name), aside));
       }
       syncDirectory(logPath);
-      const cut = cutAside(logPath, log, damage.segment, aside);
+      const cut = truncateSegment(logPath, log, damage.segment, aside);
       if (cut !== null) moved.unshift(cut);
     }
     if (table.kind === 'damaged') {
@@ -147,7 +147,7 @@ function repair(path: string, identity: StoredIdentity, table: TableFindings, lo
  * Replaces the corrupt segment with its valid prefix, and sets the original aside. Returns its new path, or null if the
  * segment is missing.
  */
-function cutAside(logPath: string, log: LogFindings, segment: number, aside: string): string | null {
+function truncateSegment(logPath: string, log: LogFindings, segment: number, aside: string): string | null {
   const name = segmentName(segment);
   const found = log.segments.find((other) => other.segment === segment);
   const isFirst = log.segments.every((other) => other.segment >= segment);

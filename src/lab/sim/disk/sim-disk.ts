@@ -3,7 +3,7 @@ import type { StorageLimits } from '../../../disk/limits.js';
 import { type Checksum, segmentName } from '../../../disk/write-ahead-log.js';
 import { type KvOperation, kvOperationCodec } from '../../../kv/machine/kv.js';
 import { DurableStorage } from '../../../kv/storage/durable.js';
-import { inspectLog, inspectTable, tableBeside } from '../../../kv/storage/repair.js';
+import { inspectLog, inspectTable, reassessTable } from '../../../kv/storage/repair.js';
 import type { DiskFault } from '../actions.js';
 import type { SimProcess } from '../process.js';
 import type { Scheduler } from '../scheduler.js';
@@ -146,7 +146,7 @@ export class SimDisk {
     if (table.kind === 'damaged') throw new Error(`the table was never damaged, but: ${table.what}`);
     const log = inspectLog(stored, table.segment);
     const { damage, segments } = log;
-    if (damage === null || tableBeside(table, log).kind === 'damaged') return false;
+    if (damage === null || reassessTable(table, log).kind === 'damaged') return false;
     for (const { segment, name } of segments) if (segment > damage.segment) this.#directory.remove(name);
     const found = segments.find(({ segment }) => segment === damage.segment);
     const isFirst = segments.every(({ segment }) => segment >= damage.segment);

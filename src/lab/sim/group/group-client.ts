@@ -1,4 +1,4 @@
-import { anyTextOf, bytesOf } from '../../../base/byte-codec.js';
+import { bytesOf, lossyTextOf } from '../../../base/byte-codec.js';
 import type { BaristaError } from '../../../base/errors.js';
 import type { Random } from '../../../base/random.js';
 import type { NodeReply, ProposeRequest } from '../../../group/host/calls.js';
@@ -203,7 +203,7 @@ function answerOf({ index, result }: Answer): Partial<GroupChangeEvent> {
 function shownBy({ index, node, children }: NodeReply, isList: boolean) {
   const below = isList ? { below: children } : {};
   if (node === null) return { index, outcome: 'absent', ...below } as const satisfies Partial<GroupReadEvent>;
-  return { index, outcome: 'found', value: anyTextOf(node.value), version: node.version, ...below } as const;
+  return { index, outcome: 'found', value: lossyTextOf(node.value), version: node.version, ...below } as const;
 }
 
 type ChangeAction = Exclude<

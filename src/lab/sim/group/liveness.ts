@@ -1,4 +1,4 @@
-import { anyTextOf } from '../../../base/byte-codec.js';
+import { lossyTextOf } from '../../../base/byte-codec.js';
 import type { Node } from '../../../group/machine/nodes.js';
 import type { SimMachine } from '../sim-machine.js';
 import type { World } from '../world.js';
@@ -46,7 +46,7 @@ function differenceOf(a: SimMachine, b: SimMachine): string | null {
 }
 
 function textOf({ value, version, created, changed, session, numbered }: Node): string {
-  return JSON.stringify({ value: anyTextOf(value), version, created, changed, session, numbered });
+  return JSON.stringify({ value: lossyTextOf(value), version, created, changed, session, numbered });
 }
 
 /** All nodes that a member holds, as text. */

@@ -1,4 +1,4 @@
-import { anyTextOf, bytesOf } from '../../../base/byte-codec.js';
+import { bytesOf, lossyTextOf } from '../../../base/byte-codec.js';
 import { BaristaError, toBaristaError } from '../../../base/errors.js';
 import { type Done, fail, succeed } from '../../../base/outcome.js';
 import type { Checksum, WriteAheadLogOptions } from '../../../disk/write-ahead-log.js';
@@ -69,7 +69,7 @@ export class SimGroupDisk implements GroupDisk {
 
   identity(): Identity | null {
     if (!this.directory.names().includes(MEMBER_FILE)) return null;
-    return JSON.parse(anyTextOf(this.directory.contents(MEMBER_FILE))) as Identity;
+    return JSON.parse(lossyTextOf(this.directory.contents(MEMBER_FILE))) as Identity;
   }
 
   open(done: Done<{ readonly found: GroupRecords; readonly storage: GroupStorage }>): void {

@@ -39,18 +39,18 @@ export function readAnnouncement(stdout: Readable): Promise<Announcement> {
       resolve(parse(end === -1 ? text : text.slice(0, end)));
     };
     stdout.setEncoding('utf8').on('data', collect);
-    const silence = (): void => resolve({ event: 'silence' });
-    stdout.on('end', silence).on('error', silence).on('close', silence);
+    const onEnd = (): void => resolve({ event: 'silence' });
+    stdout.on('end', onEnd).on('error', onEnd).on('close', onEnd);
   });
 }
 
 function parse(line: string): Announcement {
-  const nonsense: Announcement = { event: 'nonsense', text: line.slice(0, 200) };
-  const said = parseObject(line);
-  if (said === null) return nonsense;
-  const { event, host, port, code, message, advice } = said;
+  const malformed: Announcement = { event: 'nonsense', text: line.slice(0, 200) };
+  const fields = parseObject(line);
+  if (fields === null) return malformed;
+  const { event, host, port, code, message, advice } = fields;
   if (event === 'listening' && typeof host === 'string' && typeof port === 'number') {
-    const portOf = (name: string): number | null => (typeof said[name] === 'number' ? said[name] : null);
+    const portOf = (name: string): number | null => (typeof fields[name] === 'number' ? fields[name] : null);
     return {
       event,
       host,
@@ -65,7 +65,7 @@ function parse(line: string): Announcement {
   if (event === 'failed' && typeof code === 'string' && typeof message === 'string') {
     return { event, code, message, advice: typeof advice === 'string' ? advice : null };
   }
-  return nonsense;
+  return malformed;
 }
 
 function parseObject(line: string): Readonly<Record<string, unknown>> | null {

@@ -63,12 +63,12 @@ export interface Cluster {
   batch(client: string, parts: readonly BatchPart<KvOperation>[]): Promise<readonly string[] | undefined>;
   get(client: string, key: string): Promise<GetResult>;
   /**
-   * Pipelines a `write`: starts it before earlier calls have completed. `getAhead` does the same for `get`. Returns
+   * Pipelines a `write`: starts it before earlier calls have completed. `pipelineGet` does the same for `get`. Returns
    * false, and does nothing, if the result could differ from sequential execution. Pipelined calls may complete out of
    * order.
    */
-  writeAhead(client: string, key: string, operation: KvOperation, done: Done<void>): boolean;
-  getAhead(client: string, key: string, done: Done<GetResult>): boolean;
+  pipelineWrite(client: string, key: string, operation: KvOperation, done: Done<void>): boolean;
+  pipelineGet(client: string, key: string, done: Done<GetResult>): boolean;
   /** Waits until `begin` calls `done`, which it does when a pipelined call completes. */
   waitFor(begin: (done: Done<void>) => void): Promise<void>;
   /** Yields the replica's store, ascending by key. */
@@ -121,5 +121,5 @@ export interface ClusterOptions {
   /** The directory with the replicas' certificates; absent or null for no TLS. */
   readonly tls?: TlsOptions | null;
   /** Returns the checker of a simulation. Without it, simulations have no SQL databases. */
-  readonly judgeFor?: (plan: Plan) => Promise<PlanChecker>;
+  readonly checkerFor?: (plan: Plan) => Promise<PlanChecker>;
 }

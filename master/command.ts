@@ -19,10 +19,10 @@ export interface Parameter {
  * `failed`: the command printed a result that counts as a failure. `ends`: the script stops here. `remarks`: the
  * command ran, but perhaps not as intended.
  */
-export type Ended = 'ran' | 'failed' | 'ends' | { readonly remarks: readonly string[] | undefined };
+export type CommandResult = 'ran' | 'failed' | 'ends' | { readonly remarks: readonly string[] | undefined };
 
 /** Finishes a pipelined command, in script order. Prints the result, and returns what `run` would. */
-export type Finish = (output: Output) => Ended;
+export type Finish = (output: Output) => CommandResult;
 
 export interface Command {
   readonly name: string;
@@ -43,7 +43,7 @@ export interface Command {
    */
   readonly pace: 'overlaps' | 'quick' | 'long';
   /** Runs the command. `args` has a word for each of `parameters`, and may have more if the last one repeats. */
-  run(cluster: Cluster, args: readonly string[], output: Output): Promise<Ended>;
+  run(cluster: Cluster, args: readonly string[], output: Output): Promise<CommandResult>;
   /**
    * Pipelines the command: starts it before earlier ones have completed, and calls `ended` with a function that
    * finishes it. Returns false, and does nothing, if the command must go through `run`. If absent, it always must.
@@ -63,7 +63,7 @@ interface Definition<P extends readonly Parameter[]> {
   readonly help: string;
   readonly prints?: string;
   readonly pace?: Command['pace'];
-  run(cluster: Cluster, args: Args<P>, output: Output): Promise<Ended>;
+  run(cluster: Cluster, args: Args<P>, output: Output): Promise<CommandResult>;
   readonly begin?: Begin<Args<P>>;
 }
 

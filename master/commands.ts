@@ -5,7 +5,16 @@ import { unwrap } from '../src/base/outcome.js';
 import { printable, quoted } from '../src/base/printable.js';
 import { actionRestAt } from '../src/lab/sim/actions.js';
 import type { GetResult } from './cluster.js';
-import { CLIENT, type Command, define, type Ended, KEY, type Output, type Parameter, SERVER } from './command.js';
+import {
+  CLIENT,
+  type Command,
+  type CommandResult,
+  define,
+  KEY,
+  type Output,
+  type Parameter,
+  SERVER,
+} from './command.js';
 import { formatClock, formatEntry, formatGet, formatMember, formatWrite } from './format.js';
 import { GROUP_COMMANDS } from './group-commands.js';
 import { byNames } from './operation-words.js';
@@ -21,7 +30,7 @@ async function printEach<T>(items: AsyncIterable<T>, format: (item: T) => string
   }
 }
 
-function printGet(key: string, result: GetResult, output: Output): Ended {
+function printGet(key: string, result: GetResult, output: Output): CommandResult {
   output.print(formatGet(key, result));
   return result.kind === 'ERR_CONN' ? 'failed' : 'ran';
 }
@@ -138,7 +147,7 @@ export const COMMANDS: readonly Command[] = [
       return printGet(key, await cluster.get(client, key), output);
     },
     begin: (cluster, [client, key], ended) =>
-      cluster.getAhead(client, key, (outcome) => ended((output) => printGet(key, unwrap(outcome), output))),
+      cluster.pipelineGet(client, key, (outcome) => ended((output) => printGet(key, unwrap(outcome), output))),
   }),
   define({
     name: 'printStore',

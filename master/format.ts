@@ -30,7 +30,7 @@ export function formatChange({ version, path }: WatchedEvent): string {
 }
 
 /** Explains why an accepted operation had no effect. */
-export function describeMisfit(key: string, why: string): string {
+export function describeNoEffect(key: string, why: string): string {
   return `no effect on ${quoted(key)}: ${printable(why)}`;
 }
 

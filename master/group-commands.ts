@@ -3,8 +3,17 @@ import { printable, quoted } from '../src/base/printable.js';
 import type { Space } from '../src/group/machine/group-codec.js';
 import type { NodeChange } from '../src/group/machine/nodes.js';
 import type { Cluster } from './cluster.js';
-import { CLIENT, type Command, define, type Ended, KEY, type Output, type Parameter, SERVER } from './command.js';
-import { describeMisfit, formatChange, formatEntry, formatNode } from './format.js';
+import {
+  CLIENT,
+  type Command,
+  type CommandResult,
+  define,
+  KEY,
+  type Output,
+  type Parameter,
+  SERVER,
+} from './command.js';
+import { describeNoEffect, formatChange, formatEntry, formatNode } from './format.js';
 
 const PATH: Parameter = { name: 'PATH', ids: 'none' };
 const VALUE: Parameter = { name: 'VALUE', ids: 'none' };
@@ -20,7 +29,7 @@ export const GROUP_COMMANDS: readonly Command[] = [
     repeats: true,
     help: 'initializes a Raft group of these servers, with a tree and keys; the first server becomes the leader',
     async run(cluster, servers) {
-      await cluster.group.found(servers);
+      await cluster.group.initialize(servers);
       return 'ran';
     },
   }),
@@ -109,7 +118,7 @@ export const GROUP_COMMANDS: readonly Command[] = [
     help: 'prints the committed changes that a server knows, in order',
     prints: 'VERSION PATH or VERSION KEY per line; version 0 for a removal',
     async run(cluster, [server], output) {
-      for (const event of await cluster.group.agreed(server)) output.print(formatChange(event));
+      for (const event of await cluster.group.committed(server)) output.print(formatChange(event));
       return 'ran';
     },
   }),
@@ -129,19 +138,25 @@ export const GROUP_COMMANDS: readonly Command[] = [
   }),
 ];
 
-async function change(cluster: Cluster, client: string, space: Space, made: NodeChange): Promise<Ended> {
+async function change(cluster: Cluster, client: string, space: Space, made: NodeChange): Promise<CommandResult> {
   const why = await cluster.group.change(client, space, made);
-  return why === null ? 'ran' : { remarks: [describeMisfit(made.path, why)] };
+  return why === null ? 'ran' : { remarks: [describeNoEffect(made.path, why)] };
 }
 
-async function read(cluster: Cluster, client: string, space: Space, path: string, output: Output): Promise<Ended> {
+async function read(
+  cluster: Cluster,
+  client: string,
+  space: Space,
+  path: string,
+  output: Output,
+): Promise<CommandResult> {
   const result = await cluster.group.read(client, space, path);
   output.print(formatNode(path, result));
   return result.kind === 'ERR_CONN' ? 'failed' : 'ran';
 }
 
-async function printHeld(cluster: Cluster, server: string, space: Space, output: Output): Promise<Ended> {
-  for (const { path, value } of await cluster.group.held(server, space)) output.print(formatEntry(path, value));
+async function printHeld(cluster: Cluster, server: string, space: Space, output: Output): Promise<CommandResult> {
+  for (const { path, value } of await cluster.group.nodesAt(server, space)) output.print(formatEntry(path, value));
   return 'ran';
 }
 

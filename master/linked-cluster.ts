@@ -12,13 +12,13 @@ import type { Write } from '../src/kv/core/write.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
 import { mayMismatch } from '../src/kv/machine/misfits.js';
 import type { Cluster, ClusterOptions, GetResult } from './cluster.js';
-import { describeMisfit } from './format.js';
+import { describeNoEffect } from './format.js';
 import { logPages, storePages } from './pages.js';
-import { type AwakeServer, ScriptedGroup, unlinked } from './scripted-group.js';
+import { type RunningServer, ScriptedGroup, unlinked } from './scripted-group.js';
 import type { Simulation } from './simulation.js';
 import { stabilizePart } from './stabilize.js';
 import { Topology } from './topology.js';
-import type { ClientLine, ReplicaHandle, World } from './world.js';
+import type { ReplicaHandle, ScriptConnection, World } from './world.js';
 
 /** Milliseconds that the master waits for a replica to execute an admin request. */
 const ADMIN_TIMEOUT_MS = 10_000;
@@ -29,7 +29,7 @@ const ADMIN_TIMEOUT_MS = 10_000;
 const PULL_BUDGET_MS = 1_000;
 const PULL_TIMEOUT_MS = 5_000;
 /** The largest value that is pipelined. Many larger ones in flight would use too much memory. */
-const AHEAD_BYTES_MAX = 16 * 1024;
+const PIPELINED_BYTES_MAX = 16 * 1024;
 /**
  * After one sweep all replicas have the same writes, after two they all know it, and in the third they compact them.
  */
@@ -41,12 +41,12 @@ interface Server {
   incarnation: number | null;
   readonly handle: ReplicaHandle;
   /** The shared connection for the pipelined calls of all clients. Null until first used. */
-  ordered: ClientLine | null;
+  ordered: ScriptConnection | null;
   /** The address; null until the server listens. */
   address: Address | null;
   paused: boolean;
   /** The error with which the server exited unexpectedly; null if it did not. */
-  death: BaristaError | null;
+  exitError: BaristaError | null;
 }
 
 interface LinkedClient {
@@ -55,8 +55,8 @@ interface LinkedClient {
    * The same session, over the ordered connection to the client's only linked replica. Null if there is no such
    * replica, or if it may be missing writes that the session needs.
    */
-  ahead: Client | null;
-  readonly lines: Map<ReplicaId, ClientLine>;
+  pipelined: Client | null;
+  readonly connections: Map<ReplicaId, ScriptConnection>;
 }
 
 /** A cluster over a world. It tracks the links, and sends the requests of the master and the clients to replicas. */
@@ -71,7 +71,7 @@ export class LinkedCluster implements Cluster {
   /** The highest known incarnation of each id. */
   readonly #incarnations = new Map<string, number>();
   /** The incarnation under which each id last joined. */
-  readonly #founded = new Map<string, number>();
+  readonly #joinedAs = new Map<string, number>();
   /** The ids that were retired after they last joined. */
   readonly #retired = new Set<string>();
   readonly #topology = new Topology();
@@ -82,18 +82,18 @@ export class LinkedCluster implements Cluster {
     this.#guarantees = guarantees;
     this.#timeoutMs = timeoutMs;
     this.#isPassive = clock === 'logical' && antiEntropyMs === null;
-    const awakeServer = ({ id, address, handle }: Server): readonly AwakeServer[] =>
+    const runningServer = ({ id, address, handle }: Server): readonly RunningServer[] =>
       address === null ? [] : [{ id, address, admin: handle.admin }];
     this.group = new ScriptedGroup(
       world,
       {
-        awake: () =>
+        running: () =>
           this.#liveServers()
             .filter(({ paused }) => !paused)
-            .flatMap(awakeServer),
-        server: (id) => awakeServer(this.#awakeServer(id))[0] as AwakeServer,
+            .flatMap(runningServer),
+        server: (id) => runningServer(this.#runningServer(id))[0] as RunningServer,
         adminOf: (id) => this.#servers.get(id)?.handle.admin ?? null,
-        linesOf: (client) => this.#client(client).lines,
+        connectionsOf: (client) => this.#client(client).connections,
         isLinked: (a, b) => this.#topology.linked(a, b),
       },
       timeoutMs,
@@ -104,7 +104,7 @@ export class LinkedCluster implements Cluster {
     return this.#joining(id, () => {
       const incarnation = (this.#incarnations.get(id) ?? 0) + 1;
       this.#incarnations.set(id, incarnation);
-      this.#founded.set(id, incarnation);
+      this.#joinedAs.set(id, incarnation);
       this.#retired.delete(id);
       return this.#start(id, incarnation);
     });
@@ -112,8 +112,8 @@ export class LinkedCluster implements Cluster {
 
   restartServer(id: string): Promise<void> {
     return this.#joining(id, () => {
-      const incarnation = this.#founded.get(id);
-      if (incarnation === undefined) throw this.#stranger('server', id, 'there was never a');
+      const incarnation = this.#joinedAs.get(id);
+      if (incarnation === undefined) throw this.#unknownIdError('server', id, 'there was never a');
       if (!this.#world.keepsData) {
         const advice = `Run the script with --data-dir, or start the server empty: joinServer ${id}`;
         throw new BaristaError('ERR_OPTION', `server ${id} has no stored data`, { advice });
@@ -124,7 +124,7 @@ export class LinkedCluster implements Cluster {
 
   async killServer(id: string): Promise<void> {
     const server = this.#server(id);
-    await this.group.rest();
+    await this.group.catchUp();
     const incarnation = await this.#incarnationOf(server);
     this.#incarnations.set(id, Math.max(incarnation, this.#incarnations.get(id) ?? 0));
     this.#forget(server);
@@ -135,7 +135,7 @@ export class LinkedCluster implements Cluster {
     return this.#joining(id, () => {
       const server = this.#server(serverId);
       const client = new Client(new Session<KvOperation>(id as ClientId, this.#guarantees), this.#timeoutMs);
-      this.#clients.set(id, { client, ahead: null, lines: new Map() });
+      this.#clients.set(id, { client, pipelined: null, connections: new Map() });
       this.#topology.link(id, server.id);
       return this.#attach(id, server);
     });
@@ -143,11 +143,11 @@ export class LinkedCluster implements Cluster {
 
   async breakConnection(a: string, b: string): Promise<void> {
     const [server, other] = this.#ends(a, b);
-    await this.group.rest();
+    await this.group.catchUp();
     this.#topology.unlink(a, b);
     if (typeof other === 'string') {
       this.#detach(other, server);
-      return this.#findAhead([this.#client(other)]);
+      return this.#enablePipelining([this.#client(other)]);
     }
     await Promise.all([this.#syncLink(server, other), this.#syncLink(other, server)]);
   }
@@ -162,7 +162,7 @@ export class LinkedCluster implements Cluster {
 
   async stabilize(): Promise<void> {
     const failure = await this.#sweep(false);
-    await this.#findAhead(this.#clients.values());
+    await this.#enablePipelining(this.#clients.values());
     if (failure !== null) throw failure;
   }
 
@@ -173,7 +173,7 @@ export class LinkedCluster implements Cluster {
   }
 
   async retireServer(id: string): Promise<void> {
-    if (!this.#incarnations.has(id)) throw this.#stranger('server', id, 'there was never a');
+    if (!this.#incarnations.has(id)) throw this.#unknownIdError('server', id, 'there was never a');
     const asked = this.#liveServers().find((server) => server.id !== id && !server.paused);
     if (asked === undefined) {
       const advice = 'Join or resume another server first.';
@@ -183,7 +183,7 @@ export class LinkedCluster implements Cluster {
     await this.#world.answer<void>((done) => admin.retire({ id: id as ReplicaId }, ADMIN_TIMEOUT_MS, done));
     this.#retired.add(id);
     // Calls that are in flight may fail while the server takes its next incarnation.
-    for (const linked of this.#clients.values()) if (linked.lines.has(id as ReplicaId)) linked.ahead = null;
+    for (const linked of this.#clients.values()) if (linked.connections.has(id as ReplicaId)) linked.pipelined = null;
     const server = this.#servers.get(id);
     if (server !== undefined) server.incarnation = null;
   }
@@ -201,24 +201,24 @@ export class LinkedCluster implements Cluster {
     parts: readonly BatchPart<KvOperation>[],
     ask: (client: Client, done: Done<WriteReply>) => void,
   ): Promise<readonly string[] | undefined> {
-    const { client, lines } = this.#client(clientId);
-    const isLinked = lines.size > 0;
+    const { client, connections } = this.#client(clientId);
+    const isLinked = connections.size > 0;
     // Every operation consumes a client time, even one that reaches no replica.
     const reply = await this.#world
       .answer<WriteReply>((done) => ask(client, done))
       .catch((thrown: unknown) => {
         throw isLinked ? thrown : unlinked(clientId);
       });
-    if (reply.kind === 'missing') throw lacking(clientId, reply.missing);
+    if (reply.kind === 'missing') throw missingWritesError(clientId, reply.missing);
     if (!parts.some(({ operation }) => mayMismatch(operation))) return undefined;
-    const misfits: string[] = [];
+    const remarks: string[] = [];
     for (const { key, operation } of parts) {
       const why = await this.#world.answer<string | null>((done) =>
         client.explainNoEffect(key, operation, reply.stamp, done),
       );
-      if (why !== null) misfits.push(describeMisfit(key, why));
+      if (why !== null) remarks.push(describeNoEffect(key, why));
     }
-    return misfits;
+    return remarks;
   }
 
   async get(clientId: string, key: string): Promise<GetResult> {
@@ -226,19 +226,19 @@ export class LinkedCluster implements Cluster {
     return this.#world.answer<GetResult>((done) => client.read(key, (outcome) => done(resultOf(outcome))));
   }
 
-  writeAhead(clientId: string, key: string, operation: KvOperation, done: Done<void>): boolean {
-    if (mayMismatch(operation) || ('value' in operation && operation.value.length > AHEAD_BYTES_MAX)) return false;
-    const client = this.#ahead(clientId);
+  pipelineWrite(clientId: string, key: string, operation: KvOperation, done: Done<void>): boolean {
+    if (mayMismatch(operation) || ('value' in operation && operation.value.length > PIPELINED_BYTES_MAX)) return false;
+    const client = this.#pipelinedClient(clientId);
     client?.write(key, operation, (outcome) => {
       if (!outcome.ok) done(outcome);
-      else if (outcome.value.kind === 'missing') done(fail(lacking(clientId, outcome.value.missing)));
+      else if (outcome.value.kind === 'missing') done(fail(missingWritesError(clientId, outcome.value.missing)));
       else done(succeed(undefined));
     });
     return client !== null;
   }
 
-  getAhead(clientId: string, key: string, done: Done<GetResult>): boolean {
-    const client = this.#ahead(clientId);
+  pipelineGet(clientId: string, key: string, done: Done<GetResult>): boolean {
+    const client = this.#pipelinedClient(clientId);
     client?.read(key, (outcome) => done(resultOf(outcome)));
     return client !== null;
   }
@@ -248,44 +248,46 @@ export class LinkedCluster implements Cluster {
   }
 
   /** Returns the client to use for pipelined calls; null if calls cannot be pipelined. */
-  #ahead(clientId: string): Client | null {
+  #pipelinedClient(clientId: string): Client | null {
     const linked = this.#clients.get(clientId);
-    if (linked === undefined || linked.ahead === null) return null;
+    if (linked === undefined || linked.pipelined === null) return null;
     const server = this.#onlyServer(linked);
-    return server === null || server.paused ? null : linked.ahead;
+    return server === null || server.paused ? null : linked.pipelined;
   }
 
   /**
    * Enables pipelining for each client that is linked with exactly one replica, if that replica has all writes that its
    * session needs. That replica can serve every request of the session, so no reply depends on earlier ones.
    */
-  async #findAhead(clients: Iterable<LinkedClient>): Promise<void> {
-    const due = [...clients].filter(({ ahead }) => ahead === null);
+  async #enablePipelining(clients: Iterable<LinkedClient>): Promise<void> {
+    const due = [...clients].filter(({ pipelined }) => pipelined === null);
     await Promise.all(
       due.map(async (linked) => {
         const server = this.#onlyServer(linked);
         if (server === null || server.paused || !this.#isPassive) return;
         server.ordered ??= server.handle.connectClient();
-        const line = server.ordered;
+        const connection = server.ordered;
         const needs = needsOf(linked.client.session);
         if (needs.size > 0) {
-          const status = this.#world.answer<Status>((done) => line.status(PULL_BUDGET_MS, done)).catch(() => null);
+          const status = this.#world
+            .answer<Status>((done) => connection.status(PULL_BUDGET_MS, done))
+            .catch(() => null);
           if ((await status)?.seen.dominates(needs) !== true) return;
         }
-        linked.ahead = new Client(linked.client.session, this.#timeoutMs);
-        linked.ahead.attach(server.id, line);
+        linked.pipelined = new Client(linked.client.session, this.#timeoutMs);
+        linked.pipelined.attach(server.id, connection);
       }),
     );
   }
 
-  #onlyServer({ lines }: LinkedClient): Server | null {
-    const [id, ...others] = lines.keys();
+  #onlyServer({ connections }: LinkedClient): Server | null {
+    const [id, ...others] = connections.keys();
     const server = id === undefined || others.length > 0 ? undefined : this.#servers.get(id);
-    return server === undefined || server.death !== null ? null : server;
+    return server === undefined || server.exitError !== null ? null : server;
   }
 
   async *store(id: string): AsyncGenerator<{ readonly key: string; readonly value: Uint8Array }> {
-    const { admin } = this.#awakeServer(id).handle;
+    const { admin } = this.#runningServer(id).handle;
     const pages = storePages((request) =>
       this.#world.answer<StoreReply<Uint8Array>>((done) => admin.store(request, ADMIN_TIMEOUT_MS, done)),
     );
@@ -293,7 +295,7 @@ export class LinkedCluster implements Cluster {
   }
 
   async *log(id: string): AsyncGenerator<Write<KvOperation>> {
-    const { admin } = this.#awakeServer(id).handle;
+    const { admin } = this.#runningServer(id).handle;
     const pages = logPages((request) =>
       this.#world.answer<LogReply<KvOperation>>((done) => admin.log(request, ADMIN_TIMEOUT_MS, done)),
     );
@@ -301,7 +303,7 @@ export class LinkedCluster implements Cluster {
   }
 
   async clock(id: string): Promise<VersionVector> {
-    const { admin } = this.#awakeServer(id).handle;
+    const { admin } = this.#runningServer(id).handle;
     return (await this.#world.answer<Status>((done) => admin.status(ADMIN_TIMEOUT_MS, done))).seen;
   }
 
@@ -311,7 +313,7 @@ export class LinkedCluster implements Cluster {
 
   async pause(id: string): Promise<void> {
     const server = this.#server(id);
-    await this.group.rest();
+    await this.group.catchUp();
     server.paused = true;
     await server.handle.pause();
   }
@@ -325,10 +327,10 @@ export class LinkedCluster implements Cluster {
     if (!server.paused) return;
     await server.handle.resume();
     server.paused = false;
-    const lines = [...this.#clients.values()].flatMap(({ lines }) => lines.get(server.id) ?? []);
+    const connections = [...this.#clients.values()].flatMap(({ connections }) => connections.get(server.id) ?? []);
     await Promise.all(
-      lines.map((line) =>
-        this.#world.answer<Status>((done) => line.status(ADMIN_TIMEOUT_MS, done)).catch(() => undefined),
+      connections.map((connection) =>
+        this.#world.answer<Status>((done) => connection.status(ADMIN_TIMEOUT_MS, done)).catch(() => undefined),
       ),
     );
     const others = this.#liveServers().filter((other) => other !== server);
@@ -371,7 +373,7 @@ export class LinkedCluster implements Cluster {
     if (wrong !== null) throw wrong;
     const server = this.#servers.get(id);
     if (this.#clients.has(id)) throw new BaristaError('ERR_DUPLICATE_ID', `client ${id} already exists`);
-    if (server !== undefined && server.death === null) {
+    if (server !== undefined && server.exitError === null) {
       throw new BaristaError('ERR_DUPLICATE_ID', `server ${id} already exists`);
     }
     await join();
@@ -380,7 +382,7 @@ export class LinkedCluster implements Cluster {
   /** Starts a replica and links it with every live one. */
   #start(id: string, incarnation: number): Promise<void> {
     const onDeath = (error: BaristaError): void => {
-      server.death = error;
+      server.exitError = error;
       this.#topology.remove(id);
     };
     const handle = this.#world.startReplica(id as ReplicaId, incarnation, onDeath);
@@ -391,7 +393,7 @@ export class LinkedCluster implements Cluster {
       ordered: null,
       address: null,
       paused: false,
-      death: null,
+      exitError: null,
     };
     this.#servers.set(id, server);
     for (const other of this.#liveServers()) if (other !== server) this.#topology.link(id, other.id);
@@ -412,7 +414,7 @@ export class LinkedCluster implements Cluster {
   /** Notifies a replica of whether it is linked with another. A paused replica is notified when it resumes. */
   async #syncLink(server: Server, other: Server): Promise<void> {
     const { address } = other;
-    if (server.paused || server.address === null || address === null || server.death !== null) return;
+    if (server.paused || server.address === null || address === null || server.exitError !== null) return;
     const { admin } = server.handle;
     const { id: peer, incarnation } = other;
     if (this.#topology.linked(server.id, peer)) {
@@ -425,18 +427,18 @@ export class LinkedCluster implements Cluster {
   async #attach(clientId: string, server: Server): Promise<void> {
     await server.handle.ready;
     const linked = this.#client(clientId);
-    const line = server.handle.connectClient();
-    linked.lines.set(server.id, line);
-    linked.client.attach(server.id, line);
-    linked.ahead = null;
-    await this.#findAhead([linked]);
+    const connection = server.handle.connectClient();
+    linked.connections.set(server.id, connection);
+    linked.client.attach(server.id, connection);
+    linked.pipelined = null;
+    await this.#enablePipelining([linked]);
   }
 
   #detach(clientId: string, server: Server): void {
     const linked = this.#client(clientId);
     linked.client.detach(server.id);
-    linked.lines.delete(server.id);
-    linked.ahead = null;
+    linked.connections.delete(server.id);
+    linked.pipelined = null;
   }
 
   /**
@@ -459,33 +461,35 @@ export class LinkedCluster implements Cluster {
   }
 
   async #pullFrom(replica: string, neighbours: readonly string[], compact: boolean): Promise<StabilizeReply> {
-    const { admin } = this.#awakeServer(replica).handle;
+    const { admin } = this.#runningServer(replica).handle;
     const outcomes: PullOutcome[] = [];
     for (let peers = neighbours as readonly ReplicaId[]; ; ) {
       const request = { peers, budgetMs: PULL_BUDGET_MS, compact };
       const reply: StabilizeReply = await this.#world.answer((done) => admin.stabilize(request, PULL_TIMEOUT_MS, done));
-      const underWay = reply.outcomes.filter(({ done, error }) => !done && error === null);
-      outcomes.push(...reply.outcomes.filter((outcome) => !underWay.includes(outcome)));
-      if (underWay.length === 0) return { seen: reply.seen, outcomes };
-      peers = underWay.map(({ peer }) => peer);
+      const inFlight = reply.outcomes.filter(({ done, error }) => !done && error === null);
+      outcomes.push(...reply.outcomes.filter((outcome) => !inFlight.includes(outcome)));
+      if (inFlight.length === 0) return { seen: reply.seen, outcomes };
+      peers = inFlight.map(({ peer }) => peer);
     }
   }
 
   /** Queries a server's current incarnation, since a retired replica takes the next one automatically. */
   async #incarnationOf(server: Server): Promise<number> {
-    const founded = this.#founded.get(server.id) ?? 0;
+    const joinedAs = this.#joinedAs.get(server.id) ?? 0;
     const { admin } = server.handle;
     // A server that cannot be queried has a later incarnation only if it was retired.
-    if (server.paused || server.address === null) return founded + (this.#retired.has(server.id) ? 1 : 0);
+    if (server.paused || server.address === null) return joinedAs + (this.#retired.has(server.id) ? 1 : 0);
     try {
       return incarnationOf((await this.#world.answer<Status>((done) => admin.status(PULL_BUDGET_MS, done))).origin);
     } catch {
-      return founded + 1;
+      return joinedAs + 1;
     }
   }
 
   #liveServers(): Server[] {
-    return [...this.#servers.values()].filter(({ death }) => death === null).sort((a, b) => compareIds(a.id, b.id));
+    return [...this.#servers.values()]
+      .filter(({ exitError }) => exitError === null)
+      .sort((a, b) => compareIds(a.id, b.id));
   }
 
   #forget(server: Server): void {
@@ -498,15 +502,15 @@ export class LinkedCluster implements Cluster {
 
   #server(id: string): Server {
     const server = this.#servers.get(id);
-    if (server === undefined) throw this.#stranger('server', id);
-    if (server.death !== null) throw server.death;
+    if (server === undefined) throw this.#unknownIdError('server', id);
+    if (server.exitError !== null) throw server.exitError;
     return server;
   }
 
   /** Builds the error, with advice, for an id that is unknown or of the wrong kind. */
-  #stranger(kind: 'server' | 'client', id: string, absence = 'there is no'): BaristaError {
+  #unknownIdError(kind: 'server' | 'client', id: string, absence = 'there is no'): BaristaError {
     const isOther = kind === 'server' ? this.#clients.has(id) : this.#servers.has(id);
-    const wasKilled = kind === 'server' && this.#founded.has(id);
+    const wasKilled = kind === 'server' && this.#joinedAs.has(id);
     const join = kind === 'server' ? `joinServer ${id}` : `joinClient ${id} SERVER`;
     const advice = wasKilled
       ? `It was killed, or failed to start. Start it first: ${this.#world.keepsData ? `restartServer ${id}, or ` : ''}joinServer ${id}`
@@ -516,7 +520,7 @@ export class LinkedCluster implements Cluster {
     return new BaristaError('ERR_UNKNOWN_ID', `${absence} ${kind} ${id}`, { advice });
   }
 
-  #awakeServer(id: string): Server {
+  #runningServer(id: string): Server {
     const server = this.#server(id);
     if (server.paused) throw new BaristaError('ERR_PAUSED', `server ${id} is paused`);
     return server;
@@ -524,7 +528,7 @@ export class LinkedCluster implements Cluster {
 
   #client(id: string): LinkedClient {
     const client = this.#clients.get(id);
-    if (client === undefined) throw this.#stranger('client', id);
+    if (client === undefined) throw this.#unknownIdError('client', id);
     return client;
   }
 
@@ -547,7 +551,7 @@ function needsOf(session: Session<KvOperation>): VersionVector {
   return needs;
 }
 
-function lacking(clientId: string, missing: VersionVector): BaristaError {
+function missingWritesError(clientId: string, missing: VersionVector): BaristaError {
   return new BaristaError(
     'ERR_DEP',
     `no linked replica has the writes that the session of ${clientId} depends on: ${missing}`,

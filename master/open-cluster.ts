@@ -9,21 +9,21 @@ import { LinkedCluster } from './linked-cluster.js';
 export type WorldName = 'processes' | 'simulated';
 
 /** Receives errors that do not come from a command: a replica that died, a record that could not be written. */
-export interface Bystander {
+export interface ErrorSink {
   report(error: BaristaError): void;
   warn(message: string): void;
 }
 
 /** Opens an empty cluster. The caller must close it. */
-export async function openCluster(world: WorldName, options: ClusterOptions, bystander: Bystander): Promise<Cluster> {
+export async function openCluster(world: WorldName, options: ClusterOptions, errors: ErrorSink): Promise<Cluster> {
   const { tieBreak, clock, retryWindowMs, history, maxDriftMs, antiEntropyMs, dataDir } = options;
   if (world === 'processes') {
     const { ProcessWorld } = await import('./process-world.js');
     return new LinkedCluster(
       new ProcessWorld(
         options,
-        (error) => bystander.report(error),
-        (message) => bystander.warn(message),
+        (error) => errors.report(error),
+        (message) => errors.warn(message),
       ),
       options,
     );
@@ -41,7 +41,7 @@ export async function openCluster(world: WorldName, options: ClusterOptions, bys
     { terms, maxDriftMs, settings, procedures },
     dataDir !== null,
     1,
-    options.judgeFor,
+    options.checkerFor,
   );
   return new LinkedCluster(simulated, options);
 }

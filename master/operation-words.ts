@@ -29,7 +29,7 @@ export const OPERATION_FORMS: readonly OperationForm[] = [
   {
     usage: 'increment KEY NUMBER',
     help: 'adds an integer to the value (0 if absent); ignored if the value is not a number',
-    of: (text = '') => ({ kind: 'increment', by: wholeNumber(text) }),
+    of: (text = '') => ({ kind: 'increment', by: parseInteger(text) }),
   },
   {
     usage: 'append KEY VALUE',
@@ -113,7 +113,7 @@ export function partFrom(text: string): BatchPart<KvOperation> | null {
 }
 
 /** Parses the number of an increment. */
-function wholeNumber(text: string): number {
+function parseInteger(text: string): number {
   const number = /^[+-]?\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (Number.isSafeInteger(number)) return number;
   throw new BaristaError('ERR_SYNTAX', `increment cannot add ${quoted(text)}`, {

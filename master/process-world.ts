@@ -10,7 +10,7 @@ import { ReplicaConnection } from '../src/rpc/client.js';
 import type { ClusterOptions } from './cluster.js';
 import { ReplicaProcess } from './replica-process.js';
 import { Run } from './run.js';
-import type { Admin, ClientLine, ReplicaHandle, World } from './world.js';
+import type { Admin, ReplicaHandle, ScriptConnection, World } from './world.js';
 
 /** Runs replicas as local processes that communicate by Thrift over loopback. */
 export class ProcessWorld implements World {
@@ -109,7 +109,7 @@ class ProcessHandle implements ReplicaHandle {
     return this.#admin;
   }
 
-  connectClient(): ClientLine {
+  connectClient(): ScriptConnection {
     return this.#connect();
   }
 

@@ -9,7 +9,7 @@ import type { TlsOptions } from '../src/net/tls/options.js';
 import { type Announcement, readAnnouncement } from './announcement.js';
 import { childEnvironment } from './child-environment.js';
 import { ReplicaLog } from './replica-log.js';
-import { wordsOf } from './replica-words.js';
+import { argumentsOf } from './replica-words.js';
 import type { Run } from './run.js';
 
 /** Milliseconds within which a replica must report that it is listening. A machine may start fifty concurrently. */
@@ -127,12 +127,12 @@ export class ReplicaProcess {
 
   /** Sends SIGSTOP, and resolves when the process has actually stopped. Idempotent. */
   async pause(): Promise<void> {
-    if (this.pid === undefined || this.#exit !== null) throw this.#endedError();
+    if (this.pid === undefined || this.#exit !== null) throw this.#exitedError();
     await this.#spec.run.secure(this.pid);
     this.#process.kill('SIGSTOP');
     const limit = Date.now() + STOP_LIMIT_MS;
     while (!isStopped(this.pid)) {
-      if (this.#exit !== null) throw this.#endedError();
+      if (this.#exit !== null) throw this.#exitedError();
       if (Date.now() > limit) throw new BaristaError('ERR_TIMEOUT', `replica ${this.id} did not stop`);
       await delay(1);
     }
@@ -140,66 +140,69 @@ export class ReplicaProcess {
 
   /** Continues a paused process. Idempotent. */
   resume(): void {
-    if (this.#exit !== null) throw this.#endedError();
+    if (this.#exit !== null) throw this.#exitedError();
     this.#process.kill('SIGCONT');
   }
 
   async #awaitExit(): Promise<ReplicaExit> {
-    const end = await endOf(this.#process);
+    const end = await exitOf(this.#process);
     const exit = { ...end, expected: this.#killed };
     this.#exit = exit;
     this.#log.end();
     this.#spec.run.releasePort(this.#port);
     if (this.pid !== undefined) this.#spec.run.exited(this.pid);
-    if (this.#listening && !exit.expected) this.#spec.onUnexpectedExit?.(this.#endedError());
+    if (this.#listening && !exit.expected) this.#spec.onUnexpectedExit?.(this.#exitedError());
     return exit;
   }
 
   async #awaitReady(): Promise<Address> {
     const limitMs = this.#spec.startLimitMs ?? START_LIMIT_MS;
-    const patience = new AbortController();
-    const said = await Promise.race([
+    const timeout = new AbortController();
+    const announcement = await Promise.race([
       readAnnouncement(this.#process.stdout),
-      delay(limitMs, null, { signal: patience.signal }),
+      delay(limitMs, null, { signal: timeout.signal }),
     ]);
-    patience.abort();
-    if (said?.event === 'listening' && this.pid !== undefined) {
+    timeout.abort();
+    if (announcement?.event === 'listening' && this.pid !== undefined) {
       this.#listening = true;
-      this.#spec.run.listening(this.pid, said.port, this.id);
-      return { host: said.host, port: said.port };
+      this.#spec.run.listening(this.pid, announcement.port, this.id);
+      return { host: announcement.host, port: announcement.port };
     }
-    throw await this.#startError(said, limitMs);
+    throw await this.#startError(announcement, limitMs);
   }
 
   /** Builds the error for a failed start. Kills the process first, so that nothing is left running. */
-  async #startError(said: Announcement | null, limitMs: number): Promise<BaristaError> {
+  async #startError(announcement: Announcement | null, limitMs: number): Promise<BaristaError> {
     const wasKilled = this.#killed;
-    if (said?.event === 'failed' || said?.event === 'silence') {
+    if (announcement?.event === 'failed' || announcement?.event === 'silence') {
       await Promise.race([this.exited, delay(FAILED_EXIT_LIMIT_MS, null, { ref: false })]);
     }
     await this.kill();
     const failure = `replica ${this.id} did not start`;
     if (wasKilled) return new BaristaError('ERR_START', `${failure}: it was killed before it was ready`);
-    if (said?.event === 'failed' && said.code === 'ERR_PORT_IN_USE') {
-      const reason = this.#port === 0 ? said.message : `port ${this.#port} is in use`;
+    if (announcement?.event === 'failed' && announcement.code === 'ERR_PORT_IN_USE') {
+      const reason = this.#port === 0 ? announcement.message : `port ${this.#port} is in use`;
       return new BaristaError('ERR_PORT_IN_USE', `${failure}: ${reason}`);
     }
-    if (said?.event === 'failed') {
-      const advice = said.advice === null ? {} : { advice: said.advice };
-      return new BaristaError('ERR_START', `${failure}: ${said.code}: ${said.message}`, advice);
+    if (announcement?.event === 'failed') {
+      const advice = announcement.advice === null ? {} : { advice: announcement.advice };
+      return new BaristaError('ERR_START', `${failure}: ${announcement.code}: ${announcement.message}`, advice);
     }
     const { reason } = await this.exited;
-    return new BaristaError('ERR_START', `${failure}: ${describeStart(said, limitMs) ?? reason}${this.#lastWords()}`);
+    return new BaristaError(
+      'ERR_START',
+      `${failure}: ${describeStart(announcement, limitMs) ?? reason}${this.#lastOutput()}`,
+    );
   }
 
   /** Builds the error for calls on a process that has exited, or is about to. */
-  #endedError(): BaristaError {
+  #exitedError(): BaristaError {
     if (this.#killed) return new BaristaError('ERR_CLOSED', `replica ${this.id} was killed`);
     const reason = this.#exit?.reason ?? 'is shutting down';
-    return new BaristaError('ERR_DIED', `replica ${this.id} ${reason}${this.#lastWords()}`);
+    return new BaristaError('ERR_DIED', `replica ${this.id} ${reason}${this.#lastOutput()}`);
   }
 
-  #lastWords(): string {
+  #lastOutput(): string {
     const lines = this.#log.lastLines;
     return lines.length === 0 ? '' : `; its last output:\n${lines.map((line) => `  ${line}`).join('\n')}`;
   }
@@ -208,7 +211,7 @@ export class ReplicaProcess {
 function spawnReplica(spec: ReplicaSpec, port: number): ChildProcessWithoutNullStreams {
   const [file, ...args] = spec.command ?? [process.execPath, programOf(spec)];
   const { run, history = 'pruned', procedureFiles = [], tls = null } = spec;
-  const words = wordsOf({ ...spec, port, cluster: run.id, history, procedureFiles, tls, runId: run.id });
+  const words = argumentsOf({ ...spec, port, cluster: run.id, history, procedureFiles, tls, runId: run.id });
   const child = spawn(file, [...args, 'server', ...words], { env: childEnvironment(), stdio: 'pipe' });
   if (child.stdout === undefined) {
     child.on('error', () => undefined);
@@ -220,7 +223,7 @@ function spawnReplica(spec: ReplicaSpec, port: number): ChildProcessWithoutNullS
 }
 
 /** Resolves when a process has exited and its output was read. Never rejects. */
-function endOf(child: ChildProcessWithoutNullStreams): Promise<Omit<ReplicaExit, 'expected'>> {
+function exitOf(child: ChildProcessWithoutNullStreams): Promise<Omit<ReplicaExit, 'expected'>> {
   return new Promise((resolve) => {
     child.on('error', ({ message }) => {
       if (child.pid === undefined) resolve({ code: null, signal: null, reason: message });
@@ -232,9 +235,10 @@ function endOf(child: ChildProcessWithoutNullStreams): Promise<Omit<ReplicaExit,
 }
 
 /** Explains a failed start from the replica's announcement; undefined if it gives no reason. */
-function describeStart(said: Announcement | null, limitMs: number): string | undefined {
-  if (said === null) return `it did not report its address within ${limitMs} ms`;
-  if (said.event === 'nonsense') return `it printed ${JSON.stringify(said.text)} instead of its address`;
+function describeStart(announcement: Announcement | null, limitMs: number): string | undefined {
+  if (announcement === null) return `it did not report its address within ${limitMs} ms`;
+  if (announcement.event === 'nonsense')
+    return `it printed ${JSON.stringify(announcement.text)} instead of its address`;
   return undefined;
 }
 

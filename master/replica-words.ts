@@ -6,7 +6,7 @@ import type { TlsOptions } from '../src/net/tls/options.js';
  */
 
 /** The settings that a master gives a replica. All others have the defaults of `barista server`. */
-export interface ReplicaWords {
+export interface ReplicaArguments {
   readonly id: string;
   readonly port: number;
   readonly cluster: string;
@@ -28,7 +28,7 @@ export interface ReplicaWords {
 }
 
 /** Returns the arguments after `server`. */
-export function wordsOf(options: ReplicaWords): readonly string[] {
+export function argumentsOf(options: ReplicaArguments): readonly string[] {
   const { dataDir, runId } = options;
   const named = {
     '--id': options.id,
@@ -46,11 +46,18 @@ export function wordsOf(options: ReplicaWords): readonly string[] {
   const procedures = options.procedureFiles.flatMap((path) => ['--procedures', path]);
   // cleanup-ports.sh and the watchdog recognize a replica by `server` and `--lifeline --run-id RUN` in exactly this
   // form.
-  return [...Object.entries(named).flat(), ...procedures, ...tlsWords(options.tls), '--lifeline', '--run-id', runId];
+  return [
+    ...Object.entries(named).flat(),
+    ...procedures,
+    ...tlsArguments(options.tls),
+    '--lifeline',
+    '--run-id',
+    runId,
+  ];
 }
 
 /** Returns the options that name certificates. */
-export function tlsWords(tls: TlsOptions | null): readonly string[] {
+export function tlsArguments(tls: TlsOptions | null): readonly string[] {
   return Object.entries(tls ?? {}).flatMap(([name, value]) => [`--tls-${name}`, value]);
 }
 

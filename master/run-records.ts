@@ -99,14 +99,14 @@ function recordsDirectory(): string {
 function ownDirectory(parent: string): string {
   const uid = process.getuid?.() ?? 0;
   const path = join(parent, `barista-runs-${uid}`);
-  mkdirUnlessThere(path);
+  ensureDirectory(path);
   const stat = lstatSync(path);
   if (!stat.isDirectory() || stat.uid !== uid) throw new Error(`${path} is not a directory owned by this user`);
   if ((stat.mode & 0o077) !== 0) chmodSync(path, 0o700);
   return path;
 }
 
-function mkdirUnlessThere(path: string): void {
+function ensureDirectory(path: string): void {
   try {
     mkdirSync(path, { mode: 0o700 });
   } catch (error) {

@@ -2,7 +2,7 @@ import { BaristaError } from '../src/base/errors.js';
 import { succeed } from '../src/base/outcome.js';
 import type { ScriptSource } from '../src/formats/script-source.js';
 import type { Cluster } from './cluster.js';
-import type { Command, Ended, Finish, Output } from './command.js';
+import type { Command, CommandResult, Finish, Output } from './command.js';
 import { argumentsOf, commandNamed, restAt } from './commands.js';
 import { lexLine } from './script.js';
 
@@ -19,10 +19,10 @@ const JOINS_IN_FLIGHT_MAX = 32;
  * The maximum number of pipelined commands whose results are not printed yet. This is enough to keep five replicas
  * busy.
  */
-const AHEAD_MAX = 1_024;
+const PIPELINE_MAX = 1_024;
 
 /** A pipelined command; `finish` is null until it has completed. */
-interface Ahead {
+interface Pipelined {
   readonly number: number;
   finish: Finish | null;
 }
@@ -44,9 +44,9 @@ export class Runner {
   #joins: Promise<void> = Promise.resolve();
   #joining = 0;
   /** The pipelined commands, in line order. */
-  #ahead: Ahead[] = [];
+  #pipeline: Pipelined[] = [];
   /** The number of these commands whose results were printed. */
-  #shown = 0;
+  #printed = 0;
   /** `done` is called when at most `left` results remain to be printed. */
   #waiting: { readonly left: number; readonly done: () => void } | null = null;
 
@@ -79,7 +79,7 @@ export class Runner {
       return this.#refuseWith(number, thrown);
     }
     if (command.begin !== undefined && this.#joining === 0 && this.#output.drained() === undefined) {
-      if (this.#begin(number, command, args)) return this.#left < AHEAD_MAX || this.#untilLeft(AHEAD_MAX / 2);
+      if (this.#begin(number, command, args)) return this.#left < PIPELINE_MAX || this.#untilLeft(PIPELINE_MAX / 2);
     }
     return this.#run(number, command, args);
   }
@@ -129,40 +129,40 @@ export class Runner {
   }
 
   get #left(): number {
-    return this.#ahead.length - this.#shown;
+    return this.#pipeline.length - this.#printed;
   }
 
   #begin(number: number, command: Command, args: readonly string[]): boolean {
-    const ahead: Ahead = { number, finish: null };
-    this.#ahead.push(ahead);
+    const pipelined: Pipelined = { number, finish: null };
+    this.#pipeline.push(pipelined);
     try {
-      const isBegun = command.begin?.(this.#cluster, args, (finish) => {
-        ahead.finish = finish;
-        if (this.#ahead[this.#shown] === ahead) this.#show();
+      const isStarted = command.begin?.(this.#cluster, args, (finish) => {
+        pipelined.finish = finish;
+        if (this.#pipeline[this.#printed] === pipelined) this.#printCompleted();
       });
-      if (isBegun === true) return true;
+      if (isStarted === true) return true;
     } catch (thrown) {
       // The command has invalid arguments. `run` reports that in line order.
       if (!(thrown instanceof BaristaError)) throw thrown;
     }
-    this.#ahead.pop();
+    this.#pipeline.pop();
     return false;
   }
 
   /** Prints the results of completed commands, up to the first that is still in flight. */
-  #show(): void {
-    for (let next = this.#ahead[this.#shown]; next !== undefined; next = this.#ahead[this.#shown]) {
+  #printCompleted(): void {
+    for (let next = this.#pipeline[this.#printed]; next !== undefined; next = this.#pipeline[this.#printed]) {
       if (next.finish === null) break;
-      this.#shown += 1;
+      this.#printed += 1;
       try {
         this.#note(next.number, next.finish(this.#output));
       } catch (thrown) {
         this.#fail(next.number, thrown);
       }
     }
-    if (this.#left === 0 || this.#shown >= AHEAD_MAX) {
-      this.#ahead = this.#ahead.slice(this.#shown);
-      this.#shown = 0;
+    if (this.#left === 0 || this.#printed >= PIPELINE_MAX) {
+      this.#pipeline = this.#pipeline.slice(this.#printed);
+      this.#printed = 0;
     }
     if (this.#waiting === null || this.#left > this.#waiting.left) return;
     const { done } = this.#waiting;
@@ -177,7 +177,7 @@ export class Runner {
     return true;
   }
 
-  #note(number: number, ended: Ended): void {
+  #note(number: number, ended: CommandResult): void {
     if (ended === 'failed') this.#worsen(1);
     if (typeof ended === 'object') for (const text of ended.remarks ?? []) this.#remark(number, text);
   }
@@ -217,8 +217,8 @@ export async function runScript(source: ScriptSource, runner: Runner, output: Ou
     } else if (line.kind === 'refused') {
       await runner.refuse(line.number, line.error);
     } else {
-      const goesOn = runner.run(line.number, line.text);
-      if (!(typeof goesOn === 'boolean' ? goesOn : await goesOn)) break;
+      const continues = runner.run(line.number, line.text);
+      if (!(typeof continues === 'boolean' ? continues : await continues)) break;
     }
   }
   await runner.settle();

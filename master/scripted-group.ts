@@ -9,12 +9,12 @@ import type { WatchedEvent } from '../src/group/host/events.js';
 import type { Space } from '../src/group/machine/group-codec.js';
 import { type NodeChange, pathError } from '../src/group/machine/nodes.js';
 import { isBehind, type Position } from '../src/group/raft/entry.js';
-import type { Admin, ClientLine, GroupLine, World } from './world.js';
+import type { Admin, GroupCaller, ScriptConnection, World } from './world.js';
 
 /** Milliseconds that connected members may take to converge on a leader. */
 const SETTLE_MS = 30_000;
 /** Milliseconds between polls. */
-const LOOK_MS = 25;
+const POLL_MS = 25;
 /** Milliseconds that a member may take to report its state. */
 const STATE_MS = 2_000;
 /**
@@ -26,27 +26,27 @@ const REFUSED_MS = 200;
 const FIRST = 0;
 
 /** A server that runs and is not paused. */
-export interface AwakeServer {
+export interface RunningServer {
   readonly id: string;
   readonly admin: Admin;
   readonly address: { readonly host: string; readonly port: number };
 }
 
 /** The cluster that a group runs on. */
-export interface GroupGround {
+export interface GroupCluster {
   /** Returns the servers that can respond, sorted by id. */
-  awake(): readonly AwakeServer[];
+  running(): readonly RunningServer[];
   /** Throws if the server cannot respond. */
-  server(id: string): AwakeServer;
+  server(id: string): RunningServer;
   /** Returns the connections of a client, by server. Throws if there is no such client. */
-  linesOf(client: string): ReadonlyMap<string, ClientLine>;
+  connectionsOf(client: string): ReadonlyMap<string, ScriptConnection>;
   /** Returns the master's connection to a server, which may hang; null if there is no such server. */
   adminOf(id: string): Admin | null;
   isLinked(a: string, b: string): boolean;
 }
 
 /** A tree node or key, as stored at a server. */
-export interface HeldNode {
+export interface StoredNode {
   readonly path: string;
   readonly value: Uint8Array;
 }
@@ -65,29 +65,29 @@ export type NodeResult =
  */
 export class ScriptedGroup {
   readonly #world: World;
-  readonly #ground: GroupGround;
+  readonly #cluster: GroupCluster;
   readonly #timeoutMs: number;
   /** In the order in which the script named them. */
   #members: readonly string[] = [];
   #leader: string | null = null;
   /** Changes that a server has not acknowledged, with the connection to it. */
-  #late: { readonly admin: Admin; readonly command: ProposeRequest }[] = [];
+  #unacknowledged: { readonly admin: Admin; readonly command: ProposeRequest }[] = [];
   /** By client, the client time of its last command. */
   readonly #times = new Map<string, number>();
 
-  constructor(world: World, ground: GroupGround, timeoutMs: number) {
+  constructor(world: World, cluster: GroupCluster, timeoutMs: number) {
     this.#world = world;
-    this.#ground = ground;
+    this.#cluster = cluster;
     this.#timeoutMs = timeoutMs;
   }
 
   /** Initializes the group, with the first server as its leader. */
-  async found(ids: readonly string[]): Promise<void> {
+  async initialize(ids: readonly string[]): Promise<void> {
     if (new Set(ids).size < ids.length) {
       const advice = 'List each server once: initGroup a b c';
       throw new BaristaError('ERR_SYNTAX', 'a server is specified twice', { advice });
     }
-    const servers = ids.map((id) => this.#ground.server(id));
+    const servers = ids.map((id) => this.#cluster.server(id));
     const members = servers.map(({ id, address }, i) => ({
       number: i + 1,
       part: 'voter' as const,
@@ -110,23 +110,23 @@ export class ScriptedGroup {
   }
 
   /** Waits until replication has caught up, so that the data of a server that is lost next is deterministic. */
-  async rest(): Promise<void> {
+  async catchUp(): Promise<void> {
     if (this.#members.length > 0) await this.#settle();
   }
 
   /** Returns the leader's id as known to this server; null if it knows none. */
   async leader(id: string): Promise<string | null> {
-    this.#ground.server(id);
+    this.#cluster.server(id);
     const states = await this.#settle();
     return leaderIn(states.get(id) ?? this.#noMember(id));
   }
 
   /** Returns a server's nodes, parents first. */
-  async held(id: string, space: Space): Promise<readonly HeldNode[]> {
+  async nodesAt(id: string, space: Space): Promise<readonly StoredNode[]> {
     const server = await this.#settleWith(id);
     const read = (path: string): Promise<NodeReply> =>
       this.#ask(server.admin, 'readNode', { space, path, at: 'here', budgetMs: STATE_MS }, STATE_MS);
-    const nodes: HeldNode[] = [];
+    const nodes: StoredNode[] = [];
     const visit = async (path: string): Promise<void> => {
       const { node, children } = await read(path);
       if (node !== null && path !== '/') nodes.push({ path, value: node.value });
@@ -138,7 +138,7 @@ export class ScriptedGroup {
   }
 
   /** Returns the changes that a server knows to be committed, in order. */
-  async agreed(id: string): Promise<readonly WatchedEvent[]> {
+  async committed(id: string): Promise<readonly WatchedEvent[]> {
     const server = await this.#settleWith(id);
     const changesOf = async (space: Space): Promise<readonly WatchedEvent[]> => {
       const all: WatchedEvent[] = [];
@@ -160,14 +160,14 @@ export class ScriptedGroup {
   /** Makes a change for a client. Resolves with the reason if it is rejected, or with null. */
   async change(client: string, space: Space, change: NodeChange): Promise<string | null> {
     checkPath(space, change.path);
-    const { lines, budgetMs } = await this.#settleFor(client);
+    const { connections, budgetMs } = await this.#settleFor(client);
     const clientTime = (this.#times.get(client) ?? 0) + 1;
     this.#times.set(client, clientTime);
     const action = { kind: 'change', space, changes: [change] } as const;
     const command = { client, clientTime, answered: clientTime, action, budgetMs };
-    const { result, index } = await this.#askOneOf(client, lines, 'agree', command, (id) => {
-      const admin = this.#ground.adminOf(id);
-      if (admin !== null) this.#late.push({ admin, command });
+    const { result, index } = await this.#askOneOf(client, connections, 'agree', command, (id) => {
+      const admin = this.#cluster.adminOf(id);
+      if (admin !== null) this.#unacknowledged.push({ admin, command });
     });
     if (result.kind === 'changed') return null;
     return new NodeError('it', result.fault, result.version, index).message;
@@ -175,10 +175,10 @@ export class ScriptedGroup {
 
   async read(client: string, space: Space, path: string): Promise<NodeResult> {
     if (path !== '/') checkPath(space, path);
-    const { lines, budgetMs } = await this.#settleFor(client);
+    const { connections, budgetMs } = await this.#settleFor(client);
     const request = { space, path, at: 'current', budgetMs } as const;
     try {
-      const { node } = await this.#askOneOf(client, lines, 'readNode', request);
+      const { node } = await this.#askOneOf(client, connections, 'readNode', request);
       return node === null ? { kind: 'ERR_KEY' } : { kind: 'found', value: node.value };
     } catch (thrown) {
       const code = thrown instanceof BaristaError ? thrown.code : null;
@@ -194,15 +194,18 @@ export class ScriptedGroup {
       const advice = 'Initialize one first: initGroup SERVER ...';
       throw new BaristaError('ERR_GROUP', 'the script has no group yet', { advice });
     }
-    for (let waitedMs = 0; ; waitedMs += LOOK_MS) {
-      const servers = this.#ground.awake();
+    for (let waitedMs = 0; ; waitedMs += POLL_MS) {
+      const servers = this.#cluster.running();
       const states = await this.#statesOf(servers);
-      const leader = this.#rightLeader(states);
-      const isHeard = (id: string): boolean => leader !== null && this.#isHeardBy(id, leader);
-      const strays = [...states].filter(([id, state]) => leaderIn(state) !== (isHeard(id) ? leader : null));
-      if (strays.length === 0 && (leader === null || (await this.#isTaken(servers, states, leader, isHeard)))) {
+      const leader = this.#expectedLeader(states);
+      const reachesLeader = (id: string): boolean => leader !== null && this.#canReach(id, leader);
+      const strays = [...states].filter(([id, state]) => leaderIn(state) !== (reachesLeader(id) ? leader : null));
+      if (
+        strays.length === 0 &&
+        (leader === null || (await this.#isCaughtUp(servers, states, leader, reachesLeader)))
+      ) {
         this.#leader = leader;
-        if (!(await this.#hearLate(servers))) return states;
+        if (!(await this.#resendUnacknowledged(servers))) return states;
         continue;
       }
       if (waitedMs >= SETTLE_MS) {
@@ -210,7 +213,7 @@ export class ScriptedGroup {
         throw new BaristaError('ERR_TIMEOUT', `the group did not converge${who === '' ? '' : `: check ${who}`}`);
       }
       if (leader !== null) await this.#handOver(servers, states, leader);
-      await this.#world.sleep(LOOK_MS);
+      await this.#world.sleep(POLL_MS);
     }
   }
 
@@ -218,9 +221,9 @@ export class ScriptedGroup {
    * Waits for the changes that servers received while paused, which they execute when they resume. Resending one is
    * idempotent. Returns false if there are none.
    */
-  async #hearLate(servers: readonly AwakeServer[]): Promise<boolean> {
-    const due = this.#late.filter(({ admin }) => servers.some((server) => server.admin === admin));
-    this.#late = this.#late.filter((late) => !due.includes(late));
+  async #resendUnacknowledged(servers: readonly RunningServer[]): Promise<boolean> {
+    const due = this.#unacknowledged.filter(({ admin }) => servers.some((server) => server.admin === admin));
+    this.#unacknowledged = this.#unacknowledged.filter((late) => !due.includes(late));
     for (const { admin, command } of due) {
       const again = { ...command, budgetMs: this.#timeoutMs };
       await this.#ask(admin, 'agree', again, this.#timeoutMs + STATE_MS).catch(() => undefined);
@@ -229,16 +232,15 @@ export class ScriptedGroup {
   }
 
   /** Returns the member that should be the leader given the current links; null if none has a quorum. */
-  #rightLeader(states: ReadonlyMap<string, GroupStatus>): string | null {
+  #expectedLeader(states: ReadonlyMap<string, GroupStatus>): string | null {
     const present = [...states.keys()];
-    const reachOf = (id: string): number => present.filter((other) => this.#isHeardBy(other, id)).length;
+    const reachOf = (id: string): number => present.filter((other) => this.#canReach(other, id)).length;
     const able = this.#members.filter((id) => present.includes(id) && reachOf(id) > this.#members.length / 2);
     // A member gets votes only from members whose logs are no longer than its own. With partial partitions, no member
     // may be electable.
     const electorsOf = (id: string): number =>
-      present.filter(
-        (other) => this.#isHeardBy(other, id) && !isBehind(endOf(states.get(id)), endOf(states.get(other))),
-      ).length;
+      present.filter((other) => this.#canReach(other, id) && !isBehind(endOf(states.get(id)), endOf(states.get(other))))
+        .length;
     const hasLeader = [...states.values()].some((state) => leaderIn(state) !== null);
     if (!hasLeader && !able.some((id) => electorsOf(id) > this.#members.length / 2)) return null;
     if (this.#leader !== null && able.includes(this.#leader)) return this.#leader;
@@ -246,30 +248,30 @@ export class ScriptedGroup {
     return best;
   }
 
-  #isHeardBy(a: string, b: string): boolean {
-    return a === b || this.#ground.isLinked(a, b);
+  #canReach(a: string, b: string): boolean {
+    return a === b || this.#cluster.isLinked(a, b);
   }
 
   /** True if every member linked with the leader has applied its commit index. */
-  async #isTaken(
-    servers: readonly AwakeServer[],
+  async #isCaughtUp(
+    servers: readonly RunningServer[],
     states: ReadonlyMap<string, GroupStatus>,
     leader: string,
-    isHeard: (id: string) => boolean,
+    reachesLeader: (id: string) => boolean,
   ): Promise<boolean> {
     const admin = servers.find(({ id }) => id === leader)?.admin;
     if (admin === undefined) return false;
-    const agreed = await this.#ask(admin, 'confirm', undefined, STATE_MS).catch(() => Number.POSITIVE_INFINITY);
-    return [...states].every(([id, { applied }]) => !isHeard(id) || applied >= agreed);
+    const committed = await this.#ask(admin, 'confirm', undefined, STATE_MS).catch(() => Number.POSITIVE_INFINITY);
+    return [...states].every(([id, { applied }]) => !reachesLeader(id) || applied >= committed);
   }
 
   /** Transfers leadership to `to`, through a third member if the leader is not linked with it. */
   async #handOver(
-    servers: readonly AwakeServer[],
+    servers: readonly RunningServer[],
     states: ReadonlyMap<string, GroupStatus>,
     to: string,
   ): Promise<void> {
-    const isLinked = (a: string, b: string): boolean => this.#ground.isLinked(a, b);
+    const isLinked = (a: string, b: string): boolean => this.#cluster.isLinked(a, b);
     for (const { id, admin } of servers) {
       if (id === to || leaderIn(states.get(id)) !== id) continue;
       const next = isLinked(id, to)
@@ -281,7 +283,7 @@ export class ScriptedGroup {
     }
   }
 
-  async #statesOf(servers: readonly AwakeServer[]): Promise<ReadonlyMap<string, GroupStatus>> {
+  async #statesOf(servers: readonly RunningServer[]): Promise<ReadonlyMap<string, GroupStatus>> {
     const members = servers.filter(({ id }) => this.#members.includes(id));
     const answers = await Promise.all(
       members.map(({ admin }) => this.#ask(admin, 'groupState', undefined, STATE_MS).catch(() => null)),
@@ -295,22 +297,22 @@ export class ScriptedGroup {
     );
   }
 
-  async #settleWith(id: string): Promise<AwakeServer> {
-    const server = this.#ground.server(id);
+  async #settleWith(id: string): Promise<RunningServer> {
+    const server = this.#cluster.server(id);
     if (!(await this.#settle()).has(id)) this.#noMember(id);
     return server;
   }
 
   /** Returns the connections of a client once the group has settled, and how long a request may take. */
   async #settleFor(client: string): Promise<{
-    readonly lines: ReadonlyMap<string, ClientLine>;
+    readonly connections: ReadonlyMap<string, ScriptConnection>;
     readonly budgetMs: number;
   }> {
-    const lines = this.#ground.linesOf(client);
+    const connections = this.#cluster.connectionsOf(client);
     const states = await this.#settle();
-    const hasLeader = [...lines.keys()].some((id) => leaderIn(states.get(id)) !== null);
+    const hasLeader = [...connections.keys()].some((id) => leaderIn(states.get(id)) !== null);
     return {
-      lines,
+      connections,
       budgetMs: hasLeader ? this.#timeoutMs : Math.min(REFUSED_MS, this.#timeoutMs),
     };
   }
@@ -325,23 +327,25 @@ export class ScriptedGroup {
   /** Runs one failover round over the servers that a client is linked with. The group has settled, so one suffices. */
   async #askOneOf<Name extends 'agree' | 'readNode'>(
     client: string,
-    lines: ReadonlyMap<string, ClientLine>,
+    connections: ReadonlyMap<string, ScriptConnection>,
     name: Name,
     request: GroupCalls[Name][0],
-    onSilence: (server: string) => void = () => undefined,
+    onTimeout: (server: string) => void = () => undefined,
   ): Promise<GroupCalls[Name][1]> {
     type Reply = GroupCalls[Name][1];
     const retry = new GroupRetry<object, Reply>(name, request, { what: name });
-    const failover = new Failover<[string, ClientLine], MemberResponse<Reply>>((response) => retry.isEnough(response));
-    const awake = new Set(this.#ground.awake().map(({ id }) => id));
-    let step = failover.round([...lines], UNTIMED);
+    const failover = new Failover<[string, ScriptConnection], MemberResponse<Reply>>((response) =>
+      retry.isEnough(response),
+    );
+    const running = new Set(this.#cluster.running().map(({ id }) => id));
+    let step = failover.round([...connections], UNTIMED);
     while (step.kind === 'send') {
-      const [id, line] = step.to;
-      const timeoutMs = awake.has(id) ? this.#timeoutMs + STATE_MS : Math.min(REFUSED_MS, this.#timeoutMs);
-      const outcome = await this.#ask(line, name, request, timeoutMs).then(succeed, (thrown) =>
+      const [id, connection] = step.to;
+      const timeoutMs = running.has(id) ? this.#timeoutMs + STATE_MS : Math.min(REFUSED_MS, this.#timeoutMs);
+      const outcome = await this.#ask(connection, name, request, timeoutMs).then(succeed, (thrown) =>
         fail<Reply>(toBaristaError(thrown)),
       );
-      if (!outcome.ok && outcome.error.code === 'ERR_TIMEOUT') onSilence(id);
+      if (!outcome.ok && outcome.error.code === 'ERR_TIMEOUT') onTimeout(id);
       step = failover.after(retry.received(outcome), UNTIMED);
     }
     if (step.kind !== 'reply') throw step.kind === 'fail' ? step.error : (failover.lastError ?? unlinked(client));
@@ -350,12 +354,12 @@ export class ScriptedGroup {
   }
 
   #ask<Name extends GroupCallName>(
-    line: GroupLine,
+    connection: GroupCaller,
     name: Name,
     request: GroupCalls[Name][0],
     timeoutMs: number,
   ): Promise<GroupCalls[Name][1]> {
-    return this.#world.answer<GroupCalls[Name][1]>((done) => line.call(name, request, timeoutMs, done));
+    return this.#world.answer<GroupCalls[Name][1]>((done) => connection.call(name, request, timeoutMs, done));
   }
 }
 

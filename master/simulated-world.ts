@@ -21,7 +21,7 @@ import type { ReplicaHandle, World } from './world.js';
 const checksum = (bytes: Uint8Array): number => crc32(bytes);
 
 /** The state that survives a replica's restart. */
-interface Kept {
+interface DurableState {
   readonly storage: MemoryStorage<KvOperation>;
   /** The disk with its group data. */
   readonly disk: SimGroupDisk;
@@ -32,26 +32,26 @@ interface Kept {
 export class SimulatedWorld implements World {
   readonly keepsData: boolean;
   readonly simulation: Simulation;
-  readonly #spec: Omit<SimReplicaSpec, keyof Kept>;
+  readonly #spec: Omit<SimReplicaSpec, keyof DurableState>;
   readonly #scheduler = new Scheduler();
   /** Randomizes the election timeouts of group members. */
   readonly #random: Random;
   readonly #network: ReplicaNetwork;
   /** The state of each replica, by the origin under which it was first started. */
-  readonly #kept = new Map<Origin, Kept>();
+  readonly #kept = new Map<Origin, DurableState>();
 
   /** `spec` has the settings of all replicas. */
   constructor(
-    spec: Omit<SimReplicaSpec, keyof Kept>,
+    spec: Omit<SimReplicaSpec, keyof DurableState>,
     keepsData: boolean,
     seed = 1,
-    judgeFor?: ClusterOptions['judgeFor'],
+    checkerFor?: ClusterOptions['checkerFor'],
   ) {
     this.keepsData = keepsData;
     this.#spec = spec;
     const { procedures = new DeterminismChecker() } = spec;
     this.simulation = new Simulation(async (plan) => {
-      const judgeThis = (await judgeFor?.(plan)) ?? checkPlan;
+      const judgeThis = (await checkerFor?.(plan)) ?? checkPlan;
       return judgeThis(plan, { checksum, procedures });
     });
     const recorder = new Recorder(this.#scheduler, () => undefined);
@@ -66,7 +66,7 @@ export class SimulatedWorld implements World {
       disk: new SimGroupDisk(new FaultyDirectory(0), checksum),
       origin: first,
     };
-    const keep = (next: Kept): void => {
+    const keep = (next: DurableState): void => {
       if (this.keepsData) this.#kept.set(first, next);
     };
     keep(kept);

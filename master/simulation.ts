@@ -7,11 +7,11 @@ export type RunAndCheck = (plan: Plan) => Promise<Verdict>;
 
 /** The simulation that a script plans with `simulate` and `at`, and runs with `check`. */
 export class Simulation {
-  readonly #judge: RunAndCheck;
+  readonly #runAndCheck: RunAndCheck;
   #script = new PlanScript();
 
-  constructor(judge: RunAndCheck) {
-    this.#judge = judge;
+  constructor(runAndCheck: RunAndCheck) {
+    this.#runAndCheck = runAndCheck;
   }
 
   set(settings: readonly string[]): void {
@@ -26,7 +26,7 @@ export class Simulation {
   check(): Promise<Verdict> {
     const script = this.#script;
     this.#script = new PlanScript();
-    return this.#judge(script.plan());
+    return this.#runAndCheck(script.plan());
   }
 }
 

@@ -46,9 +46,9 @@ async function sweepOnce(
 ): Promise<readonly Topology[]> {
   const ids = part.ids;
   const vectors = new Map<string, VersionVector>();
-  let cut = false;
+  let needsResweep = false;
   const fail = (failure: Failure): void => {
-    cut = true;
+    needsResweep = true;
     failures.push(failure);
   };
   for (const round of part.sweep()) {
@@ -59,14 +59,14 @@ async function sweepOnce(
         if (outcomes.some(({ error }) => error?.code === 'ERR_RETIRED') && !renewed.has(replica)) {
           // The change of incarnation aborted its other pulls.
           renewed.add(replica);
-          cut = true;
+          needsResweep = true;
           return;
         }
         for (const { peer, error } of outcomes) {
           if (error === null) continue;
           if (error.code === 'ERR_BEHIND' && !behind.has(peer)) {
             behind.add(peer);
-            cut = true;
+            needsResweep = true;
             // The next sweep shows whether that helped.
             await catchUp(peer, part.neighbours(peer), pullFrom).catch(() => undefined);
             continue;
@@ -84,7 +84,7 @@ async function sweepOnce(
       }
     });
     await Promise.all(pulls);
-    if (cut) return part.parts(part.ids);
+    if (needsResweep) return part.parts(part.ids);
   }
   const [first, ...others] = ids.map((id) => vectors.get(id));
   return others.every((vector) => vector !== undefined && first?.equals(vector) === true) ? [] : [part];

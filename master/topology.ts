@@ -86,9 +86,9 @@ export class Topology {
   #middle(start: string): string {
     const from = this.#tree(start).farthest;
     const { parents, farthest } = this.#tree(from);
-    const way: string[] = [];
-    for (let at: string | undefined = farthest; at !== undefined; at = parents.get(at)) way.push(at);
-    return way[way.length >> 1] ?? start;
+    const path: string[] = [];
+    for (let at: string | undefined = farthest; at !== undefined; at = parents.get(at)) path.push(at);
+    return path[path.length >> 1] ?? start;
   }
 
   /** Returns the breadth-first tree from `root`. */

@@ -51,12 +51,12 @@ export class Watchdog {
   async watch(pid: number): Promise<void> {
     this.#pids.add(pid);
     const shell = this.#shell;
-    if (!(await tell(shell, [`+${pid}`]))) await this.#replace(shell);
+    if (!(await send(shell, [`+${pid}`]))) await this.#replace(shell);
   }
 
   forget(pid: number): void {
     this.#pids.delete(pid);
-    void tell(this.#shell, [`-${pid}`]);
+    void send(this.#shell, [`-${pid}`]);
   }
 
   /** Stops the watchdog, which kills the processes that are still registered. Resolves when it has exited. */
@@ -82,7 +82,7 @@ export class Watchdog {
   async #replace(ended: Shell): Promise<void> {
     if (this.#isClosed || this.#shell !== ended) return;
     this.#shell = this.#start();
-    await tell(
+    await send(
       this.#shell,
       [...this.#pids].map((pid) => `+${pid}`),
     );
@@ -95,7 +95,7 @@ interface Shell {
 }
 
 /** Sends lines to the watchdog. Resolves with false if it is gone. */
-function tell(shell: Shell, lines: readonly string[]): Promise<boolean> {
+function send(shell: Shell, lines: readonly string[]): Promise<boolean> {
   return new Promise((resolve) => {
     shell.stdin.write(lines.map((line) => `${line}\n`).join(''), (error) => resolve(!error));
   });

@@ -8,14 +8,14 @@ import type { KvOperation } from '../src/kv/machine/kv.js';
 import type { Simulation } from './simulation.js';
 
 /** Carries group calls. */
-export interface GroupLine {
+export interface GroupCaller {
   call(name: GroupCallName, request: unknown, timeoutMs: number, done: Done<never>): void;
 }
 
-export type Admin = AdminConnection<KvOperation, Uint8Array> & GroupLine;
+export type Admin = AdminConnection<KvOperation, Uint8Array> & GroupCaller;
 
 /** A client's own connection to one replica. `status` replies after everything sent earlier on this connection. */
-export type ClientLine = ClientConnection<KvOperation, Uint8Array> & Pick<Admin, 'status' | 'call'>;
+export type ScriptConnection = ClientConnection<KvOperation, Uint8Array> & Pick<Admin, 'status' | 'call'>;
 
 /** A replica that runs in a world. */
 export interface ReplicaHandle {
@@ -24,7 +24,7 @@ export interface ReplicaHandle {
   /** The operator's connection. Available only after `ready`. */
   readonly admin: Admin;
   /** Opens a connection for a client. Available only after `ready`. */
-  connectClient(): ClientLine;
+  connectClient(): ScriptConnection;
   pause(): Promise<void>;
   resume(): Promise<void>;
   /** Resolves when the replica is gone, whatever state it was in. */

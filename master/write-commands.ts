@@ -8,7 +8,7 @@ const OPERATION: Parameter = { name: 'OPERATION', ids: 'none' };
 
 /** The script commands with which clients write. */
 export const WRITE_COMMANDS: readonly Command[] = [
-  ...OPERATION_FORMS.map(writingAlone),
+  ...OPERATION_FORMS.map(standaloneCommand),
   define({
     name: 'batch',
     parameters: [CLIENT, OPERATION],
@@ -26,7 +26,7 @@ export const WRITE_COMMANDS: readonly Command[] = [
   }),
 ];
 
-function writingAlone(form: OperationForm): Command {
+function standaloneCommand(form: OperationForm): Command {
   const [name = '', ...words] = wordsOf(form);
   const rest = restAt(form);
   return define({
@@ -39,7 +39,7 @@ function writingAlone(form: OperationForm): Command {
       return { remarks: await cluster.write(client, key, form.of(...carried)) };
     },
     begin(cluster, [client, key = '', ...carried], ended) {
-      return cluster.writeAhead(client, key, form.of(...carried), (outcome) => {
+      return cluster.pipelineWrite(client, key, form.of(...carried), (outcome) => {
         ended(() => {
           unwrap(outcome);
           return 'ran';

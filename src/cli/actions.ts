@@ -1,12 +1,12 @@
 import { createReadStream } from 'node:fs';
-import { endWhenOutputFails } from './failure.js';
+import { exitWhenOutputFails } from './failure.js';
 import { type Actions, runProgram, type Screen } from './program.js';
 
 /** The process's standard output and standard error. */
 export const screen: Screen = {
   out: (text) => {
     // A reader of the help, such as `head`, may have closed the pipe.
-    endWhenOutputFails();
+    exitWhenOutputFails();
     process.stdout.write(text);
   },
   error: (text) => void process.stderr.write(text),
@@ -46,7 +46,7 @@ export const actions: Actions = {
     const { runShell } = await import('../gateways/metadr/shell.js');
     const { forStandardOutput } = await import('./terminal-output.js');
     const { asUtf8 } = await import('../formats/text-encoding.js');
-    endWhenOutputFails();
+    exitWhenOutputFails();
     return runShell(words, {
       input: asUtf8(process.stdin),
       read: (path) => asUtf8(createReadStream(path)),

@@ -18,19 +18,19 @@ export function candidatesFor(program: Command, typed: readonly string[]): reado
     .filter((word, at) => word !== '=' || at === typed.length - 1)
     .map((word) => (word === '=' ? '' : word));
   const last = words.at(-1) ?? '';
-  const isMeant = ({ word }: Candidate): boolean => word.startsWith(last);
+  const matches = ({ word }: Candidate): boolean => word.startsWith(last);
   const named = words.slice(0, -1).find((word) => !word.startsWith('-'));
   const commands = program.createHelp().visibleCommands(program);
   if (named === undefined)
-    return (last.startsWith('-') ? optionsOf(program) : commands.map(candidateOf)).filter(isMeant);
-  if (named === 'help') return commands.map(candidateOf).filter(isMeant);
+    return (last.startsWith('-') ? optionsOf(program) : commands.map(candidateOf)).filter(matches);
+  if (named === 'help') return commands.map(candidateOf).filter(matches);
   const command = program.commands.find((one) => one.name() === named || one.aliases().includes(named));
   if (command === undefined) return [];
 
   const before = optionNamed(command, words.at(-2));
   const found = before === null ? argumentAt(command, words) : valuesOf(before);
-  if (before === null && last.startsWith('-')) return optionsOf(command).filter(isMeant);
-  return found === 'files' ? found : found.filter(isMeant);
+  if (before === null && last.startsWith('-')) return optionsOf(command).filter(matches);
+  return found === 'files' ? found : found.filter(matches);
 }
 
 function candidateOf(command: Command): Candidate {

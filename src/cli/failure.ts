@@ -7,7 +7,7 @@ import { printableLines } from './printable-lines.js';
 export const PIPE_CLOSED_STATUS = 141;
 
 /** Exits when standard output fails: silently for a broken pipe, otherwise with the reason. */
-export function endWhenOutputFails(): void {
+export function exitWhenOutputFails(): void {
   process.stdout.once('error', (error) => {
     if ('code' in error && error.code === 'EPIPE') process.exit(PIPE_CLOSED_STATUS);
     process.stderr.write(describeFailure('barista: ', fileError('ERR_OUTPUT', error, 'write to', 'standard output')));
@@ -23,7 +23,7 @@ interface Failure {
 }
 
 /** Returns the failure with a further line of advice, such as how much was done and how to continue. */
-export function furtherAdvised(error: BaristaError, advice: string): BaristaError {
+export function withExtraAdvice(error: BaristaError, advice: string): BaristaError {
   return BaristaError.of(error.code, error.message, { cause: error, advice: `${error.advice}\n  ${advice}` });
 }
 

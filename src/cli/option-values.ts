@@ -26,7 +26,7 @@ const HORIZON_MS_MAX = 3650 * 86_400_000;
 const SEED_MAX = 2 ** 32 - 1;
 
 /** Keeps an earlier name of an option working. Help does not show it, and its use prints a hint. */
-export function formerly(command: Command, before: string, name: string): void {
+export function addRenamedOption(command: Command, before: string, name: string): void {
   command.addOption(new Option(`${before} <value>`).hideHelp());
   command.on(`option:${before.slice(2)}`, (value: string) => {
     // Commander emits option values as events, which its types omit.
@@ -136,11 +136,11 @@ export function span(text: string): number {
 
 /** Returns a parser for an integer from `min` to `max`. */
 export function count(max: number, min = 1): (text: string) => number {
-  return (text) => wholeNumber(text, min, max, `Expected an integer from ${min} to ${max}.`);
+  return (text) => integerBetween(text, min, max, `Expected an integer from ${min} to ${max}.`);
 }
 
 export function seed(text: string): number {
-  return wholeNumber(text, 0, SEED_MAX, `Expected a seed from 0 to ${SEED_MAX}.`);
+  return integerBetween(text, 0, SEED_MAX, `Expected a seed from 0 to ${SEED_MAX}.`);
 }
 
 /** Parses a host name or an IP address. An IPv6 address may have brackets, as in `HOST:PORT`. */
@@ -153,16 +153,16 @@ export function host(text: string): string {
 }
 
 export function port(text: string): number {
-  return wholeNumber(text, 1, 65_535, 'Expected a port from 1 to 65535.');
+  return integerBetween(text, 1, 65_535, 'Expected a port from 1 to 65535.');
 }
 
 /** Parses a port, or 0 for one that the system picks. */
 export function portOrAny(text: string): number {
-  return wholeNumber(text, 0, 65_535, 'Expected a port from 1 to 65535, or 0 for a free port.');
+  return integerBetween(text, 0, 65_535, 'Expected a port from 1 to 65535, or 0 for a free port.');
 }
 
 export function incarnation(text: string): number {
-  return wholeNumber(text, 1, Number.MAX_SAFE_INTEGER, 'Expected a positive integer.');
+  return integerBetween(text, 1, Number.MAX_SAFE_INTEGER, 'Expected a positive integer.');
 }
 
 /** Parses the amount of an increment. */
@@ -172,7 +172,7 @@ export function change(text: string): number {
   throw new InvalidArgumentError('Expected an integer of at most 15 digits, such as 12 or -1.');
 }
 
-function wholeNumber(text: string, min: number, max: number, advice: string): number {
+function integerBetween(text: string, min: number, max: number, advice: string): number {
   const number = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (number >= min && number <= max) return number;
   throw new InvalidArgumentError(advice);
@@ -199,11 +199,11 @@ export function listOf<const Choice extends string>(choices: readonly Choice[]):
     const words = text.split(',').map((word) => word.trim());
     const alone = words.find((word) => word === 'none' || word === 'all');
     if (alone !== undefined) throw new InvalidArgumentError(`"${alone}" cannot be combined with other values.`);
-    const strange = words.find((word) => !choices.some((choice) => choice === word));
-    if (strange === undefined) return choices.filter((choice) => words.includes(choice));
+    const unknown = words.find((word) => !choices.some((choice) => choice === word));
+    if (unknown === undefined) return choices.filter((choice) => words.includes(choice));
     const known = [...choices, 'none', 'all'];
     throw new InvalidArgumentError(
-      `${quoted(strange)} is not one of ${known.join(', ')}${didYouMean(strange, known) || '.'}`,
+      `${quoted(unknown)} is not one of ${known.join(', ')}${didYouMean(unknown, known) || '.'}`,
     );
   };
 }

@@ -23,7 +23,7 @@ import type { FileSetting } from './server/config-file.js';
 import { addRepairCommand, type RepairRequest } from './server/repair-command.js';
 import { addServerCommand } from './server/server-command.js';
 import { addSettings } from './server/settings.js';
-import { wrongWords } from './wrong-words.js';
+import { usageError } from './wrong-words.js';
 
 /** The implementations of the commands. Each loads its modules when it is called, since a replica must start fast. */
 export interface Actions {
@@ -117,11 +117,13 @@ export async function runProgram(typed: readonly string[], actions: Actions, scr
   const commandNamed = (word = ''): Command | undefined =>
     program.commands.find((known) => [known.name(), ...known.aliases()].includes(word));
   const command = commandNamed(words[0]);
-  const tell = (error: BaristaError): void => {
+  const report = (error: BaristaError): void => {
     const name = command?.name() ?? '';
     const help = `See \`barista ${`${name} `.trimStart()}--help\`.`;
-    const told = withNearestFile(error);
-    screen.error(describeFailure('barista: ', told.code === 'ERR_OPTION' ? told.advised(help) : advisedAt(name, told)));
+    const hinted = withNearestFile(error);
+    screen.error(
+      describeFailure('barista: ', hinted.code === 'ERR_OPTION' ? hinted.advised(help) : advisedAt(name, hinted)),
+    );
   };
   const named = words[0] === 'help' ? words[1] : words[0];
   try {
@@ -135,11 +137,11 @@ export async function runProgram(typed: readonly string[], actions: Actions, scr
     if (thrown instanceof CommanderError) {
       if (thrown.exitCode === 0) return 0;
       // In this case help has been printed already.
-      if (thrown.code !== 'commander.help') tell(wrongWords(program, command, thrown));
+      if (thrown.code !== 'commander.help') report(usageError(program, command, thrown));
       return 2;
     }
     if (!(thrown instanceof BaristaError)) throw thrown;
-    tell(thrown);
+    report(thrown);
     return thrown.code === 'ERR_OPTION' ? 2 : 1;
   }
 }

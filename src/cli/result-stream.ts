@@ -1,13 +1,13 @@
 import type { Writable } from 'node:stream';
 import type { Output } from '../../master/command.js';
 
-const GATHERED_CHARS_MAX = 64 * 1024;
-const GATHERED_MS_MAX = 2;
+const BUFFER_CHARS_MAX = 64 * 1024;
+const BUFFER_MS_MAX = 2;
 
 /** Writes results to a stream. It buffers them to save system calls, for a few milliseconds at most. */
 export class ResultStream implements Output {
   readonly #stream: Writable;
-  #gathered = '';
+  #buffer = '';
   #timer: NodeJS.Timeout | null = null;
   #slow: Promise<void> | undefined;
 
@@ -16,9 +16,9 @@ export class ResultStream implements Output {
   }
 
   print(line: string): void {
-    this.#gathered += `${line}\n`;
-    if (this.#gathered.length >= GATHERED_CHARS_MAX) this.flush();
-    else this.#timer ??= setTimeout(this.#late, GATHERED_MS_MAX);
+    this.#buffer += `${line}\n`;
+    if (this.#buffer.length >= BUFFER_CHARS_MAX) this.flush();
+    else this.#timer ??= setTimeout(this.#onTimer, BUFFER_MS_MAX);
   }
 
   drained(): Promise<void> | undefined {
@@ -26,10 +26,10 @@ export class ResultStream implements Output {
   }
 
   flush(): void {
-    if (this.#gathered === '') return;
-    const gathered = this.#gathered;
-    this.#gathered = '';
-    if (this.#stream.write(gathered)) return;
+    if (this.#buffer === '') return;
+    const buffered = this.#buffer;
+    this.#buffer = '';
+    if (this.#stream.write(buffered)) return;
     this.#slow ??= new Promise((resolve) => {
       const go = (): void => {
         this.#stream.off('drain', go);
@@ -53,7 +53,7 @@ export class ResultStream implements Output {
   }
 
   // The timer keeps running through a flush, so that many flushes share one.
-  readonly #late = (): void => {
+  readonly #onTimer = (): void => {
     this.#timer = null;
     this.flush();
   };

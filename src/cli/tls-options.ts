@@ -4,7 +4,7 @@ import { isFolder } from '../net/tls/folder.js';
 import type { TlsOptions } from '../net/tls/options.js';
 
 /** The options of a command that name certificates. */
-export interface TlsWords {
+export interface TlsFlags {
   readonly tlsCert?: string;
   readonly tlsKey?: string;
   readonly tlsCa?: string;
@@ -31,7 +31,7 @@ export function tlsCaOption(): Option {
 }
 
 /** Returns the certificates that the options name; null if they name none. */
-export function tlsOf({ tlsCert: cert, tlsKey: key, tlsCa: ca }: TlsWords): TlsOptions | null {
+export function tlsOf({ tlsCert: cert, tlsKey: key, tlsCa: ca }: TlsFlags): TlsOptions | null {
   if (cert === undefined && key === undefined && ca === undefined) return null;
   return {
     ...(cert === undefined ? {} : { cert }),
@@ -41,7 +41,7 @@ export function tlsOf({ tlsCert: cert, tlsKey: key, tlsCa: ca }: TlsWords): TlsO
 }
 
 /** Like `tlsOf`, for a command that starts several replicas. Each needs its own certificate. */
-export function tlsOfReplicas(words: TlsWords): TlsOptions | null {
+export function tlsOfReplicas(words: TlsFlags): TlsOptions | null {
   const { tlsCert = '' } = words;
   const tls = tlsOf(words);
   if (tls === null || isFolder(tlsCert)) return tls;

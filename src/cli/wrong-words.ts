@@ -4,7 +4,7 @@ import { nearestOf } from '../base/nearest.js';
 import { quoted } from '../base/printable.js';
 
 /** Maps the names of commands in other stores to those of Barista. */
-const ELSEWHERE: ReadonlyMap<string, string> = new Map([
+const FOREIGN_NAMES: ReadonlyMap<string, string> = new Map([
   ['write', 'put'],
   ['read', 'get'],
   ['cat', 'get'],
@@ -31,32 +31,32 @@ const ELSEWHERE: ReadonlyMap<string, string> = new Map([
  * Builds the error for an invalid command line, with advice on what to type instead. `command` is undefined if none was
  * named.
  */
-export function wrongWords(program: Command, command: Command | undefined, thrown: CommanderError): BaristaError {
-  const { message, advice } = answerOf(program, command, thrown);
+export function usageError(program: Command, command: Command | undefined, thrown: CommanderError): BaristaError {
+  const { message, advice } = explain(program, command, thrown);
   return new BaristaError('ERR_OPTION', message, { cause: thrown, advice });
 }
 
-interface Answer {
+interface Explanation {
   readonly message: string;
   readonly advice: string;
 }
 
-function answerOf(program: Command, command: Command | undefined, thrown: CommanderError): Answer {
-  const said = thrown.message.replace(/^error: /, '').replace(/\n\(Did you mean .+\?\)$/s, '');
-  if (command === undefined) return strangeCommand(program, said);
+function explain(program: Command, command: Command | undefined, thrown: CommanderError): Explanation {
+  const original = thrown.message.replace(/^error: /, '').replace(/\n\(Did you mean .+\?\)$/s, '');
+  if (command === undefined) return unknownCommand(program, original);
   const name = command.name();
   const help = `\`barista ${name} --help\` lists all options.`;
   switch (thrown.code) {
     case 'commander.excessArguments':
-      return tooManyWords(command);
+      return tooManyArguments(command);
     case 'commander.missingArgument': {
-      const missing = /'(.+)'$/.exec(said)?.[1] ?? 'an argument';
+      const missing = /'(.+)'$/.exec(original)?.[1] ?? 'an argument';
       const choice = choiceOf(missing);
       const what = choice === null ? `${missing}` : `one of ${choice}`;
       return { message: `${name} requires ${what}`, advice: `Usage: ${usageOf(command)}` };
     }
     case 'commander.unknownOption': {
-      const flag = /^unknown option '(.*)'$/s.exec(said)?.[1] ?? '';
+      const flag = /^unknown option '(.*)'$/s.exec(original)?.[1] ?? '';
       const valued = command.options.find(({ long }) => long != null && flag.startsWith(`${long}=`));
       if (valued?.long != null) {
         return { message: `${valued.long} takes no value`, advice: `Its meaning: ${valued.description}.` };
@@ -73,33 +73,33 @@ function answerOf(program: Command, command: Command | undefined, thrown: Comman
       // The message names an option or an argument, perhaps from the environment. The parser's sentence on what is
       // valid follows.
       const [, flags, value = '', env, why = ''] =
-        /^option '(.+?)' (?:argument|value) '(.*?)'(?: from env '(\w+)')? is invalid\. (.*)$/s.exec(said) ?? [];
+        /^option '(.+?)' (?:argument|value) '(.*?)'(?: from env '(\w+)')? is invalid\. (.*)$/s.exec(original) ?? [];
       if (flags !== undefined) return { message: `${env ?? longOf(flags)} cannot be ${quoted(value)}`, advice: why };
-      const [, word = '', place = 'it', reason = said] =
-        /^command-argument value '(.*?)' is invalid for argument '(.+?)'\. (.*)$/s.exec(said) ?? [];
+      const [, word = '', argumentName = 'it', reason = original] =
+        /^command-argument value '(.*?)' is invalid for argument '(.+?)'\. (.*)$/s.exec(original) ?? [];
       const message =
-        choiceOf(place) === null
-          ? `${name}: ${place} cannot be ${quoted(word)}`
+        choiceOf(argumentName) === null
+          ? `${name}: ${argumentName} cannot be ${quoted(word)}`
           : `${name} has no action ${quoted(word)}`;
       return { message, advice: reason };
     }
     case 'commander.missingMandatoryOptionValue': {
-      const flags = /'(.+)'/.exec(said)?.[1] ?? '';
+      const flags = /'(.+)'/.exec(original)?.[1] ?? '';
       return { message: `${name} requires ${flags}`, advice: `It specifies ${meaningOf(command, flags)}. ${help}` };
     }
     case 'commander.optionMissingArgument': {
-      const flags = /'(.+)'/.exec(said)?.[1] ?? '';
+      const flags = /'(.+)'/.exec(original)?.[1] ?? '';
       return {
         message: `${longOf(flags)} requires a value`,
         advice: `Usage: ${flags} (${meaningOf(command, flags)}).`,
       };
     }
     case 'commander.conflictingOption': {
-      const [one = '', other = ''] = [...said.matchAll(/'(.+?)'/g)].map(([, flags = '']) => longOf(flags));
+      const [one = '', other = ''] = [...original.matchAll(/'(.+?)'/g)].map(([, flags = '']) => longOf(flags));
       return { message: `${one} and ${other} cannot be used together`, advice: 'Remove one of them.' };
     }
     default:
-      return { message: said, advice: help };
+      return { message: original, advice: help };
   }
 }
 
@@ -108,12 +108,12 @@ function choiceOf(argument: string): string | null {
   return /^[a-z]+(?:\|[a-z]+)+$/.test(argument) ? argument.replaceAll('|', ' or ') : null;
 }
 
-function strangeCommand(program: Command, said: string): Answer {
-  const word = /^unknown command '(.*)'$/s.exec(said)?.[1];
+function unknownCommand(program: Command, original: string): Explanation {
+  const word = /^unknown command '(.*)'$/s.exec(original)?.[1];
   const all = '`barista --help` lists the commands.';
-  if (word === undefined) return { message: said, advice: all };
+  if (word === undefined) return { message: original, advice: all };
   const names = program.commands.flatMap((command) => [command.name(), ...command.aliases()]);
-  const meant = ELSEWHERE.get(word.toLowerCase()) ?? nearestOf(word, names);
+  const meant = FOREIGN_NAMES.get(word.toLowerCase()) ?? nearestOf(word, names);
   const command = program.commands.find((known) => known.name() === meant || known.aliases().includes(meant ?? ''));
   return {
     message: `unknown command ${quoted(word)}`,
@@ -122,7 +122,7 @@ function strangeCommand(program: Command, said: string): Answer {
 }
 
 /** Explains excess arguments. Usually the quotes around a value are missing. */
-function tooManyWords(command: Command): Answer {
+function tooManyArguments(command: Command): Explanation {
   const { args, registeredArguments } = command;
   const taken = registeredArguments.length;
   const name = command.name();

@@ -38,10 +38,10 @@ export async function* csvRows(
   const { value: first } = await texts.next();
   if (first === undefined) return undefined;
   const [beginning = ''] = first.text.split('\n', 1);
-  const said = declaredSeparator(beginning);
-  const header = said === undefined ? beginning : (first.text.split('\n', 2)[1] ?? '');
+  const declared = declaredSeparator(beginning);
+  const header = declared === undefined ? beginning : (first.text.split('\n', 2)[1] ?? '');
   const bare = header.replace(QUOTED, '');
-  const delimiter = separator ?? said ?? separatorOf(bare, first.line, columns);
+  const delimiter = separator ?? declared ?? separatorOf(bare, first.line, columns);
   let rows: CsvRow[] = [];
   /** The line after the last row. */
   let next = first.line;
@@ -60,7 +60,7 @@ export async function* csvRows(
     relax_quotes: true,
     skip_empty_lines: true,
     max_record_size: ROW_BYTES_MAX,
-    from_line: said === undefined ? 1 : 2,
+    from_line: declared === undefined ? 1 : 2,
     raw: true,
     // The parser discards its buffered rows on an error, so collect them here. Its types omit `raw`.
     on_record: take as unknown as NonNullable<Options['on_record']>,

@@ -29,7 +29,7 @@ export async function* chunksOf(
   let text = '';
   let entries = 0;
   let lastKey = '';
-  let lasting = 0;
+  let undumpedExpiries = 0;
   for (let rest: Scan<Uint8Array> | null = scan; rest !== null; ) {
     const current: Scan<Uint8Array> = rest;
     rest = null;
@@ -39,7 +39,7 @@ export async function* chunksOf(
         text += entryText(form, key, value, expires);
         entries += 1;
         lastKey = key;
-        if (expires !== undefined && untilOf(expires) === null) lasting += 1;
+        if (expires !== undefined && untilOf(expires) === null) undumpedExpiries += 1;
         if (text.length < CHUNK_CHARS) continue;
         yield { text, entries, lastKey, cursor: current.cursor };
         text = '';
@@ -56,9 +56,9 @@ export async function* chunksOf(
     text = '';
     entries = 0;
   }
-  if (lasting > 0) {
+  if (undumpedExpiries > 0) {
     warn(
-      `${formatCount(lasting)} entries have an expiry that cannot be dumped, because the cluster uses a logical clock`,
+      `${formatCount(undumpedExpiries)} entries have an expiry that cannot be dumped, because the cluster uses a logical clock`,
     );
   }
 }

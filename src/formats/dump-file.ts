@@ -41,7 +41,7 @@ export class DumpFile {
     return fstatSync(this.#descriptor).size;
   }
 
-  cutTo(bytes: number): void {
+  truncate(bytes: number): void {
     trying(this.#path, () => ftruncateSync(this.#descriptor, bytes));
     this.bytes = bytes;
   }

@@ -44,9 +44,9 @@ export async function* csvEntries(pages: AsyncIterable<TextPage>, form: CsvForm)
     for await (const page of withReturns(pages)) {
       for (const line of page) {
         if (columns === null) {
-          const said = declaredSeparator(line.text);
-          if (said !== undefined && above.length === 0) {
-            separator ??= said;
+          const declared = declaredSeparator(line.text);
+          if (declared !== undefined && above.length === 0) {
+            separator ??= declared;
             continue;
           }
           if (line.text.trim() === '') continue;
@@ -97,15 +97,15 @@ function countOf(character: string, text: string): number {
 function columnsNamed({ text }: TextLine, form: CsvForm, known: string | null): Columns | null {
   for (const separator of known === null ? SEPARATORS : [known]) {
     const names = fieldsOf(text, separator).map((name) => name.toLowerCase());
-    const placeOf = (name: string): number => names.indexOf(name.trim().toLowerCase());
+    const indexOf = (name: string): number => names.indexOf(name.trim().toLowerCase());
     const [key, value, base64] = [
-      placeOf(form.keyColumn ?? 'key'),
-      placeOf(form.valueColumn ?? 'value'),
-      placeOf('base64'),
+      indexOf(form.keyColumn ?? 'key'),
+      indexOf(form.valueColumn ?? 'value'),
+      indexOf('base64'),
     ];
     if (key < 0 || (value < 0 && base64 < 0)) continue;
     const isSpaced = hasSpacedFields(text, separator);
-    return { separator, count: names.length, key, value, base64, until: placeOf('until'), isSpaced };
+    return { separator, count: names.length, key, value, base64, until: indexOf('until'), isSpaced };
   }
   return null;
 }

@@ -2,7 +2,7 @@ import { closeSync, fsyncSync, openSync, renameSync, rmSync, writeSync } from 'n
 import { readLimited } from '../net/tls/limited-file.js';
 
 /** Milliseconds between saves of the state. After an interruption the work since the last one is repeated. */
-const KEPT_EVERY_MS = 1_000;
+const SAVE_INTERVAL_MS = 1_000;
 /** A larger progress file counts as corrupt. */
 const STATE_BYTES_MAX = 16 * 1024 * 1024;
 
@@ -12,7 +12,7 @@ const STATE_BYTES_MAX = 16 * 1024 * 1024;
  */
 export class FileProgress<State> {
   readonly #path: string | null;
-  #nextMs = performance.now() + KEPT_EVERY_MS;
+  #nextMs = performance.now() + SAVE_INTERVAL_MS;
 
   constructor(file: string | null) {
     this.#path = file === null ? null : `${file}.progress`;
@@ -30,14 +30,14 @@ export class FileProgress<State> {
   }
 
   /** Saves the state, unless it was saved less than a second ago. */
-  keep(state: () => State): void {
+  saveIfDue(state: () => State): void {
     if (this.#path === null || performance.now() < this.#nextMs) return;
-    this.keepNow(state());
+    this.save(state());
   }
 
   /** Saves the state immediately. Returns false if that fails. */
-  keepNow(state: State): boolean {
-    this.#nextMs = performance.now() + KEPT_EVERY_MS;
+  save(state: State): boolean {
+    this.#nextMs = performance.now() + SAVE_INTERVAL_MS;
     if (this.#path === null) return false;
     try {
       const descriptor = openSync(`${this.#path}.new`, 'w', 0o600);
@@ -54,7 +54,7 @@ export class FileProgress<State> {
     }
   }
 
-  forget(): void {
+  remove(): void {
     if (this.#path !== null) rmSync(this.#path, { force: true });
   }
 }

@@ -26,8 +26,8 @@ export class ScriptBytes implements ScriptSource {
   #chunk: Buffer = Buffer.alloc(0);
   #at = 0;
   /** The beginning of a line whose end has not arrived. */
-  #begun: Buffer[] = [];
-  #begunBytes = 0;
+  #partial: Buffer[] = [];
+  #partialBytes = 0;
   /** True while discarding the rest of an overlong line, which was rejected. */
   #dropping = false;
   #droppedBytes = 0;
@@ -52,26 +52,26 @@ export class ScriptBytes implements ScriptSource {
     while (this.#at < this.#chunk.length) {
       const newline = this.#chunk.indexOf(NEWLINE, this.#at);
       const end = newline < 0 ? this.#chunk.length : newline;
-      const piece = this.#chunk.subarray(this.#at, end);
+      const slice = this.#chunk.subarray(this.#at, end);
       this.#at = newline < 0 ? end : end + 1;
 
       if (this.#dropping) {
-        this.#droppedBytes += piece.length;
+        this.#droppedBytes += slice.length;
         if (newline >= 0) this.#beginNext();
         else if (this.#droppedBytes > DROPPED_BYTES_MAX) this.#abandon();
-      } else if (this.#begunBytes + piece.length > this.#lineBytesMax) {
+      } else if (this.#partialBytes + slice.length > this.#lineBytesMax) {
         const refused = this.#refused('line-too-long', `the line is longer than ${this.#lineBytesMax} bytes`);
         if (newline >= 0) this.#beginNext();
         else this.#drop();
         return refused;
       } else if (newline >= 0) {
-        return this.#finish(piece);
+        return this.#finish(slice);
       } else {
-        this.#begun.push(piece);
-        this.#begunBytes += piece.length;
+        this.#partial.push(slice);
+        this.#partialBytes += slice.length;
       }
     }
-    if (this.#ended && this.#begunBytes > 0) return this.#finish(Buffer.alloc(0));
+    if (this.#ended && this.#partialBytes > 0) return this.#finish(Buffer.alloc(0));
     const error = this.#unreadable;
     this.#unreadable = null;
     return error === null ? null : { kind: 'refused', number: this.#number, error };
@@ -82,7 +82,7 @@ export class ScriptBytes implements ScriptSource {
     const { done = false, value } = await this.#next();
     if (done) {
       this.#ended = true;
-      return this.#begunBytes > 0 || this.#unreadable !== null;
+      return this.#partialBytes > 0 || this.#unreadable !== null;
     }
     this.#chunk = Buffer.from(value.buffer, value.byteOffset, value.byteLength);
     this.#at = 0;
@@ -100,7 +100,7 @@ export class ScriptBytes implements ScriptSource {
   }
 
   #finish(last: Buffer): ScriptLine {
-    const bytes = this.#begunBytes === 0 ? last : Buffer.concat([...this.#begun, last]);
+    const bytes = this.#partialBytes === 0 ? last : Buffer.concat([...this.#partial, last]);
     const line: ScriptLine = isUtf8(bytes)
       ? { kind: 'text', number: this.#number, text: bytes.toString('utf8') }
       : this.#refused('not-utf8', 'the line is not UTF-8', NOT_UTF8);
@@ -117,8 +117,8 @@ export class ScriptBytes implements ScriptSource {
   }
 
   #drop(): void {
-    this.#begun = [];
-    this.#begunBytes = 0;
+    this.#partial = [];
+    this.#partialBytes = 0;
     this.#dropping = true;
     this.#droppedBytes = 0;
   }
@@ -135,8 +135,8 @@ export class ScriptBytes implements ScriptSource {
   }
 
   #beginNext(): void {
-    this.#begun = [];
-    this.#begunBytes = 0;
+    this.#partial = [];
+    this.#partialBytes = 0;
     this.#dropping = false;
     this.#number++;
   }

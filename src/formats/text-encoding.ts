@@ -131,11 +131,11 @@ export async function* withLineFeeds(chunks: AsyncIterable<Uint8Array>, heldMax:
       held.push(chunk);
       heldBytes += chunk.length;
       if (ends === 'unknown') continue;
-      for (const piece of held) yield ends === 'feeds' ? piece : feedsFor(piece);
+      for (const heldChunk of held) yield ends === 'feeds' ? heldChunk : feedsFor(heldChunk);
       held = [];
     }
   }
-  for (const piece of held) yield feedsFor(piece);
+  for (const heldChunk of held) yield feedsFor(heldChunk);
 }
 
 function feedsFor(chunk: Uint8Array): Uint8Array {

@@ -68,10 +68,10 @@ export class RecordingCluster implements Cluster {
     this.#note(`get ${client} ${key}`);
     return this.values.get(key) ?? { kind: 'ERR_KEY' };
   }
-  writeAhead(): boolean {
+  pipelineWrite(): boolean {
     return false;
   }
-  getAhead(): boolean {
+  pipelineGet(): boolean {
     return false;
   }
   async waitFor(): Promise<void> {}

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { type ReplicaWords, wordsOf } from '../../master/replica-words.js';
+import { argumentsOf, type ReplicaArguments } from '../../master/replica-words.js';
 import { runProgram } from '../../src/cli/program.js';
 import { optionsOf } from '../../src/cli/server/replica-options.js';
 
-const WORDS: ReplicaWords = {
+const WORDS: ReplicaArguments = {
   id: 'till 7',
   port: 6262,
   cluster: 'shop',
@@ -42,6 +42,6 @@ test.each([
     told = options;
   };
   const screen = { out: refuse, error: refuse };
-  expect(await runProgram(['server', ...wordsOf(words)], { ...actions, server }, screen)).toBe(0);
-  expect(optionsOf(wordsOf(words))).toEqual(told);
+  expect(await runProgram(['server', ...argumentsOf(words)], { ...actions, server }, screen)).toBe(0);
+  expect(optionsOf(argumentsOf(words))).toEqual(told);
 });

@@ -120,7 +120,7 @@ describe('the runner', () => {
   it('begins reads and writes ahead, and shows and reports them in the order of the lines', async () => {
     const cluster = new RecordingCluster();
     const ended: (() => void)[] = [];
-    cluster.getAhead = (_, key, done) => {
+    cluster.pipelineGet = (_, key, done) => {
       const refused = new BaristaError('ERR_CONN', `nobody has ${key}`);
       ended.push(() => done(key === 'none' ? fail(refused) : succeed({ kind: 'found', value: Buffer.from(key) })));
       return true;

@@ -10,10 +10,10 @@ import type { ClientRequest } from '../kv/client-request.js';
 import { withReplica } from '../kv/connections.js';
 import { showLines } from '../standard-streams.js';
 import { whenStopped } from '../stopping.js';
-import { tell } from '../tell.js';
+import { printMessage } from '../tell.js';
 import { TerminalLine } from '../terminal-line.js';
-import type { BundleReadingWords, BundleWritingWords } from './bundle-run.js';
-import { readingOf, signedLines, writingOf } from './bundle-run.js';
+import type { BundleReadFlags, BundleWriteFlags } from './bundle-run.js';
+import { readOptionsOf, signedLines, writeOptionsOf } from './bundle-run.js';
 
 type OnProgress = (done: number, total: number, what: string) => void;
 
@@ -25,11 +25,11 @@ export async function backupLines(
   timeoutMs: number,
   { path, keep, isStoreOnly, writing }: BackupTask,
 ): Promise<readonly string[]> {
-  const options = { path, keep, isStoreOnly, timeoutMs, writing: writingOf(writing) };
+  const options = { path, keep, isStoreOnly, timeoutMs, writing: writeOptionsOf(writing) };
   const { file, bytes, contents, omission, removed } = await withProgress(removeUnfinished, (onProgress) =>
     backUp(replica, { ...options, onProgress }),
   );
-  if (omission !== null && !isStoreOnly) tell(printable(`warning: the backup omits ${omission}`));
+  if (omission !== null && !isStoreOnly) printMessage(printable(`warning: the backup omits ${omission}`));
   warnIfUnconfirmed(contents);
   return [
     `file ${file}`,
@@ -47,7 +47,7 @@ export async function verifyLines(
   { path, reading }: VerifyBackupTask,
   tls: TlsOptions | null,
 ): Promise<readonly string[]> {
-  const contents = await verifyBackup(path, readingOf(reading, tls));
+  const contents = await verifyBackup(path, readOptionsOf(reading, tls));
   warnIfUnconfirmed(contents);
   const { from, cluster, entries } = contents;
   return [`verified ${path}`, `from ${from}`, `cluster ${cluster}`, `entries ${entries}`, ...contentLines(contents)];
@@ -58,14 +58,14 @@ export async function restoreLines(
   { path, dataDir, id, isStoreOnly, reading }: RestoreDataTask,
   tls: TlsOptions | null,
 ): Promise<readonly string[]> {
-  let isBegun = false;
+  let isStarted = false;
   const undo = (): void => {
-    if (isBegun) removeUnfinishedRestore(dataDir);
+    if (isStarted) removeUnfinishedRestore(dataDir);
   };
   const onBegin = (): void => {
-    isBegun = true;
+    isStarted = true;
   };
-  const options = { path, dataDir, id, isStoreOnly, reading: readingOf(reading, tls), log: SILENT_LOG, onBegin };
+  const options = { path, dataDir, id, isStoreOnly, reading: readOptionsOf(reading, tls), log: SILENT_LOG, onBegin };
   const { origin, contents } = await withProgress(undo, (onProgress) => restoreData({ ...options, onProgress }));
   const { cluster, entries, group } = contents;
   warnIfUnconfirmed(contents);
@@ -104,10 +104,12 @@ function warnIfUnconfirmed({ group }: BackupContents): void {
   if (group === null) return;
   if (!group.isConfirmed) {
     const warning = `group ${group.name} had no quorum when it was backed up, so the backup may be missing acknowledged writes`;
-    tell(printable(`warning: ${warning}`));
+    printMessage(printable(`warning: ${warning}`));
   }
   if (baseBackupOf(group)?.isConfirmed === false)
-    tell('warning: PostgreSQL had no primary when it was backed up, so the backup may be missing acknowledged commits');
+    printMessage(
+      'warning: PostgreSQL had no primary when it was backed up, so the backup may be missing acknowledged commits',
+    );
 }
 
 /** Shows the progress of `work` in a terminal. If a signal stops the process, `undo` runs first. */
@@ -145,14 +147,14 @@ export type BackupTask = {
   readonly path: string;
   readonly keep: number | null;
   readonly isStoreOnly: boolean;
-  readonly writing: BundleWritingWords;
+  readonly writing: BundleWriteFlags;
 };
 
 /** Verifies a backup, without connecting to a replica. */
 export type VerifyBackupTask = {
   readonly kind: 'verify-backup';
   readonly path: string;
-  readonly reading: BundleReadingWords;
+  readonly reading: BundleReadFlags;
 };
 
 /** Restores a backup to a data directory, without connecting to a replica. */
@@ -163,5 +165,5 @@ export type RestoreDataTask = {
   /** The replica's id; null for the id in the backup. */
   readonly id: string | null;
   readonly isStoreOnly: boolean;
-  readonly reading: BundleReadingWords;
+  readonly reading: BundleReadFlags;
 };

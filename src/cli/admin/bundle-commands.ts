@@ -3,8 +3,8 @@ import { BaristaError } from '../../base/errors.js';
 import { addCommand, onAction, PRINTING_HELP, type Run, runAt } from '../kv/client-command.js';
 import { handledBy } from '../kv/client-request.js';
 import { count, RepeatedOption } from '../option-values.js';
-import { type TlsWords, tlsOf } from '../tls-options.js';
-import type { BundleReadingWords, BundleWritingWords } from './bundle-run.js';
+import { type TlsFlags, tlsOf } from '../tls-options.js';
+import type { BundleReadFlags, BundleWriteFlags } from './bundle-run.js';
 
 /** The default timeout. A part may be 1 MiB, and may wait for a disk. */
 const TIMEOUT: readonly [number, string] = [30_000, '30s'];
@@ -97,7 +97,7 @@ Examples:
   );
 }
 
-interface BackupOptions extends TlsWords, BundleReadingWords, BundleWritingWords {
+interface BackupOptions extends TlsFlags, BundleReadFlags, BundleWriteFlags {
   readonly keep?: number;
   readonly storeOnly?: boolean;
   readonly verify?: boolean;

@@ -25,12 +25,12 @@ import { showLines } from '../standard-streams.js';
 import { secretIn } from './secret-file.js';
 
 /** Exports a bundle from a replica. Returns the lines to print. */
-export async function makeBundle(
+export async function exportLines(
   replica: ReplicaConnection,
   timeoutMs: number,
   { path, since, writing }: ExportTask,
 ): Promise<readonly string[]> {
-  const how = writingOf(writing);
+  const how = writeOptionsOf(writing);
   const vector = await vectorIn(since, how.passphrase);
   const source = new RemoteBundleReplica(replica, timeoutMs);
   const { from, entries, bytes } = await promised<ExportResult>((done) =>
@@ -40,13 +40,13 @@ export async function makeBundle(
 }
 
 /** Imports a bundle at a replica. Returns the lines to print. */
-export async function takeBundle(
+export async function importLines(
   replica: ReplicaConnection,
   timeoutMs: number,
   { path, reading }: ImportTask,
   tls: TlsOptions | null,
 ): Promise<readonly string[]> {
-  const how = readingOf(reading, tls);
+  const how = readOptionsOf(reading, tls);
   const target = new RemoteBundleReplica(replica, timeoutMs);
   const { head, end, signer } = await promised<CheckedBundle>((done) => importBundleFrom(path, target, done, how));
   return [`from ${head.from}`, `entries ${end.entries}`, ...signedLines(signer)];
@@ -58,17 +58,17 @@ export function signedLines(signer: SignerName | null): readonly string[] {
 }
 
 /** Loads the passphrase and the signer for writing a bundle. */
-export function writingOf({
+export function writeOptionsOf({
   encrypt,
   sign,
-}: BundleWritingWords): BundleWriteOptions & { readonly passphrase: string | null } {
+}: BundleWriteFlags): BundleWriteOptions & { readonly passphrase: string | null } {
   const signer = sign === undefined ? null : loadSigner({ cert: sign }, Date.now());
   return { passphrase: passphraseIn(encrypt), signer };
 }
 
 /** Loads the passphrase and the required signature for reading a bundle. The CA defaults to that of `tls`. */
-export function readingOf(
-  { decrypt, signedBy, signedCa }: BundleReadingWords,
+export function readOptionsOf(
+  { decrypt, signedBy, signedCa }: BundleReadFlags,
   tls: TlsOptions | null,
 ): BundleReadOptions {
   const passphrase = passphraseIn(decrypt);
@@ -100,13 +100,13 @@ async function vectorIn(since: string | null, passphrase: string | null): Promis
 }
 
 /** The options of a command that writes a bundle: the files with the passphrase and the signer's certificate. */
-export interface BundleWritingWords {
+export interface BundleWriteFlags {
   readonly encrypt?: string;
   readonly sign?: string;
 }
 
 /** The options of a command that reads a bundle. */
-export interface BundleReadingWords {
+export interface BundleReadFlags {
   readonly decrypt?: string;
   /** The accepted signers; `any` accepts every replica and user of the cluster. */
   readonly signedBy?: readonly string[];
@@ -117,14 +117,14 @@ export interface BundleReadingWords {
 export async function handleExport(request: ClientRequest, task: ExportTask): Promise<number> {
   const { timeoutMs } = request;
   return withReplica(request, async (replica) => {
-    await showLines(await makeBundle(replica, timeoutMs, task));
+    await showLines(await exportLines(replica, timeoutMs, task));
   });
 }
 
 export async function handleImport(request: ClientRequest, task: ImportTask): Promise<number> {
   const { timeoutMs } = request;
   return withReplica(request, async (replica) => {
-    await showLines(await takeBundle(replica, timeoutMs, task, request.tls));
+    await showLines(await importLines(replica, timeoutMs, task, request.tls));
   });
 }
 
@@ -132,7 +132,7 @@ export type ExportTask = {
   readonly kind: 'export';
   readonly path: string;
   readonly since: string | null;
-  readonly writing: BundleWritingWords;
+  readonly writing: BundleWriteFlags;
 };
 
-export type ImportTask = { readonly kind: 'import'; readonly path: string; readonly reading: BundleReadingWords };
+export type ImportTask = { readonly kind: 'import'; readonly path: string; readonly reading: BundleReadFlags };

@@ -27,8 +27,8 @@ export async function handleCompact(request: ClientRequest): Promise<number> {
   await withReplica(request, async (replica) => {
     const ask = (): Promise<Status> => promised((done) => replica.status(timeoutMs, done));
     const before = await ask();
-    const order = { peers: null, budgetMs: timeoutMs, compact: true };
-    const reply = await promised<StabilizeReply>((done) => replica.stabilize(order, 2 * timeoutMs, done));
+    const pull = { peers: null, budgetMs: timeoutMs, compact: true };
+    const reply = await promised<StabilizeReply>((done) => replica.stabilize(pull, 2 * timeoutMs, done));
     const after = await ask();
     await showLines([`base ${before.base} ${after.base}`, `writes ${before.writes} ${after.writes}`]);
     for (const { peer, done, error } of reply.outcomes) {

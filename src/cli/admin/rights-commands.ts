@@ -3,14 +3,14 @@ import { BaristaError } from '../../base/errors.js';
 import { refuseReservedName } from '../../base/principal.js';
 import { databaseNameError } from '../../group/machine/database-name.js';
 import { wrongPath } from '../../group/machine/tree-path.js';
-import { refuseIdleOptions } from '../deeds.js';
+import { rejectInapplicableOptions } from '../deeds.js';
 import { HELP_LAYOUT } from '../help.js';
 import { addCommand, onAction, PRINTING_HELP, type Run, SILENT_HELP } from '../kv/client-command.js';
 import { handledBy } from '../kv/client-request.js';
 import { id, oneOf, RepeatedOption, ttl } from '../option-values.js';
-import type { GrantWords } from './rights-run.js';
+import type { GrantFlags } from './rights-run.js';
 
-const DEEDS = ['add', 'change', 'remove', 'list', 'reissue'] as const;
+const SUBCOMMANDS = ['add', 'change', 'remove', 'list', 'reissue'] as const;
 
 const USER_HELP = `
 add grants permissions to a user and prints a token, which is shown only once.
@@ -65,11 +65,11 @@ Examples:
 const collected = (text: string, before: readonly string[] = []): readonly string[] => [...before, text];
 
 /** Adds the commands that manage the permissions of users and replicas. */
-export function addRightsCommands(program: Command, run: Run): void {
+export function addPermissionCommands(program: Command, run: Run): void {
   const user = addCommand(program, 'user', 'first')
     .summary('grant and revoke user permissions')
     .description('Manages user permissions in a cluster that uses TLS certificates.')
-    .argument('<add|change|remove|list|reissue>', 'the action', oneOf(DEEDS))
+    .argument('<add|change|remove|list|reissue>', 'the action', oneOf(SUBCOMMANDS))
     .argument('[NAME]', 'the user', id)
     .addOption(authorityOption())
     .addOption(roleOption('read', 'allow reading keys that start with PREFIX (default: all keys); may be repeated'))
@@ -94,8 +94,8 @@ export function addRightsCommands(program: Command, run: Run): void {
       ...HELP_LAYOUT,
       optionDescription: (option) => new Help().optionDescription(option).replace(' (preset: "")', ''),
     });
-  onAction<readonly [(typeof DEEDS)[number], string?]>(user, 'first', run, ([deed, name], options) => {
-    refuseIdleOptions(user, deed, {
+  onAction<readonly [(typeof SUBCOMMANDS)[number], string?]>(user, 'first', run, ([subcommand, name], options) => {
+    rejectInapplicableOptions(user, subcommand, {
       read: ['add', 'change'],
       write: ['add', 'change'],
       readDatabase: ['add', 'change'],
@@ -110,50 +110,50 @@ export function addRightsCommands(program: Command, run: Run): void {
       token: ['add'],
       json: ['list'],
     });
-    const [, , strange] = user.args;
-    if (strange !== undefined) {
+    const [, , extra] = user.args;
+    if (extra !== undefined) {
       const advice =
         'Put a prefix directly after --read or --write. --replicate and --admin take no prefix: they cover all keys.';
-      throw new BaristaError('ERR_OPTION', `user takes one NAME; unexpected argument ${JSON.stringify(strange)}`, {
+      throw new BaristaError('ERR_OPTION', `user takes one NAME; unexpected argument ${JSON.stringify(extra)}`, {
         advice,
       });
     }
     const authority = textOf(options['authority']);
-    if (deed === 'list')
+    if (subcommand === 'list')
       return handledBy(async () => (await import('./rights-run.js')).handleUser, {
         kind: 'user',
-        deed,
+        deed: subcommand,
         name: name ?? null,
         authority,
         json: options['json'] === true,
       });
-    if (deed === 'reissue')
+    if (subcommand === 'reissue')
       return handledBy(async () => (await import('./rights-run.js')).handleUser, {
         kind: 'user',
-        deed,
+        deed: subcommand,
         name: name ?? null,
         authority: needed(authority),
       });
     if (name === undefined) {
-      const advice = `Put the user name before the options: barista user ${deed} ann`;
-      throw new BaristaError('ERR_OPTION', `user ${deed} requires a user name`, { advice });
+      const advice = `Put the user name before the options: barista user ${subcommand} ann`;
+      throw new BaristaError('ERR_OPTION', `user ${subcommand} requires a user name`, { advice });
     }
     const change = { kind: 'user', name, authority: needed(authority), note: textOf(options['note']) } as const;
-    if (deed === 'remove')
-      return handledBy(async () => (await import('./rights-run.js')).handleUser, { ...change, deed });
-    if (deed === 'add') refuseReservedName(name);
-    const { read, write, replicate, admin, readDatabase, writeDatabase, readTree, writeTree } = options as GrantWords;
+    if (subcommand === 'remove')
+      return handledBy(async () => (await import('./rights-run.js')).handleUser, { ...change, deed: subcommand });
+    if (subcommand === 'add') refuseReservedName(name);
+    const { read, write, replicate, admin, readDatabase, writeDatabase, readTree, writeTree } = options as GrantFlags;
     const grants = { read, write, replicate, admin, readDatabase, writeDatabase, readTree, writeTree };
     const isNamed = Object.values(grants).some((role) => role !== undefined);
-    if (deed === 'add' && !isNamed) {
+    if (subcommand === 'add' && !isNamed) {
       const advice = 'Specify at least one: --read, --write PREFIX, --write-database NAME, --admin, --replicate.';
       throw new BaristaError('ERR_OPTION', `user add grants ${name} no permissions`, { advice });
     }
-    const isNew = deed === 'add' ? options['token'] !== false : options['newToken'] === true;
+    const isNew = subcommand === 'add' ? options['token'] !== false : options['newToken'] === true;
     const forMs = (options['for'] as number | undefined) ?? null;
     return handledBy(async () => (await import('./rights-run.js')).handleUser, {
       ...change,
-      deed,
+      deed: subcommand,
       grants: isNamed ? grants : null,
       forMs,
       newToken: isNew,

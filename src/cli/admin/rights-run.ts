@@ -16,7 +16,7 @@ import { describeGrants, type Grants } from '../../server/access/record.js';
 import type { ClientRequest } from '../kv/client-request.js';
 import { withAny } from '../kv/connections.js';
 import { showLines } from '../standard-streams.js';
-import { tell } from '../tell.js';
+import { printMessage } from '../tell.js';
 
 /** Executes `barista user`. Returns the lines to print. */
 export async function manageUsers(
@@ -28,27 +28,27 @@ export async function manageUsers(
   if (task.deed === 'list' || task.deed === 'reissue') {
     const records = await listRecords(replica, timeoutMs, task.name, tls);
     if (task.deed === 'list') return records.map(task.json ? asJson : asLine);
-    await reissue(replica, timeoutMs, task.authority, records, tell);
+    await reissue(replica, timeoutMs, task.authority, records, printMessage);
     return [];
   }
   const shown = printable(task.name);
   if (task.deed === 'remove') {
     await changeUser(replica, timeoutMs, task, tls);
-    tell(`revoked all permissions of user ${shown}`);
+    printMessage(`revoked all permissions of user ${shown}`);
     return [];
   }
   const grants = task.grants === null ? null : grantsOf(task.grants);
   const { record, token } = await changeUser(replica, timeoutMs, { ...task, grants }, tls);
-  tell(`permissions of user ${shown}: ${describeGrants(record)}`);
+  printMessage(`permissions of user ${shown}: ${describeGrants(record)}`);
   if (task.grants?.read?.includes('') === true && task.grants.write?.includes('') === false) {
-    tell('--read without a prefix covers all keys; to restrict it, repeat the prefix after --read');
+    printMessage('--read without a prefix covers all keys; to restrict it, repeat the prefix after --read');
   }
   if (token === null) return [];
-  tell('the token is shown only once; save it in a file for --token-file:');
+  printMessage('the token is shown only once; save it in a file for --token-file:');
   return [token];
 }
 
-function grantsOf({ read = [], write = [], replicate, admin, ...exact }: GrantWords): Grants {
+function grantsOf({ read = [], write = [], replicate, admin, ...exact }: GrantFlags): Grants {
   const { readDatabase = [], writeDatabase = [], readTree = [], writeTree = [] } = exact;
   const named = {
     // A statement that changes rows can also return them, so writing includes reading.
@@ -85,7 +85,7 @@ export async function warnOfMembership(replica: ReplicaConnection, timeoutMs: nu
   if (state?.members.some((member) => member.replica === task.replica) !== true) return;
   const effect = task.prefixes.length === 0 ? 'it still counts toward the quorum' : 'limits do not restrict it there';
   const id = printable(task.replica);
-  tell(
+  printMessage(
     `replica ${id} is a member of group ${printable(state.group)}, and ${effect}. To remove it: barista group remove ${id}`,
   );
 }
@@ -112,11 +112,11 @@ export async function handleLimit(request: ClientRequest, task: LimitTask): Prom
     await warnOfMembership(replica, timeoutMs, task);
   });
   const tls = credentialsOf(task, request.tls);
-  return withAny({ ...request, tls }, (replica) => limitReplica(replica, timeoutMs, task, tls, note, tell));
+  return withAny({ ...request, tls }, (replica) => limitReplica(replica, timeoutMs, task, tls, note, printMessage));
 }
 
 /** The permissions given on the command line. The empty prefix covers all keys. */
-export interface GrantWords {
+export interface GrantFlags {
   readonly read?: readonly string[] | undefined;
   readonly write?: readonly string[] | undefined;
   readonly replicate?: boolean | undefined;
@@ -150,7 +150,7 @@ export type UserTask =
       readonly deed: 'add' | 'change';
       readonly name: string;
       /** Null leaves the permissions unchanged. */
-      readonly grants: GrantWords | null;
+      readonly grants: GrantFlags | null;
       /** The validity period in milliseconds; null for no expiry. */
       readonly forMs: number | null;
       readonly newToken: boolean;

@@ -25,7 +25,7 @@ export async function verify(
   show: (lines: readonly string[]) => Promise<void>,
 ): Promise<number> {
   const warn = (prefix: string, error: BaristaError): void =>
-    void process.stderr.write(describeFailure(prefix, adviced(error)));
+    void process.stderr.write(describeFailure(prefix, withAdvice(error)));
   const onSkipped = (where: string, error: BaristaError): void => warn(`barista: skipped ${where}: `, error);
   try {
     const report = await verifyReplicas({
@@ -49,7 +49,7 @@ export async function verify(
   }
 }
 
-function adviced(error: BaristaError): BaristaError {
+function withAdvice(error: BaristaError): BaristaError {
   switch (error.code) {
     case 'ERR_UNKNOWN_METHOD':
       return error.advised('It runs an earlier version, which cannot be compared. Upgrade it.');
@@ -67,7 +67,7 @@ function adviced(error: BaristaError): BaristaError {
 function format(report: Report): readonly string[] {
   const { replicas, terms, lacks, different, moving, keys, sent, received } = report;
   const lacking = lacks.map(({ replica, origin, after }) => {
-    return `lacks ${formatMember(replica)} ${formatMember(origin)} after ${moment(after, terms)}`;
+    return `lacks ${formatMember(replica)} ${formatMember(origin)} after ${formatTime(after, terms)}`;
   });
   const shown = (different?.shown ?? []).map(({ origin, stamp }) => {
     return `shown ${formatMember(origin)} ${stamp === null ? 'absent' : nameStamp(stamp)}`;
@@ -84,7 +84,7 @@ function format(report: Report): readonly string[] {
 
 function verdictOf({ isWhole, upTo, terms }: Report): readonly string[] {
   if (!isWhole) return [];
-  return [upTo === null ? 'equal but for what some lack' : `equal up to ${moment(upTo, terms)}`];
+  return [upTo === null ? 'equal but for what some lack' : `equal up to ${formatTime(upTo, terms)}`];
 }
 
 function formatJson({ terms: _, isAborted: __, isWhole, replicas, lacks, different, ...report }: Report): string {
@@ -102,7 +102,7 @@ function formatJson({ terms: _, isAborted: __, isWhole, replicas, lacks, differe
 }
 
 /** Formats an accept time, with the time of day if it has one. */
-function moment(time: number, terms: ClusterTerms | undefined): string {
+function formatTime(time: number, terms: ClusterTerms | undefined): string {
   if (terms?.clock !== 'hybrid' || time === 0) return `${time}`;
   return `${time} (${new Date(Math.floor(time / HYBRID_TICKS_PER_MS)).toISOString()})`;
 }

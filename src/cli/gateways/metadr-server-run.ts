@@ -13,20 +13,20 @@ import type { GroupCallName, GroupCalls, GroupStatus } from '../../group/host/ca
 import { isBehind, isSamePosition } from '../../group/raft/entry.js';
 import { ReplicaConnection } from '../../rpc/client.js';
 import { openLog } from '../../server/log.js';
-import { tell } from '../tell.js';
+import { printMessage } from '../tell.js';
 import type { MetadrServerRequest } from './metadr-command.js';
 
 const CONFIG_BYTES_MAX = 256 * 1024;
 
 const GROUP = 'metadr';
 /** Milliseconds between polls of the other replicas. */
-const LOOK_MS = 100;
+const POLL_MS = 100;
 /** How long a call to a replica may take, in milliseconds. */
 const CALL_MS = 5_000;
 /** Milliseconds that a replica waits for the remaining replicas, once a majority is up, before it serves clients. */
 const GATHER_MS = 3_000;
 /** Milliseconds that a client waits for the group to start. */
-const BEGIN_MS = 10_000;
+const START_MS = 10_000;
 
 /**
  * Runs a server from a metaDR configuration file: a replica on its ReplicationPort, and the metaDR gateway on its
@@ -49,13 +49,13 @@ export async function runMetadrServer(
   const own = endPoints[self] as Address;
   const peers = endPoints.flatMap((at, n) => (n === self ? [] : ['--peer', `${n}=${formatAddress(at)}`]));
   const data = dataDir === null ? [] : ['--data-dir', dataDir];
-  const places = ['--host', listenAt, '--port', `${own.port}`, ...peers, ...data];
-  const status = await start(['server', '--id', `${self}`, '--cluster', GROUP, '--group', GROUP, ...places]);
+  const endpointFlags = ['--host', listenAt, '--port', `${own.port}`, ...peers, ...data];
+  const status = await start(['server', '--id', `${self}`, '--cluster', GROUP, '--group', GROUP, ...endpointFlags]);
   if (status !== 0) return status;
   const members = new Members(config);
   const log = openLog(`${self}`, { level: 'warn', inWords: process.stderr.isTTY === true });
   const { address } = await listenToMetadr({ host: listenAt, port: clientPort }, members.tree(), log);
-  tell(`serving metaDR clients at ${formatAddress(address)}`);
+  printMessage(`serving metaDR clients at ${formatAddress(address)}`);
   void members.gather();
   return 0;
 }
@@ -68,7 +68,7 @@ export async function runMetadrServer(
 class Members {
   readonly #config: MetadrConfig;
   readonly #replicas: readonly ReplicaConnection[];
-  readonly #begun = performance.now();
+  readonly #startedAt = performance.now();
   /** True once enough replicas have joined to serve clients. */
   #isReady = false;
 
@@ -89,13 +89,13 @@ class Members {
       agree: ask('agree'),
       readNode: ask('readNode'),
       groupState: (request, done) => {
-        const until = performance.now() + (performance.now() - this.#begun < BEGIN_MS ? BEGIN_MS : LOOK_MS);
-        const look = (): void => {
+        const until = performance.now() + (performance.now() - this.#startedAt < START_MS ? START_MS : POLL_MS);
+        const poll = (): void => {
           if (this.#isReady) groupState(request, done);
-          else if (performance.now() < until) setTimeout(look, LOOK_MS);
+          else if (performance.now() < until) setTimeout(poll, POLL_MS);
           else done(fail(new BaristaError('ERR_TIMEOUT', 'a majority of the replicas has not started yet')));
         };
-        look();
+        poll();
       },
     };
   }
@@ -104,15 +104,15 @@ class Members {
     let last = '';
     for (;;) {
       try {
-        await this.#look();
+        await this.#reconcile();
         last = '';
       } catch (thrown) {
         // The next poll tries again.
         const why = messageOf(thrown);
-        if (why !== last) tell(`the group is waiting: ${why}`);
+        if (why !== last) printMessage(`the group is waiting: ${why}`);
         last = why;
       }
-      await pause(LOOK_MS);
+      await pause(POLL_MS);
     }
   }
 
@@ -120,17 +120,17 @@ class Members {
     return this.#replicas[this.#config.self] as ReplicaConnection;
   }
 
-  async #look(): Promise<void> {
+  async #reconcile(): Promise<void> {
     const { endPoints, self, isRecovering } = this.#config;
     const own = await stateOf(this.#own);
     if (own === null) return;
     const voters = own.members.filter(({ part }) => part === 'voter').length;
-    const hasWaited = performance.now() - this.#begun > GATHER_MS;
+    const hasWaited = performance.now() - this.#startedAt > GATHER_MS;
     if (voters === endPoints.length || (hasWaited && voters > endPoints.length / 2)) this.#isReady = true;
     const isLeader = own.leader !== null && own.leader === own.number;
     if (own.id === null ? self !== 0 : own.leader !== null && !isLeader) return;
     const states = await Promise.all(this.#replicas.map(stateOf));
-    const work = new GroupWork({ at: [endPoints[self] as Address], timeoutMs: CALL_MS, tls: null });
+    const admin = new GroupWork({ at: [endPoints[self] as Address], timeoutMs: CALL_MS, tls: null });
     try {
       if (own.id === null) {
         const present = states.filter((state) => state !== null);
@@ -139,7 +139,7 @@ class Members {
         // An unreachable replica may already be in a group.
         if (!isNew || !(isEnough || present.length === endPoints.length)) return;
         // metaDR uses Viewstamped Replication. A replica of version 1 supports only Raft.
-        await work.found(present.every(({ version = 1 }) => version > 1) ? 'vr' : 'raft');
+        await admin.found(present.every(({ version = 1 }) => version > 1) ? 'vr' : 'raft');
         return;
       }
       if (own.leader === null) {
@@ -154,13 +154,13 @@ class Members {
           await askGroup(this.#replicas[n] as ReplicaConnection, 'leave', other, CALL_MS);
         }
         const member = own.members.find(({ replica }) => replica === `${n}`);
-        if (member?.part === 'learner') await work.promote(member);
+        if (member?.part === 'learner') await admin.promote(member);
         if (states[n]?.id !== null) continue;
-        if (member !== undefined) await work.remove(`${n}`);
-        await work.add(address, 'voter');
+        if (member !== undefined) await admin.remove(`${n}`);
+        await admin.add(address, 'voter');
       }
     } finally {
-      work.close();
+      admin.close();
     }
   }
 }

@@ -4,7 +4,7 @@ import { messageOf } from '../../base/errors.js';
 import { type LineInput, StreamInput, TerminalInput } from '../../formats/line-input.js';
 import { readUtf8 } from '../../formats/text-encoding.js';
 import { runShell } from '../../gateways/resqlite/shell.js';
-import { endWhenOutputFails } from '../failure.js';
+import { exitWhenOutputFails } from '../failure.js';
 import { printableLines } from '../printable-lines.js';
 import { forStandardOutput } from '../terminal-output.js';
 
@@ -13,7 +13,7 @@ const FILE_BYTES_MAX = 256 * 1024 * 1024;
 /** Runs ReSqlite's prompt on the standard streams. Returns the exit status. */
 export async function runResqlite(words: readonly string[]): Promise<number> {
   const { stdin, stdout, stderr } = process;
-  endWhenOutputFails();
+  exitWhenOutputFails();
   const out = (text: string): Promise<void> =>
     new Promise((resolve) => {
       // Control characters in rows must not reach a terminal.
@@ -57,7 +57,7 @@ async function read(path: string): Promise<string> {
     return text.toString();
   } catch (thrown) {
     const { errno, syscall } = thrown as { readonly errno?: number; readonly syscall?: string };
-    const [, said] = getSystemErrorMap().get(errno ?? 0) ?? ['', messageOf(thrown)];
-    throw new Error(syscall === undefined ? `${path}: ${said}` : `${syscall} ${path}: ${said}`);
+    const [, reason] = getSystemErrorMap().get(errno ?? 0) ?? ['', messageOf(thrown)];
+    throw new Error(syscall === undefined ? `${path}: ${reason}` : `${syscall} ${path}: ${reason}`);
   }
 }

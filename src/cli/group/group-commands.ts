@@ -2,7 +2,7 @@ import { type Command, Option } from 'commander';
 import { type Address, parseAddress } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
 import { quoted } from '../../base/printable.js';
-import { refuseIdleOptions } from '../deeds.js';
+import { rejectInapplicableOptions } from '../deeds.js';
 import { addCommand, onAction, PRINTING_HELP, type Run } from '../kv/client-command.js';
 import { handledBy } from '../kv/client-request.js';
 import { OLD_GROUP_ACTIONS } from '../old-names.js';
@@ -11,8 +11,8 @@ import { addPostgresCommand } from '../postgres/postgres-command.js';
 import { addGroupKeysCommand } from './group-keys-command.js';
 import type { TreeTask } from './tree-task.js';
 
-const GROUP_DEEDS = ['init', 'status', 'add', 'remove', 'replace', 'move-leader', 'rescue'] as const;
-const TREE_DEEDS = ['create', 'set', 'get', 'list', 'remove', 'watch'] as const;
+const GROUP_SUBCOMMANDS = ['init', 'status', 'add', 'remove', 'replace', 'move-leader', 'rescue'] as const;
+const TREE_SUBCOMMANDS = ['create', 'set', 'get', 'list', 'remove', 'watch'] as const;
 
 const GROUP_HELP = `
 A group commits each write on a majority of its members (a quorum) before it
@@ -78,7 +78,7 @@ export function addGroupCommands(program: Command, run: Run): void {
     .argument(
       '<init|status|add|remove|replace|move-leader|rescue>',
       'the action',
-      oneOf(GROUP_DEEDS, OLD_GROUP_ACTIONS),
+      oneOf(GROUP_SUBCOMMANDS, OLD_GROUP_ACTIONS),
     )
     .argument('[MEMBER]', 'the address to add, or a replica ID')
     .addOption(new Option('--by <HOST:PORT>', 'for replace: the address of the new member').argParser(singleAddress))
@@ -86,33 +86,47 @@ export function addGroupCommands(program: Command, run: Run): void {
     .option('--json', 'for status: print JSON')
     .option('--yes', 'for rescue: perform the recovery')
     .addHelpText('after', GROUP_HELP);
-  onAction<readonly [(typeof GROUP_DEEDS)[number], string?]>(group, 'each', run, ([deed, member], options) => {
-    const needs =
-      deed === 'init' || deed === 'status' || deed === 'rescue' ? null : deed === 'add' ? 'HOST:PORT' : 'ID';
-    if ((needs === null) !== (member === undefined)) {
-      throw new BaristaError('ERR_OPTION', `group ${deed} takes ${needs ?? 'no more arguments'}`, {
-        advice: 'See barista group --help.',
+  onAction<readonly [(typeof GROUP_SUBCOMMANDS)[number], string?]>(
+    group,
+    'each',
+    run,
+    ([subcommand, member], options) => {
+      const needs =
+        subcommand === 'init' || subcommand === 'status' || subcommand === 'rescue'
+          ? null
+          : subcommand === 'add'
+            ? 'HOST:PORT'
+            : 'ID';
+      if ((needs === null) !== (member === undefined)) {
+        throw new BaristaError('ERR_OPTION', `group ${subcommand} takes ${needs ?? 'no more arguments'}`, {
+          advice: 'See barista group --help.',
+        });
+      }
+      rejectInapplicableOptions(group, subcommand, {
+        by: ['replace'],
+        witness: ['add', 'replace'],
+        json: ['status'],
+        yes: ['rescue'],
       });
-    }
-    refuseIdleOptions(group, deed, { by: ['replace'], witness: ['add', 'replace'], json: ['status'], yes: ['rescue'] });
-    if (deed === 'add' && parseAddress(member ?? '') === null) {
-      const advice = 'Expected HOST:PORT, such as 127.0.0.1:7070 or [::1]:7070.';
-      throw new BaristaError('ERR_OPTION', `group add takes an address, not ${quoted(member ?? '')}`, { advice });
-    }
-    if (deed === 'replace' && options['by'] === undefined) {
-      const advice = 'Specify the new member: --by HOST:PORT.';
-      throw new BaristaError('ERR_OPTION', 'group replace requires --by', { advice });
-    }
-    return handledBy(async () => (await import('./group-run.js')).handleGroup, {
-      kind: 'group',
-      deed,
-      member: member ?? null,
-      by: (options['by'] as Address | undefined) ?? null,
-      part: options['witness'] === true ? 'witness' : 'voter',
-      isSure: options['yes'] === true,
-      json: options['json'] === true,
-    });
-  });
+      if (subcommand === 'add' && parseAddress(member ?? '') === null) {
+        const advice = 'Expected HOST:PORT, such as 127.0.0.1:7070 or [::1]:7070.';
+        throw new BaristaError('ERR_OPTION', `group add takes an address, not ${quoted(member ?? '')}`, { advice });
+      }
+      if (subcommand === 'replace' && options['by'] === undefined) {
+        const advice = 'Specify the new member: --by HOST:PORT.';
+        throw new BaristaError('ERR_OPTION', 'group replace requires --by', { advice });
+      }
+      return handledBy(async () => (await import('./group-run.js')).handleGroup, {
+        kind: 'group',
+        deed: subcommand,
+        member: member ?? null,
+        by: (options['by'] as Address | undefined) ?? null,
+        part: options['witness'] === true ? 'witness' : 'voter',
+        isConfirmed: options['yes'] === true,
+        json: options['json'] === true,
+      });
+    },
+  );
 
   const tree = addCommand(program, 'tree', 'first', [5_000, '5s'])
     .usage('[options] ACTION PATH [VALUE]')
@@ -120,7 +134,7 @@ export function addGroupCommands(program: Command, run: Run): void {
     .description(
       'Reads and writes the strongly consistent tree of a group, for locks, leader election and configuration.',
     )
-    .argument('<create|set|get|list|remove|watch>', 'the action', oneOf(TREE_DEEDS))
+    .argument('<create|set|get|list|remove|watch>', 'the action', oneOf(TREE_SUBCOMMANDS))
     .argument('<PATH>', 'the path of a node')
     .argument('[VALUE]', 'the value; "-" reads standard input')
     .option('--sequential', 'for create: append a sequence number to the path')
@@ -134,12 +148,12 @@ export function addGroupCommands(program: Command, run: Run): void {
     .option('--here', "read the replica's local copy, which may be stale but needs no quorum")
     .option('--json', 'for get and watch: print JSON lines')
     .addHelpText('after', TREE_HELP);
-  onAction<readonly [TreeTask['deed'], string, string?]>(tree, 'first', run, ([deed, path, value], options) => {
-    if (value === undefined ? deed === 'set' : deed !== 'set' && deed !== 'create') {
-      const message = value === undefined ? 'tree set requires a value' : `tree ${deed} takes no value`;
+  onAction<readonly [TreeTask['deed'], string, string?]>(tree, 'first', run, ([subcommand, path, value], options) => {
+    if (value === undefined ? subcommand === 'set' : subcommand !== 'set' && subcommand !== 'create') {
+      const message = value === undefined ? 'tree set requires a value' : `tree ${subcommand} takes no value`;
       throw new BaristaError('ERR_OPTION', message, { advice: 'See barista tree --help.' });
     }
-    refuseIdleOptions(tree, deed, {
+    rejectInapplicableOptions(tree, subcommand, {
       sequential: ['create'],
       ephemeral: ['create'],
       while: ['create'],
@@ -148,15 +162,15 @@ export function addGroupCommands(program: Command, run: Run): void {
       json: ['get', 'watch'],
     });
     if (!path.startsWith('/')) {
-      const advice = `Try: barista tree ${deed} ${quoted(`/${path}`)}`;
+      const advice = `Try: barista tree ${subcommand} ${quoted(`/${path}`)}`;
       throw new BaristaError('ERR_OPTION', `the path ${quoted(path)} must start with /`, { advice });
     }
     return handledBy(async () => (await import('./tree-run.js')).handleTree, {
       kind: 'tree',
-      deed,
+      deed: subcommand,
       path,
       value: value === undefined ? null : value === '-' ? { kind: 'standard-input' } : { kind: 'word', text: value },
-      isNumbered: options['sequential'] === true,
+      isSequential: options['sequential'] === true,
       isEphemeral: options['ephemeral'] === true || options['while'] !== undefined,
       whileRuns: (options['while'] as string | undefined) ?? null,
       version: (options['ifVersion'] as number | undefined) ?? null,

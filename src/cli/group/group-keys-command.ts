@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander';
 import { BaristaError } from '../../base/errors.js';
-import { refuseIdleOptions } from '../deeds.js';
+import { rejectInapplicableOptions } from '../deeds.js';
 import { addCommand, onAction, PRINTING_HELP, type Run } from '../kv/client-command.js';
 import { handledBy } from '../kv/client-request.js';
 import { count, oneOf, ttl } from '../option-values.js';
@@ -57,7 +57,7 @@ export function addGroupKeysCommand(program: Command, run: Run): void {
         advice: 'See barista group-keys --help.',
       });
     }
-    refuseIdleOptions(command, deed, {
+    rejectInapplicableOptions(command, deed, {
       ttl: ['put'],
       ifVersion: ['put', 'delete'],
       values: ['list'],

@@ -8,32 +8,35 @@ import { groupStatusJson, groupStatusLines } from './group-status.js';
 
 /** Executes `barista group`. Returns the lines to print. */
 export async function groupLines(request: ClientRequest, task: GroupTask): Promise<readonly string[]> {
-  const work = new GroupWork(request);
+  const admin = new GroupWork(request);
   try {
     switch (task.deed) {
       case 'init':
-        return await work.found();
+        return await admin.found();
       case 'status': {
-        const report = await work.report();
+        const report = await admin.report();
         return task.json ? [JSON.stringify(groupStatusJson(report))] : groupStatusLines(report);
       }
       case 'add':
-        return [...(await work.add(singleAddress(task.member ?? ''), task.part)), ...(await work.untilQuorumChanges())];
+        return [
+          ...(await admin.add(singleAddress(task.member ?? ''), task.part)),
+          ...(await admin.untilQuorumChanges()),
+        ];
       case 'move-leader':
-        return await work.lead(task.member ?? '');
+        return await admin.lead(task.member ?? '');
       case 'rescue':
-        return await work.rescue(task.isSure);
+        return await admin.rescue(task.isConfirmed);
       case 'remove':
-        return await work.remove(task.member ?? '');
+        return await admin.remove(task.member ?? '');
       case 'replace': {
         const { by, member, part } = task;
         assert(by !== null && member !== null, 'the command line has checked the words');
-        await work.checkSuccessor(member, by);
-        return [...(await work.remove(member)), ...(await work.add(by, part)), ...(await work.untilQuorumChanges())];
+        await admin.checkSuccessor(member, by);
+        return [...(await admin.remove(member)), ...(await admin.add(by, part)), ...(await admin.untilQuorumChanges())];
       }
     }
   } finally {
-    work.close();
+    admin.close();
   }
 }
 
@@ -50,6 +53,6 @@ export type GroupTask = {
   readonly by: Address | null;
   readonly part: 'voter' | 'witness';
   /** True to perform a rescue instead of only describing it. */
-  readonly isSure: boolean;
+  readonly isConfirmed: boolean;
   readonly json: boolean;
 };

@@ -48,9 +48,9 @@ export function groupStatusLines(report: GroupReport): readonly string[] {
     `group ${group}, applied index ${applied}${order === undefined ? '' : `, order ${order}`}`,
     ...members.map(({ number, replica, address, part, isLeader, holds, behind, trouble }) => {
       const lag = behind === null || behind === 0 ? '' : `, ${behind} behind`;
-      const place = isLeader ? 'leads' : holds === null ? '' : `match index ${holds}${lag}`;
+      const progress = isLeader ? 'leads' : holds === null ? '' : `match index ${holds}${lag}`;
       const sql = describePostgres(report.answers.get(number)?.postgres);
-      const facts = [place, trouble === 'far behind' ? null : trouble, sql].filter(
+      const facts = [progress, trouble === 'far behind' ? null : trouble, sql].filter(
         (fact) => fact !== null && fact !== '',
       );
       return printable(`  ${replica}  ${formatAddress(address)}  ${part}  ${facts.join('; ')}`.trimEnd());
@@ -114,10 +114,11 @@ function summaryOf(report: GroupReport): GroupSummary {
       copying: own?.copying ?? [],
     };
   });
-  const away = members.filter(
+  const unavailable = members.filter(
     ({ trouble }) => trouble === 'no answer' || trouble === 'lost' || trouble === 'disk fails',
   );
-  const waitsFor = leader === null ? away.filter(({ part }) => part !== 'learner').map(({ replica }) => replica) : [];
+  const waitsFor =
+    leader === null ? unavailable.filter(({ part }) => part !== 'learner').map(({ replica }) => replica) : [];
   return {
     members,
     waitsFor,

@@ -13,7 +13,7 @@ import type { TreeTask } from './tree-task.js';
  */
 export async function holdNode(
   request: ClientRequest,
-  { path, isNumbered, whileRuns }: TreeTask,
+  { path, isSequential: isNumbered, whileRuns }: TreeTask,
   value: Uint8Array,
   show: (text: string) => Promise<void>,
 ): Promise<number> {

@@ -12,14 +12,14 @@ export async function* treeOutput(
   task: TreeTask,
   valueFrom: (origin: ValueOrigin) => Promise<Uint8Array>,
 ): AsyncGenerator<string | Uint8Array> {
-  const { path, deed, json, isNumbered } = task;
+  const { path, deed: subcommand, json, isSequential: isNumbered } = task;
   const { timeoutMs } = request;
   const value = task.value === null ? new Uint8Array() : await valueFrom(task.value);
   await using client = await libraryClient(request);
   const tree = client.group.tree.withCodec(binary);
   const version = task.version === null ? {} : { version: task.version };
   const reading = { timeoutMs, read: task.isHere ? 'here' : 'current' } as const;
-  switch (deed) {
+  switch (subcommand) {
     case 'create': {
       const created = await tree.create(path, value, { timeoutMs, sequential: isNumbered });
       if (isNumbered) yield `${printable(created.path)}\n`;

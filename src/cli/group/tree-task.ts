@@ -6,7 +6,7 @@ export interface TreeTask {
   readonly deed: 'create' | 'set' | 'get' | 'list' | 'remove' | 'watch';
   readonly path: string;
   readonly value: ValueOrigin | null;
-  readonly isNumbered: boolean;
+  readonly isSequential: boolean;
   /** True for a node that exists only while the command runs. */
   readonly isEphemeral: boolean;
   /** A shell command to run while the node is held; null for none. */

@@ -3,10 +3,10 @@ import type { Address } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
 import type { ClientTlsOptions, TlsOptions } from '../../net/tls/options.js';
 import { addresses, count, duration } from '../option-values.js';
-import { type TlsWords, tlsCaOption, tlsCertOption, tlsKeyOption, tlsOf } from '../tls-options.js';
+import { type TlsFlags, tlsCaOption, tlsCertOption, tlsKeyOption, tlsOf } from '../tls-options.js';
 import type { ClientRequest, ClientTask } from './client-request.js';
 
-interface Options extends TlsWords {
+interface Options extends TlsFlags {
   readonly tokenFile?: string;
   readonly at?: readonly Address[];
   readonly timeout: number;
@@ -18,9 +18,9 @@ interface Options extends TlsWords {
 export type Run = (request: ClientRequest) => Promise<void>;
 
 /** Which replicas a command uses: the first available one, the nearest, each of them, or exactly one. */
-type Audience = 'first' | 'nearest' | 'each' | 'one';
+type ReplicaChoice = 'first' | 'nearest' | 'each' | 'one';
 
-const AT_HELP: Readonly<Record<Audience, string>> = {
+const AT_HELP: Readonly<Record<ReplicaChoice, string>> = {
   first: 'a replica address; may be repeated, tried in order',
   nearest: 'a replica address; may be repeated, the nearest available one is used',
   each: 'a replica address; may be repeated',
@@ -51,13 +51,13 @@ Environment:
 export function addCommand(
   program: Command,
   name: string,
-  audience: Audience,
+  choice: ReplicaChoice,
   timeout: readonly [ms: number, words: string] = [2000, '2s'],
 ): Command {
   return program
     .command(name)
     .addOption(
-      new Option('--at <HOST:PORT>', AT_HELP[audience]).argParser<readonly Address[]>((text, before) =>
+      new Option('--at <HOST:PORT>', AT_HELP[choice]).argParser<readonly Address[]>((text, before) =>
         addresses(text, before),
       ),
     )
@@ -78,8 +78,8 @@ export function addCommand(
 }
 
 /** Adds a command that writes, with the options that wait for replication. */
-export function addWriteCommand(program: Command, name: string, audience: Audience = 'first'): Command {
-  return addCommand(program, name, audience)
+export function addWriteCommand(program: Command, name: string, choice: ReplicaChoice = 'first'): Command {
+  return addCommand(program, name, choice)
     .addOption(
       new Option('--replicated <n>', 'wait until this many replicas have the write on disk').argParser(
         count(1_000_000),
@@ -113,17 +113,17 @@ async function withToken(tls: TlsOptions | null, { tokenFile, tlsCert }: Options
  */
 export function onAction<Words extends readonly unknown[] = readonly string[]>(
   command: Command,
-  audience: Audience,
+  choice: ReplicaChoice,
   run: Run,
   taskOf: (words: Words, options: Readonly<Record<string, unknown>>) => ClientTask,
 ): void {
-  command.action(() => runAt(command, audience, run, taskOf));
+  command.action(() => runAt(command, choice, run, taskOf));
 }
 
 /** Runs a command that connects to replicas. */
 export async function runAt<Words extends readonly unknown[] = readonly string[]>(
   command: Command,
-  audience: Audience,
+  choice: ReplicaChoice,
   run: Run,
   taskOf: (words: Words, options: Readonly<Record<string, unknown>>) => ClientTask,
 ): Promise<void> {
@@ -138,7 +138,7 @@ export async function runAt<Words extends readonly unknown[] = readonly string[]
     const advice = 'Use --at HOST:PORT, or set BARISTA_AT. To start three local replicas, run `barista cluster`.';
     throw new BaristaError('ERR_OPTION', `${command.name()} requires a replica address`, { advice });
   }
-  if (audience === 'one' && at.length > 1) {
+  if (choice === 'one' && at.length > 1) {
     const message = `${command.name()} takes one replica address, but was given ${at.length}`;
     throw new BaristaError('ERR_OPTION', message, {
       advice: 'Specify one address with --at, which overrides BARISTA_AT.',

@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander';
 import { OPERATION_FORMS } from '../../../master/operation-words.js';
 import { addBundleCommands } from '../admin/bundle-commands.js';
-import { addRightsCommands } from '../admin/rights-commands.js';
+import { addPermissionCommands } from '../admin/rights-commands.js';
 import { addGroupCommands } from '../group/group-commands.js';
 import { change, duration, id, type Peer, readsOption, singlePeer, ttl } from '../option-values.js';
 import { addSqlCommand } from '../sql/sql-command.js';
@@ -63,7 +63,7 @@ export function addClientCommands(program: Command, run: Run): void {
   addConflictCommands(program, run);
   addOperatorCommands(program, run);
   addBundleCommands(program, run);
-  addRightsCommands(program, run);
+  addPermissionCommands(program, run);
   addGroupCommands(program, run);
   addSqlCommand(program, run);
 }

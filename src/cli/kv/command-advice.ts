@@ -25,13 +25,13 @@ const WRITES: readonly Kind[] = [
 ];
 
 /** Idempotent commands. */
-const ORDERS: readonly Kind[] = ['link', 'unlink', 'retire', 'compact', 'import', 'backup'];
+const IDEMPOTENT: readonly Kind[] = ['link', 'unlink', 'retire', 'compact', 'import', 'backup'];
 
 const NO_MEMBER =
   'Specify group members with --at. To create a group, start replicas with --group NAME, then run ' +
   '`barista group init`.';
 
-const OF_COMMANDS: Readonly<Record<string, Readonly<Partial<Record<ErrorCode, string>>>>> = {
+const BY_COMMAND: Readonly<Record<string, Readonly<Partial<Record<ErrorCode, string>>>>> = {
   batch: {
     ERR_SYNTAX: 'Nothing was written. `barista batch --help` lists the operations.',
     ERR_INVALID_KEY: 'Nothing was written. Keys are 1 to 4,096 bytes of UTF-8.',
@@ -114,17 +114,18 @@ const OF_COMMANDS: Readonly<Record<string, Readonly<Partial<Record<ErrorCode, st
 
 /** Adds advice to the failure of a local command. */
 export function advisedAt(command: string, error: BaristaError): BaristaError {
-  const advice = OF_COMMANDS[command]?.[error.code];
+  const advice = BY_COMMAND[command]?.[error.code];
   return advice === undefined ? error : error.advised(advice);
 }
 
 /** Adds advice to the failure of a command that connects to replicas. */
 export function advisedFor({ task, at }: ClientRequest, error: BaristaError): BaristaError {
-  const advice = OF_COMMANDS[task.kind]?.[error.code] ?? (mayBeAccepted(error.code) ? doubt(task, at, error) : null);
+  const advice =
+    BY_COMMAND[task.kind]?.[error.code] ?? (mayBeAccepted(error.code) ? unknownOutcomeAdvice(task, at, error) : null);
   return advice === null ? error : error.advised(advice);
 }
 
-function doubt(task: ClientTask, at: ClientRequest['at'], error: BaristaError): string {
+function unknownOutcomeAdvice(task: ClientTask, at: ClientRequest['at'], error: BaristaError): string {
   const [address] = at;
   // A command may also connect to replicas other than those of --at.
   if (at.length === 1 && address !== undefined && isUnsent(error) && DialError.isFor(error, address)) {
@@ -136,15 +137,15 @@ function doubt(task: ClientTask, at: ClientRequest['at'], error: BaristaError): 
   }
   if (task.kind === 'tree' || task.kind === 'group-keys') {
     const change = ['create', 'set', 'remove', 'put', 'delete'].includes(task.deed ?? '');
-    const look = `The write may still have been applied: check with \`barista ${task.kind} get ${quoted(task.path ?? '')}\`.`;
-    return `\`barista group status\` shows which members are unavailable.${change ? ` ${look}` : ''}`;
+    const check = `The write may still have been applied: check with \`barista ${task.kind} get ${quoted(task.path ?? '')}\`.`;
+    return `\`barista group status\` shows which members are unavailable.${change ? ` ${check}` : ''}`;
   }
   const first =
     error.code === 'ERR_STORAGE'
       ? "Free space on the replica's disk, or repair it."
       : 'Check that a replica is running there.';
-  if (ORDERS.includes(task.kind)) return `${first} Then run the command again; it is idempotent.`;
+  if (IDEMPOTENT.includes(task.kind)) return `${first} Then run the command again; it is idempotent.`;
   if (!WRITES.includes(task.kind)) return `${first} To wait longer, use --timeout.`;
-  const look = task.key !== undefined ? `\`barista history ${quoted(task.key)}\`` : '`barista log`';
-  return `${first} The write may still have been applied: check with ${look} before you retry, because a retry is a new write.`;
+  const check = task.key !== undefined ? `\`barista history ${quoted(task.key)}\`` : '`barista log`';
+  return `${first} The write may still have been applied: check with ${check} before you retry, because a retry is a new write.`;
 }

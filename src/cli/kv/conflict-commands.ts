@@ -2,9 +2,9 @@ import { type Command, Option } from 'commander';
 import { BaristaError } from '../../base/errors.js';
 import type { AcceptStamp } from '../../kv/core/write.js';
 import { SIGNED_CA_HELP, signedByOption } from '../admin/bundle-commands.js';
-import type { BundleReadingWords } from '../admin/bundle-run.js';
+import type { BundleReadFlags } from '../admin/bundle-run.js';
 import { id, stamp } from '../option-values.js';
-import { type TlsWords, tlsOf } from '../tls-options.js';
+import { type TlsFlags, tlsOf } from '../tls-options.js';
 import {
   addCommand,
   addWriteCommand,
@@ -223,7 +223,7 @@ Examples:
   });
 }
 
-interface RestoreOptions extends TlsWords, BundleReadingWords {
+interface RestoreOptions extends TlsFlags, BundleReadFlags {
   readonly dataDir?: string;
   readonly id?: string;
   readonly storeOnly?: boolean;

@@ -14,24 +14,24 @@ type Write = PastWrite<Uint8Array>;
 export function formatPastWrite(key: string, write: Write, json: boolean): string {
   const { operation, stage, resubmitted, replaced, fate } = write;
   if (operation.kind === 'dismiss') return formatDismissal(key, write, operation, json);
-  const rest = { stage, resubmitted, ...fateFields(fate) };
+  const rest = { stage, resubmitted, ...outcomeFields(fate) };
   if (json) return jsonOf(key, write, operation, replaced === true ? { operation: 'put', replaced, ...rest } : rest);
   const what = replaced === true ? `put ${printable(key)} (its value is gone)` : formatOperation(key, operation);
-  return `${formatName(write)} ${what}; ${stage}; ${formatFate(fate)}`;
+  return `${formatName(write)} ${what}; ${stage}; ${formatOutcome(fate)}`;
 }
 
 function formatDismissal(key: string, write: Write, { stamp: lost }: Dismissal, json: boolean): string {
   const { stamp, client, stage, resubmitted, fate } = write;
   if (!json) return `${formatName(write)} dismiss ${printable(key)}:${formatStamp(lost)}; ${stage}`;
-  const rest = { operation: 'dismiss', dismissed: stampFields(lost), stage, resubmitted, ...fateFields(fate) };
+  const rest = { operation: 'dismiss', dismissed: stampFields(lost), stage, resubmitted, ...outcomeFields(fate) };
   return JSON.stringify({ key, ...stampFields(stamp), client, ...rest });
 }
 
 export function formatPastBase(key: string, base: PastBase<Uint8Array>, json: boolean): string {
   const { value, fate } = base;
   const operation: Operation<Uint8Array> = value === undefined ? { kind: 'delete' } : { kind: 'put', value };
-  if (json) return jsonOf(key, base, operation, { stage: 'base', resubmitted: false, ...fateFields(fate) });
-  return `${formatName(base)} ${formatOperation(key, operation)}; base; ${formatFate(fate)}`;
+  if (json) return jsonOf(key, base, operation, { stage: 'base', resubmitted: false, ...outcomeFields(fate) });
+  return `${formatName(base)} ${formatOperation(key, operation)}; base; ${formatOutcome(fate)}`;
 }
 
 export function formatConflict(conflict: Loss<Uint8Array>): string {
@@ -74,7 +74,7 @@ function formatOperation(key: string, operation: Operation<Uint8Array>): string 
   return formatLogged(key, encodeOperation(binary, operation));
 }
 
-function formatFate(fate: Fate): string {
+function formatOutcome(fate: Fate): string {
   switch (fate.kind) {
     case 'stands':
       return 'stands';
@@ -99,7 +99,7 @@ function jsonOf(key: string, { stamp, client }: Author, operation: Operation<Uin
   return JSON.stringify({ key, ...stampFields(stamp), client, operation: kind, ...fields, ...rest });
 }
 
-function fateFields(fate: Fate): { readonly fate: string; readonly to: object | null } {
+function outcomeFields(fate: Fate): { readonly fate: string; readonly to: object | null } {
   if (fate.kind !== 'overwritten' && fate.kind !== 'no-effect') return { fate: fate.kind, to: null };
   return { fate: fate.kind === 'overwritten' ? 'overwritten' : fate.rule, to: nameFields(fate.by) };
 }

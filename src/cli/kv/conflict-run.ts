@@ -19,7 +19,7 @@ export async function* historyLines(
   const session = client.session({ codec: binary, timeoutMs: callMs(request) });
   for (let after: Stamp | null = null, isFirst = true; isFirst || after !== null; isFirst = false) {
     const page = await session.history(key, after === null ? {} : { after });
-    if (page.kind === 'missing') throw lacking(page);
+    if (page.kind === 'missing') throw missingWritesError(page);
     const base = page.base === null ? [] : [formatPastBase(key, page.base, json)];
     yield [...base, ...page.writes.map((write) => formatPastWrite(key, write, json))];
     after = page.cursor;
@@ -51,11 +51,11 @@ export async function resolve(request: ClientRequest, { kind, key, stamp }: Reso
   await using client = await libraryClient(request);
   const session = client.session({ codec: binary, timeoutMs: callMs(request), onMissing: 'try-another' });
   const write = await session[kind](key, stamp);
-  if (write.kind === 'missing') throw lacking(write);
+  if (write.kind === 'missing') throw missingWritesError(write);
   return write;
 }
 
-function lacking({ missing }: Missing): BaristaError {
+function missingWritesError({ missing }: Missing): BaristaError {
   const stamps = missing.map(nameStamp).join(', ');
   return new BaristaError('ERR_DEP', `no responding replica has the write ${stamps}`);
 }

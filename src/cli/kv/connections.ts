@@ -52,7 +52,7 @@ export async function withConnection<T>(
 }
 
 export async function accepted({ at, timeoutMs, tls, goal }: ClientRequest, reply: WriteReply): Promise<number> {
-  if (reply.kind === 'missing') throw lacking(reply.missing);
+  if (reply.kind === 'missing') throw missingWritesError(reply.missing);
   if (goal === null) return 0;
   const { waitForWrite } = await import('../../client/wait-for-write.js');
   const { WRITE_STANDS } = await import('../../client/session/replica-session.js');
@@ -64,6 +64,6 @@ export async function accepted({ at, timeoutMs, tls, goal }: ClientRequest, repl
   return 0;
 }
 
-export function lacking(missing: VersionVector): BaristaError {
+export function missingWritesError(missing: VersionVector): BaristaError {
   return new BaristaError('ERR_DEP', `no responding replica has the writes that the session depends on: ${missing}`);
 }

@@ -8,17 +8,17 @@ import { DumpFile } from '../../formats/dump-file.js';
 import type { WrittenForm } from '../../formats/entry-text.js';
 import { headerText } from '../../formats/entry-text.js';
 import { FileProgress } from '../../formats/file-progress.js';
-import { furtherAdvised } from '../failure.js';
+import { withExtraAdvice } from '../failure.js';
 import { show, showLines } from '../standard-streams.js';
 import { whenStopped } from '../stopping.js';
-import { tell } from '../tell.js';
+import { printMessage } from '../tell.js';
 import { TerminalLine } from '../terminal-line.js';
 import { forStandardOutput } from '../terminal-output.js';
 import type { ClientRequest } from './client-request.js';
 import { beginScan, callMs, libraryClient } from './library-client.js';
 
 /** The progress of a dump. */
-interface Dumped {
+interface DumpProgress {
   readonly entries: number;
   readonly bytes: number;
   /** The cursor from which the scan continues. */
@@ -40,13 +40,13 @@ export async function* dumpText(request: ClientRequest, task: DumpTask): AsyncGe
   try {
     const scan = await beginScan(session, rangeOf(task));
     if (after === null) yield headerText(task);
-    for await (const chunk of chunksOf(session, scan, task, tell)) {
+    for await (const chunk of chunksOf(session, scan, task, printMessage)) {
       yield chunk.text;
       lastKey = chunk.lastKey;
     }
   } catch (thrown) {
     if (!(thrown instanceof BaristaError) || lastKey === null) throw thrown;
-    throw furtherAdvised(thrown, `To resume, run the command again with --after ${quoted(lastKey)}.`);
+    throw withExtraAdvice(thrown, `To resume, run the command again with --after ${quoted(lastKey)}.`);
   }
   return undefined;
 }
@@ -57,72 +57,73 @@ export async function dumpTo(path: string, request: ClientRequest, task: DumpTas
   const unfinished = `${target}.part`;
   await using client = await libraryClient(request);
   const file = DumpFile.open(unfinished);
-  const progress = new FileProgress<Dumped>(unfinished);
+  const progress = new FileProgress<DumpProgress>(unfinished);
   const form = JSON.stringify([task.format, task.separator, task.prefix, task.after]);
-  const kept = progress.read(isDumped);
-  const earlier = kept?.form === form && file.size >= kept.bytes ? await goingOn(client, request, kept) : null;
-  if (kept !== null && earlier !== null) {
-    tell(`resuming after ${formatCount(kept.entries)} entries, with current values`);
+  const saved = progress.read(isDumpProgress);
+  const earlier = saved?.form === form && file.size >= saved.bytes ? await resumeScan(client, request, saved) : null;
+  if (saved !== null && earlier !== null) {
+    printMessage(`resuming after ${formatCount(saved.entries)} entries, with current values`);
   }
   const session = earlier?.session ?? client.session({ codec: binary, timeoutMs: callMs(request) });
   const scan = earlier?.scan ?? (await beginScan(session, rangeOf(task)));
   // The saved progress does not apply when starting over.
-  if (earlier === null) progress.forget();
+  if (earlier === null) progress.remove();
   // The position after the last completely written chunk.
-  let place: Pick<Dumped, 'entries' | 'bytes' | 'cursor'> = earlier === null || kept === null ? BEGINNING : kept;
-  file.cutTo(place.bytes);
-  const dumped = (): Dumped => {
+  let position: Pick<DumpProgress, 'entries' | 'bytes' | 'cursor'> =
+    earlier === null || saved === null ? BEGINNING : saved;
+  file.truncate(position.bytes);
+  const dumped = (): DumpProgress => {
     file.sync();
-    const { entries, bytes, cursor } = place;
+    const { entries, bytes, cursor } = position;
     return { entries, bytes, cursor, token: session.token(), form };
   };
-  const stands = (): string =>
-    place.entries > 0 && keptNow(progress, dumped)
-      ? `Wrote ${formatCount(place.entries)} entries. Run the command again to resume.`
+  const resumeAdvice = (): string =>
+    position.entries > 0 && saveNow(progress, dumped)
+      ? `Wrote ${formatCount(position.entries)} entries. Run the command again to resume.`
       : 'Run the same command again.';
   const line = new TerminalLine(process.stderr);
-  const leaveSignals = whenStopped(() => {
+  const restoreSignals = whenStopped(() => {
     line.clear();
-    tell(`stopped. ${stands()}`);
+    printMessage(`stopped. ${resumeAdvice()}`);
   });
-  const [begunMs, begunAt] = [performance.now(), place.entries];
+  const [startedMs, startEntries] = [performance.now(), position.entries];
   try {
     if (earlier === null && task.after === null) {
       // Without a byte-order mark, Excel reads a CSV file in the system's encoding.
       if (task.format === 'csv') file.write('\ufeff');
       file.write(headerText(task));
     }
-    for await (const { text, entries, cursor } of chunksOf(session, scan, task, tell)) {
+    for await (const { text, entries, cursor } of chunksOf(session, scan, task, printMessage)) {
       file.write(text);
-      place = { entries: place.entries + entries, bytes: file.bytes, cursor };
-      progress.keep(dumped);
+      position = { entries: position.entries + entries, bytes: file.bytes, cursor };
+      progress.saveIfDue(dumped);
       line.show(() => {
-        const perSecond = ((place.entries - begunAt) * 1000) / (performance.now() - begunMs);
-        return `wrote ${formatCount(place.entries)} entries, ${formatCount(perSecond)}/s`;
+        const perSecond = ((position.entries - startEntries) * 1000) / (performance.now() - startedMs);
+        return `wrote ${formatCount(position.entries)} entries, ${formatCount(perSecond)}/s`;
       });
     }
     file.end(target);
   } catch (thrown) {
-    throw thrown instanceof BaristaError ? furtherAdvised(thrown, stands()) : thrown;
+    throw thrown instanceof BaristaError ? withExtraAdvice(thrown, resumeAdvice()) : thrown;
   } finally {
-    leaveSignals();
+    restoreSignals();
     line.clear();
   }
-  progress.forget();
-  return [`entries ${place.entries}`, `bytes ${file.bytes}`];
+  progress.remove();
+  return [`entries ${position.entries}`, `bytes ${file.bytes}`];
 }
 
 /** Saves the progress. Returns false if that fails, since the disk may have caused the first failure. */
-function keptNow(progress: FileProgress<Dumped>, dumped: () => Dumped): boolean {
+function saveNow(progress: FileProgress<DumpProgress>, dumped: () => DumpProgress): boolean {
   try {
-    return progress.keepNow(dumped());
+    return progress.save(dumped());
   } catch {
     return false;
   }
 }
 
-function isDumped(read: unknown): read is Dumped {
-  const { entries, bytes, cursor, token, form } = (read ?? {}) as Partial<Dumped>;
+function isDumpProgress(read: unknown): read is DumpProgress {
+  const { entries, bytes, cursor, token, form } = (read ?? {}) as Partial<DumpProgress>;
   return (
     [entries, bytes].every(Number.isSafeInteger) && [cursor, token, form].every((text) => typeof text === 'string')
   );
@@ -132,10 +133,10 @@ function isDumped(read: unknown): read is Dumped {
  * Returns the session and scan that resume an interrupted dump. Null if the replica is missing writes that the dump has
  * read, or belongs to another cluster.
  */
-async function goingOn(
+async function resumeScan(
   client: Client,
   request: ClientRequest,
-  { cursor, token }: Dumped,
+  { cursor, token }: DumpProgress,
 ): Promise<{ readonly session: Session<Uint8Array>; readonly scan: Scan<Uint8Array> } | null> {
   try {
     const session = client.session({ codec: binary, timeoutMs: callMs(request), token });
@@ -154,9 +155,9 @@ function rangeOf({ prefix, after }: DumpTask): ScanOptions {
 /** Returns the path of the final file, following a symbolic link. Throws for a folder or a device. */
 function targetOf(path: string): string {
   try {
-    const there = statSync(path, { throwIfNoEntry: false });
-    if (there === undefined) return path;
-    if (there.isFile()) return realpathSync(path);
+    const stats = statSync(path, { throwIfNoEntry: false });
+    if (stats === undefined) return path;
+    if (stats.isFile()) return realpathSync(path);
   } catch (thrown) {
     throw newFileError('ERR_OUTPUT', thrown, path);
   }

@@ -10,16 +10,16 @@ import type { EntryForm } from '../../formats/entry-reader.js';
 import { readEntries } from '../../formats/entry-reader.js';
 import { EntryWriter } from '../../formats/entry-writer.js';
 import { FileProgress } from '../../formats/file-progress.js';
-import { furtherAdvised } from '../failure.js';
+import { withExtraAdvice } from '../failure.js';
 import { showLines } from '../standard-streams.js';
 import { whenStopped } from '../stopping.js';
-import { tell } from '../tell.js';
+import { printMessage } from '../tell.js';
 import { TerminalLine } from '../terminal-line.js';
 import type { ClientRequest } from './client-request.js';
 import { callMs, libraryClient } from './library-client.js';
 
 /** A position in a file, after an entry. */
-interface Place {
+interface LoadPosition {
   readonly entries: number;
   /** The checksum of these entries, which identifies the file even if its rest was corrected. */
   readonly checksum: number;
@@ -28,12 +28,12 @@ interface Place {
 }
 
 /** The progress of a load. */
-interface Loaded extends Place {
+interface LoadProgress extends LoadPosition {
   /** The writing session's token, with which a replica can check that it has everything that was written. */
   readonly token: string;
 }
 
-const BEGINNING: Place = { entries: 0, checksum: 0, line: 0 };
+const BEGINNING: LoadPosition = { entries: 0, checksum: 0, line: 0 };
 
 /**
  * Loads the entries of a file into the store. Returns the lines to print. An error reports how much was loaded, and how
@@ -41,19 +41,21 @@ const BEGINNING: Place = { entries: 0, checksum: 0, line: 0 };
  */
 export async function load(request: ClientRequest, task: LoadTask): Promise<readonly string[]> {
   const isFile = task.path !== null && checkFile(task.path);
-  if (task.path === null && process.stdin.isTTY) tell('reading from the terminal; press Ctrl-D to finish');
+  if (task.path === null && process.stdin.isTTY) printMessage('reading from the terminal; press Ctrl-D to finish');
   await using client = await libraryClient(request);
-  const progress = new FileProgress<Loaded>(task.fromLine === null && isFile ? task.path : null);
-  const kept = progress.read(isLoaded);
+  const progress = new FileProgress<LoadProgress>(task.fromLine === null && isFile ? task.path : null);
+  const kept = progress.read(isLoadProgress);
   const earlier = kept === null ? null : await sessionOf(client, request, kept);
   if (kept !== null) {
-    if (earlier !== null && (await beginsAlike(task, kept))) {
-      tell(`${formatCount(kept.entries)} entries were already loaded: resuming after line ${formatCount(kept.line)}`);
+    if (earlier !== null && (await hasSamePrefix(task, kept))) {
+      printMessage(
+        `${formatCount(kept.entries)} entries were already loaded: resuming after line ${formatCount(kept.line)}`,
+      );
       return await loadFrom(kept, earlier, task, progress);
     }
     const why = earlier === null ? 'the replica does not have the loaded entries' : 'the file has changed';
-    tell(`an earlier load reached line ${formatCount(kept.line)}, but ${why}: starting over`);
-    progress.forget();
+    printMessage(`an earlier load reached line ${formatCount(kept.line)}, but ${why}: starting over`);
+    progress.remove();
   }
   const session = client.session({ codec: binary, timeoutMs: callMs(request) });
   return await loadFrom(BEGINNING, session, task, progress);
@@ -65,17 +67,17 @@ export async function load(request: ClientRequest, task: LoadTask): Promise<read
  */
 function checkFile(path: string): boolean {
   try {
-    const there = statSync(path);
+    const stats = statSync(path);
     accessSync(path, constants.R_OK);
-    if (!there.isDirectory()) return there.isFile();
+    if (!stats.isDirectory()) return stats.isFile();
   } catch (thrown) {
     throw fileError('ERR_OPTION', thrown, 'read', path);
   }
   throw fileError('ERR_OPTION', null, 'read', path, 'EISDIR');
 }
 
-function isLoaded(read: unknown): read is Loaded {
-  const { entries, checksum, line, token } = (read ?? {}) as Partial<Loaded>;
+function isLoadProgress(read: unknown): read is LoadProgress {
+  const { entries, checksum, line, token } = (read ?? {}) as Partial<LoadProgress>;
   return [entries, checksum, line].every(Number.isSafeInteger) && typeof token === 'string';
 }
 
@@ -86,7 +88,7 @@ function isLoaded(read: unknown): read is Loaded {
 async function sessionOf(
   client: Client,
   request: ClientRequest,
-  { token }: Loaded,
+  { token }: LoadProgress,
 ): Promise<Session<Uint8Array> | null> {
   try {
     const session = client.session({ codec: binary, timeoutMs: callMs(request), token });
@@ -99,16 +101,16 @@ async function sessionOf(
 }
 
 /** True if the file still begins with the entries that were loaded. */
-async function beginsAlike(task: LoadTask, kept: Place): Promise<boolean> {
-  let place = BEGINNING;
+async function hasSamePrefix(task: LoadTask, kept: LoadPosition): Promise<boolean> {
+  let position = BEGINNING;
   try {
     for await (const entries of readEntries(
       bytesOf(task.path, () => {}),
       task,
     )) {
       for (const entry of entries) {
-        place = behind(place, entry);
-        if (place.entries === kept.entries) return place.checksum === kept.checksum;
+        position = advance(position, entry);
+        if (position.entries === kept.entries) return position.checksum === kept.checksum;
       }
     }
   } catch {
@@ -117,41 +119,41 @@ async function beginsAlike(task: LoadTask, kept: Place): Promise<boolean> {
   return false;
 }
 
-function behind({ entries, checksum }: Place, { key, value, line }: Entry): Place {
+function advance({ entries, checksum }: LoadPosition, { key, value, line }: Entry): LoadPosition {
   return { entries: entries + 1, checksum: crc32(value, crc32(key, checksum)), line };
 }
 
 async function loadFrom(
-  from: Place,
+  from: LoadPosition,
   session: Session<Uint8Array>,
   task: LoadTask,
-  progress: FileProgress<Loaded>,
+  progress: FileProgress<LoadProgress>,
 ): Promise<readonly string[]> {
-  const writer = new EntryWriter<Place>(session, task.ifAbsent, from);
-  const loaded = (): Loaded => ({ ...writer.written, token: session.token() });
-  const shown = new Shown(task.path, from.entries);
+  const writer = new EntryWriter<LoadPosition>(session, task.ifAbsent, from);
+  const loaded = (): LoadProgress => ({ ...writer.written, token: session.token() });
+  const display = new ProgressDisplay(task.path, from.entries);
   const kept = (): string => {
     const { entries, line } = writer.written;
     if (entries === 0) return 'Nothing was loaded.';
-    const again = progress.keepNow(loaded())
+    const again = progress.save(loaded())
       ? 'Run the command again to resume.'
       : `To resume, run the command again with --from-line ${line + 1}.`;
     return `Loaded ${formatCount(entries)} entries (through line ${formatCount(line)}). ${again}`;
   };
-  const leaveSignals = whenStopped(() => {
-    shown.end();
-    tell(`stopped. ${kept()}`);
+  const restoreSignals = whenStopped(() => {
+    display.end();
+    printMessage(`stopped. ${kept()}`);
   });
-  let place = BEGINNING;
+  let position = BEGINNING;
   let expired = 0;
   try {
     for await (const entries of readEntries(
-      bytesOf(task.path, (bytes) => shown.read(bytes)),
+      bytesOf(task.path, (bytes) => display.read(bytes)),
       task,
     )) {
       for (const entry of entries) {
-        place = behind(place, entry);
-        if (place.entries <= from.entries) continue;
+        position = advance(position, entry);
+        if (position.entries <= from.entries) continue;
         if (task.fromLine !== null && entry.line < task.fromLine) continue;
         const ttlMs = entry.untilMs === null ? null : entry.untilMs - Date.now();
         if (ttlMs !== null && ttlMs > TTL_MS_MAX) {
@@ -163,27 +165,27 @@ async function loadFrom(
         }
         if (ttlMs !== null && ttlMs <= 0) {
           expired += 1;
-          writer.pass(place);
+          writer.skip(position);
           continue;
         }
-        const full = writer.add(entry, ttlMs, place);
+        const full = writer.add(entry, ttlMs, position);
         if (full === null) continue;
         await full;
-        shown.entries(place.entries);
-        progress.keep(loaded);
+        display.entries(position.entries);
+        progress.saveIfDue(loaded);
       }
     }
     await writer.end();
   } catch (thrown) {
     // The entries before an invalid line are still written.
     await writer.end().catch(() => undefined);
-    throw thrown instanceof BaristaError ? furtherAdvised(named(thrown, task), kept()) : thrown;
+    throw thrown instanceof BaristaError ? withExtraAdvice(named(thrown, task), kept()) : thrown;
   } finally {
-    leaveSignals();
-    shown.end();
+    restoreSignals();
+    display.end();
   }
-  progress.forget();
-  return [`entries ${place.entries}`, ...(expired === 0 ? [] : [`expired ${expired}`])];
+  progress.remove();
+  return [`entries ${position.entries}`, ...(expired === 0 ? [] : [`expired ${expired}`])];
 }
 
 /** Prefixes the line number in an error with the file name. */
@@ -205,9 +207,9 @@ async function* bytesOf(path: string | null, onBytes: (bytes: number) => void): 
 }
 
 /** Shows the progress of a load in a terminal. */
-class Shown {
+class ProgressDisplay {
   readonly #line = new TerminalLine(process.stderr);
-  readonly #begunMs = performance.now();
+  readonly #startedMs = performance.now();
   readonly #from: number;
   readonly #size: number | null;
   #bytes = 0;
@@ -223,7 +225,7 @@ class Shown {
 
   entries(count: number): void {
     this.#line.show(() => {
-      const perSecond = ((count - this.#from) * 1000) / (performance.now() - this.#begunMs);
+      const perSecond = ((count - this.#from) * 1000) / (performance.now() - this.#startedMs);
       const part = this.#size === null ? '' : `${Math.floor((100 * this.#bytes) / this.#size)} %, `;
       return `loaded ${formatCount(count)} entries, ${part}${formatCount(perSecond)}/s`;
     });

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { describeMisfit } from '../../../master/format.js';
+import { describeNoEffect } from '../../../master/format.js';
 import { partFrom } from '../../../master/operation-words.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { ClientId, ReplicaId } from '../../base/ids.js';
@@ -19,7 +19,7 @@ import { secureDialer } from '../../net/secure-dialer.js';
 import { ReplicaConnection } from '../../rpc/client.js';
 import { printFailure, readStandardInput, show, showLines, showValue, valueFrom } from '../standard-streams.js';
 import type { ClientRequest, ValueOrigin } from './client-request.js';
-import { accepted, lacking } from './connections.js';
+import { accepted, missingWritesError } from './connections.js';
 
 /** The maximum input size of a batch. Quoted operations may be longer than their content. */
 const BATCH_INPUT_BYTES_MAX = 8 * BATCH_BYTES_MAX;
@@ -88,7 +88,7 @@ async function withClient(request: ClientRequest, work: (client: Client) => Prom
   // A client tries replicas in the order of their ids, so their positions serve as ids.
   const secure = secureDialer(request.tls);
   const connections = request.at.map((address) => new ReplicaConnection({ address, secure }));
-  for (const [place, connection] of connections.entries()) client.attach(`${place}` as ReplicaId, connection);
+  for (const [index, connection] of connections.entries()) client.attach(`${index}` as ReplicaId, connection);
   try {
     if (request.task.kind === 'put') client.session.heard(await timeAt(connections[0], request.timeoutMs));
     return await work(client);
@@ -110,17 +110,21 @@ async function timeAt(replica: ReplicaConnection | undefined, timeoutMs: number)
 /**
  * Prints a remark for each operation without effect. This is not a failure, since a late write may still make it apply.
  */
-async function tellMisfits(client: Client, parts: readonly BatchPart<KvOperation>[], reply: WriteReply): Promise<void> {
+async function reportNoEffects(
+  client: Client,
+  parts: readonly BatchPart<KvOperation>[],
+  reply: WriteReply,
+): Promise<void> {
   if (reply.kind === 'missing') return;
   for (const { key, operation } of parts) {
     const why = await promised<string | null>((done) => client.explainNoEffect(key, operation, reply.stamp, done));
-    if (why !== null) process.stderr.write(`barista: ${describeMisfit(key, why)}\n`);
+    if (why !== null) process.stderr.write(`barista: ${describeNoEffect(key, why)}\n`);
   }
 }
 
 async function get(client: Client, { key, form }: GetTask): Promise<number> {
   const reply = await client.get(key);
-  if (reply.kind === 'missing') throw lacking(reply.missing);
+  if (reply.kind === 'missing') throw missingWritesError(reply.missing);
   if (reply.kind === 'absent') {
     const message = `key ${quoted(key)} not found`;
     printFailure({ code: 'ERR_KEY', message, advice: 'Write it first, or query a replica that has received it.' });
@@ -137,7 +141,7 @@ export async function handleWrite(request: ClientRequest, task: WriteTask): Prom
   const operation = await operationOf(task);
   return withClient(request, async (client) => {
     const reply = await promised<WriteReply>((done) => client.write(task.key, operation, done));
-    await tellMisfits(client, [{ key: task.key, operation }], reply);
+    await reportNoEffects(client, [{ key: task.key, operation }], reply);
     return accepted(request, reply);
   });
 }
@@ -146,7 +150,7 @@ export async function handleBatch(request: ClientRequest, task: BatchTask): Prom
   const parts = await partsFrom(task.operations);
   return withClient(request, async (client) => {
     const reply = await promised<WriteReply>((done) => client.batch(parts, done));
-    await tellMisfits(client, parts, reply);
+    await reportNoEffects(client, parts, reply);
     return accepted(request, reply);
   });
 }

@@ -8,15 +8,15 @@ const WRITTEN_CHARS_MIN = 1024 * 1024;
 /** Writes a history to a file as JSON lines, buffered to save system calls. */
 export class HistoryFile {
   readonly #file: number;
-  #gathered = '';
+  #buffer = '';
 
   constructor(path: string) {
     this.#file = written(() => openSync(path, 'w', 0o600));
   }
 
   add(line: Header | HistoryEvent): void {
-    this.#gathered += `${formatLine(line)}\n`;
-    if (this.#gathered.length >= WRITTEN_CHARS_MIN) this.#write();
+    this.#buffer += `${formatLine(line)}\n`;
+    if (this.#buffer.length >= WRITTEN_CHARS_MIN) this.#write();
   }
 
   close(): void {
@@ -25,8 +25,8 @@ export class HistoryFile {
   }
 
   #write(): void {
-    written(() => writeFileSync(this.#file, this.#gathered));
-    this.#gathered = '';
+    written(() => writeFileSync(this.#file, this.#buffer));
+    this.#buffer = '';
   }
 }
 

@@ -12,10 +12,10 @@ import {
   proceduresOption,
   retryWindowOption,
 } from '../option-values.js';
-import { type TlsWords, tlsCaOption, tlsCertOption, tlsOfReplicas } from '../tls-options.js';
+import { type TlsFlags, tlsCaOption, tlsCertOption, tlsOfReplicas } from '../tls-options.js';
 import type { MasterRequest, ScriptOrigin } from './master-request.js';
 
-interface Options extends TlsWords {
+interface Options extends TlsFlags {
   readonly world: WorldName;
   readonly tieBreak: 'higher' | 'lower';
   readonly clock: 'logical' | 'hybrid';

@@ -10,7 +10,7 @@ import { describeFailure, PIPE_CLOSED_STATUS } from '../failure.js';
 import { advisedAt } from '../kv/command-advice.js';
 import { ResultStream } from '../result-stream.js';
 import { GracefulShutdown } from '../server/graceful-shutdown.js';
-import { judgeFor, recordingJudgeFor } from './judge-for.js';
+import { checkerFor, recordingCheckerFor } from './judge-for.js';
 import type { MasterRequest, ScriptOrigin } from './master-request.js';
 
 /** Runs a script or a prompt against a temporary cluster, and exits the process. */
@@ -19,27 +19,27 @@ export async function runMaster(request: MasterRequest): Promise<void> {
   const chunks = request.script.kind === 'file' ? await openScript(request.script.path) : process.stdin;
 
   const output = new ResultStream(process.stdout);
-  const tell = (text: string): void => {
+  const printError = (text: string): void => {
     if (shutdown.begun) return;
     // A terminal interleaves both streams, so flush to keep their order.
     output.flush();
     process.stderr.write(text);
   };
   const { world, cluster: options, historyFile } = request;
-  const judging = historyFile === undefined ? judgeFor : (plan: Plan) => recordingJudgeFor(plan, historyFile);
+  const checking = historyFile === undefined ? checkerFor : (plan: Plan) => recordingCheckerFor(plan, historyFile);
   const opening = openCluster(
     world,
-    { ...options, judgeFor: judging },
+    { ...options, checkerFor: checking },
     {
-      report: (error) => tell(describeFailure('barista: ', error)),
-      warn: (message) => tell(`barista: ${message}\n`),
+      report: (error) => printError(describeFailure('barista: ', error)),
+      warn: (message) => printError(`barista: ${message}\n`),
     },
   );
   const shutdown: GracefulShutdown = new GracefulShutdown(async () => {
     await Promise.allSettled([output.end(), opening.then((cluster) => cluster.close())]);
   });
   shutdown.onSignals();
-  shutdown.onUncaught((thrown) => tell(describeCrash(thrown)));
+  shutdown.onUncaught((thrown) => printError(describeCrash(thrown)));
   process.stdout.on('error', () => void shutdown.exit(PIPE_CLOSED_STATUS));
   // The results still matter if standard error is closed.
   process.stderr.on('error', () => {});
@@ -47,19 +47,19 @@ export async function runMaster(request: MasterRequest): Promise<void> {
   try {
     const cluster = await opening;
     if (request.script.kind === 'terminal' && process.stdin.isTTY) {
-      await prompt(cluster, output, tell);
+      await prompt(cluster, output, printError);
       await shutdown.exit(0);
     } else {
       const report = (line: number, error: BaristaError): void =>
-        tell(describeFailure(`${placeOf(request.script, line)}: `, advisedAt('master', error)));
-      const remark = (line: number, text: string): void => tell(`${placeOf(request.script, line)}: ${text}\n`);
+        printError(describeFailure(`${locationOf(request.script, line)}: `, advisedAt('master', error)));
+      const remark = (line: number, text: string): void => printError(`${locationOf(request.script, line)}: ${text}\n`);
       const runner = new Runner(cluster, output, report, remark);
       const status = await runScript(new ScriptBytes(readable(chunks)), runner, output);
       await shutdown.exit(status);
     }
   } catch (thrown) {
     const expected = thrown instanceof BaristaError;
-    tell(expected ? describeFailure('barista: ', thrown) : describeCrash(thrown));
+    printError(expected ? describeFailure('barista: ', thrown) : describeCrash(thrown));
     await shutdown.exit(expected && thrown.code === 'ERR_OPTION' ? 2 : 1);
   }
 }
@@ -67,7 +67,7 @@ export async function runMaster(request: MasterRequest): Promise<void> {
 async function prompt(
   cluster: Awaited<ReturnType<typeof openCluster>>,
   output: ResultStream,
-  tell: (text: string) => void,
+  printError: (text: string) => void,
 ): Promise<void> {
   const [{ runPrompt }, { History, historyFile }] = await Promise.all([
     import('../../../master/prompt.js'),
@@ -82,8 +82,8 @@ async function prompt(
     screen,
     terminal: screen.isTTY,
     output,
-    report: (error) => tell(describeFailure('', advisedAt('master', error))),
-    remark: (text) => tell(`${text}\n`),
+    report: (error) => printError(describeFailure('', advisedAt('master', error))),
+    remark: (text) => printError(`${text}\n`),
     history: history.lines,
     remember: (line) => history.add(line),
   });
@@ -108,7 +108,7 @@ async function* readable(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint
   }
 }
 
-function placeOf(script: ScriptOrigin, line: number): string {
+function locationOf(script: ScriptOrigin, line: number): string {
   return script.kind === 'file' ? `${printable(script.path)}:${line}` : `line ${line}`;
 }
 

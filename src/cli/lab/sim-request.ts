@@ -11,7 +11,7 @@ export interface ShrinkLimits {
 }
 
 /** How a failing seed is shrunk and saved. */
-export interface SimKeeping {
+export interface FailureOptions {
   /** The folder for its script. */
   readonly out: string;
   readonly shrinking: ShrinkLimits;
@@ -26,7 +26,7 @@ export interface SimWorld extends GenerateOptions {
 export interface SimRunRequest {
   readonly kind: 'run';
   readonly world: SimWorld;
-  readonly keeping: SimKeeping;
+  readonly keeping: FailureOptions;
   readonly seed: number;
   /** The file for the recorded history; null: none. */
   readonly historyFile: string | null;
@@ -35,7 +35,7 @@ export interface SimRunRequest {
 export interface SimSearchRequest {
   readonly kind: 'search';
   readonly world: SimWorld;
-  readonly keeping: SimKeeping;
+  readonly keeping: FailureOptions;
   readonly firstSeed: number;
   /** The search stops at whichever limit is reached first. At least one is set. */
   readonly seedsMax: number | null;

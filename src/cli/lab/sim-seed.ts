@@ -13,11 +13,11 @@ const HOUR_MS = 3_600_000;
 export async function runSeed(request: SimRunRequest, runner: SimRunner, screen: SimScreen): Promise<number> {
   const { seed, world, historyFile, keeping } = request;
   let last = '';
-  const hear = (note: SimNote): void => {
+  const onNote = (note: SimNote): void => {
     last = describeNote(note, world.hours * HOUR_MS);
     screen.progress(() => `seed ${seed}: ${last}`);
   };
-  const result = await runner.run({ seed, world, historyFile, shrinking: keeping.shrinking }, hear);
+  const result = await runner.run({ seed, world, historyFile, shrinking: keeping.shrinking }, onNote);
   if (result === null) {
     screen.print(`seed ${seed} stopped${last === '' ? '' : ` at ${last}`}`);
     return INTERRUPTED_STATUS;

@@ -55,7 +55,7 @@ export interface SimTools {
   readonly makePlan: (seed: number, world: GenerateOptions, samples: readonly MergeSamples[]) => Plan;
   readonly judge: PlanChecker;
   readonly now: () => number;
-  readonly tell: (note: SimNote) => void;
+  readonly notify: (note: SimNote) => void;
 }
 
 const checksum = (bytes: Uint8Array): number => crc32(bytes);
@@ -74,7 +74,7 @@ export function runTask(task: SimTask, tools: SimTools): SimResult {
     onRan: () => {
       ran = tools.now();
     },
-    onMinute: (virtualMs) => tools.tell({ kind: 'running', virtualMs }),
+    onMinute: (virtualMs) => tools.notify({ kind: 'running', virtualMs }),
     ...(history === null ? {} : { onHistory: (line) => history.add(line) }),
   });
   history?.close();
@@ -90,14 +90,14 @@ function shrinkFailure(
   plan: Plan,
   first: Violation,
   limits: ShrinkLimits,
-  { judge, now, tell, merging }: SimTools,
+  { judge, now, notify, merging }: SimTools,
 ): SimFailure {
   let violation = first;
   let runs = 0;
   let actions = plan.actions.length;
   const fails = (smaller: Plan): boolean => {
     runs += 1;
-    tell({ kind: 'shrinking', runs, actions });
+    notify({ kind: 'shrinking', runs, actions });
     const same = judge(smaller, { checksum, procedures: merging.procedures }).violations.find(
       ({ check }) => check === first.check,
     );

@@ -5,7 +5,7 @@ import type { SimMessage, SimNote, SimResult, SimTask } from './sim-task.js';
 /** Runs seeds in a worker thread, so that the main thread can handle signals and show progress. */
 export interface SimRunner {
   /** Runs one task at a time. Resolves with null if it was stopped. */
-  run(task: SimTask, hear: (note: SimNote) => void): Promise<SimResult | null>;
+  run(task: SimTask, onNote: (note: SimNote) => void): Promise<SimResult | null>;
   /** Aborts the current task. */
   stop(): void;
 }
@@ -18,12 +18,12 @@ export class SimThread implements SimRunner {
   });
   #stopped = false;
 
-  run(task: SimTask, hear: (note: SimNote) => void): Promise<SimResult | null> {
+  run(task: SimTask, onNote: (note: SimNote) => void): Promise<SimResult | null> {
     if (this.#stopped) return Promise.resolve(null);
     const worker = this.#worker;
     return new Promise((resolve, reject) => {
       const onMessage = (message: SimMessage): void => {
-        if (message.kind === 'note') hear(message.note);
+        if (message.kind === 'note') onNote(message.note);
         else if (message.kind === 'result') settle(() => resolve(message.result));
         else settle(() => reject(BaristaError.of(message.code, message.message, { advice: message.advice })));
       };

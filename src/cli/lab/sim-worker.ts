@@ -2,7 +2,7 @@ import { parentPort } from 'node:worker_threads';
 import { BaristaError } from '../../base/errors.js';
 import { assert } from '../../base/outcome.js';
 import { generatePlan } from '../../lab/sim/generate.js';
-import { judgeFor } from './judge-for.js';
+import { checkerFor } from './judge-for.js';
 import { mergingOf } from './sim-merging.js';
 import { runTask, type SimMessage, type SimNote, type SimTask } from './sim-task.js';
 
@@ -18,11 +18,11 @@ port.on('message', async (task: SimTask) => port.postMessage(await answerTo(task
 async function answerTo(task: SimTask): Promise<SimMessage> {
   try {
     const merging = await mergingOf(task.world.procedureFiles);
-    const judge = await judgeFor(task.world);
-    const tell = (note: SimNote): void => port.postMessage({ kind: 'note', note } satisfies SimMessage);
+    const judge = await checkerFor(task.world);
+    const notify = (note: SimNote): void => port.postMessage({ kind: 'note', note } satisfies SimMessage);
     return {
       kind: 'result',
-      result: runTask(task, { merging, makePlan: generatePlan, judge, now: () => performance.now(), tell }),
+      result: runTask(task, { merging, makePlan: generatePlan, judge, now: () => performance.now(), notify }),
     };
   } catch (thrown) {
     // An error loses its class when it is sent between threads.

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { BaristaError } from '../../base/errors.js';
-import { refuseIdleOptions } from '../deeds.js';
+import { rejectInapplicableOptions } from '../deeds.js';
 import { addCommand, onAction, PRINTING_HELP, type Run } from '../kv/client-command.js';
 import { handledBy } from '../kv/client-request.js';
 import { oneOf } from '../option-values.js';
@@ -41,12 +41,12 @@ export function addPostgresCommand(program: Command, run: Run): void {
         advice: 'See barista postgres --help.',
       });
     }
-    refuseIdleOptions(command, action, { yes: ['adopt'] });
+    rejectInapplicableOptions(command, action, { yes: ['adopt'] });
     return handledBy(async () => (await import('./postgres-run.js')).handlePostgres, {
       kind: 'postgres',
       action,
       member: member ?? null,
-      isSure: options['yes'] === true,
+      isConfirmed: options['yes'] === true,
     });
   });
 }

@@ -9,17 +9,17 @@ import { showLines } from '../standard-streams.js';
 /** Executes `barista postgres`. Returns the lines to print. */
 export async function postgresLines(
   request: Pick<ClientRequest, 'at' | 'timeoutMs' | 'tls'>,
-  { action, member, isSure }: PostgresTask,
+  { action, member, isConfirmed }: PostgresTask,
 ): Promise<readonly string[]> {
   const deadline = Date.now() + request.timeoutMs;
-  const work = new GroupWork(request);
+  const admin = new GroupWork(request);
   try {
-    await work.untilLeader();
-    const report = await work.report();
+    await admin.untilLeader();
+    const report = await admin.report();
     const { members, group } = report.state;
     const peers = postgresPeersOf(report);
     checkPostgresVersions(peers.map(({ replica, postgres }) => [replica, postgres]));
-    const operator = new PostgresOperator(work, peers, deadline);
+    const operator = new PostgresOperator(admin, peers, deadline);
     if (action === 'pause' || action === 'resume') return await operator.setPaused(action === 'pause');
     const { number } = memberNamed(member ?? '', members, group);
     const target = peers.find((peer) => peer.number === number);
@@ -30,12 +30,12 @@ export async function postgresLines(
     return await operator.adopt(
       target,
       others.map(({ replica }) => replica),
-      isSure,
+      isConfirmed,
     );
   } catch (thrown) {
     throw thrown instanceof BaristaError && thrown.code === 'ERR_GROUP' ? thrown.advised(SEE_STATUS) : thrown;
   } finally {
-    work.close();
+    admin.close();
   }
 }
 
@@ -50,5 +50,5 @@ export type PostgresTask = {
   readonly action: 'switchover' | 'pause' | 'resume' | 'restart' | 'adopt';
   readonly member: string | null;
   /** True to perform an adoption instead of only describing it. */
-  readonly isSure: boolean;
+  readonly isConfirmed: boolean;
 };

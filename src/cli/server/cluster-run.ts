@@ -5,7 +5,7 @@ import type { Readable, Writable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { readAnnouncement } from '../../../master/announcement.js';
 import { childEnvironment } from '../../../master/child-environment.js';
-import { tlsWords } from '../../../master/replica-words.js';
+import { tlsArguments } from '../../../master/replica-words.js';
 import { type Address, formatAddress, parseAddress } from '../../base/address.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { ReplicaId } from '../../base/ids.js';
@@ -35,13 +35,13 @@ const GROUP = ['--group', 'first'];
 const POSTGRES_MS_MAX = 120_000;
 
 /** The gateway addresses of a replica, each as `HOST:PORT`; undefined if that gateway is off. */
-type Doors = {
+type GatewayAddresses = {
   readonly [Name in 'metadr' | 'postgres' | 'postgresDirect' | 'resqlite' | 'baristaSql']: string | undefined;
 };
 
 interface Listening {
   readonly address: Address;
-  readonly doors: Doors;
+  readonly gateways: GatewayAddresses;
 }
 
 interface Running {
@@ -85,10 +85,10 @@ export async function runCluster(request: ClusterRequest): Promise<void> {
       running.map(({ id }, at) => ({ id: id as ReplicaId, address: addresses[at] as Address })),
       request.tls,
     );
-    const replicas = listening.map(({ address, doors }, n) => ({
+    const replicas = listening.map(({ address, gateways }, n) => ({
       id: String(n + 1),
       at: formatAddress(address),
-      ...doors,
+      ...gateways,
     }));
     const leader = request.group ? await leaderOf(replicas, addresses, request) : undefined;
     process.stdout.write(
@@ -125,7 +125,7 @@ function start(n: number, request: ClusterRequest): Running {
     '--port',
     String(port),
     ...data,
-    ...(tls === null ? [] : [...tlsWords(tls), ...clusterWords(tls, id)]),
+    ...(tls === null ? [] : [...tlsArguments(tls), ...clusterArguments(tls, id)]),
     ...(group ? GROUP : []),
     ...(order === undefined ? [] : ['--order', order]),
     ...(sql ? ['--sql'] : []),
@@ -149,7 +149,7 @@ function start(n: number, request: ClusterRequest): Running {
 }
 
 /** Returns the arguments that put a replica in the cluster that its certificate names. */
-function clusterWords(tls: TlsOptions, id: string): readonly string[] {
+function clusterArguments(tls: TlsOptions, id: string): readonly string[] {
   const { own } = loadCredentials(optionsOfReplica(tls, id));
   const cluster = own === null ? null : subjectOf(own).cluster;
   return cluster === null ? [] : [`--cluster=${cluster}`];
@@ -157,23 +157,23 @@ function clusterWords(tls: TlsOptions, id: string): readonly string[] {
 
 /** Returns where a replica listens; null if it has reported why it could not start. */
 async function addressOf({ id, process, exited }: Running): Promise<Listening | null> {
-  const said = await readAnnouncement(process.stdout);
-  if (said.event === 'listening') {
-    const { host, port, metadrPort, postgresPort, postgresDirectPort, resqlitePort, baristaSqlPort } = said;
-    const doorAt = (door: number | null): string | undefined =>
-      door === null ? undefined : formatAddress({ host, port: door });
+  const announcement = await readAnnouncement(process.stdout);
+  if (announcement.event === 'listening') {
+    const { host, port, metadrPort, postgresPort, postgresDirectPort, resqlitePort, baristaSqlPort } = announcement;
+    const gatewayAt = (gateway: number | null): string | undefined =>
+      gateway === null ? undefined : formatAddress({ host, port: gateway });
     return {
       address: { host, port },
-      doors: {
-        metadr: doorAt(metadrPort),
-        postgres: doorAt(postgresPort),
-        postgresDirect: doorAt(postgresDirectPort),
-        resqlite: doorAt(resqlitePort),
-        baristaSql: doorAt(baristaSqlPort),
+      gateways: {
+        metadr: gatewayAt(metadrPort),
+        postgres: gatewayAt(postgresPort),
+        postgresDirect: gatewayAt(postgresDirectPort),
+        resqlite: gatewayAt(resqlitePort),
+        baristaSql: gatewayAt(baristaSqlPort),
       },
     };
   }
-  if (said.event === 'failed') return null;
+  if (announcement.event === 'failed') return null;
   throw new BaristaError('ERR_START', `replica ${id} did not start: it exited ${await exited}`);
 }
 
@@ -207,18 +207,18 @@ async function leaderOf(
   // A replica's own certificate has all permissions at that replica.
   const tlsAt = (at: string): TlsOptions | null =>
     tls && optionsOfReplica(tls, replicas.find((replica) => replica.at === at)?.id ?? '1');
-  const work = new GroupWork({ at: addresses, timeoutMs: LINK_TIMEOUT_MS, tls: null }, tlsAt);
+  const admin = new GroupWork({ at: addresses, timeoutMs: LINK_TIMEOUT_MS, tls: null }, tlsAt);
   try {
-    const leader = await work.leaderOfAll();
-    if (postgres) await work.untilPostgresServes(POSTGRES_MS_MAX);
+    const leader = await admin.leaderOfAll();
+    if (postgres) await admin.untilPostgresServes(POSTGRES_MS_MAX);
     return leader;
   } finally {
-    work.close();
+    admin.close();
   }
 }
 
 function describe(
-  replicas: readonly (Doors & { readonly id: string; readonly at: string })[],
+  replicas: readonly (GatewayAddresses & { readonly id: string; readonly at: string })[],
   leader: string | undefined,
   { dataDir, tls, group, sql }: ClusterRequest,
 ): string {
@@ -235,14 +235,14 @@ function describe(
       ? 'One replica is running on this machine:'
       : `${replicas.length} linked replicas are running on this machine:`,
     ...replicas.map(({ id, at, metadr, postgres, postgresDirect, resqlite, baristaSql }) => {
-      const doors = Object.entries({
+      const gateways = Object.entries({
         metaDR: metadr,
         PostgreSQL: postgres,
         direct: postgresDirect,
         ReSqlite: resqlite,
         'Barista SQL': baristaSql,
       });
-      return `  ${id}  ${at}${doors.map(([name, door]) => (door === undefined ? '' : `  ${name}: ${door}`)).join('')}`;
+      return `  ${id}  ${at}${gateways.map(([name, gateway]) => (gateway === undefined ? '' : `  ${name}: ${gateway}`)).join('')}`;
     }),
     `${replicas.length === 1 ? 'It keeps its' : 'They keep their'} data in ${dataDir ?? 'memory'}.`,
     '',

@@ -25,7 +25,7 @@ export function readConfigFile(path: string): readonly FileSetting[] {
     throw fileError('ERR_OPTION', thrown, 'read the configuration file', path);
   }
   const lines = new LineCounter();
-  const placeOf = (offset: number): string => `${path}, line ${lines.linePos(offset).line}`;
+  const locationOf = (offset: number): string => `${path}, line ${lines.linePos(offset).line}`;
   // The parser's own check for repeated keys takes quadratic time.
   const { contents, errors } = parseDocument(text, {
     schema: 'failsafe',
@@ -34,18 +34,18 @@ export function readConfigFile(path: string): readonly FileSetting[] {
     uniqueKeys: false,
   });
   const [error] = errors;
-  if (error !== undefined) throw wrong(placeOf(error.pos[0]), error.message, error);
+  if (error !== undefined) throw wrong(locationOf(error.pos[0]), error.message, error);
   if (contents === null) return [];
-  if (!isMap(contents)) throw wrong(placeOf(contents.range[0]), 'expected a setting');
+  if (!isMap(contents)) throw wrong(locationOf(contents.range[0]), 'expected a setting');
   for (const map of [contents, ...contents.items.map(({ value }) => value)]) {
     const names = new Set<string | null>();
     for (const { key } of isMap(map) ? map.items : []) {
-      if (names.has(textOf(key))) throw wrong(placeOf(key.range[0]), 'Map keys must be unique');
+      if (names.has(textOf(key))) throw wrong(locationOf(key.range[0]), 'Map keys must be unique');
       names.add(textOf(key));
     }
   }
   return contents.items.map(({ key, value }) => {
-    const where = placeOf(key.range[0]);
+    const where = locationOf(key.range[0]);
     const name = textOf(key);
     const texts = value === null ? null : textsOf(value);
     if (name === null || texts === null)

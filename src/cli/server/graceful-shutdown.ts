@@ -45,10 +45,10 @@ export class GracefulShutdown {
   }
 
   /** Shuts down on an uncaught exception. */
-  onUncaught(tell: (thrown: unknown) => void): void {
+  onUncaught(report: (thrown: unknown) => void): void {
     process.on('uncaughtException', (thrown) => {
       if (this.#begun) process.exit(1);
-      tell(thrown);
+      report(thrown);
       void this.exit(1);
     });
   }

@@ -24,9 +24,9 @@ import {
 } from '../option-values.js';
 import { checkOrder, orderOption } from '../order-option.js';
 import { checkBaristaSql, checkPostgres, postgresCertificateOf } from '../postgres/postgres-options.js';
-import { type TlsWords, tlsCaOption, tlsCertOption, tlsKeyOption, tlsOf } from '../tls-options.js';
+import { type TlsFlags, tlsCaOption, tlsCertOption, tlsKeyOption, tlsOf } from '../tls-options.js';
 
-interface Options extends TlsWords {
+interface Options extends TlsFlags {
   readonly id: string;
   readonly sql?: boolean;
   readonly host: string;

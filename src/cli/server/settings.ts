@@ -55,7 +55,7 @@ export function addSettings(
   const parsers = new Map<Option, Parser>();
 
   const set = (command: Command, option: Option, { texts, where }: Origin, source: string): void => {
-    const value = valueFrom(option, parsers.get(option) ?? asItIs, texts, `${where}: ${nameOf(option)}`);
+    const value = valueFrom(option, parsers.get(option) ?? identity, texts, `${where}: ${nameOf(option)}`);
     command.setOptionValueWithSource(option.attributeName(), value, source);
     origins.set(option, { texts, where });
   };
@@ -160,7 +160,7 @@ function isOfKubernetes(text: string): boolean {
 
 type Parser = (text: string, before: unknown) => unknown;
 
-const asItIs: Parser = (text) => text;
+const identity: Parser = (text) => text;
 
 /**
  * Makes the first command-line value of a repeated option replace the values from other sources. Returns the original
@@ -168,7 +168,7 @@ const asItIs: Parser = (text) => text;
  */
 function replacing(command: Command, option: Option): Parser {
   const parse = option.parseArg;
-  if (parse === undefined) return asItIs;
+  if (parse === undefined) return identity;
   const replace = (text: string, before: unknown): unknown => {
     const isAdding = command.getOptionValueSource(option.attributeName()) === 'cli';
     return parse(text, isAdding ? before : option.defaultValue);

@@ -7,43 +7,43 @@ interface Command {
   readonly name: string;
   /** Its arguments, optional ones in brackets. Their names also drive completion. */
   readonly words: string;
-  readonly does: string;
+  readonly summary: string;
 }
 
 /** The width of the usage column in `.help`. */
 const WIDTH = 21;
 
 const LIST = [
-  { name: '.tables', words: '[LIKE]', does: "list tables and views, optionally LIKE 'order%'" },
-  { name: '.schema', words: '[TABLE]', does: 'print the CREATE statements' },
-  { name: '.indexes', words: '[TABLE]', does: 'list indexes' },
+  { name: '.tables', words: '[LIKE]', summary: "list tables and views, optionally LIKE 'order%'" },
+  { name: '.schema', words: '[TABLE]', summary: 'print the CREATE statements' },
+  { name: '.indexes', words: '[TABLE]', summary: 'list indexes' },
   {
     name: '.import',
     words: 'FILE TABLE',
-    does: `import a CSV file; --skip N skips lines,\n${' '.repeat(WIDTH + 2)}--decimal comma|point sets the decimal mark`,
+    summary: `import a CSV file; --skip N skips lines,\n${' '.repeat(WIDTH + 2)}--decimal comma|point sets the decimal mark`,
   },
-  { name: '.read', words: 'FILE', does: 'execute the statements of a file' },
-  { name: '.mode', words: 'MODE', does: `set the output mode:\n${' '.repeat(WIDTH + 2)}${MODES.join(', ')}` },
-  { name: '.headers', words: 'on|off', does: 'print column names' },
-  { name: '.nullvalue', words: 'TEXT', does: 'set the text printed for NULL' },
+  { name: '.read', words: 'FILE', summary: 'execute the statements of a file' },
+  { name: '.mode', words: 'MODE', summary: `set the output mode:\n${' '.repeat(WIDTH + 2)}${MODES.join(', ')}` },
+  { name: '.headers', words: 'on|off', summary: 'print column names' },
+  { name: '.nullvalue', words: 'TEXT', summary: 'set the text printed for NULL' },
   {
     name: '.separator',
     words: 'TEXT',
-    does: 'set the column separator, also for .import',
+    summary: 'set the column separator, also for .import',
   },
-  { name: '.once', words: 'FILE', does: 'write the next result to a file' },
-  { name: '.output', words: '[FILE]', does: 'redirect output to a file, or back to the screen' },
-  { name: '.print', words: '[TEXT]', does: 'print a line' },
-  { name: '.timer', words: 'on|off', does: 'print the duration of each statement' },
-  { name: '.bail', words: 'on', does: 'stop a script at its first error (always on)' },
-  { name: '.dump', words: '[LIKE]', does: 'print the schema and rows as SQL' },
-  { name: '.backup', words: 'FILE', does: 'save the database as an SQLite file' },
-  { name: '.restore', words: 'FILE', does: 'replace the database with an SQLite file' },
-  { name: '.databases', words: '', does: 'list the databases and their sizes' },
-  { name: '.drop', words: 'DATABASE', does: 'drop a database on all members' },
-  { name: '.help', words: '', does: 'this' },
-  { name: '.quit', words: '', does: 'exit; also .exit and Ctrl-D' },
-  { name: '.exit', words: '', does: '' },
+  { name: '.once', words: 'FILE', summary: 'write the next result to a file' },
+  { name: '.output', words: '[FILE]', summary: 'redirect output to a file, or back to the screen' },
+  { name: '.print', words: '[TEXT]', summary: 'print a line' },
+  { name: '.timer', words: 'on|off', summary: 'print the duration of each statement' },
+  { name: '.bail', words: 'on', summary: 'stop a script at its first error (always on)' },
+  { name: '.dump', words: '[LIKE]', summary: 'print the schema and rows as SQL' },
+  { name: '.backup', words: 'FILE', summary: 'save the database as an SQLite file' },
+  { name: '.restore', words: 'FILE', summary: 'replace the database with an SQLite file' },
+  { name: '.databases', words: '', summary: 'list the databases and their sizes' },
+  { name: '.drop', words: 'DATABASE', summary: 'drop a database on all members' },
+  { name: '.help', words: '', summary: 'this' },
+  { name: '.quit', words: '', summary: 'exit; also .exit and Ctrl-D' },
+  { name: '.exit', words: '', summary: '' },
 ] as const satisfies readonly Command[];
 
 export type CommandName = (typeof LIST)[number]['name'];
@@ -52,9 +52,9 @@ export const COMMANDS: readonly Command[] = LIST;
 const NAMES = LIST.map(({ name }) => name);
 
 export const HELP = `Statements end with a semicolon and may span several lines.\nEach dot command goes on its own line:\n${COMMANDS.filter(
-  ({ does }) => does !== '',
+  ({ summary }) => summary !== '',
 )
-  .map(({ name, words, does }) => `  ${`${name} ${words}`.padEnd(WIDTH)}${does}\n`)
+  .map(({ name, words, summary }) => `  ${`${name} ${words}`.padEnd(WIDTH)}${summary}\n`)
   .join('')}`;
 
 /** Advice for sqlite3 commands that are not supported. */

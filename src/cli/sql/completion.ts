@@ -29,7 +29,7 @@ export class SqlCompletion {
   }
 
   /** Invalidates the cached schema, since a statement may have changed it. */
-  forget(): void {
+  invalidate(): void {
     this.#tables = null;
   }
 

@@ -22,7 +22,7 @@ type Rows = Pick<SqlResult, 'columns' | 'rows'>;
 let stringWidth = (text: string): number => text.length;
 
 /** Loads the table of character widths. Until then each character counts as one column. */
-export async function learnWidths(): Promise<void> {
+export async function loadCharacterWidths(): Promise<void> {
   stringWidth = (await import('string-width')).default;
 }
 
@@ -32,17 +32,17 @@ const MARKDOWN = { left: '| ', between: ' | ', right: ' |', rule: '-', cross: '|
 /** The minimum width to which a column is narrowed. */
 const CELL_MIN = 8;
 /** The number of rows per output string. */
-const TOGETHER = 1_000;
+const ROWS_PER_WRITE = 1_000;
 
 /** Renders a result, several rows at a time. Integers must be `bigint`, to distinguish them from reals. */
 export function* draw(result: Rows, form: Form, screen: Screen): Generator<string> {
-  const drawing = new Drawing(form, screen);
-  yield* drawing.add(result);
-  yield drawing.end();
+  const renderer = new Renderer(form, screen);
+  yield* renderer.add(result);
+  yield renderer.end();
 }
 
 /** Renders a result that arrives in chunks. */
-export class Drawing {
+export class Renderer {
   readonly #form: Form;
   readonly #screen: Screen;
   /** The column widths so far; null before the first chunk. */
@@ -54,20 +54,20 @@ export class Drawing {
     this.#screen = screen;
   }
 
-  *add(piece: Rows): Generator<string> {
-    if (piece.columns.length === 0) return;
+  *add(chunk: Rows): Generator<string> {
+    if (chunk.columns.length === 0) return;
     const isFirst = this.#widths === null;
-    this.#widths ??= piece.columns.map(() => 1);
+    this.#widths ??= chunk.columns.map(() => 1);
     let text = '';
     let count = 0;
     const context = { form: this.#form, screen: this.#screen, isFirst, widths: this.#widths };
-    for (const line of LINES[this.#form.mode](piece, context)) {
+    for (const line of LINES[this.#form.mode](chunk, context)) {
       text += line;
-      if (++count % TOGETHER !== 0) continue;
+      if (++count % ROWS_PER_WRITE !== 0) continue;
       yield text;
       text = '';
     }
-    this.#rows += piece.rows.length;
+    this.#rows += chunk.rows.length;
     yield text;
   }
 
@@ -167,12 +167,12 @@ function fitted(natural: readonly number[], room: number): readonly number[] {
 /** Pads or truncates a string to a width. */
 function padded(text: string, width: number, toRight: boolean): string {
   const own = widthOf(text);
-  if (own > width) return padded(cut(text, width), width, toRight);
+  if (own > width) return padded(truncate(text, width), width, toRight);
   const space = ' '.repeat(width - own);
   return toRight ? space + text : text + space;
 }
 
-function cut(text: string, width: number): string {
+function truncate(text: string, width: number): string {
   let kept = '';
   let used = 1;
   for (const character of text) {

@@ -9,7 +9,7 @@ import { CsvImport, type ImportOptions, SAVEPOINT } from './import.js';
 import { partsOf, type TextPart } from './parts.js';
 
 /** The number of characters at which buffered statements are sent. */
-const TOGETHER_MAX = 256 * 1024;
+const BATCH_CHARS_MAX = 256 * 1024;
 /** The maximum number of retries of a transaction. */
 const REPEATS_MAX = 5;
 /** The longest excerpt of a statement in a message, in characters. */
@@ -34,9 +34,9 @@ export interface Source {
  * Executes a script up to the first error, which names the line and statement. Returns false if a command exits the
  * shell.
  */
-export async function runText(shell: ScriptShell, source: Source): Promise<boolean> {
+export async function runSqlScript(shell: ScriptShell, source: Source): Promise<boolean> {
   try {
-    return await carryOut(new Loading(shell, source.name, false), source, partsOf);
+    return await execute(new ScriptExecutor(shell, source.name, false), source, partsOf);
   } catch (thrown) {
     await shell.close();
     throw thrown;
@@ -45,22 +45,22 @@ export async function runText(shell: ScriptShell, source: Source): Promise<boole
 
 /** Imports the rows of a CSV file into a table atomically. An open transaction stays open. */
 export async function importCsv(shell: ScriptShell, source: Source, options: ImportOptions): Promise<CsvImport> {
-  const isWithin = shell.isInTransaction;
+  const inTransaction = shell.isInTransaction;
   const rows = new CsvImport(shell.query, options);
   try {
-    await carryOut(new Loading(shell, source.name, true), source, (chunks) => rows.parts(chunks));
+    await execute(new ScriptExecutor(shell, source.name, true), source, (chunks) => rows.parts(chunks));
     return rows;
   } catch (thrown) {
-    if (isWithin && shell.isInTransaction) await shell.exec(`ROLLBACK TO ${SAVEPOINT}; RELEASE ${SAVEPOINT};`);
+    if (inTransaction && shell.isInTransaction) await shell.exec(`ROLLBACK TO ${SAVEPOINT}; RELEASE ${SAVEPOINT};`);
     else await shell.close();
     throw thrown;
   }
 }
 
-async function carryOut(
-  loading: Loading,
+async function execute(
+  executor: ScriptExecutor,
   { name, chunks, bytes, progress }: Source,
-  cut: (chunks: AsyncIterable<Uint8Array>) => AsyncIterable<readonly TextPart[]>,
+  split: (chunks: AsyncIterable<Uint8Array>) => AsyncIterable<readonly TextPart[]>,
 ): Promise<boolean> {
   let read = 0;
   const counted = async function* (): AsyncGenerator<Uint8Array> {
@@ -70,13 +70,13 @@ async function carryOut(
     }
   };
   try {
-    for await (const parts of cut(counted())) {
+    for await (const parts of split(counted())) {
       for (const part of parts) {
-        if (!(await loading.add(part))) return false;
+        if (!(await executor.add(part))) return false;
         const share = bytes === null || bytes === 0 ? '' : `, ${Math.floor((100 * read) / bytes)} %`;
         progress.show(() => `line ${formatCount(part.line)}${share}`);
       }
-      await loading.flush();
+      await executor.flush();
     }
     return true;
   } catch (thrown) {
@@ -95,14 +95,14 @@ interface Step {
 }
 
 /** Batches statements that return no rows, and retries a transaction that the group has lost. */
-class Loading {
+class ScriptExecutor {
   readonly #shell: ScriptShell;
   readonly #name: string | null;
   readonly #isImport: boolean;
   #waiting: TextPart[] = [];
   #waitingLength = 0;
   /** True once any statement was executed. */
-  #hasBegun = false;
+  #hasExecuted = false;
   /** The line at which the open transaction began; null if it began outside this script. */
   #beginning: number | null = null;
 
@@ -117,7 +117,7 @@ class Loading {
     if (!part.isCommand && !this.#shell.isTimed && ROWLESS.test(part.text) && !RETURNING.test(part.text)) {
       this.#waiting.push(part);
       this.#waitingLength += part.text.length;
-      if (this.#waitingLength >= TOGETHER_MAX) await this.flush();
+      if (this.#waitingLength >= BATCH_CHARS_MAX) await this.flush();
       return true;
     }
     await this.flush();
@@ -140,7 +140,7 @@ class Loading {
   }
 
   async #send(step: Step, work: () => Promise<void>): Promise<void> {
-    const wasWithin = this.#shell.isInTransaction;
+    const wasInTransaction = this.#shell.isInTransaction;
     await this.#located(step, async () => {
       for (let repeats = 0; ; repeats++) {
         try {
@@ -152,14 +152,14 @@ class Loading {
         }
       }
     });
-    this.#hasBegun = true;
+    this.#hasExecuted = true;
     if (!this.#shell.isInTransaction) this.#beginning = null;
-    else if (!wasWithin) this.#beginning = step.parts[0]?.line ?? null;
+    else if (!wasInTransaction) this.#beginning = step.parts[0]?.line ?? null;
   }
 
   /** Adds the location, and which changes were applied, to an error. */
   async #located<T>({ parts }: Step, work: () => Promise<T>): Promise<T> {
-    const isWithin = this.#shell.isInTransaction;
+    const inTransaction = this.#shell.isInTransaction;
     try {
       return await work();
     } catch (thrown) {
@@ -175,15 +175,16 @@ class Loading {
         throw new LocatedError(error, `${where}${what}`, NOTHING_IMPORTED);
       }
       const hint = isSql ? hintOn(part.text) : '';
-      const stands = isSql ? this.#standing(isWithin, part !== parts[0]) : error.advice;
-      throw new LocatedError(error, `${where}${error.message}`, `${excerpt(part.text)}\n${hint}  ${stands}`);
+      const applied = isSql ? this.#appliedState(inTransaction, part !== parts[0]) : error.advice;
+      throw new LocatedError(error, `${where}${error.message}`, `${excerpt(part.text)}\n${hint}  ${applied}`);
     }
   }
 
   /** Describes which changes remain applied after an error. */
-  #standing(isWithin: boolean, hasMore: boolean): string {
+  #appliedState(inTransaction: boolean, hasMore: boolean): string {
     if (this.#isImport) return NOTHING_IMPORTED;
-    if (!isWithin) return this.#hasBegun || hasMore ? 'All earlier statements were applied.' : 'Nothing was changed.';
+    if (!inTransaction)
+      return this.#hasExecuted || hasMore ? 'All earlier statements were applied.' : 'Nothing was changed.';
     const from = this.#beginning === null ? '' : ` from line ${this.#beginning}`;
     return `The transaction${from} was rolled back.`;
   }

@@ -32,9 +32,9 @@ export class CsvImport {
   #shortRows = 0;
   #firstShort = 0;
   /** A warning that the first line may be a header; empty if it cannot be. */
-  #doubt = '';
+  #headerWarning = '';
   /** The columns of the created table; null if the table already existed. */
-  #made: readonly string[] | null = null;
+  #createdColumns: readonly string[] | null = null;
 
   constructor(query: Query, options: ImportOptions) {
     this.#query = query;
@@ -59,7 +59,7 @@ export class CsvImport {
       if (into === null) {
         const header = existing === null ? newColumns(first.fields) : this.#headerOf(first, existing);
         if (existing === null) {
-          this.#made = header;
+          this.#createdColumns = header;
           const columns = header?.map((column) => `${nameInSql(column)} TEXT`).join(', ');
           parts.push(partOf(`CREATE TABLE ${nameInSql(name)}(${columns});`, first.line));
         }
@@ -95,16 +95,16 @@ export class CsvImport {
   /** A summary of the import. */
   get outcome(): string {
     const rows = `${formatCount(this.#rows)} ${this.#rows === 1 ? 'row' : 'rows'} imported`;
-    if (this.#made === null) return `${rows}\n`;
-    return `${rows} into the new table ${this.#options.table}(${this.#made.join(', ')}), all as TEXT. For numeric columns, create the table first.\n`;
+    if (this.#createdColumns === null) return `${rows}\n`;
+    return `${rows} into the new table ${this.#options.table}(${this.#createdColumns.join(', ')}), all as TEXT. For numeric columns, create the table first.\n`;
   }
 
   /** Warnings about data that may have been misread; empty if there are none. */
   get warning(): string {
-    const doubts = `${this.#doubt}${this.#numbers.warning(!this.#isCommaSeparated)}`;
-    if (this.#shortRows === 0) return doubts;
+    const warnings = `${this.#headerWarning}${this.#numbers.warning(!this.#isCommaSeparated)}`;
+    if (this.#shortRows === 0) return warnings;
     const rows = this.#shortRows === 1 ? 'A row has' : `${formatCount(this.#shortRows)} rows have`;
-    return `${doubts}${rows} fewer values than columns, and NULL in the others: line ${this.#firstShort}${this.#shortRows === 1 ? '' : ' is the first'}\n`;
+    return `${warnings}${rows} fewer values than columns, and NULL in the others: line ${this.#firstShort}${this.#shortRows === 1 ? '' : ' is the first'}\n`;
   }
 
   /** Returns the columns that the first line names; null if it is a data row. */
@@ -114,7 +114,7 @@ export class CsvImport {
     if (known.length === names.length) return known;
     const unknown = fields[names.indexOf(null)] ?? '';
     if (known.length > 0)
-      this.#doubt = `Line ${line} was imported as a row, because the table has no column ${JSON.stringify(unknown)}. To skip it, use --skip ${line}.\n`;
+      this.#headerWarning = `Line ${line} was imported as a row, because the table has no column ${JSON.stringify(unknown)}. To skip it, use --skip ${line}.\n`;
     return null;
   }
 

@@ -32,7 +32,7 @@ export class NumberReader {
     readonly mark: DecimalMark;
   } | null = null;
   /** By column, the values that are not numbers. */
-  readonly #strange = new Map<string, { count: number; readonly line: number; readonly text: string }>();
+  readonly #nonNumeric = new Map<string, { count: number; readonly line: number; readonly text: string }>();
 
   constructor(given: DecimalMark | null) {
     this.#given = given;
@@ -82,7 +82,7 @@ export class NumberReader {
 
   /** Describes the values that were stored as text; empty if there are none. `mayBeComma`: the separator is not a comma. */
   warning(mayBeComma: boolean): string {
-    const lines = [...this.#strange].map(([column, { count, line, text }]) => {
+    const lines = [...this.#nonNumeric].map(([column, { count, line, text }]) => {
       const values = count === 1 ? 'A value' : `${formatCount(count)} values`;
       const what = count === 1 ? 'is not a number, and was' : 'are not numbers, and were';
       return `${values} in the numeric column ${column} ${what} stored as text: ${JSON.stringify(text.slice(0, 40))} in line ${line}\n`;
@@ -97,9 +97,9 @@ export class NumberReader {
   }
 
   #keep(field: string, column: string, line: number): string {
-    const known = this.#strange.get(column) ?? { count: 0, line, text: field };
+    const known = this.#nonNumeric.get(column) ?? { count: 0, line, text: field };
     known.count += 1;
-    this.#strange.set(column, known);
+    this.#nonNumeric.set(column, known);
     return field;
   }
 }

@@ -21,21 +21,21 @@ const SQLITE_FILE = 'SQLite format 3\0';
 /** Splits a script into statements and commands as it arrives. Throws ERR_SYNTAX if the input is not text. */
 export async function* partsOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<readonly TextPart[], undefined> {
   const decoder = new TextDecoder('utf-8', { fatal: true });
-  const cutter = new Cutter();
+  const splitter = new Splitter();
   const decoded = (chunk?: Uint8Array): string => {
     try {
       return decoder.decode(chunk, { stream: chunk !== undefined });
     } catch (cause) {
       const [before = ''] = new TextDecoder().decode(chunk).split('\ufffd');
       const advice = 'Convert it: iconv -f ENCODING -t UTF-8.';
-      throw new BaristaError('ERR_SYNTAX', `line ${cutter.lineBehind(before)} is not UTF-8`, { cause, advice });
+      throw new BaristaError('ERR_SYNTAX', `line ${splitter.lineAfter(before)} is not UTF-8`, { cause, advice });
     }
   };
   for await (const chunk of asUtf8(withoutDatabase(chunks))) {
-    const parts = cutter.add(decoded(chunk));
+    const parts = splitter.add(decoded(chunk));
     if (parts.length > 0) yield parts;
   }
-  yield [...cutter.add(decoded()), ...cutter.end()];
+  yield [...splitter.add(decoded()), ...splitter.end()];
   return undefined;
 }
 
@@ -52,7 +52,7 @@ export async function* withoutDatabase(chunks: AsyncIterable<Uint8Array>): Async
   }
 }
 
-class Cutter {
+class Splitter {
   #text = '';
   /** The length at which the buffer is rescanned. */
   #enough = 0;
@@ -60,14 +60,14 @@ class Cutter {
   #line = 1;
 
   /** Returns the line on which `text` would end if it were appended. */
-  lineBehind(text: string): number {
+  lineAfter(text: string): number {
     return this.#line + `${this.#text}${text}`.split('\n').length - 1;
   }
 
   add(text: string): readonly TextPart[] {
     this.#text += text;
     if (this.#text.length < this.#enough) return [];
-    const parts = this.#cut();
+    const parts = this.#split();
     this.#enough = this.#text.length > SHORT ? Math.min(2 * this.#text.length, STATEMENT_MAX + 1) : 0;
     if (this.#text.length <= STATEMENT_MAX) return parts;
     const advice = 'A closing quote may be missing.';
@@ -76,7 +76,7 @@ class Cutter {
 
   /** Returns the last statement, which may lack its semicolon. */
   end(): readonly TextPart[] {
-    const parts = this.#cut();
+    const parts = this.#split();
     this.#refuseHidden(this.#text);
     const [last] = splitSql(this.#text);
     return last === undefined
@@ -84,7 +84,7 @@ class Cutter {
       : [...parts, { text: last.text, line: this.#line, isCommand: isCommand(last.text) }];
   }
 
-  #cut(): readonly TextPart[] {
+  #split(): readonly TextPart[] {
     const parts: TextPart[] = [];
     for (;;) {
       let isCut = false;

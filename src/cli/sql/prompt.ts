@@ -12,7 +12,7 @@ import { SqlCompletion } from './completion.js';
 import type { SqlShell } from './shell.js';
 
 /** The delay before the prompt shows that it is waiting for a statement, and the update interval, in milliseconds. */
-const PATIENCE_MS = 3_000;
+const SHOW_WAITING_MS = 3_000;
 const COUNT_MS = 1_000;
 
 /** The statements that change rows. After any other, SQLite reports the count of an earlier one. */
@@ -78,11 +78,12 @@ export async function runPrompt(options: PromptOptions): Promise<void> {
       text = '';
       isRunning = true;
       isInterrupted = false;
-      const wasWithin = shell.isInTransaction;
+      const wasInTransaction = shell.isInTransaction;
       const since = performance.now();
       const counting = setInterval(() => {
         const ms = performance.now() - since;
-        if (ms >= PATIENCE_MS) progress.show(() => `waiting for ${Math.round(ms / 1_000)} s; press Ctrl-C to cancel`);
+        if (ms >= SHOW_WAITING_MS)
+          progress.show(() => `waiting for ${Math.round(ms / 1_000)} s; press Ctrl-C to cancel`);
       }, COUNT_MS);
       try {
         if (command !== null && !(await shell.command(command))) break;
@@ -98,11 +99,11 @@ export async function runPrompt(options: PromptOptions): Promise<void> {
         const error = advisedAt('sql', toBaristaError(thrown));
         say(error instanceof SqlError ? `Error: ${printable(error.message)}\n` : describeFailure('', error));
         // Lines pasted after it may belong to the same transaction, and would otherwise autocommit one by one.
-        const dropped = isInterrupted || (wasWithin && !shell.isInTransaction) ? lines.drop() : 0;
+        const dropped = isInterrupted || (wasInTransaction && !shell.isInTransaction) ? lines.drop() : 0;
         if (dropped > 0)
           say(`  ${dropped === 1 ? 'The next line was' : `The next ${dropped} lines were`} not executed.\n`);
       } finally {
-        completion.forget();
+        completion.invalidate();
         clearInterval(counting);
         progress.clear();
         isRunning = false;

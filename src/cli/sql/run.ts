@@ -8,13 +8,13 @@ import { History, historyFile } from '../lab/history.js';
 import { printableLines } from '../printable-lines.js';
 import { show } from '../standard-streams.js';
 import { TerminalLine } from '../terminal-line.js';
-import { runText, type Source } from './file.js';
+import { runSqlScript, type Source } from './file.js';
 import type { Mode } from './modes.js';
 import { runPrompt } from './prompt.js';
 import { SqlShell } from './shell.js';
 
 /** The chunk size for reading files, in bytes. */
-const PIECE_BYTES = 1024 * 1024;
+const CHUNK_BYTES = 1024 * 1024;
 
 /** Executes statements from the command line, a file or standard input. In a terminal it prompts for them. */
 export async function runSql(
@@ -56,9 +56,9 @@ export async function runSql(
       await runPrompt({ shell, name, input: stdin, output, history, progress });
     } else if (statements !== null) {
       for (const text of statements) {
-        if (!(await runText(shell, { name: null, chunks: textChunks(text), bytes: null, progress }))) break;
+        if (!(await runSqlScript(shell, { name: null, chunks: textChunks(text), bytes: null, progress }))) break;
       }
-    } else await runText(shell, { ...sourceAt(path ?? '-'), progress });
+    } else await runSqlScript(shell, { ...sourceAt(path ?? '-'), progress });
     if (!isPrompt && shell.isInTransaction) {
       const advice = 'The transaction was rolled back. End it with COMMIT;';
       throw new BaristaError('ERR_TRANSACTION', 'the script ends inside a transaction', { advice });
@@ -81,7 +81,7 @@ function sourceAt(path: string): Omit<Source, 'progress'> {
   try {
     const stats = statSync(path);
     if (stats.isDirectory()) throw fileError('ERR_OPTION', null, 'read', path, 'EISDIR');
-    return { name: path, chunks: createReadStream(path, { highWaterMark: PIECE_BYTES }), bytes: stats.size };
+    return { name: path, chunks: createReadStream(path, { highWaterMark: CHUNK_BYTES }), bytes: stats.size };
   } catch (thrown) {
     throw fileError('ERR_OPTION', thrown, 'read', path);
   }

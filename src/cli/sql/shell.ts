@@ -5,10 +5,10 @@ import type { Group, SqlDatabase } from '../../client/library.js';
 import { TIMEOUT_MS_MAX } from '../../client/session/limits.js';
 import { SqlConnection } from '../../client/sql/sql-connection.js';
 import { type CommandName, commandNamed, HELP } from './commands.js';
-import { Drawing, draw, learnWidths, type Screen, safe } from './draw.js';
+import { draw, loadCharacterWidths, Renderer, type Screen, safe } from './draw.js';
 import { dumpLines } from './dump.js';
-import { importCsv, runText, type Source } from './file.js';
-import { KeptTransaction } from './kept-transaction.js';
+import { importCsv, runSqlScript, type Source } from './file.js';
+import { ReplayLog } from './kept-transaction.js';
 import { onCopy } from './local-copy.js';
 import { type Form, formOf, type Mode, modeNamed } from './modes.js';
 import type { DecimalMark } from './numbers.js';
@@ -40,11 +40,11 @@ export class SqlShell {
   readonly #options: ShellOptions;
   readonly #connection: SqlConnection;
   readonly #output: Output;
-  readonly #kept = new KeptTransaction();
+  readonly #replayLog = new ReplayLog();
   #form: Form;
   #isTimed = false;
   /** Aborts the current command. */
-  #ending = new AbortController();
+  #current = new AbortController();
 
   constructor(options: ShellOptions) {
     const { database, mode } = options;
@@ -67,12 +67,12 @@ export class SqlShell {
    * Disables the automatic retry of the open transaction, since the user may have acted on the rows that it returned.
    */
   refuseRepeat(): void {
-    if (this.isInTransaction) this.#kept.forget();
+    if (this.isInTransaction) this.#replayLog.disable();
   }
 
   /** False if the open transaction was too long to record, or must not be retried. */
   get canRepeat(): boolean {
-    return this.#kept.isWhole;
+    return this.#replayLog.isComplete;
   }
 
   readonly query: Query = (statement) => this.#connection.query(statement);
@@ -82,7 +82,7 @@ export class SqlShell {
     const since = performance.now();
     let isWhole = false;
     try {
-      const changes = await this.#keep(statement, 'query', () => this.#printRows(statement));
+      const changes = await this.#record(statement, 'query', () => this.#printRows(statement));
       isWhole = changes === null;
       return changes;
     } finally {
@@ -93,12 +93,12 @@ export class SqlShell {
 
   /** Executes statements that return no rows. */
   exec(text: string): Promise<void> {
-    return this.#keep(text, 'exec', () => this.#connection.exec(text));
+    return this.#record(text, 'exec', () => this.#connection.exec(text));
   }
 
   /** Silently replays a transaction that the group has lost. */
   repeatTransaction(): Promise<void> {
-    return this.#kept.repeat();
+    return this.#replayLog.replay();
   }
 
   /** Executes a dot command such as `.tables`. Returns false if it exits the shell. */
@@ -106,15 +106,15 @@ export class SqlShell {
     const [, word = '', rest = ''] = /^([^\s;]+)\s*(.*)$/s.exec(line.trim()) ?? [];
     const name = commandNamed(word);
     if (name === '.quit' || name === '.exit') return false;
-    this.#ending = new AbortController();
-    await this.#carryOut(name, unquoted(name === '.separator' ? rest : rest.replace(/\s*;$/, '')));
+    this.#current = new AbortController();
+    await this.#execute(name, unquoted(name === '.separator' ? rest : rest.replace(/\s*;$/, '')));
     if (name !== '.once') this.#output.endResult(false);
     return true;
   }
 
   /** Stops waiting for the current statement or command. */
   interrupt(): void {
-    this.#ending.abort();
+    this.#current.abort();
     this.#connection.interrupt();
   }
 
@@ -128,12 +128,12 @@ export class SqlShell {
     return this.#connection.end();
   }
 
-  async #carryOut(name: Exclude<CommandName, '.quit' | '.exit'>, word: string): Promise<void> {
+  async #execute(name: Exclude<CommandName, '.quit' | '.exit'>, word: string): Promise<void> {
     const { database, group, timeoutMs, open } = this.#options;
-    const { signal } = this.#ending;
+    const { signal } = this.#current;
     switch (name) {
       case '.tables': {
-        const like = word === '' ? /./ : likeness(word);
+        const like = word === '' ? /./ : likePattern(word);
         const names = (await tableNamesOf(this.query)).filter((one) => like.test(one));
         return this.#print(names.map((one) => `${printable(one)}\n`).join(''));
       }
@@ -144,7 +144,7 @@ export class SqlShell {
       case '.import':
         return this.#import(word);
       case '.read':
-        return void (await runText(this, open(pathIn(name, word))));
+        return void (await runSqlScript(this, open(pathIn(name, word))));
       case '.mode': {
         const [, mode = '', table] = /^(\S+)\s*(.*)$/s.exec(word) ?? [];
         const { headers, nullText } = this.#form;
@@ -178,23 +178,23 @@ export class SqlShell {
       }
       case '.dump':
         return onCopy(database, { timeoutMs, signal }, async (query) => {
-          for await (const text of dumpLines(query, word === '' ? null : likeness(word))) await this.#print(text);
+          for await (const text of dumpLines(query, word === '' ? null : likePattern(word))) await this.#print(text);
         });
       case '.backup':
         return database.backup(pathIn(name, word), { timeoutMs: TIMEOUT_MS_MAX, signal });
       case '.restore':
-        this.#refuseWithin(name);
+        this.#rejectInTransaction(name);
         return database.restore(pathIn(name, word), { timeoutMs: TIMEOUT_MS_MAX, signal });
       case '.databases': {
         const databases = await group.databases({ timeoutMs, signal });
         const columns = ['name', 'bytes'].map((column) => ({ name: column, type: null }));
         const rows = databases.map((one) => [one.name, BigInt(one.bytes)]);
-        await this.#learnWidths();
+        await this.#loadCharacterWidths();
         for (const text of draw({ columns, rows }, this.#form, this.#output.screen)) await this.#output.print(text);
         return;
       }
       case '.drop': {
-        this.#refuseWithin(name);
+        this.#rejectInTransaction(name);
         if (await group.sql(given(name, word, 'DATABASE')).drop({ timeoutMs, signal })) return;
         const advice = '.databases lists the existing databases.';
         throw new BaristaError('ERR_OPTION', `database ${JSON.stringify(word)} does not exist`, { advice });
@@ -205,7 +205,7 @@ export class SqlShell {
   }
 
   /** Throws inside a transaction, which the command would wait for. */
-  #refuseWithin(name: string): void {
+  #rejectInTransaction(name: string): void {
     if (!this.isInTransaction) return;
     const advice = 'End it first: COMMIT; or ROLLBACK;';
     throw new BaristaError('ERR_OPTION', `${name} cannot be used inside a transaction`, { advice });
@@ -217,7 +217,7 @@ export class SqlShell {
     const rest = words.replace(SKIP, '').replace(DECIMAL, '').replace(CSV, '').trim();
     // The last word is the table, since file names contain spaces more often.
     const [, path, table] = /^(-|[^-].*)\s+("[^"]+"|'[^']+'|[^\s'"]+)$/.exec(rest) ?? [];
-    if (path === undefined || table === undefined) throw lacking('.import', 'FILE TABLE');
+    if (path === undefined || table === undefined) throw missingArgument('.import', 'FILE TABLE');
     const { separator } = this.#form;
     const rows = await importCsv(this, open(pathIn('.import', unquoted(path))), {
       table: unquoted(table),
@@ -230,26 +230,26 @@ export class SqlShell {
   }
 
   async #printRows(statement: string): Promise<number | null> {
-    await this.#learnWidths();
-    const drawing = new Drawing(this.#form, this.#output.screen);
+    await this.#loadCharacterWidths();
+    const renderer = new Renderer(this.#form, this.#output.screen);
     let changes: number | null = null;
-    for await (const piece of this.#connection.pieces(statement)) {
-      for (const text of drawing.add(piece)) await this.#output.print(text);
-      changes = piece.columns.length > 0 ? null : Number(piece.changes);
+    for await (const chunk of this.#connection.pieces(statement)) {
+      for (const text of renderer.add(chunk)) await this.#output.print(text);
+      changes = chunk.columns.length > 0 ? null : Number(chunk.changes);
     }
-    await this.#output.print(drawing.end());
+    await this.#output.print(renderer.end());
     return changes;
   }
 
-  async #learnWidths(): Promise<void> {
-    if (this.#form.mode === 'table' || this.#form.mode === 'markdown') await learnWidths();
+  async #loadCharacterWidths(): Promise<void> {
+    if (this.#form.mode === 'table' || this.#form.mode === 'markdown') await loadCharacterWidths();
   }
 
   /** Executes a step, and records it if it is inside a transaction. */
-  async #keep<T>(text: string, how: 'query' | 'exec', work: () => Promise<T>): Promise<T> {
-    if (!this.isInTransaction) this.#kept.clear();
+  async #record<T>(text: string, how: 'query' | 'exec', work: () => Promise<T>): Promise<T> {
+    if (!this.isInTransaction) this.#replayLog.clear();
     const done = await work();
-    if (this.isInTransaction) this.#kept.add(text.length, () => this.#connection[how](text));
+    if (this.isInTransaction) this.#replayLog.add(text.length, () => this.#connection[how](text));
     return done;
   }
 
@@ -262,7 +262,7 @@ export class SqlShell {
 /** Returns a command's required argument. */
 function given(command: string, word: string, what: string): string {
   if (word !== '') return word;
-  throw lacking(command, what);
+  throw missingArgument(command, what);
 }
 
 /** Returns a command's file argument, with a leading tilde expanded. */
@@ -289,12 +289,12 @@ function unquoted(word: string): string {
   return word.replace(/^(['"])([^'"]*)\1$/s, '$2');
 }
 
-function lacking(command: string, what: string): BaristaError {
+function missingArgument(command: string, what: string): BaristaError {
   return new BaristaError('ERR_OPTION', `${command} requires ${what}`, { advice: `Usage: ${command} ${what}` });
 }
 
 /** Converts an SQL `like` pattern to a regular expression. */
-function likeness(pattern: string): RegExp {
+function likePattern(pattern: string): RegExp {
   const escaped = pattern.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&');
   return new RegExp(`^${escaped.replaceAll('%', '.*').replaceAll('_', '.')}$`, 'is');
 }

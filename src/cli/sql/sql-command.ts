@@ -64,10 +64,10 @@ export function addSqlCommand(program: Command, run: Run): void {
     .addHelpText('after', HELP);
   onAction<readonly [string, string?]>(sql, 'first', run, ([database, path], options) => {
     const statements = (options['command'] as readonly string[] | undefined) ?? null;
-    const [strange] = statements?.filter((text) => NOT_TEXTS.includes(text)) ?? [];
-    if (strange !== undefined) {
+    const [misparsed] = statements?.filter((text) => NOT_TEXTS.includes(text)) ?? [];
+    if (misparsed !== undefined) {
       const advice = 'Set the output mode with --mode, and pass statements with -c.';
-      throw new BaristaError('ERR_OPTION', `sql has no option -c${strange}`, { advice });
+      throw new BaristaError('ERR_OPTION', `sql has no option -c${misparsed}`, { advice });
     }
     if (statements !== null && path !== undefined) {
       const advice = `Remove one of them, or put .read ${path} on the first line of --command.`;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { draw, learnWidths } from '../../../src/cli/sql/draw.js';
+import { draw, loadCharacterWidths } from '../../../src/cli/sql/draw.js';
 import { formOf, MODES } from '../../../src/cli/sql/modes.js';
 
 const drawn = (mode, names, rows, width = null, settings = {}) =>
@@ -26,7 +26,7 @@ test('a table has its numbers to the right, and shows what is NULL', () => {
   expect(drawn('table', [], [])).toBe('');
 });
 
-await learnWidths();
+await loadCharacterWidths();
 
 test('only a terminal has wide values cut, the widest first', () => {
   const rows = [['x'.repeat(100), 'short', '日本語']];

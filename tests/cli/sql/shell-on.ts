@@ -1,4 +1,4 @@
-import { runText } from '../../../src/cli/sql/file.js';
+import { runSqlScript } from '../../../src/cli/sql/file.js';
 import { SqlShell } from '../../../src/cli/sql/shell.js';
 
 const progress = { show: () => undefined, clear: () => undefined };
@@ -35,7 +35,7 @@ export class ShellOn {
   /** Carries out a text, and returns what it prints. */
   async load(text) {
     this.#printed = '';
-    await runText(this.shell, sourceOf('a.sql', text));
+    await runSqlScript(this.shell, sourceOf('a.sql', text));
     return this.#printed;
   }
 }

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { logPages, storePages } from '../../../master/pages.js';
-import type { Admin, ClientLine } from '../../../master/world.js';
+import type { Admin, ScriptConnection } from '../../../master/world.js';
 import { incarnationOf, replicaIdOf } from '../../../src/base/ids.js';
 import { promised } from '../../../src/base/outcome.js';
 import type { LogReply, Status, StoreReply } from '../../../src/kv/core/messages/admin.js';
@@ -25,7 +25,7 @@ export interface StateRecording {
  * there of a transfer that has not ended.
  */
 export async function stateOf(
-  line: Admin & ClientLine,
+  line: Admin & ScriptConnection,
   { now, final, skewMsMax }: StateRecording,
 ): Promise<StateEvent> {
   const limit = performance.now() + PATIENCE_MS;
@@ -89,7 +89,7 @@ async function logOf(line: Admin): Promise<Write<KvOperation>[]> {
 type StoredEntry = readonly [key: string, value: string, stamp: AcceptStamp, expires: number | undefined];
 
 /** Null if a key changed between its page and the read that tells its stamp. */
-async function storeOf(line: Admin & ClientLine): Promise<StoredEntry[] | null> {
+async function storeOf(line: Admin & ScriptConnection): Promise<StoredEntry[] | null> {
   const entries: StoredEntry[] = [];
   const pages = storePages((request) =>
     promised<StoreReply<Uint8Array>>((done) => line.store(request, TIMEOUT_MS, done)),

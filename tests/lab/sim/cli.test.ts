@@ -231,7 +231,13 @@ describe('a search that finds something', () => {
     const merging = await mergingOf([]);
     const runner: SimRunner = {
       run: async (task, hear) =>
-        runTask(task, { merging, makePlan: generatePlan, judge: checkPlan, now: () => performance.now(), tell: hear }),
+        runTask(task, {
+          merging,
+          makePlan: generatePlan,
+          judge: checkPlan,
+          now: () => performance.now(),
+          notify: hear,
+        }),
       stop: () => undefined,
     };
     const request: SimSearchRequest = {

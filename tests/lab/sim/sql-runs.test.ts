@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { expect, onTestFinished, test } from 'vitest';
-import { judgeFor, recordingJudgeFor } from '../../../src/cli/lab/judge-for.js';
+import { checkerFor, recordingCheckerFor } from '../../../src/cli/lab/judge-for.js';
 import { generatePlan } from '../../../src/lab/sim/generate.js';
 import { PlanScript } from '../../../src/lab/sim/script.js';
 import { runHere } from '../../cli/here.js';
@@ -13,7 +13,7 @@ const SEEDS = searchLength('BARISTA_SQL_SEEDS', 1, 20);
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 
 onlyLong('transactions on a group take effect one after the other, whatever fails', { timeout: 900_000 }, async () => {
-  const judge = await judgeFor({ sql: 'on' });
+  const judge = await checkerFor({ sql: 'on' });
   const ports = { checksum: (bytes) => crc32(bytes) };
   for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
     const options = { replicas: 3, clients: 4, hours: 0.05, faults: 'all', group: 'raft', sql: 'on' } as const;
@@ -40,9 +40,9 @@ test('a script records what each transaction read and changed', async () => {
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const file = join(folder, 'history.jsonl');
   const plan = planOfMove(['r1', 'r2', 'r3']);
-  const judge = await recordingJudgeFor(plan, file);
+  const judge = await recordingCheckerFor(plan, file);
   const ports = { checksum: (bytes) => crc32(bytes) };
-  expect(judge(plan, ports)).toMatchObject({ violations: [], hash: (await judgeFor(plan))(plan, ports).hash });
+  expect(judge(plan, ports)).toMatchObject({ violations: [], hash: (await checkerFor(plan))(plan, ports).hash });
   const { status, out } = await runHere(['check', file]);
   expect(status).toBe(0);
   expect(out).toMatch(/^serializable +[1-9]\d* +0$/m);
@@ -50,7 +50,7 @@ test('a script records what each transaction read and changed', async () => {
 
 test('a group that no replica is a member of has no databases to compare', async () => {
   const plan = planOfMove([]);
-  expect((await judgeFor(plan))(plan, { checksum: (bytes) => crc32(bytes) }).violations).toEqual([]);
+  expect((await checkerFor(plan))(plan, { checksum: (bytes) => crc32(bytes) }).violations).toEqual([]);
 });
 
 test('the script of docs/internals/testing/simulation.md shows a lock that is lost, and a transaction', async () => {
@@ -65,7 +65,7 @@ test('the script of docs/internals/testing/simulation.md shows a lock that is lo
   const plan = script.plan();
   const history = [];
   const ports = { checksum: (bytes) => crc32(bytes), onHistory: (line) => history.push(line) };
-  expect((await judgeFor(plan))(plan, ports).violations).toEqual([]);
+  expect((await checkerFor(plan))(plan, ports).violations).toEqual([]);
   const tries = history.filter(({ type, client }) => type === 'groupChange' && client === 'ben');
   expect(tries.map(({ outcome }) => outcome)).toEqual(['refused', 'changed']);
   expect(history).toContainEqual(expect.objectContaining({ type: 'transaction', client: 'ben', outcome: 'done' }));

@@ -81,16 +81,16 @@ export class GroupLog {
 
   /** Makes a batch durable. A snapshot from the leader takes effect with its last chunk. */
   persist(batch: Batch, state: MemberState, done: Done<void>): void {
-    let whole: Pick<GroupRecords, 'snapshot' | 'data'> | null = null;
+    let complete: Pick<GroupRecords, 'snapshot' | 'data'> | null = null;
     // A lagging member may receive several snapshots in one batch. The entries follow the last one.
     for (const { snapshot, offset, bytes, isLast } of batch.chunks) {
       if (offset === 0) this.#chunks = [];
       this.#chunks.push(bytes);
       if (!isLast) continue;
-      whole = { snapshot, data: concatBytes(this.#chunks) };
+      complete = { snapshot, data: concatBytes(this.#chunks) };
       this.#chunks = [];
     }
-    if (whole !== null) return this.begin({ state, ...whole, entries: batch.entries }, done);
+    if (complete !== null) return this.begin({ state, ...complete, entries: batch.entries }, done);
     if (batch.state !== null) this.#append('state', (writer) => writeState(writer, state));
     const { truncateFrom } = batch;
     if (truncateFrom !== null) this.#append('truncate', (writer) => writer.number(truncateFrom));

@@ -495,23 +495,23 @@ export class GroupHost {
     if (this.#isWorking) return;
     this.#isWorking = true;
     for (let batch = this.#member.take(); batch !== null && this.#stopped === null; batch = this.#member.take()) {
-      const { number, send, responses: answers, chunks: pieces, committed: agreed, reads, lostReads } = batch;
+      const { number, send, responses, chunks, committed, reads, lostReads } = batch;
       this.#noteVersions(batch.entries);
       this.#send(send);
-      for (const chunk of pieces) this.#receiveChunk(chunk);
+      for (const chunk of chunks) this.#receiveChunk(chunk);
       const { state } = this.#member;
       this.#flushing.push(this.#parts.clock.now());
       this.#store((storage) =>
         storage.persist(batch, state, (outcome) => {
           this.#flushMs = this.#parts.clock.now() - (this.#flushing.shift() as number);
           if (!this.#isStored(outcome)) return;
-          this.#send(answers);
+          this.#send(responses);
           this.#member.persisted(number);
           this.#processBatches();
         }),
       );
       this.#reportLeadership();
-      for (const entry of agreed) this.#apply(entry);
+      for (const entry of committed) this.#apply(entry);
       this.#reportLeadership();
       this.#resolveWaiters();
       for (const { read, index } of reads) this.#readDone(read, index);

@@ -169,14 +169,14 @@ class BaseBackup {
   async #read(offset: number): Promise<BackupChunk> {
     this.#next = null;
     this.#closeAfter(CHUNK_MS);
-    const pieces: Buffer[] = [];
+    const buffers: Buffer[] = [];
     try {
       for (let size = 0; size < CHUNK_BYTES && !this.isComplete; ) {
-        const piece = await this.#buffers.next();
-        if (piece.done === true) this.isComplete = true;
+        const next = await this.#buffers.next();
+        if (next.done === true) this.isComplete = true;
         else {
-          pieces.push(piece.value);
-          size += piece.value.length;
+          buffers.push(next.value);
+          size += next.value.length;
         }
       }
     } catch (cause) {
@@ -185,7 +185,7 @@ class BaseBackup {
       const advice = "PostgreSQL's log at the primary has the details.";
       throw new BaristaError('ERR_GROUP', `PostgreSQL's base backup failed: ${cause.message}`, { advice, cause });
     }
-    const bytes = Buffer.concat(pieces);
+    const bytes = Buffer.concat(buffers);
     const end = offset + bytes.length;
     if (!this.isComplete) this.#next = end;
     this.#closeAfter(IDLE_MS);

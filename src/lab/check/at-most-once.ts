@@ -14,14 +14,14 @@ export function checkAtMostOnce({ states, clients, keys, header, order }: Record
    * True if a later operation of the client on the key is ordered before `stamped`, so that the operation took no effect
    * there.
    */
-  const isOvertaken = ({ client, clientTime, key }: Operation, place: StampedWrite): boolean =>
+  const isOvertaken = ({ client, clientTime, key }: Operation, shown: StampedWrite): boolean =>
     keys
       .get(key)
       ?.operations.some(
         (later) =>
           later.client === client &&
           later.clientTime > clientTime &&
-          later.stampedWrites.some((stamped) => order(stamped, place) < 0),
+          later.stampedWrites.some((stamped) => order(stamped, shown) < 0),
       ) === true;
   const check = (stamped: StampedWrite, seen: Claims, describe: () => string): void => {
     const { operation } = stamped;

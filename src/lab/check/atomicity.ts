@@ -45,9 +45,9 @@ function isBefore(read: ReadStep, part: Operation, batch: readonly Operation[], 
  * True if the write is a later one of the part's client on the key. A retry of the part yields to it, wherever it is
  * ordered.
  */
-function isOvertaking({ operation, candidates: mayBe }: StampedWrite, part: Operation): boolean {
+function isOvertaking({ operation, candidates }: StampedWrite, part: Operation): boolean {
   const isLater = (other: Operation): boolean => other.client === part.client && other.clientTime > part.clientTime;
-  return operation === null ? mayBe.some(isLater) : isLater(operation);
+  return operation === null ? candidates.some(isLater) : isLater(operation);
 }
 
 function batchesOf(operations: readonly Operation[]): ReadonlyMap<string, readonly Operation[]> {

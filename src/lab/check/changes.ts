@@ -53,7 +53,7 @@ class KeyCheck {
   readonly #late: LateWrites;
   readonly #findings: Findings;
   /** The writes on the key, in total order; null if some operation's position is unknown. */
-  readonly #places: readonly StampedWrite[] | null;
+  readonly #writes: readonly StampedWrite[] | null;
   /** True if all operations on the key are increments above 0. */
   readonly #isCounter: boolean;
   #least: LeastSums | null = null;
@@ -76,7 +76,7 @@ class KeyCheck {
     const { operations, stampedWrites } = record;
     // A key whose merges read other keys is checked together with these.
     const isAlone = stampedWrites.every((stamped) => readsOf(stamped).length === 0);
-    this.#places = isAlone && !late.mayBeInexact(key) ? knownWrites(record, recording, stamps) : null;
+    this.#writes = isAlone && !late.mayBeInexact(key) ? knownWrites(record, recording, stamps) : null;
     this.#isCounter =
       stampedWrites.every(({ change }) => change !== 'total') &&
       operations.every(({ change, value }) => change === 'increment' && Number(value) > 0);
@@ -87,9 +87,9 @@ class KeyCheck {
     const holds = (stamped: StampedWrite): boolean =>
       covers(state.seen, stamped) || log.has(stamped) || (state.final && this.#stamps.areMovedKept(stamped.origin));
     const describe = (): string => describeState(state);
-    if (this.#places !== null) {
+    if (this.#writes !== null) {
       this.#findings.looked('changes');
-      const folded = fold(effective(this.#places.filter(holds), this.#retryWindow), this.#merges);
+      const folded = fold(effective(this.#writes.filter(holds), this.#retryWindow), this.#merges);
       const { value } = folded;
       if (!mayShow(folded, shown, state.asOf))
         this.#report(describe, shown, value === null ? 'nothing' : quoted(value));

@@ -18,10 +18,11 @@ export class LateWrites {
 
   constructor(recording: Recording) {
     this.#recording = recording;
-    const { origins, lifecycle: lives, keys, header } = recording;
+    const { origins, lifecycle, keys, header } = recording;
     const known = new Set<string>();
     for (const { replica } of origins.all) (known.has(nameOf(replica)) ? this.#absent : known).add(nameOf(replica));
-    for (const { event, replica } of lives) if (event === 'retired' || event === 'absent') this.#absent.add(replica);
+    for (const { event, replica } of lifecycle)
+      if (event === 'retired' || event === 'absent') this.#absent.add(replica);
     const ends = ({ value, ttl }: Operation): boolean => value === null || ttl !== null;
     const ended = [...keys.values()].filter(({ operations }) => operations.some(ends));
     this.#mayDropTombstones = ended.length > (header.tombstonesMax ?? TOMBSTONES_MAX);

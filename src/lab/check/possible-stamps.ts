@@ -55,12 +55,12 @@ export class PossibleStamps {
   constructor(recording: Recording) {
     this.order = recording.order;
     this.#recording = recording;
-    const { origins, states, lifecycle: lives } = recording;
+    const { origins, states, lifecycle } = recording;
     const apart = new Set(origins.all.filter(isSetApart).map(({ replica }) => replica));
     this.#moving = new Set(origins.all.filter(({ replica }) => apart.has(quarantineIdOf(replica as ReplicaId))));
     this.#finals = states.filter(({ final }) => final);
     this.#intact = new Set(this.#finals.map(({ origin }) => origin.replica));
-    for (const { event, replica } of lives) if (event === 'lost') this.#intact.delete(replica);
+    for (const { event, replica } of lifecycle) if (event === 'lost') this.#intact.delete(replica);
     for (const target of origins.all.filter(isSetApart)) {
       // The last write that was moved there has kept its accept time, so all have.
       const last = this.#finals[0]?.seen[target.index] ?? 0;
@@ -149,8 +149,8 @@ export class PossibleStamps {
   }
 
   /** Like `isSure`, for the write that was shown as `stamped`. */
-  isWriteSure({ operation, candidates: mayBe }: StampedWrite): boolean {
-    return operation === null ? mayBe.every((it) => this.isSure(it)) : this.isSure(operation);
+  isWriteSure({ operation, candidates }: StampedWrite): boolean {
+    return operation === null ? candidates.every((it) => this.isSure(it)) : this.isSure(operation);
   }
 
   /**

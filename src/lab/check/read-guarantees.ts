@@ -171,11 +171,14 @@ class SessionCheck {
 }
 
 /** True if a single write may have set the value, whatever the key held before. */
-function mayBeSet({ operation, change, candidates: mayBe }: StampedWrite): boolean {
-  return change === null && (operation !== null || mayBe.length === 0 || mayBe.some((other) => other.change === null));
+function mayBeSet({ operation, change, candidates }: StampedWrite): boolean {
+  return (
+    change === null &&
+    (operation !== null || candidates.length === 0 || candidates.some((other) => other.change === null))
+  );
 }
 
 /** True if the value may be the result of several writes. */
-function isChange({ operation, change, candidates: mayBe }: StampedWrite): boolean {
-  return change !== null || (operation === null && mayBe.some((other) => other.change !== null));
+function isChange({ operation, change, candidates }: StampedWrite): boolean {
+  return change !== null || (operation === null && candidates.some((other) => other.change !== null));
 }

@@ -20,7 +20,7 @@ interface Transport<Service> {
   numberOf(call: string): number;
   wire(from: AnyHost, to: AnyHost): Wire;
   bytesOf(wire: Wire, call: string, what: 'request' | 'reply', message: unknown): number;
-  send(wire: Wire, channel: Channel<Service>, bytes: number, onPiece: OnPacket, arrive: () => void): boolean;
+  send(wire: Wire, channel: Channel<Service>, bytes: number, onPacket: OnPacket, arrive: () => void): boolean;
   copyAfter(): number | null;
   breakAfter(): number | null;
   forget(channel: Channel<Service>): void;
@@ -139,11 +139,11 @@ export class Channel<Service> {
     const { line, call } = request;
     const from = this.#from;
     if (from.mutedUntil > scheduler.now) return recorder.fault('mute');
-    const onPiece = (_bytes: number, isPartial: boolean): void => {
+    const onPacket = (_bytes: number, isPartial: boolean): void => {
       // Progress reports travel over the same connection.
       if (isPartial && !line.isSilent) line.arriving(this.caller.steadyMs);
     };
-    const isSent = this.#network.send(this.#outbound, this, call.bytes, onPiece, () => this.#arrive(request));
+    const isSent = this.#network.send(this.#outbound, this, call.bytes, onPacket, () => this.#arrive(request));
     if (!isSent) return this.#breakLater();
     // SQL is never duplicated: a client that retries knows it, and does not mistake one attempt's rejection for the
     // other's outcome.
@@ -187,8 +187,9 @@ export class Channel<Service> {
     if (line.isSilent) return recorder.fault('silence');
     const hasPace = this.#inbound.pace !== null;
     const bytes = this.#network.bytesOf(this.#inbound, name, 'reply', outcome.ok ? outcome.value : undefined);
-    const onPiece = (piece: number, isPartial: boolean): void => line.received(caller.steadyMs, piece, isPartial);
-    const isSent = this.#network.send(this.#inbound, this, bytes, onPiece, () => {
+    const onPacket = (packetBytes: number, isPartial: boolean): void =>
+      line.received(caller.steadyMs, packetBytes, isPartial);
+    const isSent = this.#network.send(this.#inbound, this, bytes, onPacket, () => {
       if (line.isSilent) return recorder.fault('silence');
       if (!hasPace) line.received(caller.steadyMs, 0, false);
       line.answered(caller.steadyMs, call);

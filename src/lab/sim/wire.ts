@@ -16,7 +16,7 @@ export type OnPacket = (bytes: number, isPartial: boolean) => void;
 
 interface Message {
   bytesLeft: number;
-  readonly onPiece: OnPacket;
+  readonly onPacket: OnPacket;
   readonly through: () => void;
 }
 
@@ -49,8 +49,8 @@ export class Wire {
   }
 
   /** Sends a message after earlier ones of its connection, and calls `through` when its last byte has gone through. */
-  carry(connection: object, bytes: number, onPiece: OnPacket, through: () => void): void {
-    const message: Message = { bytesLeft: bytes, onPiece, through };
+  carry(connection: object, bytes: number, onPacket: OnPacket, through: () => void): void {
+    const message: Message = { bytesLeft: bytes, onPacket, through };
     const flow = this.#flows.find((one) => one.connection === connection);
     if (flow !== undefined) flow.messages.push(message);
     else if (this.#flows.push({ connection, messages: [message] }) === 1) this.#takeTurn();
@@ -79,7 +79,7 @@ export class Wire {
       this.#flows.shift();
       if (flow.messages.length > 0) this.#flows.push(flow);
       this.#takeTurn();
-      message.onPiece(bytes, message.bytesLeft > 0);
+      message.onPacket(bytes, message.bytesLeft > 0);
       if (message.bytesLeft === 0) message.through();
     });
   }

@@ -12,14 +12,14 @@ export function executeCommands(
 ): void {
   let batch: SqlCommand[] = [];
   for (const command of commands) {
-    const pieces = command.kind === 'run' ? command.pieces : undefined;
-    if (command.kind !== 'checkpoint' && pieces === undefined) {
+    const chunkFile = command.kind === 'run' ? command.pieces : undefined;
+    if (command.kind !== 'checkpoint' && chunkFile === undefined) {
       batch.push(command);
       continue;
     }
     executeBatch(database, batch, report);
     batch = [];
-    if (command.kind === 'run' && pieces !== undefined) database.executeInChunks(command, pieces, report);
+    if (command.kind === 'run' && chunkFile !== undefined) database.executeInChunks(command, chunkFile, report);
     if (command.kind !== 'checkpoint') continue;
     database.checkpoint(command.index, (isDone) =>
       report(reportOf(database, command.id, Uint8Array.of(isDone ? 1 : 0))),

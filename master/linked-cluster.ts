@@ -10,7 +10,7 @@ import { type Guarantee, Session } from '../src/kv/core/session.js';
 import type { VersionVector } from '../src/kv/core/version-vector.js';
 import type { Write } from '../src/kv/core/write.js';
 import type { KvOperation } from '../src/kv/machine/kv.js';
-import { mayMismatch } from '../src/kv/machine/misfits.js';
+import { mayMismatch } from '../src/kv/machine/type-mismatch.js';
 import type { Cluster, ClusterOptions, GetResult } from './cluster.js';
 import { describeNoEffect } from './format.js';
 import { logPages, storePages } from './pages.js';

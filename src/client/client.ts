@@ -12,7 +12,7 @@ import type { Session } from '../kv/core/session.js';
 import { type AcceptStamp, hasSameStamp } from '../kv/core/write.js';
 import { checkOperation, type KvOperation, kvMachine } from '../kv/machine/kv.js';
 import { checkParts } from '../kv/machine/kv-batch.js';
-import { describeMismatch, mayMismatch } from '../kv/machine/misfits.js';
+import { describeMismatch, mayMismatch } from '../kv/machine/type-mismatch.js';
 import { startStopwatch } from './session/arguments.js';
 
 type Connection = ClientConnection<KvOperation, Uint8Array>;

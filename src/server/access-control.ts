@@ -10,8 +10,8 @@ import type { KvOperation } from '../kv/machine/kv.js';
 import type { CredentialFiles } from '../net/tls/credential-files.js';
 import { type GuardedGroup, guardedGroup } from './access/group-guard.js';
 import { guarded } from './access/guard.js';
+import { PermissionStore, type PermissionStoreParts } from './access/permission-store.js';
 import { isEmpty } from './access/record.js';
-import { PermissionStore, type PermissionStoreParts } from './access/rights.js';
 
 type Service = Answering<KvOperation, Uint8Array>;
 

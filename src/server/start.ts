@@ -12,7 +12,7 @@ import { greeting } from './greeting.js';
 import { Hangups } from './hangups.js';
 import { exitWithParent } from './lifeline.js';
 import { openLog } from './log.js';
-import type { MonitoringServer } from './metrics/watching.js';
+import type { MonitoringServer } from './metrics/monitoring-server.js';
 import type { ServerOptions } from './options.js';
 import { type RunningReplica, startReplica } from './replica.js';
 import { notifyServiceManager } from './service-manager.js';
@@ -89,7 +89,7 @@ async function startMonitoring(
   log: Log,
 ): Promise<MonitoringServer | null> {
   if (metricsAt === null) return null;
-  const { MonitoringServer } = await import('./metrics/watching.js');
+  const { MonitoringServer } = await import('./metrics/monitoring-server.js');
   return MonitoringServer.start({ ...metricsAt, cluster, dataDir, log });
 }
 

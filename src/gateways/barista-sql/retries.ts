@@ -1,6 +1,6 @@
 import { type Content, type MethodName, NOTHING } from './calls.js';
 import { DatabaseError } from './database-error.js';
-import type { Change, Entry } from './ledger.js';
+import type { Change, Entry } from './session-table.js';
 
 /* Distinguishes retries from new calls. */
 

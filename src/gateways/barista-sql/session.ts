@@ -5,9 +5,9 @@ import { messageOf } from '../../base/errors.js';
 import { type CellForm, type Content, errorContent, NOTHING, type SessionCall } from './calls.js';
 import { connect, type Login, type PostgresTarget } from './connection.js';
 import { DatabaseError, isTransient, toDatabaseError } from './database-error.js';
-import { type Entry, prepare, SessionTable } from './ledger.js';
-import { PipelinedSelect, plainValues } from './reading.js';
+import { PipelinedSelect, plainValues } from './pipelined-select.js';
 import { isRepeatedOpen, type LastCall, mark, OPEN, replyTo, type Sequenced } from './retries.js';
+import { type Entry, prepare, SessionTable } from './session-table.js';
 import { Statement } from './statement.js';
 
 /** How long a call retries while PostgreSQL is unavailable. */

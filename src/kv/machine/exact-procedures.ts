@@ -15,7 +15,7 @@ import type { Merge } from './merge.js';
 /*
  * The built-in JSON procedures for merges marked `exact`. They compare numbers with arbitrary precision, and preserve
  * the formatting of everything they do not change. An unmarked merge is applied as in release 0.1.0
- * (ready-procedures.ts). The behaviour of a name never changes.
+ * (built-in-procedures.ts). The behaviour of a name never changes.
  */
 
 const UNCHANGED = undefined;

@@ -1,6 +1,6 @@
+import { BUILT_IN_PROCEDURES } from './built-in-procedures.js';
 import { EXACT_PROCEDURES, exactUnder } from './exact-procedures.js';
 import type { Merge } from './merge.js';
-import { BUILT_IN_PROCEDURES } from './ready-procedures.js';
 
 /** `name@version`: a name of 1 to 64 lower-case letters, digits and hyphens, and a version from 1 to 999,999,999. */
 const NAME = /^[a-z0-9][a-z0-9-]{0,63}@[1-9][0-9]{0,8}$/;

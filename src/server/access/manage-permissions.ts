@@ -14,6 +14,7 @@ import type { ClientTlsOptions } from '../../net/tls/options.js';
 import { subjectOf } from '../../net/tls/subject.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
 import { currentRecords, type StoredRecord, storedRecord, subjectKey } from './current-records.js';
+import { hashOfToken } from './permission-store.js';
 import {
   type AccessRecord,
   describeGrants,
@@ -25,7 +26,6 @@ import {
   RECORD_BYTES_MAX,
   RESERVED,
 } from './record.js';
-import { hashOfToken } from './rights.js';
 import { signRecord, verifyRecord } from './signature.js';
 
 /** The record in effect for a subject, with its signed value. */

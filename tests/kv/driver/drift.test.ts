@@ -33,7 +33,9 @@ describe('a neighbour whose clock is an hour ahead', () => {
     expect(link?.drift?.aheadMs).toBeGreaterThan(HOUR - MINUTE);
     world.sleep(5 * MINUTE);
     // Once, not at every period.
-    expect(world.said.filter((line) => line.startsWith('right: replica fast has a write of fast#1 that is 3'))).toHaveLength(1);
+    expect(
+      world.said.filter((line) => line.startsWith('right: replica fast has a write of fast#1 that is 3')),
+    ).toHaveLength(1);
     expect([world.has(right, 'from-fast'), world.has(fast, 'from-right')]).toEqual([false, true]);
     expect(world.status(fast).links).toMatchObject([{ lastError: null, drift: null }]);
   });

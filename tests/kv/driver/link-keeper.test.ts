@@ -325,7 +325,9 @@ test('a peer that was reached and is the wrong one is not told of as out of reac
   world.put(till, 'k');
   world.sleep(25_000);
   expect(world.status(till).notices).toEqual([
-    expect.stringMatching(/reached no other replica yet: the replica at \S+ belongs to cluster another, not test\. Only /),
+    expect.stringMatching(
+      /reached no other replica yet: the replica at \S+ belongs to cluster another, not test\. Only /,
+    ),
   ]);
 });
 

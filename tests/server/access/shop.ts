@@ -8,8 +8,8 @@ import type { KvOperation } from '../../../src/kv/machine/kv.js';
 import { secureDialer } from '../../../src/net/secure-dialer.js';
 import { type Holder, type Issued, issue } from '../../../src/net/tls/issue.js';
 import { ReplicaConnection } from '../../../src/rpc/client.js';
+import { hashOfToken } from '../../../src/server/access/permission-store.js';
 import { type AccessRecord, type Grants, keyOf, NO_GRANTS } from '../../../src/server/access/record.js';
-import { hashOfToken } from '../../../src/server/access/rights.js';
 import { signRecord } from '../../../src/server/access/signature.js';
 import { type EmbeddedReplica, type OpenOptions, openReplica } from '../../../src/server/library.js';
 

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type KvOperation, kvMachine } from '../../../src/kv/machine/kv.js';
-import { describeMismatch, mayMismatch } from '../../../src/kv/machine/misfits.js';
+import { describeMismatch, mayMismatch } from '../../../src/kv/machine/type-mismatch.js';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const merge = (procedure: string, value: string): KvOperation => {

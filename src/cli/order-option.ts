@@ -1,6 +1,6 @@
 import { Option } from 'commander';
 import { BaristaError } from '../base/errors.js';
-import { ORDER_NAMES } from '../group/raft/order.js';
+import { ORDER_NAMES } from '../group/raft/election-policy.js';
 import { oneOf } from './option-values.js';
 
 export function orderOption(): Option {

@@ -13,7 +13,7 @@ import { checkOptions, kindName, type OptionNames } from '../client/session/argu
 import { LocalRoute } from '../client/session/local-route.js';
 import { type AnyProcedure, type ProcedureRegistry, ProgramProcedures } from '../client/session/procedures.js';
 import type { Sessions } from '../client/session/session.js';
-import { ORDER_NAMES } from '../group/raft/order.js';
+import { ORDER_NAMES } from '../group/raft/election-policy.js';
 import type { ClockKind } from '../kv/core/clock.js';
 import type { Status } from '../kv/core/messages/admin.js';
 import type { HistoryKind } from '../kv/core/messages/messages.js';

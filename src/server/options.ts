@@ -1,6 +1,6 @@
 import type { Address } from '../base/address.js';
 import type { BaristaSqlPorts } from '../gateways/barista-sql/start.js';
-import type { OrderName } from '../group/raft/order.js';
+import type { OrderName } from '../group/raft/election-policy.js';
 import type { TlsOptions } from '../net/tls/options.js';
 import type { DataOptions } from './data.js';
 import type { LogLevel } from './log.js';

@@ -14,7 +14,7 @@ import { type GroupService, type GroupStatus, NO_GROUP } from '../group/host/cal
 import type { GroupDatabases, Locate } from '../group/host/ports.js';
 import { ServedGroup } from '../group/host/served-group.js';
 import type { RunningPostgres } from '../group/postgres/postgres.js';
-import type { OrderName } from '../group/raft/order.js';
+import type { OrderName } from '../group/raft/election-policy.js';
 import type { Answering } from '../kv/core/calls.js';
 import type { Status } from '../kv/core/messages/admin.js';
 import { PROTOCOL_VERSION } from '../kv/core/messages/messages.js';

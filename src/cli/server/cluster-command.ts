@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander';
 import { BaristaError } from '../../base/errors.js';
-import type { OrderName } from '../../group/raft/order.js';
+import type { OrderName } from '../../group/raft/election-policy.js';
 import type { TlsOptions } from '../../net/tls/options.js';
 import { checkMetadr } from '../gateways/metadr-command.js';
 import { checkResqlite } from '../gateways/resqlite-command.js';

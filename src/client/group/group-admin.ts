@@ -13,8 +13,8 @@ import {
 } from '../../group/host/calls.js';
 import { joinError } from '../../group/host/joining.js';
 import type { PostgresCommand } from '../../group/host/postgres-command.js';
+import type { OrderName } from '../../group/raft/election-policy.js';
 import { isBehind } from '../../group/raft/entry.js';
-import type { OrderName } from '../../group/raft/order.js';
 import type { Status } from '../../kv/core/messages/admin.js';
 import { secureDialer } from '../../net/secure-dialer.js';
 import type { ClientTlsOptions } from '../../net/tls/options.js';

@@ -7,8 +7,8 @@ import type { Answer } from '../machine/group-state.js';
 import type { Node } from '../machine/nodes.js';
 import type { SqlSessionCall } from '../machine/sql-values.js';
 import type { MemberState } from '../postgres/failover/ports.js';
+import type { OrderName } from '../raft/election-policy.js';
 import type { MemberNumber, MemberRole } from '../raft/entry.js';
-import type { OrderName } from '../raft/order.js';
 import type { Events, WatchedNodes } from './events.js';
 import type { PostgresCommand } from './postgres-command.js';
 

@@ -10,10 +10,10 @@ import { type Answer, GroupState, type IndexedEvent } from '../machine/group-sta
 import type { ReadableNodes } from '../machine/nodes.js';
 import { decodeSqlCommit, encodeSqlCommit, isSqlCommit, type SqlCommit } from '../machine/sql-commit.js';
 import type { SqlState } from '../machine/sql-state.js';
+import { type ElectionPolicy, RAFT } from '../raft/election-policy.js';
 import type { Entry, MemberEntry, MemberNumber, Members, Position, SnapshotHead } from '../raft/entry.js';
 import { type GroupRecords, MEMBER_LIMITS, Member, type MemberLimits } from '../raft/member.js';
 import type { Message, SnapshotChunk } from '../raft/message.js';
-import { type ElectionPolicy, RAFT } from '../raft/order.js';
 import type { NodeReply, NodeRequest, SqlReply, SqlRequest } from './calls.js';
 import type { Events, WatchedNodes } from './events.js';
 import { KeyExpiry } from './key-expiry.js';

@@ -3,10 +3,10 @@ import { BaristaError, messageOf } from '../../base/errors.js';
 import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
 import { decodeCommand, GROUP_VERSION } from '../machine/group-codec.js';
 import type { Answer } from '../machine/group-state.js';
+import type { OrderName } from '../raft/election-policy.js';
 import type { MemberEntry, MemberNumber } from '../raft/entry.js';
 import type { Message } from '../raft/message.js';
 import { decodeHeader, decodeMessages, encodeMessages, type Header } from '../raft/message-codec.js';
-import type { OrderName } from '../raft/order.js';
 import { type AddressBook, isSameAddress } from './address-book.js';
 import type {
   GroupCallName,
@@ -20,7 +20,7 @@ import type {
   SqlReply,
   SqlRequest,
 } from './calls.js';
-import { HeldCalls } from './held-tells.js';
+import { HeldCalls } from './held-calls.js';
 import type { GroupHost } from './host.js';
 import { Outbox } from './outbox.js';
 import type { GroupConnection, GroupPeers, Identity } from './ports.js';

@@ -1,7 +1,7 @@
 import type { MemberEntry, MemberNumber } from '../raft/entry.js';
 import type { Message } from '../raft/message.js';
 import { encodeMessages, type Header } from '../raft/message-codec.js';
-import type { HeldCalls } from './held-tells.js';
+import type { HeldCalls } from './held-calls.js';
 
 /** The most bytes of messages in one call. */
 const CALL_BYTES_MAX = 8 * 1024 * 1024;

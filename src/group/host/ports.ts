@@ -3,10 +3,10 @@ import type { Done } from '../../base/outcome.js';
 import type { Answer } from '../machine/group-state.js';
 import type { SqlCommit } from '../machine/sql-commit.js';
 import type { SqlState } from '../machine/sql-state.js';
+import type { OrderName } from '../raft/election-policy.js';
 import type { MemberEntry, MemberNumber } from '../raft/entry.js';
 import type { Batch, GroupRecords, MemberState } from '../raft/member.js';
 import type { Message } from '../raft/message.js';
-import type { OrderName } from '../raft/order.js';
 import type { StoredAddress } from './address-book.js';
 import type {
   GroupCallName,

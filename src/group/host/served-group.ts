@@ -11,9 +11,9 @@ import { GROUP_VERSION } from '../machine/group-codec.js';
 import type { Answer } from '../machine/group-state.js';
 import { pathError } from '../machine/nodes.js';
 import { RECORD_KEY } from '../postgres/failover/record.js';
+import { ELECTION_POLICIES, type OrderName } from '../raft/election-policy.js';
 import type { MemberEntry, MemberNumber } from '../raft/entry.js';
 import type { GroupRecords } from '../raft/member.js';
-import { ELECTION_POLICIES, type OrderName } from '../raft/order.js';
 import { membersOf } from './address-book.js';
 import { admit } from './admission.js';
 import { forceSingleMember, membersIn } from './alone.js';
@@ -47,8 +47,8 @@ import {
 import { dormantStateOf, resumedIdentity, resumedRecords } from './dormant.js';
 import type { Events } from './events.js';
 import { GROUP_LIMITS, GroupHost, type GroupLimits } from './host.js';
+import { callWithLivenessCheck } from './long-call.js';
 import { MemberNetwork, RAFT_CALL_MS, unlinkedError } from './member-network.js';
-import { callWithLivenessCheck } from './patient-call.js';
 import type {
   DatabaseHost,
   GroupConnection,

@@ -1,5 +1,4 @@
 import { ByteReader, ByteWriter } from '../../base/byte-codec.js';
-import { ResultCache } from './client-answers.js';
 import {
   type ClientCommand,
   decodeCommand,
@@ -12,6 +11,7 @@ import {
   writeNode,
 } from './group-codec.js';
 import { type Changed, type Node, type NodeEvent, Nodes, type ReadableNodes } from './nodes.js';
+import { ResultCache } from './result-cache.js';
 import { SqlState } from './sql-state.js';
 
 /** The most clients with cached results. The least recently active one is evicted first. */

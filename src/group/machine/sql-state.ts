@@ -1,6 +1,6 @@
 import type { ByteReader, ByteWriter } from '../../base/byte-codec.js';
-import { ResultCache } from './client-answers.js';
 import { readList } from './group-codec.js';
+import { ResultCache } from './result-cache.js';
 import type { SqlCommit, SqlOutcome } from './sql-commit.js';
 
 /** The most bytes of cached results. The least recently active client is evicted first. */

@@ -9,7 +9,7 @@ import type { SecureDialer } from '../../net/secure-dialer.js';
 import type { BackupChunk, BackupRequest } from '../host/calls.js';
 import type { Group } from './failover/ports.js';
 import type { PostgresMember } from './member.js';
-import { connectToPrimary, connectToSocket } from './proxy/way-to-primary.js';
+import { connectToPrimary, connectToSocket } from './proxy/wal-relay.js';
 import { receiveBackup, TablespaceError } from './server/base-backup.js';
 import { CANNOT_CONNECT_NOW, OWN_ROLE, RESPONSE_MS, sessionOptions } from './server/control-connection.js';
 

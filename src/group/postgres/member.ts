@@ -8,8 +8,8 @@ import type { GateState } from './failover/term.js';
 import type { Peers } from './member-connections.js';
 import type { MemberGroup } from './member-group.js';
 import type { DirectOptions } from './proxy/direct-port.js';
-import type { ProxyBackend } from './proxy/door.js';
-import type { Primary } from './proxy/way-to-primary.js';
+import type { ProxyBackend } from './proxy/proxy.js';
+import type { Primary } from './proxy/wal-relay.js';
 import { LocalServer } from './server/local-server.js';
 import type { Workspace } from './server/workspace.js';
 

@@ -8,7 +8,7 @@ import { PostgresBackups } from './backups.js';
 import type { MemberState } from './failover/ports.js';
 import { PostgresMember } from './member.js';
 import { MemberGroup, type MemberGroupParts } from './member-group.js';
-import { PostgresProxy, type ProxySecurity } from './proxy/door.js';
+import { PostgresProxy, type ProxySecurity } from './proxy/proxy.js';
 import { PostgresControl } from './server/control.js';
 import { type CertificatePaths, HostCertificate } from './server/host-certificate.js';
 import { findInstallation } from './server/installation.js';

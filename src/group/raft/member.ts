@@ -1,5 +1,6 @@
 import { assert } from '../../base/outcome.js';
 import type { Random } from '../../base/random.js';
+import type { ElectionPolicy } from './election-policy.js';
 import {
   type Entry,
   isBehind,
@@ -23,7 +24,6 @@ import type {
   VoteRequest,
   VoteResponse,
 } from './message.js';
-import type { ElectionPolicy } from './order.js';
 
 /*
  * The Raft state machine of one member. Like etcd/raft it has no clock, network or disk: each method is one step, and

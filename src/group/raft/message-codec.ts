@@ -1,8 +1,8 @@
 import { ByteReader, ByteWriter } from '../../base/byte-codec.js';
+import { ORDER_NAMES, type OrderName } from './election-policy.js';
 import type { Entry, Position } from './entry.js';
 import { readEntry, readMembers, writeEntry, writeMembers } from './entry-codec.js';
 import type { Message } from './message.js';
-import { ORDER_NAMES, type OrderName } from './order.js';
 
 const KINDS = [
   'ask',

@@ -5,7 +5,7 @@ import type { DatabaseHost } from '../host/ports.js';
 import { DatabaseReaders } from './database-readers.js';
 import { answerChunk, startRead, tooLong } from './database-reads.js';
 import { JoinedCalls } from './joined-calls.js';
-import { LargeResults } from './long-answers.js';
+import { LargeResults } from './large-results.js';
 import { ABSENT_PATH } from './process/messages.js';
 import type { DatabaseSystem } from './system.js';
 

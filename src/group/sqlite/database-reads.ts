@@ -3,7 +3,7 @@ import { type Done, fail, type Outcome, succeed } from '../../base/outcome.js';
 import type { SqlReply, SqlRequest } from '../host/calls.js';
 import { errcodeOf, NO_ANSWER, TAKES_LONGER } from '../machine/sql-values.js';
 import type { DatabaseReaders } from './database-readers.js';
-import type { LargeResults } from './long-answers.js';
+import type { LargeResults } from './large-results.js';
 import { isDiskCode } from './process/disk-fault.js';
 import type { Statement } from './process/messages.js';
 import { restartedError } from './proposals.js';

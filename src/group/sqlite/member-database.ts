@@ -16,13 +16,13 @@ import {
   logicError,
   NO_ANSWER,
 } from '../machine/sql-values.js';
-import { DatabaseCopier } from './copy-taking.js';
 import { DatabaseChecks } from './database-checks.js';
+import { DatabaseCopier } from './database-copier.js';
 import { DatabaseReaders } from './database-readers.js';
 import { answerChunk, diskFails, startRead, statementOf, tooLong } from './database-reads.js';
 import { DatabaseWriter, type NewCommand } from './database-writer.js';
 import { JoinedCalls, type Work } from './joined-calls.js';
-import { LargeResults } from './long-answers.js';
+import { LargeResults } from './large-results.js';
 import { DISK_FAILS, isDiskCode } from './process/disk-fault.js';
 import type { Report } from './process/messages.js';
 import { Proposals, restartedError } from './proposals.js';

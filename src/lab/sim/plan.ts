@@ -13,7 +13,7 @@ export interface PlannedAction {
   readonly action: Action;
 }
 
-/** The leader election protocols (src/group/raft/order.ts), as plans and options name them. */
+/** The leader election protocols (src/group/raft/election-policy.ts), as plans and options name them. */
 export const GROUP_ORDERS = ['raft', 'vr', 'paxos'] as const;
 export type GroupOrder = (typeof GROUP_ORDERS)[number];
 

@@ -21,8 +21,8 @@ import type { Events, WatchedEvent } from '../../group/host/events.js';
 import type { Space } from '../../group/machine/group-codec.js';
 import type { Answer } from '../../group/machine/group-state.js';
 import type { Changed, NodeChange, NodeFault } from '../../group/machine/nodes.js';
+import type { OrderName } from '../../group/raft/election-policy.js';
 import type { MemberRole } from '../../group/raft/entry.js';
-import type { OrderName } from '../../group/raft/order.js';
 import { malformed } from '../../net/field-error.js';
 import {
   bool,

@@ -5,7 +5,7 @@ import type { Section } from '../../client/bundle/section-index.js';
 import { SNAPSHOT_BYTES_MAX } from '../../group/host/group-log.js';
 import { databaseNameError } from '../../group/machine/database-name.js';
 import { GroupState } from '../../group/machine/group-state.js';
-import { ELECTION_POLICIES, type OrderName } from '../../group/raft/order.js';
+import { ELECTION_POLICIES, type OrderName } from '../../group/raft/election-policy.js';
 import { checkArchive } from './postgres-archive.js';
 import { hasPrimaryRecord } from './primary-record.js';
 import { TarError } from './tar.js';

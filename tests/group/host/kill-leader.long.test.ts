@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ORDER_NAMES } from '../../../src/group/raft/order.js';
+import { ORDER_NAMES } from '../../../src/group/raft/election-policy.js';
 import { Servers } from './servers.js';
 
 const ROUNDS = Number(process.env['BARISTA_KILLS'] ?? 8);

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { execa } from 'execa';
 import { afterEach, expect, test } from 'vitest';
 import { connect } from '../../../src/client/library.js';
-import { ORDER_NAMES } from '../../../src/group/raft/order.js';
+import { ORDER_NAMES } from '../../../src/group/raft/election-policy.js';
 import { CLI } from '../../support/barista.js';
 import { Servers } from './servers.js';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { MULTI_PAXOS, RAFT, VIEWSTAMPED } from '../../../src/group/raft/order.js';
+import { MULTI_PAXOS, RAFT, VIEWSTAMPED } from '../../../src/group/raft/election-policy.js';
 import { searchLength } from '../../support/length.js';
 import { playGroup } from './group.js';
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
+import { RAFT } from '../../../src/group/raft/election-policy.js';
 import { MEMBER_LIMITS, Member } from '../../../src/group/raft/member.js';
-import { RAFT } from '../../../src/group/raft/order.js';
 
 const MEMBERS = new Map([1, 2, 3].map((number) => [number, { part: 'voter', name: `${number}` }]));
 const entry = (index, epoch) => ({ index, epoch, command: new Uint8Array([index]), members: null });

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { connect } from '../../../src/client/library.js';
-import { ORDER_NAMES } from '../../../src/group/raft/order.js';
+import { ORDER_NAMES } from '../../../src/group/raft/election-policy.js';
 import { checkHistory } from '../../../src/lab/check/check.js';
 import { Servers } from '../host/servers.js';
 

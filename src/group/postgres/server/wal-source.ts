@@ -2,7 +2,7 @@ import type { Log } from '../../../base/log.js';
 import type { SecureDialer } from '../../../net/secure-dialer.js';
 import type { Upstream } from '../failover/ports.js';
 import { type DirectPort, streamingPassword } from '../proxy/direct-port.js';
-import { FOLLOWER, type Primary, WalRelay } from '../proxy/way-to-primary.js';
+import { FOLLOWER, type Primary, WalRelay } from '../proxy/wal-relay.js';
 import { quoted } from './configuration.js';
 import { OWN_ROLE } from './control-connection.js';
 import type { Instance } from './instance.js';

@@ -1,6 +1,6 @@
 import { closeSync, openSync } from 'node:fs';
+import { ChunkFile } from './chunk-file.js';
 import { ABSENT_PATH, type Done, type Report, type Statement } from './messages.js';
-import { ChunkFile } from './piece-file.js';
 import { SharedConnections } from './shared-connections.js';
 import { WalIndex } from './wal-index.js';
 

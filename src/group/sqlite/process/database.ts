@@ -3,12 +3,12 @@ import { DatabaseSync, type DatabaseSyncInstance } from '@photostructure/sqlite'
 import { type FileLock, lockFile } from '../../../disk/node/file-lock.js';
 import { writeWhole } from '../../../disk/node/write-whole.js';
 import { encodeAnswer, encodeFailure, logicError, NO_ANSWER, NO_COUNTS } from '../../machine/sql-values.js';
+import { ChunkFile } from './chunk-file.js';
 import type { Connection, OnChunk } from './connection.js';
 import { type FileNote, lengthenFile, readNote, writeNote } from './file-note.js';
 import type { ConnectionOptions, Report, SqlCommand, Statement } from './messages.js';
 import { PART_BYTES, putChanges, replaceAll, takeChanges } from './page-changes.js';
 import { type FlushFile, hideFirstPage, PAGE_BYTES, PAGES_AT, PageFile } from './page-file.js';
-import { ChunkFile } from './piece-file.js';
 import { LOST, type Session, SessionConnections } from './session-connections.js';
 import { SharedConnections } from './shared-connections.js';
 import { digestTables } from './table-digests.js';

@@ -1,11 +1,11 @@
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { Worker } from 'node:worker_threads';
+import { executeCommands, openedReport } from './commands.js';
 import { Database } from './database.js';
 import { DatabaseReader, READER_OPENED } from './database-reader.js';
 import { DISK_STATUS, isOfDisk } from './disk-fault.js';
 import { decodeSqlCommands, encodeReport, frameSplitter, type Report, type SqlCommand } from './messages.js';
-import { executeCommands, openedReport } from './orders.js';
 
 /*
  * The entry point of a database process, which keeps long statements from blocking the member. It reads commands from

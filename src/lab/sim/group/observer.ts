@@ -3,7 +3,7 @@ import type { Events } from '../../../group/host/events.js';
 import type { GroupChangeEvent, GroupReadEvent } from '../../check/group/events.js';
 import type { TransactionEvent } from '../../check/transactions/events.js';
 import type { Recorder } from '../recorder.js';
-import { WatchChecker } from './watch-judge.js';
+import { WatchChecker } from './watch-checker.js';
 
 /** Error codes that a client of a group may get, whatever the faults. */
 const EXPECTED: ReadonlySet<string> = new Set([

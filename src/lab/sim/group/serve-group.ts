@@ -5,7 +5,7 @@ import type { Random } from '../../../base/random.js';
 import type { GroupLimits } from '../../../group/host/host.js';
 import type { GroupDatabases, GroupDisk } from '../../../group/host/ports.js';
 import { ServedGroup } from '../../../group/host/served-group.js';
-import type { OrderName } from '../../../group/raft/order.js';
+import type { OrderName } from '../../../group/raft/election-policy.js';
 import type { ReplicaHost } from '../replica-calls.js';
 
 export interface SimGroupSpec {

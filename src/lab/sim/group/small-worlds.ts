@@ -1,4 +1,4 @@
-import { type ElectionPolicy, MULTI_PAXOS, RAFT, VIEWSTAMPED } from '../../../group/raft/order.js';
+import { type ElectionPolicy, MULTI_PAXOS, RAFT, VIEWSTAMPED } from '../../../group/raft/election-policy.js';
 import type { GroupOrder } from '../plan.js';
 import type { SmallWorldOptions, SmallWorldStart } from './small-world.js';
 

@@ -3,6 +3,7 @@ import { basename, dirname, join } from 'node:path';
 import type { Random } from '../../../base/random.js';
 import type { Timers } from '../../../base/time.js';
 import { encodeFailure } from '../../../group/machine/sql-values.js';
+import { executeCommands, openedReport } from '../../../group/sqlite/process/commands.js';
 import { Database, type DatabaseOptions } from '../../../group/sqlite/process/database.js';
 import { DatabaseReader, READER_OPENED } from '../../../group/sqlite/process/database-reader.js';
 import { DISK_FAILS, SQLITE_FULL } from '../../../group/sqlite/process/disk-fault.js';
@@ -15,7 +16,6 @@ import {
   type Report,
   type SqlCommand,
 } from '../../../group/sqlite/process/messages.js';
-import { executeCommands, openedReport } from '../../../group/sqlite/process/orders.js';
 import { type ProcessEvents, type RunningDatabase, reportsTo } from '../../../group/sqlite/process/process-handle.js';
 
 /** The longest duration of a step in milliseconds: usually, and once in `SLOW_ONE_OF` times. */

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { ResultCache } from '../../../src/group/machine/client-answers.js';
+import { ResultCache } from '../../../src/group/machine/result-cache.js';
 
 test('answers are found and forgotten by client time, also if most client times have no request', () => {
   const time = fc.oneof(fc.nat(40), fc.nat(5_000));

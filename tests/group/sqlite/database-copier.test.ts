@@ -5,7 +5,7 @@ import { DatabaseSync } from '@photostructure/sqlite';
 import { expect, onTestFinished, test } from 'vitest';
 import { SILENT_LOG } from '../../../src/base/log.js';
 import { succeed } from '../../../src/base/outcome.js';
-import { DatabaseCopier } from '../../../src/group/sqlite/copy-taking.js';
+import { DatabaseCopier } from '../../../src/group/sqlite/database-copier.js';
 
 /** Has a member whose file reaches up to an entry take a copy as of entry 7. Returns the contents of the files that remain. */
 function afterCopy({ reached, isDamaged = false, cut = 0 }) {

@@ -12,13 +12,13 @@ import type { GateState } from '../failover/term.js';
 import { MemberConnections, type Peers } from '../member-connections.js';
 import { OWN_ROLE } from '../server/control-connection.js';
 import type { HostCertificate } from '../server/host-certificate.js';
-import { type Access, MISSING_CERTIFICATE, refuse, TlsAcceptor } from './entrance.js';
 import { type Opening, readBytes, readOpening } from './first-message.js';
 import { Gate } from './gate.js';
 import { answerMember, authenticateMember } from './member-handshake.js';
 import { type FirstMessage, type MemberRequest, writeError, writeStartup } from './messages.js';
 import { ASYNCHRONOUS_COMMIT, Session } from './session.js';
-import { connectToPrimary, connectToSocket, join, KEEPALIVE_MS, type Primary } from './way-to-primary.js';
+import { type Access, MISSING_CERTIFICATE, refuse, TlsAcceptor } from './tls-acceptor.js';
+import { connectToPrimary, connectToSocket, join, KEEPALIVE_MS, type Primary } from './wal-relay.js';
 
 /** How long a client waits for a primary. Most failovers take a second or two. */
 const WAIT_MS_MAX = 15_000;

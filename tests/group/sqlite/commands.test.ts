@@ -5,9 +5,9 @@ import { DatabaseSync } from '@photostructure/sqlite';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { seededRandom } from '../../../src/base/random.js';
 import { decodeAnswer, encodeParameters } from '../../../src/group/machine/sql-values.js';
+import { executeCommands } from '../../../src/group/sqlite/process/commands.js';
 import { Database } from '../../../src/group/sqlite/process/database.js';
 import { decodeSqlCommands, encodeSqlCommands, frameSplitter } from '../../../src/group/sqlite/process/messages.js';
-import { executeCommands } from '../../../src/group/sqlite/process/orders.js';
 
 /* The orders of a member, as the process of its database carries them out. */
 

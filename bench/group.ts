@@ -1,6 +1,6 @@
 import type { Address } from '../src/base/address.js';
 import { connect } from '../src/client/connect.js';
-import { GroupWork } from '../src/client/group/group-admin.js';
+import { GroupAdmin } from '../src/client/group/group-admin.js';
 import { binary } from '../src/client/session/arguments.js';
 import { openReplica } from '../src/server/embedded.js';
 import { type EtcdGroup, startEtcdGroup } from './etcd-group.js';
@@ -47,13 +47,13 @@ const start = (id: string): Promise<Server> =>
 const at = ({ address: { host, port } }: Server): string => `${host}:${port}`;
 
 /** Administers a group of these replicas, as the command line does. */
-const groupOf = (replicas: readonly Pick<Server, 'address'>[]): GroupWork =>
-  new GroupWork({ at: replicas.map(({ address }) => address), timeoutMs: 10_000, tls: null });
+const groupOf = (replicas: readonly Pick<Server, 'address'>[]): GroupAdmin =>
+  new GroupAdmin({ at: replicas.map(({ address }) => address), timeoutMs: 10_000, tls: null });
 
 async function startBarista(): Promise<Running> {
   const servers = await Promise.all(['a', 'b', 'c'].map(start));
   const group = groupOf(servers);
-  const leaderId = await group.leaderOfAll();
+  const leaderId = await group.ensureInitialized();
   group.close();
   const leader = servers.find(({ id }) => id === leaderId) as Server;
   const client = await connect({ endpoints: [at(leader)] });
@@ -77,8 +77,8 @@ async function startLeader(): Promise<Running> {
   const followers = await Promise.all(['e', 'f'].map(start));
   const leader = await openReplica({ id: 'd', listen: 0, dataDir: freshPath('d'), group: 'bench', cluster: 'bench' });
   const group = groupOf([{ address: leader.address as Address }, ...followers]);
-  await group.leaderOfAll();
-  await group.lead('d');
+  await group.ensureInitialized();
+  await group.moveLeader('d');
   group.close();
   const keys = leader.group.keys.withCodec(binary);
   return {

@@ -51,8 +51,8 @@ export class SimulatedWorld implements World {
     this.#spec = spec;
     const { procedures = new DeterminismChecker() } = spec;
     this.simulation = new Simulation(async (plan) => {
-      const judgeThis = (await checkerFor?.(plan)) ?? checkPlan;
-      return judgeThis(plan, { checksum, procedures });
+      const check = (await checkerFor?.(plan)) ?? checkPlan;
+      return check(plan, { checksum, procedures });
     });
     const recorder = new Recorder(this.#scheduler, () => undefined);
     this.#random = seededRandom(seed);

@@ -34,7 +34,7 @@ export interface VerifyOptions {
   readonly at: readonly Address[];
   readonly timeoutMs: number;
   /** How long to wait for each replica to receive the writes that existed at the start. */
-  readonly patienceMs: number;
+  readonly replicationTimeoutMs: number;
   readonly connect: (address: Address) => ReplicaConnection;
   /** Called for each replica that cannot be compared. */
   readonly onSkipped: (where: string, error: BaristaError) => void;
@@ -42,7 +42,7 @@ export interface VerifyOptions {
 
 /** Compares the given replicas and all replicas linked with them. Rejects with ERR_OPTION if fewer than two can be compared. */
 export async function verifyReplicas(options: VerifyOptions): Promise<Report> {
-  const { timeoutMs, patienceMs } = options;
+  const { timeoutMs, replicationTimeoutMs } = options;
   const opened: ReplicaConnection[] = [];
   let isWhole = true;
   const skip = (where: string, thrown: unknown): void => {
@@ -63,7 +63,7 @@ export async function verifyReplicas(options: VerifyOptions): Promise<Report> {
         : 'The lines above explain why the others were skipped.';
       throw new BaristaError('ERR_OPTION', message, { advice });
     }
-    const lacks = await missingWritesOf(replicas, patienceMs, timeoutMs);
+    const lacks = await missingWritesOf(replicas, replicationTimeoutMs, timeoutMs);
     const compared = replicas.map(({ connection, address, status: { origin } }) => ({
       origin,
       digest: (asked: DigestRequest) => digest(connection, asked, timeoutMs, printable(formatAddress(address))),

@@ -12,7 +12,7 @@ export interface WriteGoal {
   /** True if every member of the cluster must have the write. */
   readonly stable: boolean;
   /** The timeout in milliseconds, at most an hour. */
-  readonly patienceMs: number;
+  readonly replicationTimeoutMs: number;
 }
 
 /**
@@ -24,11 +24,11 @@ export async function waitForWrite(
   secure: SecureDialer | undefined,
   attemptMs: number,
   stamp: AcceptStamp,
-  { replicas, stable, patienceMs }: WriteGoal,
+  { replicas, stable, replicationTimeoutMs }: WriteGoal,
 ): Promise<void> {
   const pool = new EndpointPool({ addresses, secure, cluster: null, attemptMs });
   try {
-    const deadline = new Deadline(patienceMs, undefined);
+    const deadline = new Deadline(replicationTimeoutMs, undefined);
     await pool.open(deadline);
     await waitUntil(pool, stamp, { holders: replicas, stable }, { timeoutMs: Math.ceil(deadline.leftMs) });
   } finally {

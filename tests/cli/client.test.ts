@@ -912,9 +912,9 @@ describe('the words', () => {
       },
     ]);
     const waiting = await ask(...'delete k --replicated 2 --stable --patience 5s --at h:1'.split(' '));
-    expect(waiting.asked).toMatchObject([{ goal: { replicas: 2, stable: true, patienceMs: 5_000 } }]);
+    expect(waiting.asked).toMatchObject([{ goal: { replicas: 2, stable: true, replicationTimeoutMs: 5_000 } }]);
     expect((await ask(...'append k v --stable --at h:1'.split(' '))).asked).toMatchObject([
-      { goal: { replicas: 0, stable: true, patienceMs: 60_000 } },
+      { goal: { replicas: 0, stable: true, replicationTimeoutMs: 60_000 } },
     ]);
     const change = async (line: string): Promise<unknown> =>
       (await ask(...`${line} --at h:1`.split(' '))).asked.map((request) => (request as ClientRequest).task)[0];

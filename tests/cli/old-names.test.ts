@@ -29,7 +29,7 @@ async function replicationTimeoutOf(words, env = {}) {
   const client = vi.fn(async () => 0);
   const screen = { out: expect.unreachable, error: expect.unreachable };
   await runProgram(['put', 'k', 'v', '--stable', '--at', '127.0.0.1:1', ...words], { client }, screen);
-  return client.mock.calls[0][0].goal.patienceMs;
+  return client.mock.calls[0][0].goal.replicationTimeoutMs;
 }
 
 test.each(['replication-timeout', 'patience'])('%s works as a flag, a setting and a variable', async (name) => {

@@ -12,7 +12,7 @@ import {
   inspectBundleIn,
 } from '../../client/bundle/file.js';
 import { RemoteBundleReplica } from '../../client/bundle/reached-replica.js';
-import { wrongPassphrase } from '../../client/bundle/sealed.js';
+import { passphraseProblem } from '../../client/bundle/sealed.js';
 import { formatSigner, requiredSignatureOf } from '../../client/bundle/signature.js';
 import { isVectorText, parseVector, VersionVector } from '../../kv/core/version-vector.js';
 import { authorityFileOf } from '../../net/tls/credentials.js';
@@ -87,7 +87,7 @@ export function readOptionsOf(
 
 function passphraseIn(path: string | undefined): string | null {
   const passphrase = path === undefined ? null : secretIn(path, 'passphrase');
-  const wrong = passphrase === null ? null : wrongPassphrase(passphrase);
+  const wrong = passphrase === null ? null : passphraseProblem(passphrase);
   if (wrong !== null) throw new BaristaError('ERR_OPTION', `the passphrase in ${path} ${wrong}`);
   return passphrase;
 }

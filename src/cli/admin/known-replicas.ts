@@ -5,7 +5,11 @@ import type { Status } from '../../kv/core/messages/admin.js';
 import type { ReplicaConnection } from '../../rpc/client.js';
 
 /** Returns a warning if the replica does not know the id as a member, a link or a retired replica; otherwise null. */
-export async function strangerNote(replica: ReplicaConnection, timeoutMs: number, id: string): Promise<string | null> {
+export async function unknownReplicaNote(
+  replica: ReplicaConnection,
+  timeoutMs: number,
+  id: string,
+): Promise<string | null> {
   const { origin, seen, links, retired } = await promised<Status>((done) => replica.status(timeoutMs, done));
   const known = new Set([
     ...[...seen.entries()].map(([one]) => replicaIdOf(one)),

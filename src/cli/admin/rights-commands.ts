@@ -122,7 +122,7 @@ export function addPermissionCommands(program: Command, run: Run): void {
     if (subcommand === 'list')
       return handledBy(async () => (await import('./rights-run.js')).handleUser, {
         kind: 'user',
-        deed: subcommand,
+        subcommand,
         name: name ?? null,
         authority,
         json: options['json'] === true,
@@ -130,7 +130,7 @@ export function addPermissionCommands(program: Command, run: Run): void {
     if (subcommand === 'reissue')
       return handledBy(async () => (await import('./rights-run.js')).handleUser, {
         kind: 'user',
-        deed: subcommand,
+        subcommand,
         name: name ?? null,
         authority: needed(authority),
       });
@@ -140,7 +140,7 @@ export function addPermissionCommands(program: Command, run: Run): void {
     }
     const change = { kind: 'user', name, authority: needed(authority), note: textOf(options['note']) } as const;
     if (subcommand === 'remove')
-      return handledBy(async () => (await import('./rights-run.js')).handleUser, { ...change, deed: subcommand });
+      return handledBy(async () => (await import('./rights-run.js')).handleUser, { ...change, subcommand });
     if (subcommand === 'add') refuseReservedName(name);
     const { read, write, replicate, admin, readDatabase, writeDatabase, readTree, writeTree } = options as GrantFlags;
     const grants = { read, write, replicate, admin, readDatabase, writeDatabase, readTree, writeTree };
@@ -153,7 +153,7 @@ export function addPermissionCommands(program: Command, run: Run): void {
     const forMs = (options['for'] as number | undefined) ?? null;
     return handledBy(async () => (await import('./rights-run.js')).handleUser, {
       ...change,
-      deed: subcommand,
+      subcommand,
       grants: isNamed ? grants : null,
       forMs,
       newToken: isNew,

@@ -25,14 +25,14 @@ export async function manageUsers(
   task: UserTask,
   tls: ClientTlsOptions | null,
 ): Promise<readonly string[]> {
-  if (task.deed === 'list' || task.deed === 'reissue') {
+  if (task.subcommand === 'list' || task.subcommand === 'reissue') {
     const records = await listRecords(replica, timeoutMs, task.name, tls);
-    if (task.deed === 'list') return records.map(task.json ? asJson : asLine);
+    if (task.subcommand === 'list') return records.map(task.json ? asJson : asLine);
     await reissue(replica, timeoutMs, task.authority, records, printMessage);
     return [];
   }
   const shown = printable(task.name);
-  if (task.deed === 'remove') {
+  if (task.subcommand === 'remove') {
     await changeUser(replica, timeoutMs, task, tls);
     printMessage(`revoked all permissions of user ${shown}`);
     return [];
@@ -100,11 +100,11 @@ export async function handleUser(request: ClientRequest, task: UserTask): Promis
 
 export async function handleLimit(request: ClientRequest, task: LimitTask): Promise<number> {
   const { timeoutMs } = request;
-  const { strangerNote } = await import('../admin/known-replicas.js');
+  const { unknownReplicaNote } = await import('../admin/known-replicas.js');
   let note: string | null = null;
   // Only replicas and users with permissions may read a status. The CA itself has no permissions.
   await withAny({ ...request, tls: credentialsOf(task, request.tls, 'replica') }, async (replica) => {
-    note = await strangerNote(replica, timeoutMs, task.replica).catch((thrown) => {
+    note = await unknownReplicaNote(replica, timeoutMs, task.replica).catch((thrown) => {
       // The holder of the CA key must be able to change limits even if this name was revoked.
       if (thrown instanceof BaristaError && thrown.code === 'ERR_DENIED') return null;
       throw thrown;
@@ -138,16 +138,16 @@ export type UserTask =
   /** Lists the permissions of one name, or of all (null). With `authority`, the command issues itself a certificate. */
   | {
       readonly kind: 'user';
-      readonly deed: 'list';
+      readonly subcommand: 'list';
       readonly name: string | null;
       readonly authority: string | null;
       readonly json: boolean;
     }
-  | { readonly kind: 'user'; readonly deed: 'reissue'; readonly name: string | null; readonly authority: string }
-  | ({ readonly kind: 'user'; readonly deed: 'remove'; readonly name: string } & Signed)
+  | { readonly kind: 'user'; readonly subcommand: 'reissue'; readonly name: string | null; readonly authority: string }
+  | ({ readonly kind: 'user'; readonly subcommand: 'remove'; readonly name: string } & Signed)
   | ({
       readonly kind: 'user';
-      readonly deed: 'add' | 'change';
+      readonly subcommand: 'add' | 'change';
       readonly name: string;
       /** Null leaves the permissions unchanged. */
       readonly grants: GrantFlags | null;

@@ -20,7 +20,7 @@ const UNKNOWN = 2;
 /** Compares the given replicas and those linked with them. Returns the exit status. */
 export async function verify(
   request: ClientRequest,
-  { json, patienceMs }: { readonly json: boolean; readonly patienceMs: number },
+  { json, replicationTimeoutMs }: { readonly json: boolean; readonly replicationTimeoutMs: number },
   connect: (address: Address) => ReplicaConnection,
   show: (lines: readonly string[]) => Promise<void>,
 ): Promise<number> {
@@ -31,7 +31,7 @@ export async function verify(
     const report = await verifyReplicas({
       at: request.at,
       timeoutMs: request.timeoutMs,
-      patienceMs,
+      replicationTimeoutMs,
       connect,
       onSkipped,
     });
@@ -112,4 +112,4 @@ export async function handleVerify(request: ClientRequest, task: VerifyTask): Pr
   return verify(request, task, (address) => new ReplicaConnection({ address, secure }), showLines);
 }
 
-export type VerifyTask = { readonly kind: 'verify'; readonly json: boolean; readonly patienceMs: number };
+export type VerifyTask = { readonly kind: 'verify'; readonly json: boolean; readonly replicationTimeoutMs: number };

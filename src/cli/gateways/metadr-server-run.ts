@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { type Address, formatAddress } from '../../base/address.js';
 import { BaristaError, messageOf } from '../../base/errors.js';
 import { type Done, fail } from '../../base/outcome.js';
-import { askGroup, GroupWork } from '../../client/group/group-admin.js';
+import { askGroup, GroupAdmin } from '../../client/group/group-admin.js';
 import { endOf } from '../../client/group/group-report.js';
 import { readUtf8 } from '../../formats/text-encoding.js';
 import { ConfigError, isLocal, type MetadrConfig, readConfig } from '../../gateways/metadr/config.js';
@@ -130,7 +130,7 @@ class Members {
     const isLeader = own.leader !== null && own.leader === own.number;
     if (own.id === null ? self !== 0 : own.leader !== null && !isLeader) return;
     const states = await Promise.all(this.#replicas.map(stateOf));
-    const admin = new GroupWork({ at: [endPoints[self] as Address], timeoutMs: CALL_MS, tls: null });
+    const admin = new GroupAdmin({ at: [endPoints[self] as Address], timeoutMs: CALL_MS, tls: null });
     try {
       if (own.id === null) {
         const present = states.filter((state) => state !== null);
@@ -139,7 +139,7 @@ class Members {
         // An unreachable replica may already be in a group.
         if (!isNew || !(isEnough || present.length === endPoints.length)) return;
         // metaDR uses Viewstamped Replication. A replica of version 1 supports only Raft.
-        await admin.found(present.every(({ version = 1 }) => version > 1) ? 'vr' : 'raft');
+        await admin.initialize(present.every(({ version = 1 }) => version > 1) ? 'vr' : 'raft');
         return;
       }
       if (own.leader === null) {

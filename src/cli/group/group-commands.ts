@@ -118,7 +118,7 @@ export function addGroupCommands(program: Command, run: Run): void {
       }
       return handledBy(async () => (await import('./group-run.js')).handleGroup, {
         kind: 'group',
-        deed: subcommand,
+        subcommand,
         member: member ?? null,
         by: (options['by'] as Address | undefined) ?? null,
         part: options['witness'] === true ? 'witness' : 'voter',
@@ -148,36 +148,41 @@ export function addGroupCommands(program: Command, run: Run): void {
     .option('--here', "read the replica's local copy, which may be stale but needs no quorum")
     .option('--json', 'for get and watch: print JSON lines')
     .addHelpText('after', TREE_HELP);
-  onAction<readonly [TreeTask['deed'], string, string?]>(tree, 'first', run, ([subcommand, path, value], options) => {
-    if (value === undefined ? subcommand === 'set' : subcommand !== 'set' && subcommand !== 'create') {
-      const message = value === undefined ? 'tree set requires a value' : `tree ${subcommand} takes no value`;
-      throw new BaristaError('ERR_OPTION', message, { advice: 'See barista tree --help.' });
-    }
-    rejectInapplicableOptions(tree, subcommand, {
-      sequential: ['create'],
-      ephemeral: ['create'],
-      while: ['create'],
-      ifVersion: ['set', 'remove'],
-      here: ['get', 'list'],
-      json: ['get', 'watch'],
-    });
-    if (!path.startsWith('/')) {
-      const advice = `Try: barista tree ${subcommand} ${quoted(`/${path}`)}`;
-      throw new BaristaError('ERR_OPTION', `the path ${quoted(path)} must start with /`, { advice });
-    }
-    return handledBy(async () => (await import('./tree-run.js')).handleTree, {
-      kind: 'tree',
-      deed: subcommand,
-      path,
-      value: value === undefined ? null : value === '-' ? { kind: 'standard-input' } : { kind: 'word', text: value },
-      isSequential: options['sequential'] === true,
-      isEphemeral: options['ephemeral'] === true || options['while'] !== undefined,
-      whileRuns: (options['while'] as string | undefined) ?? null,
-      version: (options['ifVersion'] as number | undefined) ?? null,
-      isHere: options['here'] === true,
-      json: options['json'] === true,
-    });
-  });
+  onAction<readonly [TreeTask['subcommand'], string, string?]>(
+    tree,
+    'first',
+    run,
+    ([subcommand, path, value], options) => {
+      if (value === undefined ? subcommand === 'set' : subcommand !== 'set' && subcommand !== 'create') {
+        const message = value === undefined ? 'tree set requires a value' : `tree ${subcommand} takes no value`;
+        throw new BaristaError('ERR_OPTION', message, { advice: 'See barista tree --help.' });
+      }
+      rejectInapplicableOptions(tree, subcommand, {
+        sequential: ['create'],
+        ephemeral: ['create'],
+        while: ['create'],
+        ifVersion: ['set', 'remove'],
+        here: ['get', 'list'],
+        json: ['get', 'watch'],
+      });
+      if (!path.startsWith('/')) {
+        const advice = `Try: barista tree ${subcommand} ${quoted(`/${path}`)}`;
+        throw new BaristaError('ERR_OPTION', `the path ${quoted(path)} must start with /`, { advice });
+      }
+      return handledBy(async () => (await import('./tree-run.js')).handleTree, {
+        kind: 'tree',
+        subcommand,
+        path,
+        value: value === undefined ? null : value === '-' ? { kind: 'standard-input' } : { kind: 'word', text: value },
+        isSequential: options['sequential'] === true,
+        isEphemeral: options['ephemeral'] === true || options['while'] !== undefined,
+        whileRuns: (options['while'] as string | undefined) ?? null,
+        version: (options['ifVersion'] as number | undefined) ?? null,
+        isLocalRead: options['here'] === true,
+        json: options['json'] === true,
+      });
+    },
+  );
 
   addGroupKeysCommand(program, run);
   addPostgresCommand(program, run);

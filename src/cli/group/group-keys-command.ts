@@ -49,31 +49,36 @@ export function addGroupKeysCommand(program: Command, run: Run): void {
     .option('--here', "read the replica's local copy, which may be stale but needs no quorum")
     .option('--json', 'for get, list and watch: print JSON lines')
     .addHelpText('after', HELP);
-  onAction<readonly [GroupKeysTask['deed'], string?, string?]>(command, 'first', run, ([deed, key, value], options) => {
-    const isPrefix = deed === 'list' || deed === 'watch';
-    if ((key === undefined && !isPrefix) || (value === undefined) === (deed === 'put')) {
-      const words = deed === 'put' ? 'a key and a value' : isPrefix ? 'at most a prefix' : 'one key';
-      throw new BaristaError('ERR_OPTION', `group-keys ${deed} takes ${words}`, {
-        advice: 'See barista group-keys --help.',
+  onAction<readonly [GroupKeysTask['subcommand'], string?, string?]>(
+    command,
+    'first',
+    run,
+    ([subcommand, key, value], options) => {
+      const isPrefix = subcommand === 'list' || subcommand === 'watch';
+      if ((key === undefined && !isPrefix) || (value === undefined) === (subcommand === 'put')) {
+        const words = subcommand === 'put' ? 'a key and a value' : isPrefix ? 'at most a prefix' : 'one key';
+        throw new BaristaError('ERR_OPTION', `group-keys ${subcommand} takes ${words}`, {
+          advice: 'See barista group-keys --help.',
+        });
+      }
+      rejectInapplicableOptions(command, subcommand, {
+        ttl: ['put'],
+        ifVersion: ['put', 'delete'],
+        values: ['list'],
+        here: ['get', 'list'],
+        json: ['get', 'list', 'watch'],
       });
-    }
-    rejectInapplicableOptions(command, deed, {
-      ttl: ['put'],
-      ifVersion: ['put', 'delete'],
-      values: ['list'],
-      here: ['get', 'list'],
-      json: ['get', 'list', 'watch'],
-    });
-    return handledBy(async () => (await import('./group-keys-run.js')).handleGroupKeys, {
-      kind: 'group-keys',
-      deed,
-      path: key ?? '',
-      value: value === undefined ? null : value === '-' ? { kind: 'standard-input' } : { kind: 'word', text: value },
-      ttlMs: (options['ttl'] as number | undefined) ?? null,
-      version: (options['ifVersion'] as number | undefined) ?? null,
-      hasValues: options['values'] === true,
-      isHere: options['here'] === true,
-      json: options['json'] === true,
-    });
-  });
+      return handledBy(async () => (await import('./group-keys-run.js')).handleGroupKeys, {
+        kind: 'group-keys',
+        subcommand,
+        path: key ?? '',
+        value: value === undefined ? null : value === '-' ? { kind: 'standard-input' } : { kind: 'word', text: value },
+        ttlMs: (options['ttl'] as number | undefined) ?? null,
+        version: (options['ifVersion'] as number | undefined) ?? null,
+        hasValues: options['values'] === true,
+        isLocalRead: options['here'] === true,
+        json: options['json'] === true,
+      });
+    },
+  );
 }

@@ -16,15 +16,15 @@ export async function* groupKeysOutput(
   task: GroupKeysTask,
   valueFrom: (origin: ValueOrigin) => Promise<Uint8Array>,
 ): AsyncGenerator<string | Uint8Array> {
-  const { path, deed, json, ttlMs } = task;
+  const { path, subcommand, json, ttlMs } = task;
   const { timeoutMs } = request;
   const value = task.value === null ? new Uint8Array() : await valueFrom(task.value);
   await using client = await libraryClient(request);
   const keys = client.group.keys.withCodec(binary);
   const writing = { timeoutMs, ...(task.version === null ? {} : { version: task.version }) };
-  const reading = { timeoutMs, read: task.isHere ? 'here' : 'current' } as const;
+  const reading = { timeoutMs, read: task.isLocalRead ? 'here' : 'current' } as const;
   const listing = { limit: PAGE_KEYS, ...reading };
-  switch (deed) {
+  switch (subcommand) {
     case 'put':
       await keys.put(path, value, ttlMs === null ? writing : { ttlMs, ...writing });
       return;
@@ -68,9 +68,9 @@ export async function handleGroupKeys(request: ClientRequest, task: GroupKeysTas
 }
 
 /** Reads or changes the keys of a group. `path` is a key or a prefix. */
-export interface GroupKeysTask extends Pick<TreeTask, 'path' | 'value' | 'version' | 'isHere' | 'json'> {
+export interface GroupKeysTask extends Pick<TreeTask, 'path' | 'value' | 'version' | 'isLocalRead' | 'json'> {
   readonly kind: 'group-keys';
-  readonly deed: 'put' | 'get' | 'list' | 'delete' | 'watch';
+  readonly subcommand: 'put' | 'get' | 'list' | 'delete' | 'watch';
   /** Null: the key does not expire. */
   readonly ttlMs: number | null;
   readonly hasValues: boolean;

@@ -1,6 +1,6 @@
 import type { Address } from '../../base/address.js';
 import { assert } from '../../base/outcome.js';
-import { GroupWork } from '../../client/group/group-admin.js';
+import { GroupAdmin } from '../../client/group/group-admin.js';
 import type { ClientRequest } from '../kv/client-request.js';
 import { singleAddress } from '../option-values.js';
 import { showLines } from '../standard-streams.js';
@@ -8,11 +8,11 @@ import { groupStatusJson, groupStatusLines } from './group-status.js';
 
 /** Executes `barista group`. Returns the lines to print. */
 export async function groupLines(request: ClientRequest, task: GroupTask): Promise<readonly string[]> {
-  const admin = new GroupWork(request);
+  const admin = new GroupAdmin(request);
   try {
-    switch (task.deed) {
+    switch (task.subcommand) {
       case 'init':
-        return await admin.found();
+        return await admin.initialize();
       case 'status': {
         const report = await admin.report();
         return task.json ? [JSON.stringify(groupStatusJson(report))] : groupStatusLines(report);
@@ -23,7 +23,7 @@ export async function groupLines(request: ClientRequest, task: GroupTask): Promi
           ...(await admin.untilQuorumChanges()),
         ];
       case 'move-leader':
-        return await admin.lead(task.member ?? '');
+        return await admin.moveLeader(task.member ?? '');
       case 'rescue':
         return await admin.rescue(task.isConfirmed);
       case 'remove':
@@ -48,7 +48,7 @@ export async function handleGroup(request: ClientRequest, task: GroupTask): Prom
 /** Initializes a group, shows its status, or changes its members. `member` is an address to add, or an id. */
 export type GroupTask = {
   readonly kind: 'group';
-  readonly deed: 'init' | 'status' | 'add' | 'remove' | 'replace' | 'move-leader' | 'rescue';
+  readonly subcommand: 'init' | 'status' | 'add' | 'remove' | 'replace' | 'move-leader' | 'rescue';
   readonly member: string | null;
   readonly by: Address | null;
   readonly part: 'voter' | 'witness';

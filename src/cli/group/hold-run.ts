@@ -13,7 +13,7 @@ import type { TreeTask } from './tree-task.js';
  */
 export async function holdNode(
   request: ClientRequest,
-  { path, isSequential: isNumbered, whileRuns }: TreeTask,
+  { path, isSequential, whileRuns }: TreeTask,
   value: Uint8Array,
   show: (text: string) => Promise<void>,
 ): Promise<number> {
@@ -29,7 +29,7 @@ export async function holdNode(
   };
   new GracefulShutdown(end).onSignals();
   const tree = session.tree.withCodec(binary);
-  const held = await tree.create(path, value, { timeoutMs, sequential: isNumbered, ephemeral: true });
+  const held = await tree.create(path, value, { timeoutMs, sequential: isSequential, ephemeral: true });
   if (whileRuns === null) {
     await show(`${printable(held.path)}\n`);
     // Nothing else keeps the process running.

@@ -12,17 +12,17 @@ export async function* treeOutput(
   task: TreeTask,
   valueFrom: (origin: ValueOrigin) => Promise<Uint8Array>,
 ): AsyncGenerator<string | Uint8Array> {
-  const { path, deed: subcommand, json, isSequential: isNumbered } = task;
+  const { path, subcommand, json, isSequential } = task;
   const { timeoutMs } = request;
   const value = task.value === null ? new Uint8Array() : await valueFrom(task.value);
   await using client = await libraryClient(request);
   const tree = client.group.tree.withCodec(binary);
   const version = task.version === null ? {} : { version: task.version };
-  const reading = { timeoutMs, read: task.isHere ? 'here' : 'current' } as const;
+  const reading = { timeoutMs, read: task.isLocalRead ? 'here' : 'current' } as const;
   switch (subcommand) {
     case 'create': {
-      const created = await tree.create(path, value, { timeoutMs, sequential: isNumbered });
-      if (isNumbered) yield `${printable(created.path)}\n`;
+      const created = await tree.create(path, value, { timeoutMs, sequential: isSequential });
+      if (isSequential) yield `${printable(created.path)}\n`;
       return;
     }
     case 'set':

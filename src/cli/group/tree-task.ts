@@ -3,7 +3,7 @@ import type { ValueOrigin } from '../kv/client-request.js';
 /** Reads or changes the tree of a group. */
 export interface TreeTask {
   readonly kind: 'tree';
-  readonly deed: 'create' | 'set' | 'get' | 'list' | 'remove' | 'watch';
+  readonly subcommand: 'create' | 'set' | 'get' | 'list' | 'remove' | 'watch';
   readonly path: string;
   readonly value: ValueOrigin | null;
   readonly isSequential: boolean;
@@ -14,6 +14,6 @@ export interface TreeTask {
   /** The version that the node must have; null: any. */
   readonly version: number | null;
   /** True to read the contacted replica's local copy. */
-  readonly isHere: boolean;
+  readonly isLocalRead: boolean;
   readonly json: boolean;
 }

@@ -144,7 +144,8 @@ export async function runAt<Words extends readonly unknown[] = readonly string[]
       advice: 'Specify one address with --at, which overrides BARISTA_AT.',
     });
   }
-  const goal = replicated === 0 && !stable ? null : { replicas: replicated, stable, patienceMs: replicationTimeout };
+  const goal =
+    replicated === 0 && !stable ? null : { replicas: replicated, stable, replicationTimeoutMs: replicationTimeout };
   await run({
     at,
     timeoutMs,

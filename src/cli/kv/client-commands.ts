@@ -389,7 +389,7 @@ Example:
     handledBy(async () => (await import('../admin/verify-run.js')).handleVerify, {
       kind: 'verify',
       json: options['json'] === true,
-      patienceMs: Number(options['replicationTimeout']),
+      replicationTimeoutMs: Number(options['replicationTimeout']),
     }),
   );
 }

@@ -8,7 +8,7 @@ export type ValueOrigin = { readonly kind: 'word'; readonly text: string } | { r
 /** The task of a client command, with the fields that the advice for its failures uses. */
 export interface ClientTask {
   readonly kind: string;
-  readonly deed?: string;
+  readonly subcommand?: string;
   readonly key?: string;
   readonly path?: string | null;
   /** Loads the handler of the command and runs it. Returns the exit status. */

@@ -160,7 +160,7 @@ function requestOf(options: Options): SimRequest {
   const sql = options.sql === true ? 'on' : 'off';
   const common = {
     world: { replicas, clients, hours, thinkMs, reads, faults, limits, group, sql, procedureFiles },
-    keeping: { out, shrinking: { runsMax: shrinkRuns, minutesMax: shrinkMinutes } },
+    onFailure: { out, shrinking: { runsMax: shrinkRuns, minutesMax: shrinkMinutes } },
   } as const;
   const { seed, record, seeds, minutes, firstSeed, jobs } = options;
   if (seeds !== undefined || minutes !== undefined) {

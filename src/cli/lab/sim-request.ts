@@ -26,7 +26,7 @@ export interface SimWorld extends GenerateOptions {
 export interface SimRunRequest {
   readonly kind: 'run';
   readonly world: SimWorld;
-  readonly keeping: FailureOptions;
+  readonly onFailure: FailureOptions;
   readonly seed: number;
   /** The file for the recorded history; null: none. */
   readonly historyFile: string | null;
@@ -35,7 +35,7 @@ export interface SimRunRequest {
 export interface SimSearchRequest {
   readonly kind: 'search';
   readonly world: SimWorld;
-  readonly keeping: FailureOptions;
+  readonly onFailure: FailureOptions;
   readonly firstSeed: number;
   /** The search stops at whichever limit is reached first. At least one is set. */
   readonly seedsMax: number | null;

@@ -24,7 +24,7 @@ export async function runSim(request: SimRequest): Promise<number> {
     const { runReport } = await import('./report-run.js');
     return runReport(request, new SimScreen(process.stdout, process.stderr));
   }
-  checkFolder(request.keeping.out);
+  checkFolder(request.onFailure.out);
   if (request.kind === 'run' && request.historyFile !== null) checkFile(request.historyFile);
   const screen = new SimScreen(process.stdout, process.stderr);
   const threads = Array.from({ length: request.kind === 'run' ? 1 : request.jobs }, () => new SimThread());

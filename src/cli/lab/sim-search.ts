@@ -38,9 +38,9 @@ class Search {
   }
 
   async runOn(runner: SimRunner): Promise<void> {
-    const { world, keeping } = this.#request;
+    const { world, onFailure } = this.#request;
     for (let seed = this.#take(); seed !== null; seed = this.#take()) {
-      const task = { seed, world, historyFile: null, shrinking: keeping.shrinking };
+      const task = { seed, world, historyFile: null, shrinking: onFailure.shrinking };
       const result = await runner.run(task, () => this.#screen.progress(() => this.#progress()));
       if (result === null) this.#stopped = true;
       else this.#ran(result);
@@ -79,10 +79,10 @@ class Search {
     this.#screen.progress(() => this.#progress());
     if (failure === null) return;
     this.#failed.push(seed);
-    const { keeping, world } = this.#request;
+    const { onFailure, world } = this.#request;
     const { check, message } = failure.violation;
     this.#screen.print(printable(`seed ${seed} failed ${check}: ${message}`));
-    this.#screen.print(describeScript(writeScript(keeping.out, seed, world, failure), failure.plan.actions.length));
+    this.#screen.print(describeScript(writeScript(onFailure.out, seed, world, failure), failure.plan.actions.length));
   }
 
   #progress(): string {

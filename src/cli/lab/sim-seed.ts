@@ -11,13 +11,13 @@ const HOUR_MS = 3_600_000;
 
 /** Runs one seed and prints the result. Returns the exit status. */
 export async function runSeed(request: SimRunRequest, runner: SimRunner, screen: SimScreen): Promise<number> {
-  const { seed, world, historyFile, keeping } = request;
+  const { seed, world, historyFile, onFailure } = request;
   let last = '';
   const onNote = (note: SimNote): void => {
     last = describeNote(note, world.hours * HOUR_MS);
     screen.progress(() => `seed ${seed}: ${last}`);
   };
-  const result = await runner.run({ seed, world, historyFile, shrinking: keeping.shrinking }, onNote);
+  const result = await runner.run({ seed, world, historyFile, shrinking: onFailure.shrinking }, onNote);
   if (result === null) {
     screen.print(`seed ${seed} stopped${last === '' ? '' : ` at ${last}`}`);
     return INTERRUPTED_STATUS;
@@ -30,7 +30,7 @@ export async function runSeed(request: SimRunRequest, runner: SimRunner, screen:
   screen.print(`agreement ${verdict.rounds === null ? 'none' : `after ${verdict.rounds} rounds`}`);
   for (const violation of verdict.violations) screen.print(printable(describeViolation(violation)));
   if (failure === null) return 0;
-  screen.print(describeScript(writeScript(keeping.out, seed, world, failure), failure.plan.actions.length));
+  screen.print(describeScript(writeScript(onFailure.out, seed, world, failure), failure.plan.actions.length));
   return 1;
 }
 

@@ -1,5 +1,5 @@
 import { BaristaError } from '../../base/errors.js';
-import { GroupWork, memberNamed } from '../../client/group/group-admin.js';
+import { GroupAdmin, memberNamed } from '../../client/group/group-admin.js';
 import { postgresPeersOf } from '../../client/group/postgres-members.js';
 import { PostgresOperator, refusal, SEE_STATUS } from '../../client/group/postgres-operator.js';
 import { checkPostgresVersions } from '../../group/host/postgres-command.js';
@@ -12,7 +12,7 @@ export async function postgresLines(
   { action, member, isConfirmed }: PostgresTask,
 ): Promise<readonly string[]> {
   const deadline = Date.now() + request.timeoutMs;
-  const admin = new GroupWork(request);
+  const admin = new GroupAdmin(request);
   try {
     await admin.untilLeader();
     const report = await admin.report();

@@ -203,13 +203,13 @@ async function leaderOf(
   addresses: readonly Address[],
   { tls, postgres }: ClusterRequest,
 ): Promise<string> {
-  const { GroupWork } = await import('../../client/group/group-admin.js');
+  const { GroupAdmin } = await import('../../client/group/group-admin.js');
   // A replica's own certificate has all permissions at that replica.
   const tlsAt = (at: string): TlsOptions | null =>
     tls && optionsOfReplica(tls, replicas.find((replica) => replica.at === at)?.id ?? '1');
-  const admin = new GroupWork({ at: addresses, timeoutMs: LINK_TIMEOUT_MS, tls: null }, tlsAt);
+  const admin = new GroupAdmin({ at: addresses, timeoutMs: LINK_TIMEOUT_MS, tls: null }, tlsAt);
   try {
-    const leader = await admin.leaderOfAll();
+    const leader = await admin.ensureInitialized();
     if (postgres) await admin.untilPostgresServes(POSTGRES_MS_MAX);
     return leader;
   } finally {

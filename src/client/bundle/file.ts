@@ -8,7 +8,7 @@ import { type Bundle, openBundle } from './bundle.js';
 import { type BundleSink, type BundleSource, type ExportResult, exportBundle } from './export.js';
 import type { BundleBytes } from './format.js';
 import { type BundleTarget, importBundle } from './import.js';
-import { demandSealed, SealedSink, unsealed } from './sealed.js';
+import { requireSealed, SealedSink, unsealed } from './sealed.js';
 import { CertificateSigner, checkSignature, PinnedBytes, type RequiredSignature } from './signature.js';
 
 /* Reads and writes bundle files. No other bundle module uses the file system. */
@@ -140,7 +140,7 @@ function withTrustedBundle<T>(
 ): void {
   withBundle(path, reading, done, (bundle, end, file) => {
     if ((reading.passphrase ?? null) === null) return work(bundle, end);
-    demandSealed(file, (outcome) =>
+    requireSealed(file, (outcome) =>
       outcome.ok ? work(bundle, end) : end(fail(outcome.error.told(`${path}: ${outcome.error.message}`))),
     );
   });

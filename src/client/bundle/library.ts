@@ -25,7 +25,7 @@ import {
   inspectBundleIn,
 } from './file.js';
 import { RemoteBundleReplica } from './reached-replica.js';
-import { wrongPassphrase } from './sealed.js';
+import { passphraseProblem } from './sealed.js';
 import { formatSigner, requiredSignatureOf } from './signature.js';
 
 /** The default timeout for one part, which may be 1 MiB over a slow link. */
@@ -237,7 +237,7 @@ function checkedPath(path: string): string {
 
 function checkedPassphrase({ passphrase }: Pick<BundleOptions, 'passphrase'>): string | null {
   if (passphrase === undefined) return null;
-  const wrong = wrongPassphrase(checkedString('passphrase', passphrase));
+  const wrong = passphraseProblem(checkedString('passphrase', passphrase));
   if (wrong !== null) throw new BaristaError('ERR_OPTION', `the passphrase ${wrong}`);
   return passphrase;
 }

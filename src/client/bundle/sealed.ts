@@ -31,7 +31,7 @@ const COST = { N: 32_768, r: 8, p: 3, maxmem: 64 * 1024 * 1024 } as const;
 const PASSPHRASE_BYTES_MAX = 1_024;
 
 /** Returns why a passphrase is invalid, or null. */
-export function wrongPassphrase(passphrase: string): string | null {
+export function passphraseProblem(passphrase: string): string | null {
   if (passphrase === '') return 'is empty';
   return Buffer.byteLength(passphrase) > PASSPHRASE_BYTES_MAX ? `is longer than ${PASSPHRASE_BYTES_MAX} bytes` : null;
 }
@@ -103,7 +103,7 @@ export class SealedSink implements BundleSink {
  * Fails if the bundle is not encrypted. A caller with a passphrase relies on it for authenticity, and anyone could have
  * created an unencrypted bundle.
  */
-export function demandSealed(bytes: BundleBytes, done: Done<void>): void {
+export function requireSealed(bytes: BundleBytes, done: Done<void>): void {
   const length = Math.min(bytes.size, MAGIC.length);
   bytes.read(0, length, (start) => {
     if (!start.ok) return done(start);

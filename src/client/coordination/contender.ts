@@ -36,7 +36,7 @@ export interface Bid {
   /** The name of the call in messages. */
   readonly what: string;
   readonly value: Uint8Array;
-  readonly silenceMs: number | undefined;
+  readonly ttlMs: number | undefined;
   readonly waits: boolean;
 }
 
@@ -131,7 +131,7 @@ export class Contender implements Lease {
     }
   }
 
-  async #contend({ value, silenceMs, waits }: Bid): Promise<boolean> {
+  async #contend({ value, ttlMs, waits }: Bid): Promise<boolean> {
     const queue = this.#queue;
     const first: GroupCallOptions = { signal: this.#stop.signal };
     if (!waits && (await queue.entries(first)).length > 0) return false;
@@ -140,7 +140,7 @@ export class Contender implements Lease {
       this.#stop.signal.addEventListener('abort', admission.leave);
       await admission.granted;
     }
-    const session = await queue.group.session(silenceMs === undefined ? first : { ...first, ttlMs: silenceMs });
+    const session = await queue.group.session(ttlMs === undefined ? first : { ...first, ttlMs });
     this.#session = session;
     session.signal.addEventListener('abort', () => this.#lose(session.signal.reason));
     const entry = await queue.join(session.tree.withCodec(binary), session.id, value, this.#calls);

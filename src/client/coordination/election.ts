@@ -89,7 +89,7 @@ export class Election<V = string> {
   }
 
   async #contend(what: string, value: V, options: AcquireOptions): Promise<Contender> {
-    const bid = { what, waits: true, value: encodeValue(this.#codec, value), silenceMs: this.#ttlMs };
+    const bid = { what, waits: true, value: encodeValue(this.#codec, value), ttlMs: this.#ttlMs };
     return (await Contender.acquire(this.#queue, bid, options)) as Contender;
   }
 

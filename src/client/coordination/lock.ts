@@ -45,7 +45,7 @@ export class Lock {
   }
 
   #contend(what: string, waits: boolean, options: AcquireOptions): Promise<Contender | undefined> {
-    const bid = { what, waits, value: new Uint8Array(), silenceMs: this.#ttlMs };
+    const bid = { what, waits, value: new Uint8Array(), ttlMs: this.#ttlMs };
     return Contender.acquire(this.#queue, bid, options);
   }
 }

@@ -35,11 +35,11 @@ import { PostgresOperator } from './postgres-operator.js';
 import { asFormerMember, rescuePlan } from './rescue-plan.js';
 
 /** Milliseconds within which a healthy member responds. */
-const ANSWER_MS = 2_000;
+const RESPONSE_MS = 2_000;
 /** Milliseconds before a leadership transfer is requested again. */
-const LEAD_AGAIN_MS = 2_000;
+const TRANSFER_RETRY_MS = 2_000;
 /** Milliseconds between polls of a member that is catching up. */
-const LOOK_MS = 50;
+const POLL_MS = 50;
 /**
  * Milliseconds that a removal waits for PostgreSQL at most: for the other voters before it, and for a primary after it.
  */
@@ -63,12 +63,12 @@ export interface GroupEndpoints {
 }
 
 /** Executes one administrative command on a group. */
-export class GroupWork {
+export class GroupAdmin {
   readonly #request: GroupEndpoints;
   readonly #connections = new Map<string, ReplicaConnection>();
   readonly #finder: MemberFinder;
   /** Whether any member has responded. Only then is it worth waiting for a leader. */
-  #isHeard = false;
+  #hasResponse = false;
 
   readonly #tlsAt: (at: string) => ClientTlsOptions | null;
 
@@ -76,7 +76,7 @@ export class GroupWork {
   constructor(request: GroupEndpoints, tlsAt: (at: string) => ClientTlsOptions | null = () => request.tls) {
     this.#request = request;
     this.#tlsAt = tlsAt;
-    this.#finder = new MemberFinder(request.at, (address) => this.#promptStateAt(address));
+    this.#finder = new MemberFinder(request.at, (address) => this.#quickStateAt(address));
   }
 
   close(): void {
@@ -84,9 +84,9 @@ export class GroupWork {
   }
 
   /** Initializes the group, unless its members have resumed from their own data. Returns the leader's id. */
-  async leaderOfAll(): Promise<string> {
+  async ensureInitialized(): Promise<string> {
     const states = await Promise.all(this.#request.at.map((address) => this.#stateAt(address)));
-    if (states.some(({ id }) => id === null)) await this.found();
+    if (states.some(({ id }) => id === null)) await this.initialize();
     return (await this.#leader()).replica;
   }
 
@@ -108,9 +108,9 @@ export class GroupWork {
   }
 
   /** `order` applies unless a replica was started with `--order`. */
-  async found(order?: OrderName): Promise<readonly string[]> {
+  async initialize(order?: OrderName): Promise<readonly string[]> {
     const { at, timeoutMs } = this.#request;
-    const replicas = at.map((address) => ({ address, connection: this.#to(address) }));
+    const replicas = at.map((address) => ({ address, connection: this.#connectionTo(address) }));
     const group = await initGroup(replicas, new Deadline(timeoutMs, undefined), order);
     const leader = await this.#leader();
     return [`group ${group} has ${at.length} members; ${leader.replica} leads`];
@@ -126,23 +126,23 @@ export class GroupWork {
   }
 
   controlPostgres(address: Address, command: PostgresCommand, timeoutMs: number): Promise<void> {
-    return askGroup(this.#to(address), 'controlPostgres', command, timeoutMs);
+    return askGroup(this.#connectionTo(address), 'controlPostgres', command, timeoutMs);
   }
 
   /** Transfers leadership to a member, and waits until it is the leader. */
-  async lead(replica: string): Promise<readonly string[]> {
+  async moveLeader(replica: string): Promise<readonly string[]> {
     const { members, group, id } = await this.#stateOfLeader();
     const member = memberNamed(replica, members, group);
     const { number } = member;
     // The leader accepts no writes during a transfer, so check first that the target is reachable.
-    await this.#promptStateAt(await this.#finder.addressOf(member, id));
+    await this.#quickStateAt(await this.#finder.addressOf(member, id));
     const until = Date.now() + this.#request.timeoutMs;
     for (let asked = 0; ; await pause()) {
       const leader = await this.#leader();
       if (leader.number === number) return [`${replica} leads group ${group}`];
       if (Date.now() > until)
         throw new BaristaError('ERR_TIMEOUT', `${leader.replica} is still the leader of group ${group}`);
-      if (Date.now() - asked < LEAD_AGAIN_MS) continue;
+      if (Date.now() - asked < TRANSFER_RETRY_MS) continue;
       asked = Date.now();
       // The leader may have changed by now, or may not be ready yet.
       await this.#ask(leader.address, 'handOver', number).catch((thrown: unknown) => {
@@ -152,13 +152,13 @@ export class GroupWork {
   }
 
   /**
-   * Forces a single-member group from the most up-to-date replica. Without `isSure` it only reports what would be lost.
+   * Forces a single-member group from the most up-to-date replica. Without `isConfirmed` it only reports what would be lost.
    */
-  async rescue(isSure: boolean): Promise<readonly string[]> {
-    const { address, own } = await this.#bestOfAll();
+  async rescue(isConfirmed: boolean): Promise<readonly string[]> {
+    const { address, own } = await this.#mostUpToDate();
     const report = await this.#finder.report(own);
     const { plan, id } = rescuePlan(own, report);
-    if (!isSure) return [...plan, 'Nothing was changed. To proceed, run the command again with --yes.'];
+    if (!isConfirmed) return [...plan, 'Nothing was changed. To proceed, run the command again with --yes.'];
     const { dormant } = own;
     if (dormant === undefined) await this.#ask(address, 'rescue', { id, newId: randomUUID() });
     else {
@@ -173,7 +173,7 @@ export class GroupWork {
   }
 
   /** Returns the state of the most up-to-date replica that responds. */
-  async #bestOfAll(): Promise<{ readonly address: Address; readonly own: GroupStatus }> {
+  async #mostUpToDate(): Promise<{ readonly address: Address; readonly own: GroupStatus }> {
     const answers = await Promise.allSettled(
       this.#request.at.map(async (address) => ({ address, own: asFormerMember(await this.#stateAt(address)) })),
     );
@@ -206,7 +206,9 @@ export class GroupWork {
     // The new member needs the others' addresses to reply to them.
     const { group, id, members, order = 'raft' } = state;
     await this.#ask(address, 'found', { group, id: id ?? '', number, members, order });
-    await this.#change((others) => (others.some((other) => other.number === number) ? others : [...others, added]));
+    await this.#changeMembers((others) =>
+      others.some((other) => other.number === number) ? others : [...others, added],
+    );
     if (part === 'voter') await this.promote(added);
     return [`replica ${added.replica} joined group ${group}`];
   }
@@ -262,7 +264,7 @@ export class GroupWork {
       `replica ${replica} is still catching up, and is not a voter yet`,
       `To promote it, run: barista group add ${formatAddress(address)}. To wait longer, use --timeout.`,
     );
-    await this.#change((members) =>
+    await this.#changeMembers((members) =>
       members.map((member) => (member.number === number ? { ...member, part: 'voter' } : member)),
     );
   }
@@ -275,7 +277,7 @@ export class GroupWork {
       throw new BaristaError('ERR_GROUP', `replica ${replica} is the last member that has data`, { advice });
     }
     const handedOver = postgres === undefined ? [] : await this.#releasePostgres(replica);
-    await this.#change((others) => others.filter((member) => member.replica !== replica));
+    await this.#changeMembers((others) => others.filter((member) => member.replica !== replica));
     const isServed = postgres === undefined || hasPrimary(await this.#pollPostgres(hasPrimary));
     return [
       ...handedOver,
@@ -322,7 +324,7 @@ export class GroupWork {
    * Changes the membership once the previous change is committed, and waits for the commit. A change that was lost with
    * its leader is reapplied to the membership at that time.
    */
-  async #change(change: (members: readonly GroupMember[]) => readonly GroupMember[]): Promise<void> {
+  async #changeMembers(change: (members: readonly GroupMember[]) => readonly GroupMember[]): Promise<void> {
     const until = Date.now() + this.#request.timeoutMs;
     for (let index = 0; ; ) {
       await this.#until(
@@ -356,7 +358,7 @@ export class GroupWork {
 
   /** Returns the state of the replica with the highest applied index. A removed member may not know of its removal. */
   async #latestState(): Promise<GroupStatus> {
-    const answers = await Promise.allSettled(this.#request.at.map((address) => this.#promptStateAt(address)));
+    const answers = await Promise.allSettled(this.#request.at.map((address) => this.#quickStateAt(address)));
     const states = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
     const [latest] = states.sort((a, b) => b.applied - a.applied);
     if (latest !== undefined) return latest;
@@ -374,7 +376,7 @@ export class GroupWork {
     for (;;) {
       for (const address of this.#request.at) {
         try {
-          const { members, leader, group, id, dormant, number: asked } = await this.#promptStateAt(address);
+          const { members, leader, group, id, dormant, number: asked } = await this.#quickStateAt(address);
           if (id === null) {
             const advice =
               dormant === undefined ? 'Initialize it with all its replicas: barista group init.' : DORMANT_ADVICE;
@@ -382,7 +384,7 @@ export class GroupWork {
               advice,
             });
           }
-          this.#isHeard = true;
+          this.#hasResponse = true;
           const found = members.find(({ number }) => number === leader);
           if (found === undefined) continue;
           return { ...found, address: leader === asked ? address : await this.#finder.addressOf(found, id) };
@@ -390,7 +392,7 @@ export class GroupWork {
           last = thrown;
         }
       }
-      if (!this.#isHeard || Date.now() > until) {
+      if (!this.#hasResponse || Date.now() > until) {
         const advice = '`barista group status` shows which members are unavailable, and what to do if they are lost.';
         const message = 'the group has no leader: a majority of its members must be running';
         throw last ?? new BaristaError('ERR_CONN', message, { advice });
@@ -401,17 +403,17 @@ export class GroupWork {
 
   async #memberAt(address: Address, memberNumber: number, part: GroupMember['part']): Promise<GroupMember> {
     const { timeoutMs } = this.#request;
-    const { origin } = await promised<Status>((done) => this.#to(address).status(timeoutMs, done));
+    const { origin } = await promised<Status>((done) => this.#connectionTo(address).status(timeoutMs, done));
     return { number: memberNumber, part, replica: baseIdOf(replicaIdOf(origin)), address };
   }
 
   /** Like `#stateAt`, with a short timeout for a replica that may be down. */
-  #promptStateAt(address: Address): Promise<GroupStatus> {
-    return this.#stateAt(address, Math.min(this.#request.timeoutMs, ANSWER_MS));
+  #quickStateAt(address: Address): Promise<GroupStatus> {
+    return this.#stateAt(address, Math.min(this.#request.timeoutMs, RESPONSE_MS));
   }
 
   #stateAt(address: Address, timeoutMs = this.#request.timeoutMs): Promise<GroupStatus> {
-    return askGroup(this.#to(address), 'groupState', undefined, timeoutMs);
+    return askGroup(this.#connectionTo(address), 'groupState', undefined, timeoutMs);
   }
 
   #ask<Name extends GroupCallName>(
@@ -419,10 +421,10 @@ export class GroupWork {
     name: Name,
     request: GroupCalls[Name][0],
   ): Promise<GroupCalls[Name][1]> {
-    return askGroup(this.#to(address), name, request, this.#request.timeoutMs);
+    return askGroup(this.#connectionTo(address), name, request, this.#request.timeoutMs);
   }
 
-  #to(address: Address): ReplicaConnection {
+  #connectionTo(address: Address): ReplicaConnection {
     const name = formatAddress(address);
     let connection = this.#connections.get(name);
     if (connection === undefined) {
@@ -443,5 +445,5 @@ export function memberNamed(replica: string, members: readonly GroupMember[], gr
 }
 
 function pause(): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, LOOK_MS));
+  return new Promise((resolve) => setTimeout(resolve, POLL_MS));
 }

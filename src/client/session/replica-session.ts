@@ -666,7 +666,7 @@ interface ReplicationGoal {
 }
 
 /** Advice for a write that was accepted, but is not known to have reached the requested state. */
-export const WRITE_STANDS =
+export const WRITE_SUCCEEDED =
   'The write succeeded and will replicate in the background. Do not repeat it: that would be a second write.';
 
 /** Returns an accepted write whose progress can be awaited. */
@@ -676,7 +676,7 @@ function accepted(route: Route, stamp: Stamp): WriteProgress & { readonly kind: 
     try {
       return await waitUntil(route, stamp, wanted, options);
     } catch (thrown) {
-      throw thrown instanceof BaristaError && thrown.code !== 'ERR_OPTION' ? thrown.advised(WRITE_STANDS) : thrown;
+      throw thrown instanceof BaristaError && thrown.code !== 'ERR_OPTION' ? thrown.advised(WRITE_SUCCEEDED) : thrown;
     }
   };
   return {
@@ -733,5 +733,5 @@ function replicationTimeout(
   const message = `the write ${nameStamp(stamp)} succeeded, but after ${timeoutMs} ms is not known to be ${goal}`;
   const here = `it is on ${state.holders.join(', ') || 'none'}`;
   const there = `not known to be on ${state.waitsFor.join(', ') || 'others'}`;
-  return new BaristaError('ERR_TIMEOUT', `${message}: ${here}, and ${there}`, { advice: WRITE_STANDS });
+  return new BaristaError('ERR_TIMEOUT', `${message}: ${here}, and ${there}`, { advice: WRITE_SUCCEEDED });
 }

@@ -67,9 +67,9 @@ export interface SignedChange {
 }
 
 export type UserChange = SignedChange & { readonly name: string } & (
-    | { readonly deed: 'remove' }
+    | { readonly subcommand: 'remove' }
     | {
-        readonly deed: 'add' | 'change';
+        readonly subcommand: 'add' | 'change';
         /** Null: the permissions are unchanged. */
         readonly grants: Grants | null;
         /** The validity period in milliseconds; null: no expiry. */
@@ -112,7 +112,7 @@ export async function changeUser(
   const before = stored?.isTrusted === true ? stored.record : undefined;
   const exists = before !== undefined && !isEmpty(before.grants);
   const shown = printable(name);
-  if (task.deed === 'add' && exists) {
+  if (task.subcommand === 'add' && exists) {
     const advice = `Run barista user change ${shown}, or remove the user first.`;
     throw new BaristaError('ERR_OPTION', `user ${shown} already has permissions: ${describeGrants(before)}`, {
       advice,
@@ -120,22 +120,22 @@ export async function changeUser(
   }
   // Replicas may still trust the CA that signed it, so such a user can be removed.
   const isUnverified = stored?.isTrusted === false;
-  if (task.deed === 'change' && isUnverified) {
+  if (task.subcommand === 'change' && isUnverified) {
     const message = `the permissions of user ${shown} were signed by another CA`;
     throw new BaristaError('ERR_OPTION', message, { advice: REISSUE_ADVICE });
   }
-  if (task.deed !== 'add' && !exists && !isUnverified) {
+  if (task.subcommand !== 'add' && !exists && !isUnverified) {
     const advice = `To list users, run: barista user list. To add this one: barista user add ${shown}.`;
     throw new BaristaError('ERR_OPTION', `user ${shown} has no permissions`, { advice });
   }
-  if (task.deed === 'remove') {
+  if (task.subcommand === 'remove') {
     const none = { grants: NO_GRANTS, token: null, expires: null, note: task.note };
     return { record: await write(replica, timeoutMs, task.authority, 'user', name, before, none), token: null };
   }
   const token = task.newToken ? `${name}:${randomBytes(SECRET_BYTES).toString('base64url')}` : null;
   const record = await write(replica, timeoutMs, task.authority, 'user', name, before, {
     grants: task.grants ?? before?.grants ?? NO_GRANTS,
-    token: token === null ? (task.deed === 'add' ? null : (before?.token ?? null)) : hashOfToken(token),
+    token: token === null ? (task.subcommand === 'add' ? null : (before?.token ?? null)) : hashOfToken(token),
     expires: task.forMs === null ? (task.grants === null ? (before?.expires ?? null) : null) : Date.now() + task.forMs,
     note: task.note,
   });

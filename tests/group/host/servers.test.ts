@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { execa } from 'execa';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { GroupWork } from '../../../src/client/group/group-admin.js';
+import { GroupAdmin } from '../../../src/client/group/group-admin.js';
 import { runHere } from '../../cli/here.js';
 import { CLI } from '../../support/barista.js';
 import { Servers } from './servers.js';
@@ -60,7 +60,7 @@ test('a group is founded once, agrees, outlives its leader, and replaces a membe
 test('a member whose addition was cut short is counted once it is added again', async () => {
   const address = await servers.run('e', 0);
   const [here, there] = [at, address].map((text) => ({ host: '127.0.0.1', port: Number(text.split(':')[1]) }));
-  const work = new GroupWork({ at: [here], timeoutMs: 60_000, tls: null });
+  const work = new GroupAdmin({ at: [here], timeoutMs: 60_000, tls: null });
   vi.spyOn(work, 'promote').mockRejectedValue(new Error('cut short'));
   await expect(work.add(there, 'voter')).rejects.toThrow('cut short');
   work.close();

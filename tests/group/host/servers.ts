@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { execa } from 'execa';
 import { promised } from '../../../src/base/outcome.js';
-import { GroupWork } from '../../../src/client/group/group-admin.js';
+import { GroupAdmin } from '../../../src/client/group/group-admin.js';
 import { ReplicaConnection } from '../../../src/rpc/client.js';
 import { CLI } from '../../support/barista.js';
 import { freePort } from '../../support/ports.js';
@@ -66,20 +66,20 @@ export class Servers {
 
   async found() {
     const work = this.work();
-    await work.found();
+    await work.initialize();
     work.close();
   }
 
   work() {
     const at = this.ids.map((id) => ({ host: '127.0.0.1', port: this.running.get(id).port }));
-    return new GroupWork({ at, timeoutMs: 60_000, tls: null });
+    return new GroupAdmin({ at, timeoutMs: 60_000, tls: null });
   }
 
   /** The id of the leader, once there is one. */
   async leader() {
     const work = this.work();
     try {
-      return await work.leaderOfAll();
+      return await work.ensureInitialized();
     } finally {
       work.close();
     }

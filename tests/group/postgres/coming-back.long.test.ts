@@ -1,7 +1,7 @@
 import { renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { GroupWork } from '../../../src/client/group/group-admin.js';
+import { GroupAdmin } from '../../../src/client/group/group-admin.js';
 import { MISSING } from './installed.js';
 import { Members } from './members.js';
 
@@ -124,7 +124,7 @@ test('a primary whose group is rescued goes on alone', async ({ skip }) => {
   const [[count]] = await members.query(primary, 'select count(*)::int from kept');
   for (const id of members.ids) if (id !== primary) members.kill(id);
   const at = [{ host: '127.0.0.1', port: members.running.get(primary).port }];
-  const work = new GroupWork({ at, timeoutMs: 10_000, tls: null });
+  const work = new GroupAdmin({ at, timeoutMs: 10_000, tls: null });
   // The member first has to notice that it waits for the others.
   const rescue = () => work.rescue(true).then(String, String);
   await expect.poll(rescue, { timeout: 60_000 }).toContain(`from ${primary} alone`);

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
 import pg from 'pg';
-import { GroupWork } from '../../../src/client/group/group-admin.js';
+import { GroupAdmin } from '../../../src/client/group/group-admin.js';
 import { Servers } from '../host/servers.js';
 import { Links } from './links.js';
 
@@ -35,8 +35,8 @@ export class Members extends Servers {
   async found() {
     if (this.links === null) return super.found();
     const at = this.ids.map((id, number) => ({ host: this.links.hostOf(number), port: this.running.get(id).port }));
-    const work = new GroupWork({ at, timeoutMs: 10_000, tls: null });
-    await work.found();
+    const work = new GroupAdmin({ at, timeoutMs: 10_000, tls: null });
+    await work.initialize();
     work.close();
   }
 

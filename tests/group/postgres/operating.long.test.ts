@@ -19,7 +19,7 @@ beforeAll(async () => {
   await members.start();
   // The direct ports are on the members' own addresses, so there are no links between them to cut.
   const work = members.work();
-  await work.found().finally(() => work.close());
+  await work.initialize().finally(() => work.close());
   await members.untilAllServe();
   await members.query('a', 'create table orders (n int primary key)');
 });

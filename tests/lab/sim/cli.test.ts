@@ -62,7 +62,7 @@ const SMALL = '--replicas 3 --clients 4 --hours 0.02 --faults crash,connection-b
 
 describe('the words of barista sim', () => {
   it('are a seed, unless they are a search', async () => {
-    const keeping = { out: 'tests/lab/sim/seeds', shrinking: { runsMax: 1000, minutesMax: 10 } };
+    const onFailure = { out: 'tests/lab/sim/seeds', shrinking: { runsMax: 1000, minutesMax: 10 } };
     expect((await asked()).requests).toEqual([
       {
         kind: 'run',
@@ -78,7 +78,7 @@ describe('the words of barista sim', () => {
           sql: 'off',
           procedureFiles: [],
         },
-        keeping,
+        onFailure,
         seed: 1,
         historyFile: null,
       },
@@ -103,7 +103,7 @@ describe('the words of barista sim', () => {
           sql: 'off',
           procedureFiles: [],
         },
-        keeping: { out: 'o', shrinking: { runsMax: 5, minutesMax: 1 } },
+        onFailure: { out: 'o', shrinking: { runsMax: 5, minutesMax: 1 } },
         seed: 7,
         historyFile: 'h',
       },
@@ -126,7 +126,7 @@ describe('the words of barista sim', () => {
           sql: 'off',
           procedureFiles: ['p.js'],
         },
-        keeping,
+        onFailure,
         firstSeed: 50,
         seedsMax: 1000,
         minutesMax: 0.5,
@@ -243,7 +243,7 @@ describe('a search that finds something', () => {
     const request: SimSearchRequest = {
       kind: 'search',
       world,
-      keeping: { out: join(tmp, 'seeds'), shrinking: { runsMax: 2, minutesMax: 1 } },
+      onFailure: { out: join(tmp, 'seeds'), shrinking: { runsMax: 2, minutesMax: 1 } },
       firstSeed: 51,
       seedsMax: 2,
       minutesMax: null,

@@ -23,7 +23,7 @@ async function firstFailure(world: SimWorld): Promise<SimResult & { readonly fai
     makePlan: generatePlan,
     judge: checkPlan,
     now: () => 0,
-    tell: () => undefined,
+    notify: () => undefined,
   };
   for (let seed = 1; seed <= SEEDS_MAX; seed++) {
     const task = { seed, world, historyFile: null, shrinking: { runsMax: 1000, minutesMax: 1 } };

@@ -17,7 +17,7 @@ import {
 } from './command.js';
 import { formatClock, formatEntry, formatGet, formatMember, formatWrite } from './format.js';
 import { GROUP_COMMANDS } from './group-commands.js';
-import { byNames } from './operation-words.js';
+import { byNames } from './operation-syntax.js';
 import { describeVerdict } from './simulation.js';
 import { WRITE_COMMANDS } from './write-commands.js';
 

@@ -8,8 +8,8 @@ import { BaristaError } from '../src/base/errors.js';
 import type { TlsOptions } from '../src/net/tls/options.js';
 import { type Announcement, readAnnouncement } from './announcement.js';
 import { childEnvironment } from './child-environment.js';
+import { argumentsOf } from './replica-arguments.js';
 import { ReplicaLog } from './replica-log.js';
-import { argumentsOf } from './replica-words.js';
 import type { Run } from './run.js';
 
 /** Milliseconds within which a replica must report that it is listening. A machine may start fifty concurrently. */

@@ -2,7 +2,7 @@ import { BaristaError } from '../src/base/errors.js';
 import { unwrap } from '../src/base/outcome.js';
 import { quoted } from '../src/base/printable.js';
 import { CLIENT, type Command, define, type Parameter } from './command.js';
-import { OPERATION_FORMS, type OperationForm, partFrom, restAt, wordsOf } from './operation-words.js';
+import { OPERATION_FORMS, type OperationForm, partFrom, restAt, wordsOf } from './operation-syntax.js';
 
 const OPERATION: Parameter = { name: 'OPERATION', ids: 'none' };
 

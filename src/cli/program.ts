@@ -23,7 +23,7 @@ import type { FileSetting } from './server/config-file.js';
 import { addRepairCommand, type RepairRequest } from './server/repair-command.js';
 import { addServerCommand } from './server/server-command.js';
 import { addSettings } from './server/settings.js';
-import { usageError } from './wrong-words.js';
+import { usageError } from './usage-error.js';
 
 /** The implementations of the commands. Each loads its modules when it is called, since a replica must start fast. */
 export interface Actions {

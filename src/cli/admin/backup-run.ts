@@ -8,9 +8,9 @@ import { type BackupContents, type GroupContents, verifyBackup } from '../../ser
 import { removeUnfinishedRestore, restoreData } from '../../server/backup/restore.js';
 import type { ClientRequest } from '../kv/client-request.js';
 import { withReplica } from '../kv/connections.js';
+import { printMessage } from '../print-message.js';
 import { showLines } from '../standard-streams.js';
 import { whenStopped } from '../stopping.js';
-import { printMessage } from '../tell.js';
 import { TerminalLine } from '../terminal-line.js';
 import type { BundleReadFlags, BundleWriteFlags } from './bundle-run.js';
 import { readOptionsOf, signedLines, writeOptionsOf } from './bundle-run.js';

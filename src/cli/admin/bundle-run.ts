@@ -11,7 +11,7 @@ import {
   importBundleFrom,
   inspectBundleIn,
 } from '../../client/bundle/file.js';
-import { RemoteBundleReplica } from '../../client/bundle/reached-replica.js';
+import { RemoteBundleReplica } from '../../client/bundle/remote-replica.js';
 import { passphraseProblem } from '../../client/bundle/sealed.js';
 import { formatSigner, requiredSignatureOf } from '../../client/bundle/signature.js';
 import { isVectorText, parseVector, VersionVector } from '../../kv/core/version-vector.js';

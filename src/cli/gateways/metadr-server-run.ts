@@ -13,7 +13,7 @@ import type { GroupCallName, GroupCalls, GroupStatus } from '../../group/host/ca
 import { isBehind, isSamePosition } from '../../group/raft/entry.js';
 import { ReplicaConnection } from '../../rpc/client.js';
 import { openLog } from '../../server/log.js';
-import { printMessage } from '../tell.js';
+import { printMessage } from '../print-message.js';
 import type { MetadrServerRequest } from './metadr-command.js';
 
 const CONFIG_BYTES_MAX = 256 * 1024;

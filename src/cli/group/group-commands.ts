@@ -2,12 +2,12 @@ import { type Command, Option } from 'commander';
 import { type Address, parseAddress } from '../../base/address.js';
 import { BaristaError } from '../../base/errors.js';
 import { quoted } from '../../base/printable.js';
-import { rejectInapplicableOptions } from '../deeds.js';
 import { addCommand, onAction, PRINTING_HELP, type Run } from '../kv/client-command.js';
 import { handledBy } from '../kv/client-request.js';
 import { OLD_GROUP_ACTIONS } from '../old-names.js';
 import { count, oneOf, singleAddress } from '../option-values.js';
 import { addPostgresCommand } from '../postgres/postgres-command.js';
+import { rejectInapplicableOptions } from '../subcommand-options.js';
 import { addGroupKeysCommand } from './group-keys-command.js';
 import type { TreeTask } from './tree-task.js';
 

@@ -1,9 +1,9 @@
 import { type Command, Option } from 'commander';
 import { BaristaError } from '../../base/errors.js';
-import { rejectInapplicableOptions } from '../deeds.js';
 import { addCommand, onAction, PRINTING_HELP, type Run } from '../kv/client-command.js';
 import { handledBy } from '../kv/client-request.js';
 import { count, oneOf, ttl } from '../option-values.js';
+import { rejectInapplicableOptions } from '../subcommand-options.js';
 import type { GroupKeysTask } from './group-keys-run.js';
 
 const SUBCOMMANDS = ['put', 'get', 'list', 'delete', 'watch'] as const;

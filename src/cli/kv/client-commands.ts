@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander';
-import { OPERATION_FORMS } from '../../../master/operation-words.js';
+import { OPERATION_FORMS } from '../../../master/operation-syntax.js';
 import { addBundleCommands } from '../admin/bundle-commands.js';
-import { addPermissionCommands } from '../admin/rights-commands.js';
+import { addPermissionCommands } from '../admin/permission-commands.js';
 import { addGroupCommands } from '../group/group-commands.js';
 import { change, duration, id, type Peer, readsOption, singlePeer, ttl } from '../option-values.js';
 import { addSqlCommand } from '../sql/sql-command.js';

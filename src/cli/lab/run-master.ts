@@ -10,7 +10,7 @@ import { describeFailure, PIPE_CLOSED_STATUS } from '../failure.js';
 import { advisedAt } from '../kv/command-advice.js';
 import { ResultStream } from '../result-stream.js';
 import { GracefulShutdown } from '../server/graceful-shutdown.js';
-import { checkerFor, recordingCheckerFor } from './judge-for.js';
+import { checkerFor, recordingCheckerFor } from './checker-for.js';
 import type { MasterRequest, ScriptOrigin } from './master-request.js';
 
 /** Runs a script or a prompt against a temporary cluster, and exits the process. */

@@ -2,7 +2,7 @@ import { parentPort } from 'node:worker_threads';
 import { BaristaError } from '../../base/errors.js';
 import { assert } from '../../base/outcome.js';
 import { generatePlan } from '../../lab/sim/generate.js';
-import { checkerFor } from './judge-for.js';
+import { checkerFor } from './checker-for.js';
 import { mergingOf } from './sim-merging.js';
 import { runTask, type SimMessage, type SimNote, type SimTask } from './sim-task.js';
 

@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
 import { BaristaError } from '../../base/errors.js';
-import { rejectInapplicableOptions } from '../deeds.js';
 import { addCommand, onAction, PRINTING_HELP, type Run } from '../kv/client-command.js';
 import { handledBy } from '../kv/client-request.js';
 import { oneOf } from '../option-values.js';
+import { rejectInapplicableOptions } from '../subcommand-options.js';
 
 const ACTIONS = ['switchover', 'pause', 'resume', 'restart', 'adopt'] as const;
 

@@ -5,7 +5,7 @@ import type { Readable, Writable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { readAnnouncement } from '../../../master/announcement.js';
 import { childEnvironment } from '../../../master/child-environment.js';
-import { tlsArguments } from '../../../master/replica-words.js';
+import { tlsArguments } from '../../../master/replica-arguments.js';
 import { type Address, formatAddress, parseAddress } from '../../base/address.js';
 import { BaristaError, toBaristaError } from '../../base/errors.js';
 import type { ReplicaId } from '../../base/ids.js';

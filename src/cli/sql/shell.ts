@@ -8,11 +8,11 @@ import { type CommandName, commandNamed, HELP } from './commands.js';
 import { draw, loadCharacterWidths, Renderer, type Screen, safe } from './draw.js';
 import { dumpLines } from './dump.js';
 import { importCsv, runSqlScript, type Source } from './file.js';
-import { ReplayLog } from './kept-transaction.js';
 import { onCopy } from './local-copy.js';
 import { type Form, formOf, type Mode, modeNamed } from './modes.js';
 import type { DecimalMark } from './numbers.js';
 import { Output } from './output.js';
+import { ReplayLog } from './replay-log.js';
 import { indexesOf, type Query, schemaOf, tableNamesOf } from './schema.js';
 
 export interface ShellOptions {

@@ -24,7 +24,7 @@ import {
   importBundleFrom,
   inspectBundleIn,
 } from './file.js';
-import { RemoteBundleReplica } from './reached-replica.js';
+import { RemoteBundleReplica } from './remote-replica.js';
 import { passphraseProblem } from './sealed.js';
 import { formatSigner, requiredSignatureOf } from './signature.js';
 

@@ -20,8 +20,8 @@ import { secureDialer } from '../../net/secure-dialer.js';
 import type { ClientTlsOptions } from '../../net/tls/options.js';
 import { ReplicaConnection } from '../../rpc/client.js';
 import { Deadline } from '../session/arguments.js';
-import { initGroup } from './found-group.js';
 import { endOf, type GroupReport } from './group-report.js';
+import { initGroup } from './init-group.js';
 import { MemberFinder } from './member-finder.js';
 import {
   awaitedBeforeRemoval,

@@ -27,7 +27,7 @@ import { TIMEOUT_MS } from '../session/limits.js';
 import type { Route } from '../session/route.js';
 import type { ValueCodec } from '../session/value-codec.js';
 import type { GroupCallOptions } from './call-options.js';
-import { checkConsistency } from './check-newness.js';
+import { checkConsistency } from './check-consistency.js';
 import { ClientTimes } from './client-times.js';
 import type {
   CreateOptions,

@@ -15,10 +15,10 @@ import {
   UNENDED,
 } from '../../group/machine/sql-values.js';
 import type { GroupCallOptions } from '../group/call-options.js';
-import { checkConsistency } from '../group/check-newness.js';
+import { checkConsistency } from '../group/check-consistency.js';
 import { ClientTimes } from '../group/client-times.js';
 import { askMembers } from '../group/group-caller.js';
-import { Semaphore } from '../group/turns.js';
+import { Semaphore } from '../group/semaphore.js';
 import { checkOptions, Deadline, kindName, type OptionNames } from '../session/arguments.js';
 import { TIMEOUT_MS } from '../session/limits.js';
 import type { Pin, Route } from '../session/route.js';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Semaphore } from '../../../src/client/group/turns.js';
+import { Semaphore } from '../../../src/client/group/semaphore.js';
 import { Deadline } from '../../../src/client/session/arguments.js';
 
 test('calls beyond the most wait for their turn, in their order, and no longer than they may', async () => {

@@ -1,4 +1,4 @@
-import { checkerFor } from '../../../src/cli/lab/judge-for.js';
+import { checkerFor } from '../../../src/cli/lab/checker-for.js';
 import { runSimulated } from '../../search/property/run-simulated.js';
 
 /** What `check` prints of a script, in the simulated world of the master. */

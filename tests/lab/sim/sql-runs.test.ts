@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { expect, onTestFinished, test } from 'vitest';
-import { checkerFor, recordingCheckerFor } from '../../../src/cli/lab/judge-for.js';
+import { checkerFor, recordingCheckerFor } from '../../../src/cli/lab/checker-for.js';
 import { generatePlan } from '../../../src/lab/sim/generate.js';
 import { PlanScript } from '../../../src/lab/sim/script.js';
 import { runHere } from '../../cli/here.js';

@@ -3,12 +3,12 @@ import { BaristaError } from '../../base/errors.js';
 import { refuseReservedName } from '../../base/principal.js';
 import { databaseNameError } from '../../group/machine/database-name.js';
 import { wrongPath } from '../../group/machine/tree-path.js';
-import { rejectInapplicableOptions } from '../deeds.js';
 import { HELP_LAYOUT } from '../help.js';
 import { addCommand, onAction, PRINTING_HELP, type Run, SILENT_HELP } from '../kv/client-command.js';
 import { handledBy } from '../kv/client-request.js';
 import { id, oneOf, RepeatedOption, ttl } from '../option-values.js';
-import type { GrantFlags } from './rights-run.js';
+import { rejectInapplicableOptions } from '../subcommand-options.js';
+import type { GrantFlags } from './permission-run.js';
 
 const SUBCOMMANDS = ['add', 'change', 'remove', 'list', 'reissue'] as const;
 
@@ -120,7 +120,7 @@ export function addPermissionCommands(program: Command, run: Run): void {
     }
     const authority = textOf(options['authority']);
     if (subcommand === 'list')
-      return handledBy(async () => (await import('./rights-run.js')).handleUser, {
+      return handledBy(async () => (await import('./permission-run.js')).handleUser, {
         kind: 'user',
         subcommand,
         name: name ?? null,
@@ -128,7 +128,7 @@ export function addPermissionCommands(program: Command, run: Run): void {
         json: options['json'] === true,
       });
     if (subcommand === 'reissue')
-      return handledBy(async () => (await import('./rights-run.js')).handleUser, {
+      return handledBy(async () => (await import('./permission-run.js')).handleUser, {
         kind: 'user',
         subcommand,
         name: name ?? null,
@@ -140,7 +140,7 @@ export function addPermissionCommands(program: Command, run: Run): void {
     }
     const change = { kind: 'user', name, authority: needed(authority), note: textOf(options['note']) } as const;
     if (subcommand === 'remove')
-      return handledBy(async () => (await import('./rights-run.js')).handleUser, { ...change, subcommand });
+      return handledBy(async () => (await import('./permission-run.js')).handleUser, { ...change, subcommand });
     if (subcommand === 'add') refuseReservedName(name);
     const { read, write, replicate, admin, readDatabase, writeDatabase, readTree, writeTree } = options as GrantFlags;
     const grants = { read, write, replicate, admin, readDatabase, writeDatabase, readTree, writeTree };
@@ -151,7 +151,7 @@ export function addPermissionCommands(program: Command, run: Run): void {
     }
     const isNew = subcommand === 'add' ? options['token'] !== false : options['newToken'] === true;
     const forMs = (options['for'] as number | undefined) ?? null;
-    return handledBy(async () => (await import('./rights-run.js')).handleUser, {
+    return handledBy(async () => (await import('./permission-run.js')).handleUser, {
       ...change,
       subcommand,
       grants: isNamed ? grants : null,
@@ -177,7 +177,7 @@ export function addPermissionCommands(program: Command, run: Run): void {
       throw new BaristaError('ERR_OPTION', 'limit requires exactly one of --to PREFIX, --revoke and --lift');
     }
     const prefixes = (to as readonly string[] | undefined) ?? (lift === true ? [''] : []);
-    return handledBy(async () => (await import('./rights-run.js')).handleLimit, {
+    return handledBy(async () => (await import('./permission-run.js')).handleLimit, {
       kind: 'limit',
       replica,
       prefixes,

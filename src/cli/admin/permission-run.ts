@@ -15,8 +15,8 @@ import {
 import { describeGrants, type Grants } from '../../server/access/record.js';
 import type { ClientRequest } from '../kv/client-request.js';
 import { withAny } from '../kv/connections.js';
+import { printMessage } from '../print-message.js';
 import { showLines } from '../standard-streams.js';
-import { printMessage } from '../tell.js';
 
 /** Executes `barista user`. Returns the lines to print. */
 export async function manageUsers(

@@ -92,7 +92,7 @@ async function play(path) {
   for (let life = 0; life < 2; life++) {
     // The files around the storage, which a start writes too.
     const data = await opened(() => DataDirectory.open(path, IDENTITY, 7, kvOperationCodec));
-    await opened(() => data.beginLife(life));
+    await opened(() => data.beginRun(life));
     await check(data.storage, `life ${life}`);
     await answered((done) => data.close(done));
     const storage = await opened(() => openSmall(path));

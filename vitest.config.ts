@@ -82,7 +82,7 @@ const LONGEST = [
   'group/host/servers',
   'group/postgres/cluster',
   'group/postgres/certificates',
-  'group/sqlite/long-answers',
+  'group/sqlite/large-results',
   'system/languages/python',
   'cli/client',
   'system/e2e',

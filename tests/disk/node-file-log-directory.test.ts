@@ -117,7 +117,7 @@ describe('a directory of files', () => {
         () => directory.open('file/x'),
         `cannot open ${join(path, 'file/x')}: a component of the path is not a directory`,
       ],
-      [() => new FileLogDirectory(join(path, 'file/x')), `cannot make the directory ${join(path, 'file/x')}: `],
+      [() => new FileLogDirectory(join(path, 'file/x')), `cannot create directory ${join(path, 'file/x')}: `],
     ];
     for (const [call, message] of refusals) {
       expect(call).toThrow(expect.objectContaining({ code: 'ERR_STORAGE', message: expect.stringContaining(message) }));

@@ -41,7 +41,7 @@ select 'd';`;
   expect(readFileSync(join(folder, 'home'), 'utf8')).toBe('1\n');
   expect(await new SqlCompletion(on.shell.query).complete('.read ~/h')).toEqual([['~/home'], '~/h']);
   await expect(on.load('.once |less')).rejects.toThrow('|less is not a file name');
-  await expect(on.load(`.output ${folder}/none/x`)).rejects.toThrow(`there is no folder ${folder}/none`);
+  await expect(on.load(`.output ${folder}/none/x`)).rejects.toThrow(`directory ${folder}/none does not exist`);
 });
 
 test('settings hold for the rows that follow', async () => {

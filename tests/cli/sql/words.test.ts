@@ -48,5 +48,5 @@ test('a text may stand where a file does, as with sqlite3', async () => {
   const outputs = ['', '[{"id":1,"what":null}]\n', 'id,what\n1,\n', 'orders\n', '1\n'];
   expect(answers).toEqual(outputs.map((out) => ({ status: 0, out, error: '' })));
   const { error } = await run(['sql', 'shop', 'selection.sql', '--at', at]);
-  expect(error).toContain('cannot read selection.sql: it is not there');
+  expect(error).toContain('cannot read selection.sql: no such file or directory');
 });

@@ -226,11 +226,11 @@ test('a backup of a database that is not there, or to a place that is not, says 
   expect(readdirSync(folder)).toEqual([]);
   expect(await refusal(db.backup(join(folder, 'none/copy.db')))).toMatchObject({
     code: 'ERR_OUTPUT',
-    message: `cannot write ${folder}/none/copy.db: there is no folder ${folder}/none`,
+    message: `cannot write ${folder}/none/copy.db: directory ${folder}/none does not exist`,
   });
   expect(await refusal(db.restore(join(folder, 'none.db')))).toMatchObject({
     code: 'ERR_OPTION',
-    message: `cannot read ${folder}/none.db: it is not there`,
+    message: `cannot read ${folder}/none.db: no such file or directory`,
   });
 });
 

@@ -94,7 +94,7 @@ describe('barista check', () => {
   test('says that a file is not there, or none was named', async () => {
     expect(await check([join(folder, 'none.jsonl')])).toMatchObject({
       status: 2,
-      error: expect.stringContaining('none.jsonl: it is not there'),
+      error: expect.stringContaining('none.jsonl: no such file or directory'),
     });
     expect(await check([])).toMatchObject({ status: 2, error: expect.stringContaining('ERR_OPTION') });
   });

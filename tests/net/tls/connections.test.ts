@@ -108,7 +108,7 @@ describe('a server with certificates', () => {
     [
       'of another authority',
       () => new TestAuthority('shop', 'another').options('user', 'alice'),
-      /comes from "O=shop, CN=another", and replica 1 trusts "O=shop, CN=shop authority"/,
+      /was issued by "O=shop, CN=another", but replica 1 trusts "O=shop, CN=shop authority"/,
     ],
     [
       'that has ended',

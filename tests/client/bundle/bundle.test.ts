@@ -383,7 +383,7 @@ describe('a file', () => {
       });
     }
     const outcome = opened(Buffer.concat([bytes, Buffer.alloc(1)]));
-    expect(outcome).toMatchObject({ ok: false, error: { message: expect.stringMatching(/trailing bytes$/) } });
+    expect(outcome).toMatchObject({ ok: false, error: { message: expect.stringMatching(/bytes after its end$/) } });
   });
 
   test('with a byte missing or a byte more anywhere is refused', () => {

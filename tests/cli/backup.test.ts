@@ -81,7 +81,7 @@ test('a signed backup is restored where that signature is demanded, and another 
   const words = ['restore', backup, '--data-dir', join(folder, 'data'), '--signed-ca', join(certs, 'ca.crt')];
   expect(await runHere([...words, '--signed-by', 'user-ann'])).toMatchObject({
     status: 1,
-    error: expect.stringMatching(/replica-hub signed the bundle, and not user-ann\n.*Nothing was imported/),
+    error: expect.stringMatching(/signed by replica-hub, not by user-ann\n.*Nothing was imported/),
   });
   expect(readdirSync(folder).sort()).toEqual(['b', 'certs']);
   const { out, status } = await runHere([...words, '--signed-by', 'user-ann', '--signed-by', 'replica-hub']);
@@ -128,8 +128,8 @@ test('what cannot be restored changes nothing', async () => {
   writeFileSync(join(used, 'notes'), 'mine');
   const data = join(folder, 'data');
   for (const [words, said] of [
-    [['cut', '--data-dir', data], /^barista: ERR_BUNDLE: .*cut: .*it is cut off/],
-    [['text', '--data-dir', data], /^barista: ERR_BUNDLE: .*no bundle/],
+    [['cut', '--data-dir', data], /^barista: ERR_BUNDLE: .*cut: .*truncated/],
+    [['text', '--data-dir', data], /^barista: ERR_BUNDLE: .*not a bundle/],
     [['part', '--data-dir', data], /^barista: ERR_BUNDLE_GAP: .*part is incremental/],
     [['missing', '--data-dir', data], /^barista: ERR_BUNDLE: cannot read .*no such file or directory/],
     [['whole', '--data-dir', used], /^barista: ERR_OPTION: .*used is not empty: it contains notes/],

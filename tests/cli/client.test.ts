@@ -606,8 +606,10 @@ describe('link and unlink', () => {
     const wait = ['--at', a.at, '--replicated', '2'];
     const alone = await barista(['put', 'k', 'v', ...wait, '--patience', '300ms']);
     expect(alone).toMatchObject({ status: 1, out: '' });
-    expect(alone.error).toMatch(/ERR_TIMEOUT: .* stands, but .* is not known to be on 2 replicas: it is on a#1, and /);
-    expect(alone.error).toContain('The write stands, and comes to the other replicas by itself. Do not make it again');
+    expect(alone.error).toMatch(
+      /ERR_TIMEOUT: .* succeeded, but .* is not known to be on 2 replicas: it is on a#1, and /,
+    );
+    expect(alone.error).toContain('will replicate in the background. Do not repeat it');
     expect(await barista(['get', 'k', '--at', a.at])).toMatchObject(done('v\n'));
     await barista(['link', `a=${a.at}`, '--at', b.at]);
     await barista(['link', `b=${b.at}`, '--at', a.at]);
@@ -840,7 +842,7 @@ describe('export and import', () => {
     const cut = join(folder, 'cut');
     writeFileSync(cut, readFileSync(all).subarray(0, -1));
     for (const [path, at, error] of [
-      [cut, b.at, `ERR_BUNDLE: ${cut}: the bundle cannot be used, from byte `],
+      [cut, b.at, `ERR_BUNDLE: ${cut}: the bundle is invalid at byte `],
       [join(folder, 'absent'), b.at, 'ERR_BUNDLE: '],
       [back, b.at, 'ERR_BUNDLE_GAP: the bundle of a#1 builds on writes that this replica lacks: a#1:'],
       [all, other.at, 'ERR_CLUSTER_MISMATCH: the bundle of a#1 is refused: '],

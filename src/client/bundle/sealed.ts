@@ -163,7 +163,7 @@ class SealedBytes extends ChunkedBytes {
   protected readChunk(number: number, done: Done<Buffer>): void {
     const at = HEAD_BYTES + number * (CHUNK_BYTES + TAG_BYTES);
     const length = Math.min(CHUNK_BYTES + TAG_BYTES, this.#bytes.size - at);
-    if (length < TAG_BYTES) return done(fail(damaged(at, 'it is cut off')));
+    if (length < TAG_BYTES) return done(fail(damaged(at, 'it is truncated')));
     this.#bytes.read(at, length, (sealed) => {
       if (!sealed.ok) return done(sealed);
       const content = this.#key.open(sealed.value, number, number === this.#chunks - 1);

@@ -168,7 +168,7 @@ export class PinnedBytes extends ChunkedBytes {
       const hash = createHash(HASH).update(outcome.value).digest();
       const before = this.#hashes.get(number) ?? hash;
       this.#hashes.set(number, before);
-      done(before.equals(hash) ? outcome : fail(damaged(at, 'it was changed while it was read')));
+      done(before.equals(hash) ? outcome : fail(damaged(at, 'it changed while it was being read')));
     });
   }
 }

@@ -149,9 +149,9 @@ function steady(text: string): string {
     .replace(/\b(pid|process) \d+/g, '$1 PID')
     .replace(/\d+@s1#1/g, 'TIME@s1#1')
     .replace(/after \d+ ms/g, 'after MS ms')
-    .replace(/from byte \d+ on: it is cut off/g, 'from byte N on: it is cut off')
+    .replace(/at byte \d+: it is truncated/g, 'at byte N: it is truncated')
     .replace(/\/\d+-[0-9a-f]{12}\//g, '/RUN/')
-    .replace(/Node.js \(v[\d.]+\)/g, 'Node.js (VERSION)');
+    .replace(/Node.js v[\d.]+/g, 'Node.js VERSION');
 }
 
 test.runIf(isLong)('wrong input is answered for the person who typed it', async () => {

@@ -81,14 +81,14 @@ test('a statement of a transaction ends when the group is silent, or the user ha
   patient.interrupt();
   await expect(asked).rejects.toMatchObject({
     code: 'ERR_ABORTED',
-    advice: 'Nothing of its transaction takes effect.',
+    advice: 'Its transaction is rolled back.',
   });
   expect([patient.isInTransaction, rollbacks]).toEqual([false, 2]);
 
   const alone = new SqlConnection({ query: never }, {});
   const read = alone.query('select 1');
   alone.interrupt();
-  await expect(read).rejects.toMatchObject({ code: 'ERR_ABORTED', advice: 'It has changed nothing.' });
+  await expect(read).rejects.toMatchObject({ code: 'ERR_ABORTED', advice: 'Nothing was changed.' });
 });
 
 test('rows that are interrupted are no change that is in doubt', async () => {

@@ -399,8 +399,8 @@ describe('a file', () => {
 
   test.each([
     ['nothing', Buffer.alloc(0), /the file is empty$/],
-    ['text', Buffer.from('a text that is not a bundle'), /the file is no bundle(, or cut off)?$/],
-    ['a later format', Buffer.concat([bytes.subarray(0, 8), Buffer.from([2]), bytes.subarray(9)]), /its format is 2/],
+    ['text', Buffer.from('a text that is not a bundle'), /the file is not a bundle(, or is truncated)?$/],
+    ['a later format', Buffer.concat([bytes.subarray(0, 8), Buffer.from([2]), bytes.subarray(9)]), /format version 2/],
   ])('of %s is refused', (_, other, message) => {
     expect(opened(other)).toMatchObject({
       ok: false,
@@ -424,15 +424,15 @@ describe('a file', () => {
     const low = encoded(bundleEnd, { ...bundle.end, seen: new VersionVector([['a#1' as Origin, 1]]) });
     const whole = part([first, second]);
     for (const [blocks, message] of [
-      [[whole, end], 'no head there'],
+      [[whole, end], 'head block is missing'],
       [[head, head, whole, end], 'second head'],
-      [[head, end], 'it holds 0 entries, and says 2'],
-      [[head, part([second]), part([first]), end], 'does not go on from those before'],
-      [[head, whole, whole, end], 'does not go on from those before'],
-      [[head, whole, ['end', low]], 'its vector does not cover'],
-      [[head, part([], page), whole, end], 'the base store ends too early'],
-      [[head, whole, part([], page), end], 'stands among writes'],
-      [[head, part([], { ...page, upTo: 'l' }), part([], page), end], 'does not go on from the one before'],
+      [[head, end], '0 entries, but declares 2'],
+      [[head, part([second]), part([first]), end], 'a write is out of order'],
+      [[head, whole, whole, end], 'a write is out of order'],
+      [[head, whole, ['end', low]], 'version vector does not cover'],
+      [[head, part([], page), whole, end], 'the snapshot is incomplete'],
+      [[head, whole, part([], page), end], 'appears among the writes'],
+      [[head, part([], { ...page, upTo: 'l' }), part([], page), end], 'does not continue the previous one'],
       [[head, ['part', Buffer.from('garbage')], end], 'block'],
       [[head, ['end', Buffer.from([0])]], 'required field'],
     ] as const) {

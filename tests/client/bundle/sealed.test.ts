@@ -66,7 +66,7 @@ describe('an encrypted bundle', () => {
   test('is refused without its passphrase, and with another', async () => {
     for (const [passphrase, message] of [
       [null, 'is encrypted'],
-      ['tea for three', 'does not fit'],
+      ['tea for three', 'passphrase is wrong'],
     ]) {
       const { offers, outcome } = await imported(path, passphrase);
       expect(outcome).toMatchObject({ code: 'ERR_BUNDLE', message: expect.stringContaining(message) });

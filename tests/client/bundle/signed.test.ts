@@ -105,7 +105,7 @@ describe('a signed bundle', () => {
 
   test('is refused if another has signed it', async () => {
     await exported(authority.options('user', 'a'));
-    await refused('user-a signed the bundle, and not replica-a', { ca: authority.ca, by: 'replica-a' });
+    await refused('signed by user-a, not by replica-a', { ca: authority.ca, by: 'replica-a' });
   });
 
   test('is refused if somebody has changed it, with whatever checksums', async () => {
@@ -128,10 +128,10 @@ describe('a signed bundle', () => {
     expect((await imported()).offers).toHaveLength(1);
     const cases = [
       // The writes of another, under this signature.
-      [[...forged.slice(0, -1), signature, forged.at(-1)], 'is not what replica a signed'],
+      [[...forged.slice(0, -1), signature, forged.at(-1)], 'does not match the signature of replica a'],
       // Another end, which claims other writes.
-      [[...blocks.slice(0, -2), signature, ['end', otherEnd]], 'is not what replica a signed'],
-      [[head, first, signature, ...rest.slice(0, -2), blocks.at(-1)], 'a part stands behind the signature'],
+      [[...blocks.slice(0, -2), signature, ['end', otherEnd]], 'does not match the signature of replica a'],
+      [[head, first, signature, ...rest.slice(0, -2), blocks.at(-1)], 'a part follows the signature'],
       [blocks.filter((block) => block !== signature), 'the bundle is not signed'],
     ];
     for (const [changed, message] of cases) {
@@ -189,7 +189,7 @@ describe('a signed bundle', () => {
     const { outcome } = await imported(undefined, {}, ask);
     expect(outcome).toMatchObject({
       code: 'ERR_BUNDLE',
-      message: expect.stringContaining('changed while it was read'),
+      message: expect.stringContaining('changed while it was being read'),
     });
   });
 });
@@ -201,5 +201,5 @@ test('a bundle that is not signed is taken as ever, and refused where a signatur
 });
 
 test('a demand names replicas and users', () => {
-  expect(() => requiredSignatureOf({ ca: authority.ca, by: 'ann' })).toThrow('"ann" names nobody who could sign');
+  expect(() => requiredSignatureOf({ ca: authority.ca, by: 'ann' })).toThrow('"ann" is not a valid signer name');
 });

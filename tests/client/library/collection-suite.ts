@@ -286,7 +286,7 @@ export function runCollectionSuite(make: () => LibraryWorld): void {
       await first.counters('seen/n/').increment('1');
       const elsewhere = b.sessions.session({ token: first.token(), onMissing: 'report' });
       const [orders, counts] = [elsewhere.collection('seen/order/', json<Order>()), elsewhere.counters('seen/n/')];
-      const lacking = { code: 'ERR_DEP', message: expect.stringMatching(/lacks .*a#/) };
+      const lacking = { code: 'ERR_DEP', message: expect.stringMatching(/is missing .*a#/) };
       for (const call of [
         orders.get('1'),
         orders.getMany(['1']),
@@ -331,7 +331,7 @@ export function runCollectionSuite(make: () => LibraryWorld): void {
       const open = session.sets('open/');
       const photos = session.collection('photo/', binary);
       const calls: readonly (readonly [string, string, () => unknown])[] = [
-        ['ERR_INVALID_KEY', 'give "order/"', () => session.collection('order')],
+        ['ERR_INVALID_KEY', 'use "order/"', () => session.collection('order')],
         ['ERR_INVALID_KEY', 'undefined', () => session.counters(undefined as never)],
         ['ERR_OPTION', 'as in json()', () => session.collection('order/', json as never)],
         ['ERR_OPTION', 'as in json()', () => a.sessions.session({ codec: json as never })],
@@ -339,13 +339,13 @@ export function runCollectionSuite(make: () => LibraryWorld): void {
         ['ERR_INVALID_KEY', 'undefined', () => orders.get(undefined as never)],
         ['ERR_INVALID_KEY', 'the number 7', () => orders.put(7 as never, 'v')],
         ['ERR_INVALID_KEY', 'empty', () => orders.delete('')],
-        ['ERR_INVALID_KEY', 'with "order/" before it', () => orders.get('x'.repeat(4_092))],
+        ['ERR_INVALID_KEY', 'with the prefix "order/"', () => orders.get('x'.repeat(4_092))],
         ['ERR_INVALID_KEY', '5,120 bytes', () => orders.get('x'.repeat(5_120))],
         ['ERR_INVALID_KEY', 'null', () => orders.part.delete(null as never)],
         ['ERR_INVALID_VALUE', 'undefined', () => orders.put('1', undefined)],
         ['ERR_INVALID_VALUE', 'await it', () => orders.put('1', Promise.resolve(1))],
         ['ERR_INVALID_VALUE', '1,048,576', () => orders.put('1', 'x'.repeat(2 ** 21))],
-        ['ERR_INVALID_VALUE', 'give new Uint8Array(value)', () => photos.put('1', new ArrayBuffer(1) as never)],
+        ['ERR_INVALID_VALUE', 'pass new Uint8Array(value)', () => photos.put('1', new ArrayBuffer(1) as never)],
         ['ERR_INVALID_VALUE', 'not 0.5', () => stock.put('1', 0.5)],
         ['ERR_INVALID_VALUE', 'not an object', () => stock.increment('1', { timeoutMs: 5 } as never)],
         ['ERR_INVALID_VALUE', 'a Set', () => open.put('1', new Set(['a']) as never)],

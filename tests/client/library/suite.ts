@@ -498,7 +498,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
         const error = await errorOf(a.sessions.session({ codec }).put('typed', { a: 1 } as never));
         expect(error).toMatchObject({
           code: 'ERR_INVALID_VALUE',
-          message: expect.stringContaining('bytes are wanted'),
+          message: expect.stringContaining('instead of bytes'),
         });
       }
       const orders = a.sessions.session({ codec: json(isOrder) });

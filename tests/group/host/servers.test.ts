@@ -30,10 +30,10 @@ afterAll(() => servers.end());
 
 test('a group is founded once, agrees, outlives its leader, and replaces a member', async () => {
   expect(await barista('tree', 'create', '/config')).toContain('1 barista: ERR_GROUP');
-  expect(await barista('group', 'found')).toMatch(/^group shop has 3 members; [abc] leads$/);
-  expect(await barista('group', 'found')).toContain('is founded already');
+  expect(await barista('group', 'found')).toMatch(/^group shop has 3 members; [abc] is the leader$/);
+  expect(await barista('group', 'found')).toContain('is already initialized');
   expect(await barista('tree', 'create', '/config', 'green')).toBe('');
-  expect(await barista('tree', 'set', '/config', 'blue', '--if-version', '7')).toContain('has another version, 1');
+  expect(await barista('tree', 'set', '/config', 'blue', '--if-version', '7')).toContain('has a different version, 1');
 
   // A member is removed only if the one that takes its place can be reached, and nobody waits for a group that is not there.
   expect(await barista('group', 'replace', 'a', '--by', '127.0.0.1:1')).toContain('cannot connect to 127.0.0.1:1');
@@ -100,7 +100,7 @@ test('a node is held while a command runs, and no longer', async () => {
   const holder = execa(process.execPath, [CLI, ...job, '--ephemeral'], { reject: false, env: { BARISTA_AT: at } });
   const [path] = await once(createInterface({ input: holder.stdout }), 'line');
   expect(path).toBe('/jobs/backup');
-  expect(await barista(...job, '--while', 'echo mine')).toContain('/jobs/backup is there already');
+  expect(await barista(...job, '--while', 'echo mine')).toContain('/jobs/backup already exists');
   holder.kill('SIGTERM');
   expect((await holder).exitCode).toBe(143);
 

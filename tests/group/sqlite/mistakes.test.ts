@@ -96,8 +96,8 @@ test('a call to a transaction that has ended says that this call alone did nothi
   ]) {
     expect(await refusal((async () => call())())).toMatchObject({
       code: 'ERR_TRANSACTION',
-      message: expect.stringContaining('the transaction was committed or rolled back before'),
-      advice: expect.stringContaining('This call did nothing.'),
+      message: expect.stringContaining('the transaction was already committed or rolled back'),
+      advice: expect.stringContaining('This call had no effect.'),
     });
   }
   expect(await db.all('select name from item')).toEqual([{ name: 'tea' }]);
@@ -107,7 +107,7 @@ test('values that are given one by one, as to a prepared statement, are refused 
   for (const call of [db.run('select ?, ?', 1, 2), db.all('select ?, ?', 1, 2)]) {
     expect(await refusal(call)).toMatchObject({
       code: 'ERR_OPTION',
-      message: expect.stringContaining('parameters are an array'),
+      message: expect.stringContaining('parameters must be an array'),
       advice: expect.stringContaining('run(sql, [1, 2])'),
     });
   }
@@ -117,7 +117,7 @@ test('a program that waits for its own transaction is told so', async () => {
   const error = await refusal(db.transaction(() => db.run('delete from item', [], { timeoutMs: 500 })));
   expect(error).toMatchObject({
     code: 'ERR_SQL_BUSY',
-    advice: 'This program has it open. Within a transaction call tx.run(), and not db.run().',
+    advice: 'This program has the transaction open. Within a transaction, call tx.run() instead of db.run().',
   });
 });
 
@@ -126,8 +126,8 @@ test('a parameter that SQLite cannot store is refused with one that it can', asy
   expect(await advice([undefined])).toBe('Pass null.');
   expect(await advice([true])).toBe('Pass 1 or 0.');
   expect(await advice([new Date()])).toBe('Pass date.toISOString() or date.getTime().');
-  expect(await advice([new Map()])).toBe('Pass null, a number, a bigint of 64 bits, a string or a Uint8Array.');
-  expect(await advice({ bigints: true })).toBe('Options come behind the parameters: all(sql, [], options).');
+  expect(await advice([new Map()])).toBe('Pass null, a number, a 64-bit bigint, a string or a Uint8Array.');
+  expect(await advice({ bigints: true })).toBe('Options come after the parameters: all(sql, [], options).');
 });
 
 test.for([1, 100, 2_000, 4_096, 5_000])('a file that lacks its last %i bytes replaces nothing', async (missing) => {
@@ -188,7 +188,7 @@ test('a function that tells of the statement before is refused where that may be
     for (const call of [db.run(text), db.all(text), db.query(text)]) {
       expect(await refusal(call)).toMatchObject({
         code: 'ERR_SQL',
-        message: expect.stringContaining('tells only of statements of its own transaction'),
+        message: expect.stringContaining('only reports on statements of the same transaction'),
       });
     }
   }
@@ -207,7 +207,7 @@ test('a function that tells of the statement before is refused where that may be
 
 test('names that no database can have, and what is no function, are refused at once', async () => {
   for (const name of ['', undefined, 'a/b', '.hidden', 'two words', 'x'.repeat(65)]) {
-    expect(() => client.group.sql(name), name).toThrow(/a database has a name|is not a valid database name/);
+    expect(() => client.group.sql(name), name).toThrow(/expected a database name|is not a valid database name/);
   }
   expect(await refusal(db.transaction({ timeoutMs: 5 }))).toMatchObject({
     code: 'ERR_OPTION',

@@ -131,7 +131,7 @@ test('a restore names the folder that has no room for it', async () => {
   onTestFinished(() => rmSync(path));
   await expect(readDatabaseChunks(path, expect.fail)).rejects.toMatchObject({
     code: 'ERR_OUTPUT',
-    message: `${tmpdir()} has no room for a copy of ${path}`,
+    message: `${tmpdir()} has no space for a copy of ${path}`,
   });
 });
 

@@ -181,7 +181,7 @@ describe.each([2, 3, 4].map(leftBy))('of protocol $protocol', (left) => {
     const { bundle, protocol } = left;
     await expect(take(bundle)).rejects.toMatchObject({
       code: 'ERR_VERSION_MISMATCH',
-      message: expect.stringMatching(`(the bundle is of protocol|the requester) ${protocol}\\b`),
+      message: expect.stringMatching(`(the bundle uses protocol|the requester) ${protocol}\\b`),
     });
     const damaged = Buffer.from(bundle);
     damaged.writeUInt8((damaged.at(40) ?? 0) ^ 1, 40);

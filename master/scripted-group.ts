@@ -60,7 +60,7 @@ export type NodeResult =
 
 /**
  * The group of a script. Elections are random, but a script's output must be deterministic. So the group settles before
- * each command: the leader stays while it is linked with a majority, and otherwise the best-connected member that is
+ * each command: the leader stays while it is linked with a majority, and otherwise the best-connected member with one
  * takes over, the first on a tie.
  */
 export class ScriptedGroup {

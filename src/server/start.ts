@@ -137,7 +137,8 @@ async function run(
       `anyone who can connect to ${at} may read and write: no certificates are configured (--tls-cert, --tls-ca)`,
     );
   }
-  if (!isGreeted) log.info({ origin: replica.origin(), port: listener.address.port }, 'replica is listening');
+  // Scripts wait for this log message.
+  if (!isGreeted) log.info({ origin: replica.origin(), port: listener.address.port }, 'replica listens');
   return { listener, metadr, postgres, resqlite, baristaSql };
 }
 

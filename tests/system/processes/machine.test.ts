@@ -39,7 +39,7 @@ async function serve(options: readonly string[], stdout: number | 'pipe' = 'pipe
   child.stderr?.on('data', (text) => {
     log += text;
   });
-  await expect.poll(() => log, PATIENT).toContain('replica is listening');
+  await expect.poll(() => log, PATIENT).toContain('replica listens');
   const port = Number(/"port":(\d+)/.exec(log)?.[1]);
   return { child, port, at: `127.0.0.1:${port}`, log: () => log };
 }

@@ -303,7 +303,8 @@ export class Agent {
       yield* call<void>((done) => server.create({ ...owner, followed: 1 }, done));
       const system = yield* call<string>((done) => server.startPrimary(config, done));
       if (this.#epoch.number === epoch) this.#term = new Term(this.#parts, { epoch, since, history: [], system });
-      return this.#log.info({}, 'this member has created the database, and is the PostgreSQL primary');
+      // Scripts wait for "leads PostgreSQL" in the log, here and after a promotion.
+      return this.#log.info({}, 'this member has created the database, and leads PostgreSQL');
     }
     const replayed = yield* this.#standby.locate(record, view);
     const { position, isFailing } = this.#standby;
@@ -326,7 +327,7 @@ export class Agent {
     server.save({ ...owner, followed: epoch, floor: { timeline: epoch, lsn: 0 } });
     if (this.#epoch.number !== epoch) return;
     this.#term = new Term(this.#parts, { epoch, since, history, system: replayed.system ?? undefined });
-    this.#log.info({ ms: Math.round(clock.now() - begun) }, 'this member was promoted to PostgreSQL primary');
+    this.#log.info({ ms: Math.round(clock.now() - begun) }, 'this member leads PostgreSQL');
   }
 
   *#serve(term: Term, record: StoredRecord, view: GroupView): Task<void> {

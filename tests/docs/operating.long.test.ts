@@ -1,11 +1,34 @@
 import { expect, test } from 'vitest';
 import { blocksOf, pageOf, runAsPrinted } from '../support/as-printed.js';
 
-/* The procedures of docs/operate/clusters.md, run as they are printed, but on ports that are free. */
+/* The procedures of docs/operate/, run as they are printed, but on free ports. */
 
-test('each procedure for operators works as printed', async () => {
-  const blocks = blocksOf(pageOf('operate/clusters.md'));
-  expect(blocks.length).toBeGreaterThan(8);
-  const { status, errors } = await runAsPrinted(blocks.join('\n'));
+/** The shell commands of a page, or of its sections with the given titles. */
+function commandsOf(name, ...titles) {
+  const page = pageOf(`operate/${name}.md`);
+  const sections = page.split(/^## /m);
+  const parts = titles.length === 0 ? [page] : titles.map((title) => sections.find((s) => s.startsWith(`${title}\n`)));
+  return parts.flatMap((part) => {
+    expect(blocksOf(part)).not.toEqual([]);
+    return blocksOf(part);
+  });
+}
+
+const cluster = () => commandsOf('clusters', 'Deploy');
+const group = () => commandsOf('groups', 'Initialize a group');
+
+test.each([
+  ['running a cluster', () => commandsOf('clusters')],
+  ['monitoring', () => [...cluster(), ...commandsOf('monitoring')]],
+  ['upgrading', () => [...cluster(), ...commandsOf('upgrade')]],
+  ['troubleshooting', () => [...cluster(), ...commandsOf('troubleshooting')]],
+  [
+    'backing up a cluster',
+    () => [...cluster(), ...commandsOf('backup', 'Back up', 'Verify a backup', 'Restore a cluster')],
+  ],
+  ['running a group', () => commandsOf('groups')],
+  ['backing up a group', () => [...group(), ...commandsOf('backup', 'Back up a group', 'Restore a group')]],
+])('the procedures for %s work as printed', async (_, blocks) => {
+  const { status, errors } = await runAsPrinted(blocks().join('\n'));
   expect(status, errors).toBe(0);
 });

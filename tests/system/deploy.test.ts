@@ -96,7 +96,7 @@ describe('with systemd', () => {
 
 test('the guide for operators says what to do on each alert', () => {
   const alerts = readFileSync(join(ROOT, 'deploy/prometheus-alerts.yml'), 'utf8').matchAll(/- alert: (\w+)/g);
-  const guide = readFileSync(join(ROOT, 'docs/operate/clusters.md'), 'utf8');
+  const guide = readFileSync(join(ROOT, 'docs/operate/monitoring.md'), 'utf8');
   expect([...alerts].map(([, name]) => name).filter((name) => !guide.includes(`\`${name}\``))).toEqual([]);
 });
 

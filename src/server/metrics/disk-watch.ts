@@ -46,7 +46,7 @@ export class DiskWatch {
       return this.#onGone(new BaristaError('ERR_STORAGE', message, { advice }));
     }
     const fault = diskFault(await diskSpace(this.#dataDir));
-    this.#notice = fault === null ? null : `${fault}. See "When a disk fails" in docs/operate/clusters.md`;
+    this.#notice = fault === null ? null : `${fault}. See "When a disk fails" in docs/operate/troubleshooting.md`;
     if (!this.#closed) this.#timer = setTimeout(() => void this.#check(), CHECK_MS).unref();
   }
 }

@@ -6,7 +6,7 @@ import { releaseWithGroups } from '../releases/released-groups.js';
 import { expectAll, expectWorking, filledSite, writeAll } from './kinds.js';
 import { IDS } from './site.js';
 
-/* The procedures of docs/operate/clusters.md, with PostgreSQL beside the other kinds of data. */
+/* The procedures of docs/operate/, with PostgreSQL beside the other kinds of data. */
 
 const WORDS = ['--postgres'];
 /** The SQL databases start many processes, so only the first test has them too. */

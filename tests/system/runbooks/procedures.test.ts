@@ -7,7 +7,7 @@ import { releaseWithGroups } from '../releases/released-groups.js';
 import { expectWorking, filledSite, writeAll } from './kinds.js';
 import { IDS } from './site.js';
 
-/* The procedures of docs/operate/clusters.md, each with every kind of data. */
+/* The procedures of docs/operate/, each with every kind of data. */
 
 const AS_COPY = { words: ['--new-incarnation'] };
 

@@ -155,6 +155,11 @@ describe('the source tree', () => {
     expect(cyclesOf(new Map(Object.entries({ ...diamond, d: ['b'] })))).toEqual(['b -> d -> b']);
   });
 
+  test('no timeout signal is combined with others, where it could be garbage-collected before it fires', () => {
+    const combined = /AbortSignal\.any\([^;]*AbortSignal\.timeout/;
+    expect(sources.filter(({ text }) => combined.test(withoutComments(text))).map(({ path }) => path)).toEqual([]);
+  });
+
   test('deterministic modules take time, randomness and I/O as inputs', () => {
     const wrong = sources
       .filter(({ path }) => DETERMINISTIC.test(path) && !ADAPTERS.test(path))

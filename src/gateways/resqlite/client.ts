@@ -131,15 +131,18 @@ export class ResqliteClient {
     });
     const closed = new AbortController();
     session.once('close', () => closed.abort());
+    // Not AbortSignal.timeout: inside AbortSignal.any, Node.js 20 may garbage-collect it before it fires.
+    const timer = setTimeout(() => closed.abort(), GREETING_MS_MAX);
     try {
-      const signal = AbortSignal.any([closed.signal, AbortSignal.timeout(GREETING_MS_MAX)]);
-      await once(session, 'remoteSettings', { signal });
+      await once(session, 'remoteSettings', { signal: closed.signal });
     } catch (thrown) {
       session.on('error', () => undefined).destroy();
       const cause = thrown instanceof AggregateError ? thrown.errors[0] : thrown;
       const problem = cause instanceof Error && 'code' in cause ? PROTOCOL_PROBLEMS[`${cause.code}`] : undefined;
       if (problem !== undefined) throw new GrpcError(STATUS.unavailable, `${formatAddress(this.#server)} ${problem}`);
       throw new UnreachableError(this.#server, messageOf(cause));
+    } finally {
+      clearTimeout(timer);
     }
     // Connection errors surface through its calls.
     session.on('error', () => undefined);

@@ -856,7 +856,7 @@ describe('export and import', () => {
     const nowhere = await barista(['export', join(folder, 'absent', 'all'), '--at', a.at]);
     expect(nowhere).toMatchObject({ status: 1, error: expect.stringContaining('barista: ERR_OUTPUT: ') });
     const vague = await barista(['export', all, '--since', 'a#0:1', '--at', a.at]);
-    expect(vague).toMatchObject({ status: 2, error: expect.stringContaining('"a#0:1" is no ID#INCARNATION:TIME') });
+    expect(vague).toMatchObject({ status: 2, error: expect.stringContaining('"a#0:1" is not of the form ID#INCARNATION:TIME') });
   });
 });
 

@@ -29,7 +29,7 @@ test.each<readonly [string, Uint8Array]>([
   writeFileSync(path, bytes);
   await expect(loadProcedures([path])).rejects.toMatchObject({
     code: 'ERR_OPTION',
-    message: expect.stringContaining('it is not UTF-8'),
-    advice: expect.stringContaining('in UTF-8'),
+    message: expect.stringContaining('not valid UTF-8'),
+    advice: expect.stringContaining('UTF-8'),
   });
 });

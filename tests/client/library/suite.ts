@@ -541,7 +541,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
         expect(await errorOf(session.get('k', options as never))).toMatchObject({ code: 'ERR_OPTION' });
       }
       expect((await errorOf(session.get('k', { timeoutMs: '5' } as never))).message).toMatch(
-        /^timeoutMs is a string, /,
+        /^timeoutMs .*not a string/,
       );
       const write = await session.put('k', 'v');
       const put = { key: 'k', kind: 'put', value: 'w' };

@@ -183,7 +183,7 @@ test('bad input is refused at once, with what would be right', async () => {
     [() => keys.compareAndSet('a', undefined, 'x'), 'ERR_OPTION', 'needs a version'],
     [() => session({ silenceMs: 5 }), 'ERR_OPTION', 'from 1000 to'],
     [async () => tree.watch('/a', { from: 'begin' }), 'ERR_OPTION', '"start"'],
-    [() => openReplica({ id: 'x', group: 'shop' }), 'ERR_OPTION', 'must listen'],
+    [() => openReplica({ id: 'x', group: 'shop' }), 'ERR_OPTION', 'requires listen'],
     [() => client.foundGroup(), 'ERR_GROUP', 'already initialized'],
   ]) {
     const error = await refusal(call());

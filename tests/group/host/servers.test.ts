@@ -30,7 +30,7 @@ afterAll(() => servers.end());
 
 test('a group is founded once, agrees, outlives its leader, and replaces a member', async () => {
   expect(await barista('tree', 'create', '/config')).toContain('1 barista: ERR_GROUP');
-  expect(await barista('group', 'found')).toMatch(/^group shop has 3 members; [abc] is the leader$/);
+  expect(await barista('group', 'found')).toMatch(/^group shop has 3 members; [abc] leads$/);
   expect(await barista('group', 'found')).toContain('is already initialized');
   expect(await barista('tree', 'create', '/config', 'green')).toBe('');
   expect(await barista('tree', 'set', '/config', 'blue', '--if-version', '7')).toContain('has a different version, 1');

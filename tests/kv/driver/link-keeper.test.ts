@@ -326,7 +326,7 @@ test('a peer that was reached and is the wrong one is not told of as out of reac
   world.sleep(25_000);
   expect(world.status(till).notices).toEqual([
     expect.stringMatching(
-      /reached no other replica yet: the replica at \S+ belongs to cluster another, not test\. Only /,
+      /reached no other replica yet: the replica at \S+ belongs to cluster another, not test\. /,
     ),
   ]);
 });

@@ -83,7 +83,7 @@ test('a server tells what it does, and never of whom or of what', async () => {
   expect(await page(metricsPort, '/ready', { method: 'POST' })).toMatchObject({ status: 405 });
   expect(await page(metricsPort, '/constructor')).toEqual({
     status: 404,
-    text: 'there are /metrics, /health, /ready, /primary, /replica\n',
+    text: 'not found; available: /metrics, /health, /ready, /primary, /replica\n',
   });
   expect(await isLoaded(watched)).toBe(true);
 });

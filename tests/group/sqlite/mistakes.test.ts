@@ -16,7 +16,7 @@ let db = null;
 beforeAll(async () => {
   replica = await openReplica({ id: 'a', listen: 0, group: 'shop', sql: true });
   client = await connect({ endpoints: [`127.0.0.1:${replica.address.port}`] });
-  await client.foundGroup();
+  await client.initGroup();
   db = client.group.sql('shop');
   await db.exec('create table item(id integer primary key, name text)');
 });
@@ -240,7 +240,7 @@ test('calls wait until the group is founded', async () => {
   const other = await connect({ endpoints: [`127.0.0.1:${early.address.port}`] });
   onTestFinished(() => other.close());
   const error = await refusal(early.group.sql('shop').run('create table t(v)', [], { timeoutMs: 300 }));
-  expect(error).toMatchObject({ code: 'ERR_GROUP', advice: expect.stringContaining('client.foundGroup()') });
+  expect(error).toMatchObject({ code: 'ERR_GROUP', advice: expect.stringContaining('client.initGroup()') });
   let isFounded = false;
   const waiting = [
     early.group.sql('shop').exec('create table if not exists t(v)'),

@@ -43,6 +43,9 @@ test('there are pages', () => {
       'offline',
       'bundles',
       'error-handling',
+      'data-modelling',
+      'groups',
+      'sql',
     ]),
   );
   for (const { name, prints } of PAGES) expect(prints.length, name).toBeGreaterThan(0);

@@ -21,11 +21,11 @@ export function readPage(name: string, section = 'guide'): Page {
 }
 
 /** Pages whose examples need running servers. */
-const WITH_SERVERS = ['sql.md', 'postgres.md'];
+const WITH_SERVERS = ['postgres.md'];
 
 export const PAGES: readonly Page[] = [
   readPage('quickstart', 'start'),
   ...readdirSync(`${FOLDER}guide`)
-    .filter((file) => file !== 'README.md' && !WITH_SERVERS.includes(file))
+    .filter((file) => !WITH_SERVERS.includes(file))
     .map((file) => readPage(file.slice(0, -'.md'.length))),
 ];

@@ -1,5 +1,5 @@
-# Alert rules for replicas of Barista. Prometheus loads them as one of its `rule_files`. Replicas are meant to be apart
-# for a while, so the times below say when that is too long for most; set them to what your links are like.
+# Prometheus alert rules for Barista. Add this file to `rule_files`. Replicas are expected to be offline at times, so
+# the thresholds are generous. Adjust them to your network.
 groups:
   - name: barista
     rules:
@@ -8,92 +8,92 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "The replica at {{ $labels.instance }} does not answer"
-          action: Look at its log and start it again. Clients go on at other replicas, and no acknowledged write is lost.
+          summary: "Replica {{ $labels.instance }} is down"
+          action: Check its log and restart it. Clients fail over to other replicas, and no acknowledged write is lost.
 
       - alert: BaristaNotReady
         expr: barista_ready == 0
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "The replica at {{ $labels.instance }} does not serve clients well"
-          action: Read /ready on its metrics port, which says why.
+          summary: "Replica {{ $labels.instance }} is not ready"
+          action: Request /ready on its metrics port for the reason.
 
       - alert: BaristaDiskFails
         expr: sum by (instance) (increase(barista_flushes_total{code!="ok"}[5m])) > 0
         labels: { severity: critical }
         annotations:
-          summary: "Writes fail at {{ $labels.instance }}, because its disk cannot be written"
-          action: Make room, or mount the disk for writing. The replica tries again by itself. If the disk is worn out, replace the machine.
+          summary: "Disk writes are failing on {{ $labels.instance }}"
+          action: Free disk space, or remount the disk read-write. The replica retries automatically. If the disk is faulty, replace the machine.
 
       - alert: BaristaDiskFills
         expr: barista_disk_free_bytes < 0.1 * barista_disk_size_bytes or barista_disk_free_bytes < 256 * 1024 * 1024
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B left"
-          action: Make room, or move the data directory to a larger disk. If the log grows, see BaristaCompactionWaits.
+          summary: "The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B free"
+          action: Free disk space, or move the data directory to a larger disk. If the log is growing, see BaristaCompactionWaits.
 
       - alert: BaristaCheckpointsFail
         expr: sum by (instance) (increase(barista_checkpoints_total{code!="ok"}[15m])) > 0
         labels: { severity: warning }
         annotations:
-          summary: "Checkpoints fail at {{ $labels.instance }}, and its log grows"
-          action: Read the reason in its log, and make room on the disk. No data is lost, but a start takes longer.
+          summary: "Checkpoints are failing on {{ $labels.instance }}, and its write-ahead log is growing"
+          action: Check the replica's log output for the cause, and free disk space. No data is lost, but a restart takes longer.
 
       - alert: BaristaPeerUnreached
         expr: barista_peer_up == 0
         for: 6h
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has not reached replica {{ $labels.peer }} for 6 hours"
-          action: Check the link and the address. If the machine will not return, run `barista retire`.
+          summary: "Replica {{ $labels.peer }} has been unreachable from {{ $labels.instance }} for 6 hours"
+          action: Check the network and the address. If the machine will not return, run `barista retire`.
 
       - alert: BaristaPeerLags
         expr: barista_peer_lag_seconds > 86400
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "Replica {{ $labels.peer }} lacks writes of {{ $labels.instance }} that are {{ $value | humanizeDuration }} old"
-          action: Check that the peer runs and reaches this replica. `barista status` at both says what fails.
+          summary: "Replica {{ $labels.peer }} lags {{ $value | humanizeDuration }} behind {{ $labels.instance }}"
+          action: Check that the peer is running and can reach this replica. Run `barista status` on both to see the error.
 
       - alert: BaristaCompactionWaits
         expr: barista_unstable_seconds > 7 * 86400
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: "Writes wait in the log of {{ $labels.instance }} for {{ $value | humanizeDuration }}"
-          action: barista_waits_for names the members that it waits for. Bring them back, run `barista retire`, or wait for the horizon.
+          summary: "Compaction on {{ $labels.instance }} has been blocked for {{ $value | humanizeDuration }}"
+          action: The metric barista_waits_for names the lagging replicas. Reconnect them, run `barista retire`, or wait for the horizon.
 
       - alert: BaristaKeysRepaired
         expr: increase(barista_keys_repaired_total[1h]) > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} repaired keys that differed from a peer's"
-          action: Run `barista verify` and `barista conflicts`. If no replica was restored, retired or long absent, check the disks.
+          action: Run `barista verify` and `barista conflicts`. If no replica was restored, retired or offline for long, check the disks.
 
       - alert: BaristaConflictsEvicted
         expr: increase(barista_conflicts_evicted_total[1h]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has no room for more conflicts, and dropped the oldest"
-          action: Review `barista conflicts`, and run `barista dismiss` for those that are resolved.
+          summary: "{{ $labels.instance }} reached the conflict limit and dropped the oldest conflicts"
+          action: Review `barista conflicts`, and run `barista dismiss` for the resolved ones.
 
       - alert: BaristaClockAhead
         expr: barista_peer_clock_ahead_seconds > 0 or barista_clock_ahead_seconds > 10
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "A clock is {{ $value | humanizeDuration }} ahead, by what {{ $labels.instance }} received"
-          action: Set the clock of that machine right, and keep it synchronized with NTP. Writes that wait arrive by themselves.
+          summary: "{{ $labels.instance }} received timestamps from a clock that is {{ $value | humanizeDuration }} ahead"
+          action: Correct that clock, and keep it synchronized with NTP. Deferred writes replicate automatically.
 
       - alert: BaristaOverloaded
         expr: sum by (instance) (rate(barista_calls_total{code="ERR_OVERLOADED"}[5m])) > 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} turns away {{ $value | humanize }} calls a second"
-          action: Give clients more replicas to choose from, or the machine more processor or a faster disk.
+          summary: "{{ $labels.instance }} is overloaded and rejects {{ $value | humanize }} calls per second"
+          action: Spread the clients over more replicas, or give the machine more CPU or a faster disk.
 
       - alert: BaristaSlow
         expr: >-
@@ -102,63 +102,63 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "One of 100 reads and writes at {{ $labels.instance }} takes {{ $value | humanizeDuration }} or more"
-          action: Compare barista_flush_seconds, the disk, with nodejs_eventloop_lag_p99_seconds, the processor.
+          summary: "The p99 latency of reads and writes on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
+          action: Check barista_flush_seconds for a slow disk, and nodejs_eventloop_lag_p99_seconds for CPU saturation.
 
       - alert: BaristaConnectionsNearLimit
         expr: barista_connections > 9000
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value }} connections, and room for 10,000"
-          action: Look for clients that connect again and again without closing. Give the others more replicas.
+          summary: "{{ $labels.instance }} has {{ $value }} connections, and the limit is 10,000"
+          action: Look for clients that leak connections, or spread the clients over more replicas.
 
       - alert: BaristaGroupStands
         expr: max by (group) (barista_group_has_leader) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "Group {{ $labels.group }} has no leader, and takes no changes"
-          action: Start the members that are away. `barista group status` names them, and what to do if a majority is lost.
+          summary: "Group {{ $labels.group }} has no leader and accepts no writes"
+          action: Start the members that are down. `barista group status` lists them, and explains how to recover from quorum loss.
 
       - alert: BaristaGroupMemberAway
         expr: barista_group_member_silent_seconds > 60
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Member {{ $labels.member }} of group {{ $labels.group }} is silent for {{ $value | humanizeDuration }}"
-          action: Start it, or replace it. The group stops if so many others go that no majority is left.
+          summary: "Member {{ $labels.member }} of group {{ $labels.group }} has not responded for {{ $value | humanizeDuration }}"
+          action: Restart or replace the member. Further failures could cost the group its quorum.
 
       - alert: BaristaGroupMemberLags
         expr: barista_group_member_lag_entries > 10000
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "Member {{ $labels.member }} of group {{ $labels.group }} is {{ $value }} entries behind"
-          action: Look at its network and its disk. If the leader is lost, another member must have its entries.
+          summary: "Member {{ $labels.member }} of group {{ $labels.group }} is {{ $value }} log entries behind"
+          action: Check the member's network and disk. A lagging member cannot take over from the leader.
 
       - alert: BaristaGroupDiskFails
         expr: barista_group_disk_fails == 1 or barista_group_flush_seconds > 0.25
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: "The disk of {{ $labels.instance }} fails group {{ $labels.group }}, or is too slow for it"
-          action: Make room, or give it a faster disk. The replica takes part again by itself.
+          summary: "The disk of {{ $labels.instance }} is failing or too slow for group {{ $labels.group }}"
+          action: Free disk space, or use a faster disk. The member rejoins automatically.
 
       - alert: BaristaPostgresNoPrimary
         expr: max by (group) (barista_postgres_role{role="serves"}) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "The PostgreSQL of group {{ $labels.group }} has no primary"
-          action: Run `barista group status`, which says what is missing. If failover is paused, run `barista postgres resume`.
+          summary: "Group {{ $labels.group }} has no PostgreSQL primary"
+          action: Run `barista group status` for the cause. If failover is paused, run `barista postgres resume`.
 
       - alert: BaristaPostgresProblem
         expr: barista_postgres_problem == 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The PostgreSQL of {{ $labels.instance }} needs an operator"
+          summary: "PostgreSQL on {{ $labels.instance }} needs manual intervention"
           action: Run `barista group status`, which prints the problem as a notice.
 
       - alert: BaristaPostgresPaused
@@ -173,13 +173,13 @@ groups:
         expr: barista_certificates_end_seconds - time() < 14 * 86400
         labels: { severity: warning }
         annotations:
-          summary: "A certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
-          action: Make a new one and put it in the place of the old. The server reads it by itself.
+          summary: "A certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          action: Replace the file with a renewed certificate. The server reloads it automatically.
 
       - alert: BaristaOpen
         expr: barista_open == 1
         for: 1h
         labels: { severity: info }
         annotations:
-          summary: "Everybody who reaches {{ $labels.instance }} may read and write"
-          action: Keep its port in a private network, or start it with certificates.
+          summary: "{{ $labels.instance }} accepts reads and writes without authentication"
+          action: Keep its port on a private network, or start it with certificates.

@@ -1,4 +1,4 @@
-/** SQL on a replicated PostgreSQL. Any server takes any call, and every server has the same rows. */
+/** SQL on a replicated PostgreSQL. Any server accepts any call, and every server has the same rows. */
 
 namespace cpp barista
 namespace go barista
@@ -7,7 +7,7 @@ namespace py barista
 
 const double VERSION = 0.1
 
-/** Names a client. Each call has a higher seq_id than the last, so that a call that is sent again takes effect once. */
+/** Identifies a client. Each call has a higher seq_id than the previous one, which makes retries idempotent. */
 struct ConnectionParams {
   1: optional string client_id
   2: optional string seq_id
@@ -48,10 +48,10 @@ service Barista {
 
   Connection open_connection(1: ConnectionParams con_params) throws (1: DBException ex)
 
-  /** Carries out a statement. `$1`, `$2` and so on stand for the parameters, which are text. */
+  /** Executes a statement. `$1`, `$2` and so on refer to the parameters, which are strings. */
   ResultSet execute_sql(1: Connection con, 2: string query, 3: list<binary> query_params) throws (1: DBException ex)
 
-  /** The same in the transaction that `begin_txn` began. */
+  /** Executes a statement in the transaction that `begin_txn` started. */
   ResultSet execute_sql_txn(1: Connection con, 2: string query, 3: list<binary> query_params) throws (1: DBException ex)
 
   void begin_txn(1: Connection con) throws (1: DBException ex)

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Shows that five servers have the same rows, also when one was killed and comes back: sh demo.sh PROGRAM
-# PROGRAM carries out a statement: ./go/client, or "/usr/bin/python3 python/client.py". BARISTA is the command of Barista.
+# Shows that five servers have the same rows, even after one is killed and restarted: sh demo.sh PROGRAM
+# PROGRAM is a client, such as ./go/client or "/usr/bin/python3 python/client.py". BARISTA overrides the barista command.
 set -eu
 
 program=${1:?"say which program carries out the statements, as ./go/client"}
@@ -10,7 +10,7 @@ data=$(mktemp -d)
 trap 'kill $(cat "$data"/*.pid) 2>/dev/null || true; wait; rm -rf "$data"' EXIT
 trap 'exit 1' INT TERM
 
-# Server N takes statements at the port PORT + N - 1, and speaks with the others 100 ports above.
+# Server N accepts statements on port PORT + N - 1, and replicates on that port plus 100.
 start() {
   $barista server --id "$1" --group demo --data-dir "$data/$1" --port $((port + 99 + $1)) \
     --postgres --barista-sql $((port + $1 - 1)) --log-level off >"$data/$1.out" &
@@ -38,7 +38,7 @@ for n in 1 2 3 4 5; do
   start $n
   members="$members --at 127.0.0.1:$((port + 99 + n))"
 done
-# shellcheck disable=SC2086 # Each member is an option of its own.
+# shellcheck disable=SC2086 # Word splitting passes each member as a separate option.
 $barista group init $members >&2
 
 sql 2 'create table courses (id text, name text)' >/dev/null

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Generates barista_client/_generated from barista.thrift, with Apache Thrift's compiler. It is not committed.
+# Generates barista_client/_generated from barista.thrift with the Apache Thrift compiler. The output is not committed.
 set -eu
 
 here=$(cd "$(dirname "$0")" && pwd)
@@ -11,13 +11,13 @@ if ! command -v thrift >/dev/null 2>&1; then
   exit 1
 fi
 
-# Beside its place and then moved there, so that nobody meets half of it.
+# Generate into a temporary directory and rename it, so that no program imports a partial package.
 fresh="$generated.$$"
 trap 'rm -rf "$fresh"' EXIT
 mkdir "$fresh"
 thrift --gen py -out "$fresh" "$description"
 touch "$fresh/__init__.py"
-# The name that it had first, which programs still use.
+# Programs still use the former name.
 printf '\nEmpty = EmptyMessage\n' >>"$fresh/barista/ttypes.py"
 rm -rf "$generated"
 mv "$fresh" "$generated"

@@ -1,4 +1,4 @@
-# An image with a replica, built from a clone: docker build --file deploy/container/Dockerfile --tag barista .
+# Builds a replica image from a clone: docker build --file deploy/container/Dockerfile --tag barista .
 FROM node:22-bookworm-slim AS build
 WORKDIR /barista
 COPY . .

@@ -6,16 +6,16 @@ import { openReplica } from 'barista';
 import { book, room, wish } from './rooms.js';
 
 /*
- * A calendar of meeting rooms on each laptop, online or not. A booking says which times will do; where two want the same one, the
- * one that stands first has it, and the other has its next: on every laptop alike, as soon as it has both.
+ * An offline calendar of meeting rooms. A booking lists its acceptable times. If two bookings want the same time, the
+ * earlier write gets it and the other gets its next choice. Every laptop reaches the same result once it has both writes.
  *
  *   node calendar.js DIR --listen 7070 [--peer 127.0.0.1:7071]
  *
- * DIR is where it keeps its data, its name the laptop's. Then a line for each thing to do; a time is like mon-9:30+60:
+ * DIR is the data directory, and its name is the replica ID. Enter one command per line. A time looks like mon-9:30+60.
  *
- *   book ROOM TITLE TIME...  asks for the room at the first of these times that is free; prints what it has for now
- *   show ROOM                its meetings, and what found no place
- *   sure ROOM                waits until the last booking is stable: then no other can come to stand before it
+ *   book ROOM TITLE TIME...  books the first free time, and prints the tentative result
+ *   show ROOM                lists the room's meetings, and the bookings that did not fit
+ *   sure ROOM                waits until the last booking is stable, so that no other booking can displace it
  */
 
 const USAGE = 'usage: node calendar.js DIR --listen PORT|HOST:PORT [--peer HOST:PORT]...';
@@ -23,11 +23,11 @@ const HELP = 'book ROOM TITLE TIME..., show ROOM, sure ROOM';
 const DAYS = ['mon', 'tue', 'wed', 'thu', 'fri'];
 const DAY_MINUTES = 24 * 60;
 
-/** Minutes since the week began, from and to. */
+/** A time span, in minutes since the start of the week. */
 function timeOf(word) {
   const [, day = '', hour, minute = '0', length = '60'] =
     /^(\w{3})-(\d{1,2})(?::(\d\d))?(?:\+(\d{1,3}))?$/.exec(word) ?? [];
-  if (!DAYS.includes(day)) throw new Error(`${word} is no time: they are like mon-9:30+60`);
+  if (!DAYS.includes(day)) throw new Error(`${word} is not a time: use a form like mon-9:30+60`);
   const from = DAYS.indexOf(day) * DAY_MINUTES + Number(hour) * 60 + Number(minute);
   return { from, to: from + Number(length) };
 }
@@ -46,7 +46,7 @@ class Calendar {
   constructor(replica) {
     const session = replica.session();
     this.#rooms = session.collection('room/', room);
-    this.#wishes = session.collection('room/', wish); // the same keys: a merge writes a wish, and a read gives the room
+    this.#wishes = session.collection('room/', wish); // the same keys: merges write requests, and reads return rooms
   }
 
   async do(line) {
@@ -56,7 +56,7 @@ class Calendar {
     return this[command](room, ...words);
   }
 
-  // The write says what is wanted, and the procedure where that goes: at each laptop, whatever comes to stand before it.
+  // The write states the request. The procedure assigns the time, and runs again if an earlier write arrives.
   async book(name, title, ...words) {
     const times = words.map(timeOf);
     this.#last.set(name, await this.#wishes.merge(name, { title, times }, 'book-room@1'));

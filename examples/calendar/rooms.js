@@ -1,23 +1,23 @@
 import { json } from 'barista';
 
 /*
- * The calendar of meeting rooms, as in "Managing Update Conflicts in Bayou" (Terry et al., SOSP 1995, section 2): under the key of a
- * room are its meetings, and who wants one says which times will do, the best first. Where the best is taken by then the
- * next is tried; what fits nowhere is kept in a list of its own, for somebody to see to.
+ * The meeting room scheduler of "Managing Update Conflicts in Bayou" (Terry et al., SOSP 1995, section 2). A room's key
+ * holds its meetings. A request lists times in order of preference, and gets the first one that is free. A request that
+ * fits nowhere goes to a separate list, for manual resolution.
  */
 
 const isMeeting = (it) => typeof it?.title === 'string' && Number.isInteger(it?.from) && Number.isInteger(it?.to);
 const overlap = (a, b) => a.from < b.to && b.from < a.to;
 
-/** A room: its meetings by when they begin, and what found no place. Minutes since 1970. */
+/** A room: its meetings in order of start time, and the requests that did not fit. Times are minutes since 1970. */
 export const room = json(
   (value) => Array.isArray(value?.meetings) && value.meetings.every(isMeeting) && Array.isArray(value.unplaced),
 );
 
-/** What is asked for: a title, and times in the order of preference. */
+/** A request: a title, and times in order of preference. */
 export const wish = json((value) => typeof value?.title === 'string' && Array.isArray(value.times));
 
-/** A room and a wish are both under the procedure's hands. */
+/** The procedure's codec must accept both rooms and requests. */
 const either = json();
 
 export const book = {

@@ -17,7 +17,7 @@ export async function runAsLeader(group, name, job) {
   }
 }
 
-/** Resolves to the name of the leader; to undefined if there is none. */
+/** Resolves to the leader's name, or to undefined if there is no leader. */
 export async function leaderOf(group) {
   return (await new Election(group, PATH).leader())?.value;
 }

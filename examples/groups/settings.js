@@ -1,6 +1,6 @@
 /**
  * Keeps a copy of the settings below a node, until `signal` fires. Calls `changed` with the whole copy after each change,
- * and goes on at another member if one is lost.
+ * and fails over to another member if necessary.
  */
 export async function followSettings(tree, path, changed, signal) {
   const settings = new Map();

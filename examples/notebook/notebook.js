@@ -3,12 +3,12 @@ import { basename, resolve } from 'node:path';
 import { inspectBundle, json, openReplica } from 'barista';
 
 /*
- * A field notebook: each observer has one, offline for weeks, and they exchange what they wrote by files.
+ * A field notebook. Each observer works offline for weeks, and the notebooks sync by bundle files.
  *
- *   node notebook.js DIR write PLACE TEXT    writes an observation; DIR is the notebook, its name the observer's
- *   node notebook.js DIR list [PLACE]        shows what all have written, as far as it is known here
- *   node notebook.js DIR give FILE [LAST]    writes FILE for another notebook; LAST, a file that both have, makes it short
- *   node notebook.js DIR take FILE           takes what another notebook gave
+ *   node notebook.js DIR write PLACE TEXT    records an observation; the name of DIR identifies the observer
+ *   node notebook.js DIR list [PLACE]        lists all observations that this notebook has
+ *   node notebook.js DIR give FILE [LAST]    exports a bundle; omits the contents of LAST, a bundle that both sides have
+ *   node notebook.js DIR take FILE           imports a bundle from another notebook
  */
 
 const USAGE = 'usage: node notebook.js DIR write PLACE TEXT | list [PLACE] | give FILE [LAST] | take FILE';
@@ -16,7 +16,7 @@ const USAGE = 'usage: node notebook.js DIR write PLACE TEXT | list [PLACE] | giv
 const isObservation = (value) => typeof value?.text === 'string' && typeof value?.by === 'string';
 
 const COMMANDS = {
-  // An observation has a key of its own, so that two observers never overwrite each other's.
+  // Each observation has a unique key, so observers never overwrite each other.
   write: async ({ seen, observer }, place, text) => {
     await seen.put(`${place}/${new Date().toISOString()}/${observer}`, { text, by: observer });
     return [];
@@ -40,14 +40,14 @@ const COMMANDS = {
   },
 };
 
-/** How many words each takes behind its name. */
+/** The number of arguments of each command. */
 const WORDS = { write: [2, 2], list: [0, 1], give: [1, 2], take: [1, 1] };
 
 async function main([dir, command, ...words]) {
   const [min, max] = WORDS[command] ?? [];
   if (dir === undefined || min === undefined || words.length < min || words.length > max) throw new Error(USAGE);
   if (command !== 'give' && command !== 'take' && words[0]?.includes('/'))
-    throw new Error('a place has no slash in it');
+    throw new Error('a place must not contain a slash');
   const observer = basename(resolve(dir));
   const replica = await openReplica({ id: observer, dataDir: dir, cluster: 'notebooks' });
   try {

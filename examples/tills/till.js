@@ -5,26 +5,26 @@ import { parseArgs } from 'node:util';
 import { json, openReplica } from 'barista';
 
 /*
- * A till, or the hub in the back office: all sell from one stock, online or not, and come to the same count.
+ * A till, or the hub in the back office. All sell from a shared stock, online or offline, and their counts converge.
  *
  *   node till.js DIR --listen 7070 [--peer 127.0.0.1:7071]
  *
- * DIR is where it keeps its data, its name the till's. Then a line for each thing to do:
+ * DIR is the data directory, and its name is the replica ID. Enter one command per line:
  *
- *   restock ITEM COUNT       there are so many more
- *   sell ITEM COUNT          writes an order; prints its receipt
- *   stock                    what is left of each item; below 0 is what was sold by several that were apart
- *   orders                   how many each till has sold
- *   safe                     waits until another till, or the hub, has the last order too
+ *   restock ITEM COUNT       adds to the stock
+ *   sell ITEM COUNT          records an order, and prints its receipt
+ *   stock                    lists the stock; a negative count means that offline tills oversold the item
+ *   orders                   lists the sales of each till
+ *   safe                     waits until a second replica has the last order
  */
 
 const USAGE = 'usage: node till.js DIR --listen PORT|HOST:PORT [--peer HOST:PORT]...';
 const HELP = 'restock ITEM COUNT, sell ITEM COUNT, stock, orders, safe';
 
-/** A count on a line. */
+/** Parses a count. */
 function countOf(word) {
   const count = Number(word);
-  if (!Number.isSafeInteger(count) || count < 1) throw new Error(`${word ?? 'nothing'} is no count`);
+  if (!Number.isSafeInteger(count) || count < 1) throw new Error(`${word ?? 'nothing'} is not a positive integer`);
   return count;
 }
 
@@ -48,7 +48,7 @@ class Till {
     return [];
   }
 
-  // An order has a key of its own, and the stock is told by how much it changes: so sales of tills that are apart all count.
+  // Each order has a unique key, and the stock is decremented instead of overwritten, so concurrent sales all count.
   async sell(item, count) {
     const number = `${Date.now().toString(36)}-${++this.#sales}`;
     const sold = countOf(count);

@@ -1,4 +1,4 @@
-// Carries out one statement of SQL: client HOST:PORT[,HOST:PORT...] [STATEMENT]
+// Executes one SQL statement: client HOST:PORT[,HOST:PORT...] [STATEMENT]
 
 #include <thrift/protocol/TBinaryProtocol.h>
 #include <thrift/transport/TBufferTransports.h>
@@ -13,7 +13,7 @@
 using namespace apache::thrift;
 using namespace barista;
 
-/** Sends each call to the first server that answers. Its seq_id has it take effect once, however often it is sent. */
+/** Sends each call to the first server that responds. The seq_id makes retries idempotent. */
 class Clerk {
  public:
   explicit Clerk(const std::string& addresses) {

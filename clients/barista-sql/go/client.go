@@ -1,4 +1,4 @@
-// Carries out one statement of SQL: client HOST:PORT[,HOST:PORT...] [STATEMENT]
+// Executes one SQL statement: client HOST:PORT[,HOST:PORT...] [STATEMENT]
 package main
 
 import (
@@ -16,13 +16,13 @@ import (
 	"github.com/apache/thrift/lib/go/thrift"
 )
 
-// Clerk sends each call to the first server that answers. Its seq_id has it take effect once, however often it is sent.
+// Clerk sends each call to the first server that responds. The seq_id makes retries idempotent.
 type Clerk struct {
 	addresses []string
 	seq       int
 }
 
-// next returns the number of the next call.
+// next returns the sequence number of the next call.
 func (clerk *Clerk) next() *string {
 	clerk.seq++
 	seq := strconv.Itoa(clerk.seq)

@@ -14,7 +14,7 @@ import org.apache.thrift.protocol.TBinaryProtocol;
 import org.apache.thrift.transport.TSocket;
 import org.apache.thrift.transport.TTransportException;
 
-/** Carries out one statement of SQL: java Client HOST:PORT[,HOST:PORT...] [STATEMENT] */
+/** Executes one SQL statement: java Client HOST:PORT[,HOST:PORT...] [STATEMENT] */
 public class Client {
   interface Call<Result> {
     Result at(Barista.Client server) throws TException;
@@ -27,12 +27,12 @@ public class Client {
     this.addresses = addresses;
   }
 
-  /** Gives the next call its number, by which it takes effect once, however often it is sent. */
+  /** Assigns the next sequence number, which makes retries idempotent. */
   String next() {
     return String.valueOf(++seq);
   }
 
-  /** Sends a call to the first server that answers. */
+  /** Sends a call to the first server that responds. */
   <Result> Result call(Call<Result> call) throws TException {
     TTransportException last = null;
     for (String address : addresses) {

@@ -1,11 +1,11 @@
-/* Carries out one statement of SQL: node client.js HOST:PORT[,HOST:PORT...] [STATEMENT] */
+/* Executes one SQL statement: node client.js HOST:PORT[,HOST:PORT...] [STATEMENT] */
 
 const { randomUUID } = require('node:crypto');
 const thrift = require('thrift');
 const Barista = require('./gen-nodejs/Barista');
 const { Connection, ConnectionParams } = require('./gen-nodejs/barista_types');
 
-/** Sends each call to the first server that answers. Its seq_id has it take effect once, however often it is sent. */
+/** Sends each call to the first server that responds. The seq_id makes retries idempotent. */
 class Clerk {
   constructor(addresses) {
     this.addresses = addresses;

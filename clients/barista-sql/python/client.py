@@ -1,4 +1,4 @@
-"""Carries out one statement of SQL: client.py HOST:PORT[,HOST:PORT...] [STATEMENT]"""
+"""Executes one SQL statement: client.py HOST:PORT[,HOST:PORT...] [STATEMENT]"""
 
 import sys
 from uuid import uuid4
@@ -11,7 +11,7 @@ from thrift.transport.TTransport import TBufferedTransport, TTransportException
 
 
 class Clerk:
-    """Sends each call to the first server that answers. Its seq_id has it take effect once, however often it is sent."""
+    """Sends each call to the first server that responds. The seq_id makes retries idempotent."""
 
     def __init__(self, addresses):
         self.addresses = addresses

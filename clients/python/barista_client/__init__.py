@@ -1,4 +1,4 @@
-"""A client for Barista, a replicated key-value store: sessions over stock Apache Thrift.
+"""A Thrift client for Barista's eventually consistent key-value store, with session guarantees.
 
     with connect("till-7:7070", "hub.example:7070") as session:
         session.put("table-4", b"two espressos")

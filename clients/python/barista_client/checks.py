@@ -1,4 +1,4 @@
-"""What ids, keys and values may be; the same as src/base/checks.ts, so that what is wrong never leaves the program."""
+"""Client-side validation of IDs, keys and values. The rules match src/base/checks.ts."""
 
 from __future__ import annotations
 
@@ -13,28 +13,28 @@ VALUE_BYTES_MAX = 1024 * 1024
 MEMBER_BYTES_MAX = 4 * 1024
 BATCH_PARTS_MAX = 128
 BATCH_BYTES_MAX = 1024 * 1024
-#: Times are exact integers in every language that speaks the protocol.
+#: The largest integer that every client language represents exactly.
 TIME_MAX = 2**53 - 1
 #: Ten years, in milliseconds.
 TTL_MS_MAX = 10 * 365 * 24 * 60 * 60 * 1_000
 
 
-#: What an operation carries.
+#: The argument of an operation.
 Operand = Union[bytes, int, str, None, Mapping[str, Any]]
 
 
 def check_id(text: str) -> str:
-    """The id; raises ERR_INVALID_ID."""
+    """Return the ID, or raise ERR_INVALID_ID."""
     wrong = _wrong_text(text, ID_BYTES_MAX)
     if wrong is None and any(unicodedata.category(character) == "Cc" for character in text):
-        wrong = "holds a control character"
+        wrong = "contains a control character"
     if wrong is not None:
-        raise BaristaError("ERR_INVALID_ID", f"the id {wrong}")
+        raise BaristaError("ERR_INVALID_ID", f"the ID {wrong}")
     return text
 
 
 def check_key(key: str) -> str:
-    """The key; raises ERR_INVALID_KEY."""
+    """Return the key, or raise ERR_INVALID_KEY."""
     wrong = _wrong_text(key, KEY_BYTES_MAX)
     if wrong is not None:
         raise BaristaError("ERR_INVALID_KEY", f"the key {wrong}")
@@ -42,17 +42,17 @@ def check_key(key: str) -> str:
 
 
 def check_value(value: Union[bytes, bytearray, memoryview]) -> bytes:
-    """A copy of the value's bytes; raises ERR_INVALID_VALUE."""
+    """Return a copy of the value's bytes, or raise ERR_INVALID_VALUE."""
     if not isinstance(value, (bytes, bytearray, memoryview)):
-        raise BaristaError("ERR_INVALID_VALUE", f"the value is {type(value).__name__}, not bytes: encode it")
+        raise BaristaError("ERR_INVALID_VALUE", f"the value must be bytes, not {type(value).__name__}: encode it")
     size = memoryview(value).nbytes
     if size > VALUE_BYTES_MAX:
-        raise BaristaError("ERR_INVALID_VALUE", f"the value takes {size} bytes, the limit is {VALUE_BYTES_MAX}")
+        raise BaristaError("ERR_INVALID_VALUE", f"the value has {size} bytes; the limit is {VALUE_BYTES_MAX}")
     return bytes(value)
 
 
 def check_member(member: str) -> str:
-    """The member of a set, which may be empty; raises ERR_INVALID_VALUE."""
+    """Return the set member, which may be empty, or raise ERR_INVALID_VALUE."""
     wrong = None if member == "" else _wrong_text(member, MEMBER_BYTES_MAX)
     if wrong is not None:
         raise BaristaError("ERR_INVALID_VALUE", f"the member {wrong}")
@@ -60,26 +60,26 @@ def check_member(member: str) -> str:
 
 
 def check_number(number: int) -> int:
-    """The number; raises ERR_INVALID_VALUE."""
+    """Return the number, or raise ERR_INVALID_VALUE."""
     if not isinstance(number, int) or isinstance(number, bool) or not -TIME_MAX <= number <= TIME_MAX:
-        raise BaristaError("ERR_INVALID_VALUE", f"{number!r} is no whole number within 2^53 - 1")
+        raise BaristaError("ERR_INVALID_VALUE", f"{number!r} is not an integer from -(2^53 - 1) to 2^53 - 1")
     return number
 
 
 def check_ttl(ms: int) -> int:
-    """The time to live; raises ERR_INVALID_VALUE."""
+    """Return the time to live, or raise ERR_INVALID_VALUE."""
     if not isinstance(ms, int) or isinstance(ms, bool) or not 1 <= ms <= TTL_MS_MAX:
-        raise BaristaError("ERR_INVALID_VALUE", f"a time to live of {ms!r} ms is no whole number from 1 to {TTL_MS_MAX}")
+        raise BaristaError("ERR_INVALID_VALUE", f"ttl_ms must be an integer from 1 to {TTL_MS_MAX}, not {ms!r}")
     return ms
 
 
 def check_batch(operands: Mapping[str, Operand]) -> None:
-    """What each key of a batch is to get, each good by itself; raises ERR_BATCH if together they are none."""
+    """Raise ERR_BATCH if the batch is empty or too large. The caller validates each key and operand."""
     if not 1 <= len(operands) <= BATCH_PARTS_MAX:
-        raise BaristaError("ERR_BATCH", f"a batch of {len(operands)} writes, where 1 to {BATCH_PARTS_MAX} are allowed")
+        raise BaristaError("ERR_BATCH", f"a batch must have 1 to {BATCH_PARTS_MAX} writes, not {len(operands)}")
     size = sum(len(key.encode("utf-8")) + _size_of(operand) for key, operand in operands.items())
     if size > BATCH_BYTES_MAX:
-        message = f"the keys and operations of a batch take {size} bytes, the limit is {BATCH_BYTES_MAX}"
+        message = f"the keys and operations of a batch have {size} bytes; the limit is {BATCH_BYTES_MAX}"
         raise BaristaError("ERR_BATCH", message)
 
 
@@ -93,11 +93,11 @@ def _size_of(operand: Operand) -> int:
 
 def _wrong_text(text: str, bytes_max: int) -> Optional[str]:
     if not isinstance(text, str):
-        return f"is {type(text).__name__}, not str"
+        return f"must be str, not {type(text).__name__}"
     if text == "":
         return "is empty"
     try:
         size = len(text.encode("utf-8"))
     except UnicodeEncodeError:
-        return "holds half of a surrogate pair, which has no UTF-8 form"
-    return f"takes {size} bytes, the limit is {bytes_max}" if size > bytes_max else None
+        return "contains a lone surrogate, which UTF-8 cannot encode"
+    return f"has {size} bytes; the limit is {bytes_max}" if size > bytes_max else None

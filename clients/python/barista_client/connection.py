@@ -1,4 +1,4 @@
-"""One replica over Thrift: framed transport, binary protocol, services multiplexed by name, as barista.thrift says."""
+"""A Thrift connection to one replica: framed transport, binary protocol, and services multiplexed by name."""
 
 from __future__ import annotations
 
@@ -20,33 +20,33 @@ from .advice import ADVICE
 from .errors import BaristaError, UnreachableError
 from .tls import Tls
 
-#: A frame without its length prefix.
+#: The maximum size of a frame, without its length prefix.
 FRAME_BYTES_MAX = 16 * 1024 * 1024
-#: Elements of a list.
+#: The maximum number of elements in a list.
 LIST_SIZE_MAX = 65_536
-#: So many bytes must move for a call to go on waiting: who dribbles is given up.
+#: The number of bytes that extends a call's deadline, so that a peer that trickles data still times out.
 _PROGRESS = 1024
-#: What is sent at once.
+#: The number of bytes in one socket write.
 _PIECE = 64 * 1024
-#: In the first word of a message: the caller wants to be told while its frame is arriving (docs/internals/protocol/replication.md, "Slow links").
+#: A message header flag that requests progress notices while the frame arrives (docs/internals/protocol/replication.md).
 _TELLS_ARRIVAL = 0x100
 
 
 class Endpoint(NamedTuple):
-    """Where a replica listens."""
+    """The address of a replica."""
 
     host: str
     port: int
 
     @classmethod
     def parse(cls, text: str) -> Endpoint:
-        """Reads HOST:PORT, with an IPv6 address in brackets. ``ValueError`` says what is wrong."""
+        """Parse HOST:PORT, with an IPv6 address in brackets. Raises ``ValueError`` if the text is invalid."""
         match = re.fullmatch(r"(?:\[([^\[\]]+)\]|([^:\[\]\s]+)):([0-9]{1,5})", text)
         if match is None:
-            raise ValueError(f"{text!r} is not an address: an address is written HOST:PORT")
+            raise ValueError(f"{text!r} is not an address: expected HOST:PORT")
         port = int(match.group(3))
         if not 1 <= port <= 65535:
-            raise ValueError(f"{text!r} is not an address: ports go from 1 to 65535")
+            raise ValueError(f"{text!r} is not an address: the port must be from 1 to 65535")
         return cls(match.group(1) or match.group(2), port)
 
     def __str__(self) -> str:
@@ -54,35 +54,35 @@ class Endpoint(NamedTuple):
 
 
 class Connection:
-    """A replica as its clients and operators reach it.
+    """A TCP connection to one replica.
 
-    One TCP connection, made at the first call and again at the next call after it was lost. Calls go one after the
-    other; it is not safe to share among threads. A call that was sent and lost may have taken effect.
+    It connects on the first call, and reconnects on the next call after a failure. Calls are sequential, and the class
+    is not thread-safe. A call whose connection fails may have taken effect.
     """
 
     def __init__(self, endpoint: Endpoint, timeout: float, tls: Optional[Tls] = None) -> None:
-        """``timeout`` is how long a call may go on without progress, in seconds: what is large takes as long as the link needs.
+        """``timeout`` limits the seconds without progress, so a large transfer can take as long as the link needs.
 
-        ``tls`` has the certificates for a replica that speaks TLS.
+        ``tls`` holds the certificates for a replica that uses TLS.
         """
         if not timeout > 0:
-            raise ValueError(f"a timeout is a positive number of seconds, not {timeout!r}")
+            raise ValueError(f"the timeout must be a positive number of seconds, not {timeout!r}")
         self.endpoint = endpoint
         self.timeout = timeout
         self.tls = tls
         self._socket = _DeadlineSocket(endpoint, tls)
 
     def call(self, service: Any, method: str, request: Any) -> Any:
-        """Calls a method of a generated service module, such as ``KeyValue`` or ``Admin``, and answers with its reply.
+        """Call a method of a generated service module, such as ``KeyValue`` or ``Admin``, and return its reply.
 
-        Raises ``BaristaError``: what the replica said, or ERR_CONN, ERR_TIMEOUT, ERR_PROTOCOL, ERR_FRAME_TOO_LARGE.
-        After a call that was not answered in order the connection is made anew.
+        Raises ``BaristaError`` with the replica's error, or with ERR_CONN, ERR_TIMEOUT, ERR_PROTOCOL or
+        ERR_FRAME_TOO_LARGE. If no valid reply arrives, the next call reconnects.
         """
         name = service.__name__.rsplit(".", 1)[-1]
         keep = False
         try:
             is_new = self._socket.begin(self.timeout)
-            # Not the accelerated one: what it skips it skips by recursion in C, as deep as who sends it likes.
+            # The accelerated protocol skips unknown fields by unbounded recursion in C, which a peer could overflow.
             frames = TFramedTransport(self._socket)
             protocol = _Protocol(frames, self._socket)
             if is_new and self.tls is not None and self.tls.token is not None:
@@ -104,15 +104,15 @@ class Connection:
                 self._socket.close()
 
     def close(self) -> None:
-        """Ends the connection. Idempotent; the next call makes another."""
+        """Close the connection. Idempotent; the next call reconnects."""
         self._socket.close()
 
     def interrupt(self) -> None:
-        """Ends the connection, and a call that another thread has under way there."""
+        """Close the connection, and abort a call that another thread has in flight."""
         self._socket.interrupt()
 
     def _authenticate(self, protocol: TBinaryProtocol, token: str) -> None:
-        """Says who calls. All further calls of the connection are those of the token's user."""
+        """Authenticate the connection. All later calls run as the token's user."""
         client = KeyValue.Client(TMultiplexedProtocol(protocol, "KeyValue"))
         try:
             client.send_authenticate(AuthenticateRequest(token=token))
@@ -125,26 +125,26 @@ class Connection:
         try:
             return receive()
         except (TProtocolException, EOFError, ValueError, TypeError, AttributeError, RecursionError) as exception:
-            # All that Thrift's reader makes of bytes that are no reply.
-            raise BaristaError("ERR_PROTOCOL", f"{self.endpoint} sent what is no reply: {exception}") from exception
+            # Thrift's reader raises any of these for malformed bytes.
+            raise BaristaError("ERR_PROTOCOL", f"{self.endpoint} sent an invalid reply: {exception}") from exception
 
     def _lost(self, exception: TTransportException, method: str) -> BaristaError:
         if exception.type == TTransportException.TIMED_OUT:
             return BaristaError("ERR_TIMEOUT", f"{self.endpoint} did not answer {method} within {self.timeout:g} s")
         if exception.type in (TTransportException.SIZE_LIMIT, TTransportException.NEGATIVE_SIZE):
-            return BaristaError("ERR_PROTOCOL", f"{self.endpoint} sent what is no reply: {exception.message}")
+            return BaristaError("ERR_PROTOCOL", f"{self.endpoint} sent an invalid reply: {exception.message}")
         return UnreachableError(f"{self.endpoint}: {exception.message}")
 
 
 def _told(failure: Failure) -> BaristaError:
     texts = (failure.code, failure.message, failure.advice)
     if not all(isinstance(text, str) for text in texts):
-        return BaristaError("ERR_PROTOCOL", "the replica sent a failure that lacks a field")
+        return BaristaError("ERR_PROTOCOL", "the replica sent an error with a missing field")
     return BaristaError(*texts)
 
 
 def _refused(exception: TApplicationException) -> BaristaError:
-    """What fails before a method is found is Thrift's own exception, whose message begins with our code."""
+    """Convert an error from before method dispatch: a Thrift exception whose message starts with a Barista code."""
     text = exception.message or f"a Thrift exception of type {exception.type}"
     match = re.fullmatch(r"(ERR_\w+): (.*)", text, re.DOTALL)
     if match is not None and match.group(1) in ADVICE:
@@ -155,7 +155,7 @@ def _refused(exception: TApplicationException) -> BaristaError:
 
 
 class _Protocol(TBinaryProtocol):  # type: ignore[misc]
-    """Asks to be told of what arrives, and takes that for progress."""
+    """Requests progress notices, and extends the deadline for each one."""
 
     def __init__(self, frames: TTransportBase, handle: _DeadlineSocket) -> None:
         super().__init__(frames, strictRead=True, container_length_limit=LIST_SIZE_MAX)
@@ -174,7 +174,7 @@ class _Protocol(TBinaryProtocol):  # type: ignore[misc]
 
 
 class _DeadlineSocket(TTransportBase):  # type: ignore[misc]
-    """A socket on which each call has until its deadline, which moves on while bytes do, and one frame."""
+    """A socket that limits each call to one frame and to a deadline, which progress extends."""
 
     def __init__(self, endpoint: Endpoint, tls: Optional[Tls]) -> None:
         self._endpoint = endpoint
@@ -186,9 +186,9 @@ class _DeadlineSocket(TTransportBase):  # type: ignore[misc]
         self._moved = 0
 
     def begin(self, timeout: float) -> bool:
-        """Begins a call: makes the connection unless there is one on which nothing is left from before.
+        """Start a call, and reconnect unless the connection is open and has no unread data.
 
-        True if it was made.
+        Returns True if it made a new connection.
         """
         self._timeout = timeout
         self._deadline = time.monotonic() + timeout
@@ -203,12 +203,12 @@ class _DeadlineSocket(TTransportBase):  # type: ignore[misc]
 
     @property
     def is_quiet(self) -> bool:
-        """True if the connection stands, and nothing came that was not read."""
+        """True if the connection is open and has no unread data."""
         if self._handle is None:
             return False
         self._handle.settimeout(0)
         try:
-            # TLS cannot peek. If anything came, the connection is not used again.
+            # TLS cannot peek. Consuming a byte is safe, because a connection with unread data is discarded.
             self._handle.recv(1, 0 if self._tls else socket.MSG_PEEK)
         except (BlockingIOError, ssl.SSLWantReadError):
             return True
@@ -230,16 +230,16 @@ class _DeadlineSocket(TTransportBase):  # type: ignore[misc]
             try:
                 handle.shutdown(socket.SHUT_RDWR)
             except OSError:
-                pass  # It was lost already.
+                pass  # The connection is already closed.
         self.close()
 
     def read(self, size: int) -> bytes:
         if size > self._readable:
-            what = f"{self._endpoint} sends a frame of {size} bytes, the limit is {FRAME_BYTES_MAX}"
+            what = f"{self._endpoint} sent a frame of {size} bytes; the limit is {FRAME_BYTES_MAX}"
             raise BaristaError("ERR_FRAME_TOO_LARGE", what)
         chunk: bytes = self._tried("recv", size)
         if not chunk:
-            raise TTransportException(TTransportException.END_OF_FILE, "the connection was ended")
+            raise TTransportException(TTransportException.END_OF_FILE, "the replica closed the connection")
         self._readable -= len(chunk)
         self._progressed(len(chunk))
         return chunk
@@ -251,7 +251,7 @@ class _DeadlineSocket(TTransportBase):  # type: ignore[misc]
             self._progressed(len(piece))
 
     def told(self) -> None:
-        """The replica told that the request is arriving."""
+        """Record a progress notice: the replica is still receiving the request."""
         self._readable = 4 + FRAME_BYTES_MAX
         self._progressed(_PROGRESS)
 
@@ -285,7 +285,7 @@ class _DeadlineSocket(TTransportBase):  # type: ignore[misc]
         except socket.timeout as error:
             raise _timed_out() from error
         except (OSError, UnicodeError) as error:
-            raise TTransportException(TTransportException.NOT_OPEN, f"no connection: {error}") from error
+            raise TTransportException(TTransportException.NOT_OPEN, f"cannot connect: {error}") from error
 
     def _left(self) -> float:
         left = self._deadline - time.monotonic()

@@ -1,4 +1,4 @@
-"""Errors, by the codes of docs/reference/errors.md."""
+"""Exceptions. docs/reference/errors.md lists their codes."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from .advice import ADVICE
 if TYPE_CHECKING:
     from .writes import Origin, Write
 
-#: A replica that answers so is there, and says more than that none could be reached.
+#: Errors from a reachable replica. They are more informative than ERR_CONN, so they take precedence over it.
 REFUSALS = frozenset(
     [
         "ERR_OVERLOADED",
@@ -22,16 +22,15 @@ REFUSALS = frozenset(
         "ERR_UNKNOWN_METHOD",
     ]
 )
-#: After these the next replica may still serve the request; a write then goes there under the same client time.
+#: After these errors the session tries the next replica. A write keeps its sequence number.
 TRY_NEXT = frozenset(["ERR_CONN", "ERR_TIMEOUT", "ERR_CLOSED", *REFUSALS])
 
 
 class BaristaError(Exception):
-    """A call that failed.
+    """A failed call.
 
-    ``code`` is stable and for programs, ``message`` says the particulars, ``advice`` what to do. ``write`` is set if
-    the call was a write that may have taken effect all the same: ``session.send(error.write)`` tries it again so that
-    it takes effect once.
+    ``code`` is a stable identifier, ``message`` has the details, and ``advice`` suggests a remedy. ``write`` is set if
+    the call was a write that may have taken effect. ``session.send(error.write)`` retries it idempotently.
     """
 
     def __init__(self, code: str, message: str, advice: Optional[str] = None) -> None:
@@ -46,16 +45,16 @@ class BaristaError(Exception):
 
 
 class MissingError(BaristaError):
-    """ERR_DEP: replicas answered, and none of them holds what the session needs. Nothing was written."""
+    """ERR_DEP: every replica that responded is missing writes that the session depends on. Nothing was written."""
 
     def __init__(self, message: str, missing: Mapping[Origin, int]) -> None:
         super().__init__("ERR_DEP", message)
-        #: What the last replica that answered lacks: the accept time, for each origin, that it has yet to reach.
+        #: For each origin, the timestamp that the last responding replica has not reached.
         self.missing = dict(missing)
 
 
 class UnreachableError(BaristaError):
-    """ERR_CONN: no replica answered. A write may have taken effect all the same."""
+    """ERR_CONN: no replica responded. A write may still have taken effect."""
 
     def __init__(self, message: str) -> None:
         super().__init__("ERR_CONN", message)

@@ -1,4 +1,4 @@
-"""The writes that a session has seen and made, which a replica must hold to serve it (Terry et al., PDIS 1994)."""
+"""Tracks the writes that a replica must have to serve a session (Terry et al., PDIS 1994)."""
 
 from __future__ import annotations
 
@@ -12,43 +12,43 @@ MONOTONIC_READS = "monotonic-reads"
 WRITES_FOLLOW_READS = "writes-follow-reads"
 MONOTONIC_WRITES = "monotonic-writes"
 
-#: All four: a session that asks for them is causal, also across keys.
+#: All four guarantees, which together give causal consistency across keys.
 GUARANTEES: Tuple[str, ...] = (READ_YOUR_WRITES, MONOTONIC_READS, WRITES_FOLLOW_READS, MONOTONIC_WRITES)
 
 DEFAULT_GUARANTEES: Tuple[str, ...] = (READ_YOUR_WRITES, MONOTONIC_READS)
 
 
 class SessionState:
-    """The bookkeeping of a session, which speaks to nobody; the rules are those of src/kv/core/session.ts.
+    """The state of a session, without I/O. The rules match src/kv/core/session.ts.
 
-    The read guarantees are kept per key, and only what that key needs; the write guarantees over the whole session.
-    Reads of a session that asks for all four need all that it has read and written. Whatever the guarantees, a write is
-    stamped after everything the session has read and written, so that its own order holds in every log.
+    Read guarantees are tracked per key, and write guarantees for the whole session. With all four guarantees, a read
+    depends on everything that the session has read and written. With any guarantees, a write is ordered after
+    everything that the session has read and written, so every log preserves the session's order.
 
-    Needs are mappings from origin to accept time; one that was handed out never changes.
+    Dependencies ("needs") map origins to timestamps. A mapping is never modified after it is returned.
     """
 
     def __init__(self, client: str, guarantees: Iterable[str] = DEFAULT_GUARANTEES) -> None:
-        """``ValueError`` names a guarantee that there is not."""
+        """Raises ``ValueError`` for an unknown guarantee."""
         self.client = client
         self.guarantees: FrozenSet[str] = frozenset([guarantees] if isinstance(guarantees, str) else guarantees)
         unknown = sorted(self.guarantees.difference(GUARANTEES))
         if unknown:
             raise ValueError(f"no such guarantee: {', '.join(unknown)}; there are {', '.join(GUARANTEES)}")
         self._needs: Dict[str, Mapping[Origin, int]] = {}
-        # What writes need: the session's reads (writes-follow-reads) and writes (monotonic-writes), as asked for.
+        # The dependencies of writes: earlier reads (writes-follow-reads) and writes (monotonic-writes), if requested.
         self._write_needs: Dict[Origin, int] = {}
         self._client_time = 0
         self._highest = 0
-        # The highest accept time at which something had expired, as it was told.
+        # The highest expiry timestamp that a replica has reported.
         self._expired = 0
 
     def next_write(self, key: str, operation: Operation) -> Write:
-        """A new operation, under a client time of its own."""
+        """Create a write with the next sequence number."""
         return self._next({key: operation}, False)
 
     def next_batch(self, operations: Mapping[str, Operation]) -> Write:
-        """Several as one, likewise."""
+        """Create a batch with the next sequence number."""
         return self._next(operations, True)
 
     def _next(self, operations: Mapping[str, Operation], is_batch: bool) -> Write:
@@ -57,37 +57,39 @@ class SessionState:
         return Write(self.client, self._client_time, dict(operations), is_batch, self._highest, needs)
 
     def needs_of(self, key: str) -> Mapping[Origin, int]:
-        """What a replica must hold to answer a read of the key."""
+        """Return the dependencies of a read of the key."""
         if len(self.guarantees) == len(GUARANTEES):
             return dict(self._write_needs)
         return self._needs.get(key, {})
 
     def needs_under(self, prefix: str) -> Mapping[Origin, int]:
-        """What a replica must hold to answer for every key that begins so."""
+        """Return the dependencies of a read of all keys with the prefix."""
         if len(self.guarantees) == len(GUARANTEES):
             return dict(self._write_needs)
         return _together(needs for key, needs in self._needs.items() if key.startswith(prefix))
 
     def needs_of_all(self, keys: Iterable[str]) -> Mapping[Origin, int]:
-        """What a replica must hold to answer for all of these keys."""
+        """Return the dependencies of a read of all these keys."""
         return _together(self.needs_of(key) for key in keys)
 
     def wrote(self, key: str, stamp: Stamp, is_blind: bool = True) -> None:
-        """A write was accepted. A blind one replaces what its key needs; one that reads what it changes adds to it."""
+        """Record an accepted write. A blind write replaces the key's dependencies, and any other adds to them."""
         self._observe(stamp, MONOTONIC_WRITES)
         if READ_YOUR_WRITES in self.guarantees:
             self._need(key, stamp, replaces=is_blind)
 
     def rests_on(self, key: str, others: Iterable[str]) -> None:
-        """What was written to the key reads these others, too: who reads it needs what they need."""
+        """Record that the key's value depends on other keys, so that it inherits their dependencies."""
         if READ_YOUR_WRITES in self.guarantees:
             for other in others:
                 for origin, time in dict(self.needs_of(other)).items():
                     self._need(key, Stamp(time, origin), replaces=False)
 
     def found(self, key: str, stamp: Stamp, basis: Mapping[Origin, int] = MappingProxyType({})) -> None:
-        """A read returned the value that ``stamp`` wrote; or that several writes came to, of which ``basis`` has the last of
-        each origin: that adds to what the key needs. A read that returned nothing changes nothing.
+        """Record a read of the value that ``stamp`` wrote.
+
+        If several writes produced the value, ``basis`` has the last from each origin, and adds to the key's
+        dependencies. A read of an absent key is not recorded.
         """
         for write in [stamp, *(Stamp(time, origin) for origin, time in basis.items())]:
             self._observe(write, WRITES_FOLLOW_READS)
@@ -96,11 +98,11 @@ class SessionState:
 
     @property
     def as_of(self) -> Optional[int]:
-        """What each request to read carries, so that nothing comes back of which the session was told that it had expired."""
+        """The timestamp that each read carries, so that a value seen as expired never reappears."""
         return self._expired if self._expired > 0 and MONOTONIC_READS in self.guarantees else None
 
     def missed(self, expired: int) -> None:
-        """A read found nothing since it had expired at that accept time: what is written now stands after that. 0: it was not there."""
+        """Record a read of an absent key. ``expired`` is its expiry timestamp or 0; later writes are ordered after it."""
         self._expired = max(self._expired, expired)
         self._highest = max(self._highest, expired)
 

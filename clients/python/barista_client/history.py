@@ -10,10 +10,10 @@ from .errors import BaristaError
 from .replies import malformed, missing_of, one_of, stamp_of
 from .writes import Operation, Origin, Stamp
 
-#: Writes that are asked for at once.
+#: The number of writes in one request.
 HISTORY_WRITES = 1_024
 
-#: Conflicts that are asked for at once.
+#: The number of conflicts in one request.
 CONFLICTS = 1_024
 
 _STAGES = {ttypes.Stage.RECEIVED: "received", ttypes.Stage.ACCEPTED: "accepted", ttypes.Stage.STABLE: "stable"}
@@ -26,7 +26,7 @@ _RULES = {
 }
 _LOSSES = {ttypes.LossRule.OVERWRITTEN: "overwritten", ttypes.LossRule.INAPPLICABLE: "inapplicable"}
 _CONCURRENT = {ttypes.Concurrent.YES: True, ttypes.Concurrent.NO: False, ttypes.Concurrent.UNKNOWN: None}
-#: Of each kind of operation: the field that has what it carries; None if it carries nothing.
+#: The operand field of each kind of operation, or None if it has no operand.
 _CARRIED = {
     "put": "value",
     "remove": None,
@@ -43,78 +43,78 @@ _CARRIED = {
 }
 
 _PATCHES = ("json-merge-patch@1", "json-merge-patch-existing@1")
-#: A dismissal is a merge that changes nothing. Its value is this prefix, and the stamp of the losing write.
+#: A dismissal is a merge that changes nothing. Its value is this prefix followed by the ID of the losing write.
 _DISMISSAL_PROCEDURE, _DISMISSAL = "first-wins@1", b"\0dismiss "
 
 Operand = Union[bytes, str, int, None]
 
 
 class Fate(NamedTuple):
-    """The effect of a write among all writes on its key that the replica holds."""
+    """The outcome of a write, given all writes on its key that the replica has."""
 
-    #: "stands"; "expired"; "overwritten"; why it changed nothing: "repeat", "outdated", "anew", "met", "inapplicable"; or "unknown", if the
-    #: replica has not the merge procedure that it takes.
+    #: "stands" (in effect), "expired" or "overwritten"; a reason for having no effect: "repeat", "outdated", "anew",
+    #: "met" or "inapplicable"; or "unknown" if the replica does not have the merge procedure.
     what: str
-    #: By which write, and whose; None if it stands, or nothing was there before.
+    #: The write that caused the outcome, and its client. None if this write is in effect, or the key was absent.
     by: Optional[Stamp]
     client: Optional[str]
 
 
 class PastWrite(NamedTuple):
-    """A write on a key that the replica still holds."""
+    """A write in the history of a key."""
 
     stamp: Stamp
     client: str
-    #: "put", "remove", "increment", "append", "setAdd", "setRemove", "putIfAbsent", "merge"; "total": sets what several came to;
-    #: "putFor", "putIfAbsentFor", "totalUntil": the same with a time to live; "dismiss": its operand is the stamp, as
-    #: text, of the write whose conflict it dismisses.
+    #: "put", "remove", "increment", "append", "setAdd", "setRemove", "putIfAbsent" or "merge". "total" sets the result
+    #: of several writes. "putFor", "putIfAbsentFor" and "totalUntil" also have a time to live. The operand of "dismiss"
+    #: is the ID of the dismissed write, as a string.
     kind: str
     operand: Operand
     fate: Fate
-    #: "received", "accepted", "stable"; "base" for what the folded writes come to.
+    #: "received", "accepted" or "stable"; "base" for the result of the compacted writes.
     stage: str
-    #: The accept time from which on what it sets is gone; None if that stays.
+    #: The timestamp at which the value expires, or None if it does not.
     expires: Optional[int] = None
 
 
 class Conflict(NamedTuple):
-    """A write that lost to another."""
+    """A write that lost a conflict."""
 
     key: str
-    #: The loser, who wrote it, and what it would have done.
+    #: The ID, client and operation of the losing write.
     stamp: Stamp
     client: str
     kind: str
     operand: Operand
-    #: "overwritten" by a put or a delete of another client, or by a patch of the same field; "inapplicable" to what it
-    #: found, as the winner had left it; "late": it arrived after later writes were compacted, and still counts.
+    #: "overwritten" by another client's put or delete, or by a patch of the same field; "inapplicable" to the value
+    #: that the winner left; or "late": it arrived after later writes were compacted, and was applied out of order.
     rule: str
-    #: None only where an operation does not apply to a key that nobody ever wrote.
+    #: None only if the operation was inapplicable to a key that was never written.
     winner: Optional[Stamp]
     winning_client: Optional[str]
-    #: True if the replica that accepted the later of the two did not claim the other then; False if it had accepted that
-    #: itself; None if it cannot be told.
+    #: True if the replica that accepted the later write did not have the earlier one; False if it had accepted the
+    #: earlier one itself; None if unknown.
     concurrent: Optional[bool]
 
 
 def read_conflicts(connection: Connection, request: ttypes.ConflictsRequest) -> ttypes.Conflicts:
-    """The next of them."""
+    """Fetch the next page of conflicts."""
     reply = one_of(connection.call(KeyValue, "conflicts", request), "conflicts", "missing")
     if isinstance(reply, ttypes.MissingReply):
         raise missing_of(connection, reply)
     if reply.conflicts is None or reply.cursor is None or reply.more is None:
-        raise malformed("it does not say where to go on")
+        raise malformed("the conflicts or their cursor are missing")
     return reply
 
 
 def conflict_of(conflict: ttypes.Conflict) -> Conflict:
     lost, winner = conflict.lost, conflict.winner
     if lost is None or not isinstance(lost.client, str) or not isinstance(conflict.key, str):
-        raise malformed("a loser is missing")
+        raise malformed("the losing write is missing")
     kind, operand = operation_of(conflict.operation)
     rule = "late" if conflict.late else _known(_LOSSES, conflict.rule)
     if conflict.concurrent not in _CONCURRENT:
-        raise malformed("it does not say whether a conflict was concurrent")
+        raise malformed("the field 'concurrent' is invalid")
     by = None if winner is None else stamp_of(winner.stamp)
     client = None if winner is None else winner.client
     concurrent = _CONCURRENT[conflict.concurrent]
@@ -126,7 +126,7 @@ def _read_page(connection: Connection, request: ttypes.HistoryRequest) -> ttypes
     if isinstance(reply, ttypes.MissingReply):
         raise missing_of(connection, reply)
     if reply.writes is None or reply.more is None or (reply.more and not reply.writes):
-        raise malformed("it does not say whether writes are left")
+        raise malformed("the fields 'writes' and 'more' are missing or inconsistent")
     return reply
 
 
@@ -138,7 +138,7 @@ def _writes_of(page: ttypes.HistoryPage) -> List[PastWrite]:
 def read_history(
     connection: Connection, request: ttypes.HistoryRequest
 ) -> Tuple[List[PastWrite], Optional[ttypes.AcceptStamp]]:
-    """A page, its base first; and where the next one goes on, if there is one."""
+    """Fetch a page, with the base first. Also return the position of the next page, or None."""
     page = _read_page(connection, request)
     return _writes_of(page), page.writes[-1].stamp if page.more else None
 
@@ -153,7 +153,7 @@ class Loser(NamedTuple):
 
 
 def read_loser(connection: Connection, request: ttypes.HistoryRequest) -> Optional[Loser]:
-    """The one write that the request names; None if the replica does not have it."""
+    """Fetch the write that the request names, or return None if the replica does not have it."""
     page = _read_page(connection, request)
     writes = _writes_of(page)
     if not page.writes:
@@ -163,28 +163,28 @@ def read_loser(connection: Connection, request: ttypes.HistoryRequest) -> Option
 
 
 def restoring(loser: Loser) -> Operation:
-    """The operation that restores the write; ERR_OPTION if it would count twice."""
+    """Return the operation that restores the write. Raises ERR_OPTION if the write would be applied twice."""
     write = loser.write
     if write.kind == "dismiss":
         raise BaristaError("ERR_OPTION", f"{write.stamp} is a dismissal, which has no value")
     if loser.is_late:
-        raise BaristaError("ERR_OPTION", f"the {write.kind} {write.stamp} arrived late and was applied: it still counts")
+        raise BaristaError("ERR_OPTION", f"the {write.kind} {write.stamp} arrived late, but is still in effect")
     if loser.procedure in _PATCHES:
         return Operation.merge(write.operand, loser.procedure)
     if _CARRIED[write.kind] == "value":
         return Operation("put", write.operand)
     if write.kind != "remove" and write.fate.what not in ("overwritten", "expired", "met", "inapplicable"):
-        raise BaristaError("ERR_OPTION", f"the {write.kind} {write.stamp} is not lost: made again it would count twice")
+        raise BaristaError("ERR_OPTION", f"the {write.kind} {write.stamp} is still in effect and would be applied twice")
     return Operation(write.kind, write.operand)
 
 
 def dismissing(loser: Loser) -> Operation:
-    """The operation that dismisses the conflict of the write."""
+    """Return the operation that dismisses the write's conflict."""
     return Operation.merge(_DISMISSAL + str(loser.write.stamp).encode(), _DISMISSAL_PROCEDURE)
 
 
 def newest(writes: List[PastWrite]) -> Dict[Origin, int]:
-    """Of each origin, the last of the writes."""
+    """Return the latest timestamp of each origin among the writes."""
     times: Dict[Origin, int] = {}
     for write in writes:
         times[write.stamp.origin] = max(times.get(write.stamp.origin, 0), write.stamp.accept_time)
@@ -202,7 +202,7 @@ def _past(write: Any, stage: str) -> PastWrite:
 
 
 def operation_of(operation: Optional[ttypes.Operation]) -> Tuple[str, Operand]:
-    """Its kind, and what it carries."""
+    """Return the kind and the operand of a Thrift operation."""
     if operation is None:
         raise malformed("an operation is missing")
     given = one_of(operation, *_CARRIED)
@@ -216,7 +216,7 @@ _PLAIN_FATES = {ttypes.Stands: "stands", ttypes.Expired: "expired", ttypes.Unkno
 
 def _fate(fate: Optional[ttypes.Fate]) -> Fate:
     if fate is None:
-        raise malformed("it does not say what became of a write")
+        raise malformed("the outcome of a write is missing")
     given = one_of(fate, "stands", "overwritten", "noEffect", "unknown", "expired")
     if type(given) in _PLAIN_FATES:
         return Fate(_PLAIN_FATES[type(given)], None, None)
@@ -228,5 +228,5 @@ def _fate(fate: Optional[ttypes.Fate]) -> Fate:
 
 def _known(names: Dict[int, str], number: Optional[int]) -> str:
     if number not in names:
-        raise malformed(f"{number} is a word that is not known here")
+        raise malformed(f"unknown enum value {number}")
     return names[number]

@@ -1,4 +1,4 @@
-"""What replies say, checked: the generated code reads whatever fields come."""
+"""Validation of replies. The generated code does not check that required fields are present."""
 
 from __future__ import annotations
 
@@ -12,16 +12,16 @@ from .writes import Origin, Stamp
 
 
 def one_of(union: Any, *fields: str) -> Any:
-    """The one field of a union that is set."""
+    """Return the only field of a union that is set."""
     given = [value for value in (getattr(union, field) for field in fields) if value is not None]
     if len(given) != 1:
-        raise malformed(f"{len(given)} of {', '.join(fields)} are set, not one")
+        raise malformed(f"{len(given)} of {', '.join(fields)} are set; expected exactly one")
     return given[0]
 
 
 def stamp_of(stamp: Optional[ttypes.AcceptStamp]) -> Stamp:
     if stamp is None:
-        raise malformed("a stamp is missing")
+        raise malformed("a write ID is missing")
     return Stamp(time_of(stamp.acceptTime), origin_of(stamp.origin))
 
 
@@ -33,7 +33,7 @@ def origin_of(origin: Optional[ttypes.Origin]) -> Origin:
 
 def time_of(time: Optional[int]) -> int:
     if time is None or not 0 <= time <= TIME_MAX:
-        raise malformed(f"{time} is no time")
+        raise malformed(f"{time} is not a valid timestamp")
     return time
 
 
@@ -43,18 +43,18 @@ def times_of(vector: Iterable[ttypes.VectorEntry]) -> Dict[Origin, int]:
 
 def missing_of(connection: Connection, reply: ttypes.MissingReply) -> MissingError:
     if reply.missing is None:
-        raise malformed("it does not say what is missing")
+        raise malformed("the list of missing writes is absent")
     missing = times_of(reply.missing)
     told = ", ".join(f"{origin}:{time}" for origin, time in missing.items())
-    return MissingError(f"the replica at {connection.endpoint} lacks {told}", missing)
+    return MissingError(f"the replica at {connection.endpoint} has not received {told}", missing)
 
 
 def malformed(what: str) -> BaristaError:
-    return BaristaError("ERR_PROTOCOL", f"the reply is not what barista.thrift says: {what}")
+    return BaristaError("ERR_PROTOCOL", f"the reply does not match barista.thrift: {what}")
 
 
 def vector_of(needs: Mapping[Origin, int]) -> Optional[List[ttypes.VectorEntry]]:
-    """As requests carry it; None if it is empty."""
+    """Convert dependencies to their wire form, or to None if there are none."""
     if not needs:
         return None
     return [

@@ -35,7 +35,7 @@ from .writes import Operation, Origin, Stamp, Write
 
 _Answer = TypeVar("_Answer")
 
-#: For so many seconds a write is sent on to the next replica: later the first one may have forgotten that it has it.
+#: Seconds during which a write may fail over to the next replica. Later, a retry may no longer be deduplicated.
 _RETRY_WINDOW = 600.0
 
 
@@ -46,23 +46,24 @@ def connect(
     client: Optional[str] = None,
     tls: Optional[Tls] = None,
 ) -> Session:
-    """Begin a session over the replicas at these endpoints (``"host:port"``), which are asked in this order.
+    """Create a session over the replicas at these endpoints (``"host:port"``), which are tried in order.
 
-    ``guarantees`` is any of ``GUARANTEES``. ``timeout`` is how many seconds one replica may be silent. ``client`` is
-    the client's id, by default a random one. Give one only if no session wrote under it before: a client that has lost
-    its counter must take a new id. ``tls`` has the certificates for replicas that speak TLS.
+    ``guarantees`` is a subset of ``GUARANTEES``. ``timeout`` is the number of seconds that a call to one replica may
+    make no progress. ``client`` is the client ID, random by default. Never reuse the ID of an earlier session, because
+    its sequence numbers would repeat. ``tls`` holds the certificates for replicas that use TLS.
 
-    Nothing is sent yet. The session connects with a replica at the first call that needs it.
+    The session connects to a replica on the first call that needs it.
     """
     return Session(endpoints, guarantees=guarantees, timeout=timeout, client=client, tls=tls)
 
 
 class Session:
-    """A client's view of the store, with the guarantees that it asked for.
+    """A client's view of the store, with session guarantees.
 
-    It asks its replicas in order, and takes the first answer that meets the session. It raises ``MissingError``
-    (ERR_DEP) if some answered and none could serve it, ``UnreachableError`` (ERR_CONN) if none answered, and else
-    ``BaristaError`` with a code of docs/reference/errors.md. Threads may share a session: calls go one after the other.
+    A call tries the replicas in order, and returns the first reply that satisfies the guarantees. It raises
+    ``MissingError`` (ERR_DEP) if every responding replica lags behind the session, ``UnreachableError`` (ERR_CONN) if
+    none responds, and otherwise ``BaristaError`` with a code from docs/reference/errors.md. A session is thread-safe,
+    and executes its calls sequentially.
     """
 
     def __init__(
@@ -83,11 +84,11 @@ class Session:
 
     @property
     def client(self) -> str:
-        """The client's id."""
+        """The client ID."""
         return self._state.client
 
     def roam(self, *endpoints: Union[str, Endpoint]) -> None:
-        """Ask these replicas from now on, in this order. They must hold everything that the session has seen."""
+        """Switch to these replicas, in this order. The session keeps its guarantees."""
         connections = self._connections_to(endpoints)
         with self._lock:
             for connection in self._connections:
@@ -109,29 +110,29 @@ class Session:
             return value
 
     def put(self, key: str, value: Union[bytes, bytearray, memoryview], *, ttl_ms: Optional[int] = None) -> Stamp:
-        """Set the key to a value. The replica that the stamp names has the write, on disk if it has a data directory.
+        """Set the key. The replica named in the returned write ID has the write, on disk if it has a data directory.
 
-        With ``ttl_ms`` the value stays for so many milliseconds, up to ten years, and ends at all replicas together.
+        With ``ttl_ms``, the value expires at all replicas after that many milliseconds, up to ten years.
         """
         return self._write(key, Operation.put(value, ttl_ms=ttl_ms))
 
     def delete(self, key: str) -> Stamp:
-        """Make the key absent. Deleting an absent key is a write like any other."""
+        """Delete the key. Deleting an absent key is an ordinary write."""
         return self._write(key, Operation.delete())
 
-    # What follows reads the value that stands where the write has its place in the order of all writes. Each counts once; where
-    # it cannot it takes no effect, and is accepted all the same.
+    # The following operations apply to the value at their position in the write order, exactly once. An operation that
+    # does not apply to that value is accepted, and has no effect.
 
     def increment(self, key: str, by: int = 1) -> Stamp:
         """Add to a number, which is stored as decimal digits. An absent key counts as 0."""
         return self._write(key, Operation.increment(by))
 
     def append(self, key: str, value: Union[bytes, bytearray, memoryview]) -> Stamp:
-        """Put bytes after those of the value."""
+        """Append bytes to the value."""
         return self._write(key, Operation.append(value))
 
     def add_to_set(self, key: str, member: str) -> Stamp:
-        """Add a member to a set, which is stored as a JSON array of strings: ascending, each once."""
+        """Add a member to a set, which is stored as a sorted JSON array of unique strings."""
         return self._write(key, Operation.add_to_set(member))
 
     def remove_from_set(self, key: str, member: str) -> Stamp:
@@ -141,24 +142,22 @@ class Session:
     def put_if_absent(
         self, key: str, value: Union[bytes, bytearray, memoryview], *, ttl_ms: Optional[int] = None
     ) -> Stamp:
-        """Set the key if it is absent, or its value has expired. The first of several such writes, in the order of all
-        writes, takes effect.
-        """
+        """Set the key if it is absent or expired. Among concurrent calls, the earliest in the write order wins."""
         return self._write(key, Operation.put_if_absent(value, ttl_ms=ttl_ms))
 
     def batch(self, operations: Mapping[str, Operation]) -> Stamp:
-        """Write several keys as one atomic write, each with its operation. ``get_many`` shows all of it or nothing.
+        """Apply one operation to each of several keys atomically. ``get_many`` sees all of the batch or none of it.
 
-        A batch has 1 to 128 keys, and at most 1 MiB together; others raise ERR_BATCH.
+        Raises ERR_BATCH unless the batch has 1 to 128 keys and at most 1 MiB.
         """
         check_batch({check_key(key): operation.operand for key, operation in operations.items()})
         with self._lock:
             return self._send(self._state.next_batch(operations))
 
     def get_many(self, keys: Iterable[str]) -> Dict[str, bytes]:
-        """Read up to 1,024 keys in one state. The dictionary has the values by key, without absent ones.
+        """Read up to 1,024 keys from one snapshot. The result omits absent keys.
 
-        Raises ERR_BEHIND while each replica that answers is fetching what it missed.
+        Raises ERR_BEHIND if every responding replica is still catching up.
         """
         asked = [check_key(key) for key in keys]
         with self._lock:
@@ -180,30 +179,30 @@ class Session:
         expects_absent: bool = False,
         reads: Sequence[str] = (),
     ) -> Stamp:
-        """Set the key if it holds the expected value. Else a merge procedure makes one value of both.
+        """Set the key if it has the expected value. Otherwise, a merge procedure computes the result.
 
-        ``procedure`` names it, as ``"keep-both@1"``. It always decides if nothing is expected. Raises ERR_PROCEDURE if
-        no replica that was reached has it. The procedure is given the other keys in ``reads``, too. That takes a
-        cluster that keeps its history whole; others raise ERR_PRUNED.
+        ``procedure`` is a name such as ``"keep-both@1"``. Without an expected value, the procedure always runs. Raises
+        ERR_PROCEDURE if no reachable replica has it. The procedure also receives the values of the keys in ``reads``,
+        which raises ERR_PRUNED unless the cluster uses ``--history whole``.
         """
         operation = Operation.merge(value, procedure, expects=expects, expects_absent=expects_absent, reads=reads)
         return self._write(key, operation)
 
     def send(self, write: Write) -> Stamp:
-        """Send a write of this session again, under its own client time, so that it takes effect once.
+        """Retry a failed write of this session (``error.write``) with its original sequence number.
 
-        Use it for a write whose call failed: ``error.write``. It holds within the cluster's retry window, ten minutes
-        by default; later the write may take effect a second time.
+        The retry is idempotent within the cluster's retry window, 10 minutes by default. After that, the write may be
+        applied twice.
         """
         if write.client != self.client:
-            raise ValueError(f"the write is client {write.client}'s, and the session client {self.client}'s")
+            raise ValueError(f"the write belongs to client {write.client}, but this session is client {self.client}")
         with self._lock:
             return self._send(write)
 
     def history(self, key: str) -> Iterator[PastWrite]:
-        """Iterate over the writes on the key that the replica still holds, in their order, with the fate of each.
+        """Iterate in order over the writes on the key that the replica still has, with the outcome of each.
 
-        Folded writes come first, as one. The session counts all of them as read.
+        Compacted writes come first, as one entry. The session records all entries as read.
         """
         check_key(key)
         after: Optional[ttypes.AcceptStamp] = None
@@ -219,11 +218,11 @@ class Session:
                 return
 
     def restore(self, key: str, stamp: Stamp) -> Stamp:
-        """Make a lost write on the key again. ``history`` and ``conflicts`` tell its stamp.
+        """Re-apply a losing write. ``history`` and ``conflicts`` provide its write ID.
 
-        A write that set a value becomes a put, without its condition. A JSON merge patch is applied again. Any other
-        change is made again, unless it still counts (ERR_OPTION). Raises ERR_GONE if the replica no longer has the
-        write, and ``MissingError`` if no replica that answers has it yet.
+        A write that set a value becomes an unconditional put. A JSON merge patch is applied again. Any other operation
+        is repeated, unless it is still in effect (ERR_OPTION). Raises ERR_GONE if the replica no longer has the write,
+        and ``MissingError`` if no responding replica has received it yet.
         """
         return self._resolve(key, stamp, restoring)
 
@@ -246,16 +245,16 @@ class Session:
             if loser is None:
                 raise BaristaError("ERR_GONE", f"the replica has no write {stamp} on {key!r}")
             operation = operation_for(loser)
-            # It is to stand after what it lost to, wherever it is accepted.
+            # The new write must be ordered after the winner, whichever replica accepts it.
             by = loser.write.fate.by
             for shown in [stamp] if by is None else [stamp, by]:
                 self._state.found(key, shown, {shown.origin: shown.accept_time})
             return self._send(self._state.next_write(key, operation))
 
     def conflicts(self, prefix: str = "") -> Iterator[Conflict]:
-        """Iterate over the writes that lost to others, on keys that begin with ``prefix``.
+        """Iterate over the writes that lost a conflict, on keys that start with ``prefix``.
 
-        The session counts them as read.
+        The session records them as read.
         """
         if prefix:
             check_key(prefix)
@@ -275,11 +274,12 @@ class Session:
             position, more = ttypes.ConflictsFrom(cursor=reply.cursor), reply.more
 
     def watch(self, prefix: str = "", *, cursor: Optional[str] = None, start: bool = False) -> Watch:
-        """Iterate over changes to keys that begin with ``prefix``, as they come, each once.
+        """Iterate over changes to keys that start with ``prefix``. Each change is reported once.
 
-        It begins with changes from now on; with ``start``, with all keys that are there; or at the ``cursor`` of a
-        watch of that prefix, here or at another replica. It has begun when this returns. Raises ERR_FOLDED, here or
-        later, if it goes on so late that deletes can no longer be told. The session counts all changes as read.
+        By default the watch reports only future changes. With ``start``, it first reports all existing keys. With
+        ``cursor``, it resumes an earlier watch of the same prefix, at any replica. The watch has started when this
+        method returns. Raises ERR_FOLDED, now or during iteration, if the log is compacted past the cursor. The session
+        records all changes as read.
         """
         if prefix:
             check_key(prefix)
@@ -296,7 +296,7 @@ class Session:
             self._state.found(key, stamp, basis)
 
     def close(self) -> None:
-        """End the connections. Later calls raise ERR_CLOSED."""
+        """Close the connections. Later calls raise ERR_CLOSED."""
         with self._lock:
             self._closed = True
             for connection in self._connections:
@@ -342,13 +342,13 @@ class Session:
         return stamp
 
     def _first(self, ask: Callable[[Connection], _Answer], window: float = float("inf")) -> _Answer:
-        """The first answer that meets the session. After a call that may have been served none is asked beyond the window, in seconds."""
+        """Return the first reply that satisfies the session. After an ambiguous failure, stop after ``window`` seconds."""
         if self._closed:
             raise BaristaError("ERR_CLOSED", "the session was closed")
         lacking: Optional[MissingError] = None
         refusal: Optional[BaristaError] = None
         last: Optional[BaristaError] = None
-        # The monotonic clock stands still while the machine sleeps, and the wall clock may be set back.
+        # Use both clocks: the monotonic one stops while the machine sleeps, and the wall clock may be set back.
         begun, wall = time.monotonic(), time.time()
         for connection in self._connections:
             if last is not None and max(time.monotonic() - begun, time.time() - wall) >= window:
@@ -368,11 +368,11 @@ class Session:
             raise lacking
         if refusal is not None:
             raise refusal
-        assert last is not None, "there is an endpoint, and it gave no answer"
+        assert last is not None, "at least one endpoint must have failed"
         raise UnreachableError(f"no replica could be reached: {last.message}") from last
 
 
-# Of each kind: its struct, and the field of that.
+# The Thrift struct and its operand field, for each kind of operation.
 _OPERATIONS: Mapping[str, tuple[Any, Optional[str]]] = {
     "put": (ttypes.PutOperation, "value"),
     "remove": (ttypes.DeleteOperation, None),
@@ -384,7 +384,7 @@ _OPERATIONS: Mapping[str, tuple[Any, Optional[str]]] = {
 }
 
 
-# Of each kind that carries more: its struct, whose fields are the operand.
+# The Thrift struct for each kind whose operand is a mapping of fields.
 _OF_FIELDS: Mapping[str, Any] = {
     "merge": ttypes.MergeOperation,
     "putFor": ttypes.PutForOperation,
@@ -393,7 +393,7 @@ _OF_FIELDS: Mapping[str, Any] = {
 
 
 def _request(write: Write, common: Mapping[str, Any]) -> tuple[str, Any]:
-    """The method that makes the write, and what it takes."""
+    """Return the Thrift method and the request for the write."""
     if write.is_batch:
         parts = [ttypes.BatchPart(key=key, operation=_union(operation)) for key, operation in write.operations.items()]
         return "batch", ttypes.BatchRequest(parts=parts, **common)
@@ -416,13 +416,13 @@ def _union(operation: Operation) -> Any:
 def _read_many(
     connection: Connection, request: ttypes.GetManyRequest
 ) -> tuple[Dict[str, tuple[bytes, Stamp, Dict[Origin, int]]], int]:
-    """What was found, and the highest accept time at which something of the rest expired, or 0."""
+    """Return the values found, and the highest expiry timestamp among the absent keys or 0."""
     reply = one_of(connection.call(KeyValue, "getMany", request), "values", "missing")
     if isinstance(reply, ttypes.MissingReply):
         raise missing_of(connection, reply)
     lookups = reply.lookups
     if not isinstance(lookups, list) or len(lookups) != len(request.keys):
-        raise malformed("there is not one answer for each key")
+        raise malformed("the number of results differs from the number of keys")
     found = {}
     for key, lookup in zip(request.keys, lookups):
         one = one_of(lookup, "found", "absent")
@@ -434,7 +434,7 @@ def _read_many(
 def _read(
     connection: Connection, request: ttypes.GetRequest
 ) -> Union[tuple[bytes, Stamp, Dict[Origin, int]], int]:
-    """What was found; or the accept time at which that expired, 0 if there was nothing."""
+    """Return the value found. For an absent key, return its expiry timestamp, or 0 if it did not expire."""
     reply = one_of(connection.call(KeyValue, "get", request), "found", "absent", "missing")
     if isinstance(reply, ttypes.MissingReply):
         raise missing_of(connection, reply)

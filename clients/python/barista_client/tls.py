@@ -1,4 +1,4 @@
-"""Certificates for replicas that speak TLS."""
+"""TLS configuration."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ from .errors import BaristaError
 class Tls:
     """The certificates of a client: ``connect(..., tls=Tls("certs/ca.crt", "certs/user-alice.crt"))``.
 
-    ``ca`` is the authority, which the certificate of each replica must come from. ``cert`` tells replicas who calls.
-    ``key`` is its private key; without it the key is in the same file, or beside it as NAME.key. ``token`` tells who calls
-    in place of a certificate, as ``barista user add`` prints it. Raises ``BaristaError`` (ERR_OPTION) for a file that
-    cannot be used.
+    ``ca`` is the certificate authority (CA) that must have signed each replica's certificate. ``cert`` identifies the
+    client. ``key`` is its private key, by default in NAME.key beside the certificate or in the same file. ``token``,
+    as printed by ``barista user add``, can replace the certificate. Raises ``BaristaError`` (ERR_OPTION) for an
+    unusable file.
     """
 
     def __init__(
@@ -25,7 +25,7 @@ class Tls:
         self.token = token
         self._context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         self._context.minimum_version = ssl.TLSVersion.TLSv1_3
-        # Certificates name replicas and not hosts, whose addresses may change.
+        # Certificates name replicas instead of hosts, because addresses can change.
         self._context.check_hostname = False
         file = ca
         try:
@@ -38,17 +38,17 @@ class Tls:
             raise BaristaError("ERR_OPTION", f"{file} cannot be used as a certificate: {error}") from error
 
     def secured(self, handle: socket.socket, where: str) -> ssl.SSLSocket:
-        """Takes a connection through its handshake, and checks that a replica of the authority is there."""
+        """Perform the TLS handshake, and verify that the peer has a replica certificate from the CA."""
         try:
             secure = self._context.wrap_socket(handle)
         except ssl.SSLCertVerificationError as error:
-            raise BaristaError("ERR_TLS", f"the certificate of {where} is refused: {error.verify_message}") from error
+            raise BaristaError("ERR_TLS", f"the certificate of {where} was rejected: {error.verify_message}") from error
         except ssl.SSLError as error:
             if error.reason == "WRONG_VERSION_NUMBER":
-                raise BaristaError("ERR_TLS", f"{where} does not speak TLS") from error
-            raise BaristaError("ERR_TLS", f"no secure connection to {where}: {error}") from error
+                raise BaristaError("ERR_TLS", f"{where} does not use TLS") from error
+            raise BaristaError("ERR_TLS", f"the TLS handshake with {where} failed: {error}") from error
         names = [name for part in (secure.getpeercert() or {}).get("subject", ()) for name in part]
         if ("organizationalUnitName", "replica") in names:
             return secure
         secure.close()
-        raise BaristaError("ERR_TLS", f"{where} shows no certificate of a replica, but {dict(names)}")  # type: ignore[arg-type]
+        raise BaristaError("ERR_TLS", f"{where} did not present a replica certificate: {dict(names)}")  # type: ignore[arg-type]

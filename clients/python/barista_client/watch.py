@@ -1,4 +1,4 @@
-"""Changes under a prefix, as they come to a replica, each once."""
+"""Streams of changes to the keys with a prefix."""
 
 from __future__ import annotations
 
@@ -19,38 +19,38 @@ from .errors import TRY_NEXT, BaristaError, MissingError, UnreachableError
 from .replies import malformed, missing_of, one_of, stamp_of, times_of
 from .writes import Origin, Stamp
 
-#: Changes that are asked for at once.
+#: The number of changes in one request.
 CHANGES = 1_024
 #: How long one request waits at a replica for a change, in seconds.
 SLICE = 10.0
 
 
 class Change(NamedTuple):
-    """A write, as a watch tells it. Each is told once."""
+    """A write reported by a watch. Each write is reported once."""
 
     key: str
-    #: The value of the key now; None if the key is absent.
+    #: The current value of the key, or None if the key is absent.
     value: Optional[bytes]
-    #: The write, and the client that wrote it.
+    #: The write ID, and the client that made the write.
     stamp: Stamp
     client: str
-    #: The write that set or deleted the value: ``stamp``, unless a later one did.
+    #: The write that set or deleted the current value: ``stamp``, or a later write.
     standing: Stamp
-    #: True if the value rests on this write; False if a later one overwrote it.
+    #: True if the write contributes to the current value; False if a later write overwrote it.
     stands: bool
-    #: True if it came late, and stands before a write on its key that was told already.
+    #: True if the write arrived late, and is ordered before an already reported write on its key.
     reordered: bool
-    #: The value that the write set, if it does not stand.
+    #: The value that the write set, if it was overwritten.
     lost: Optional[bytes]
-    #: The accept time from which on the value is gone; None if it stays.
+    #: The timestamp at which the value expires, or None if it does not.
     expires: Optional[int]
 
 
 class Watch(Iterator[Change]):
-    """Iterates over changes, and waits for the next. After an error ``next`` goes on where the watch stands.
+    """A blocking iterator over changes. After an error, ``next`` resumes from the same position.
 
-    It asks for more only when the program has taken all changes. It has connections of its own, so the session goes on
-    meanwhile. ``close``, from another thread too, ends the iteration.
+    The watch fetches more changes only when the program has consumed the previous ones. It uses its own connections, so
+    it does not block the session. ``close`` ends the iteration, and may be called from another thread.
     """
 
     def __init__(
@@ -67,16 +67,16 @@ class Watch(Iterator[Change]):
         self._name = str(uuid.uuid4())
         self._closed = threading.Event()
         self._changes: Deque[ttypes.WatchChange] = deque()
-        #: What the session needs, until a replica has answered that holds it.
+        #: The session's dependencies, until a replica that has them responds.
         self._needs = needs
-        #: Behind all changes that are at hand.
+        #: The position after all buffered changes.
         self._end: ttypes.WatchCursor = position.cursor or self._ask(position, 0).cursor
-        #: Behind the last one that was taken.
+        #: The position after the last delivered change.
         self._cursor: ttypes.WatchCursor = self._end
 
     @property
     def cursor(self) -> str:
-        """The place after the change that was taken last, for ``watch(prefix, cursor=...)`` in this language."""
+        """The position after the last delivered change, for ``watch(prefix, cursor=...)``. Valid only in Python."""
         buffer = TMemoryBuffer()
         self._cursor.write(TBinaryProtocol(buffer))
         scope = self._prefix.encode() + b"\0" + buffer.getvalue()
@@ -105,7 +105,7 @@ class Watch(Iterator[Change]):
         return change
 
     def close(self) -> None:
-        """Ends the iteration, and the connections. Idempotent."""
+        """End the iteration and close the connections. Idempotent."""
         self._closed.set()
         for connection in self._connections:
             connection.interrupt()
@@ -117,24 +117,24 @@ class Watch(Iterator[Change]):
         self.close()
 
     def _behind(self, change: ttypes.WatchChange) -> ttypes.WatchCursor:
-        """Where it stands behind a change of those that were at hand."""
+        """Return the position after a buffered change."""
         end = self._end
         if not self._changes:
             return end
         if end.base is not None:
             return ttypes.WatchCursor(told=end.told, target=end.target, base=end.base, after=change.key)
         if self._changes[0].stamp == change.stamp:
-            # Of a batch either all was told or nothing.
+            # The cursor advances past a batch only after all of its parts are delivered.
             return self._cursor
         origin, time = change.stamp.origin, change.stamp.acceptTime
         others = [entry for entry in self._cursor.told if entry.origin != origin]
-        # What is told again was told already.
+        # A change that is reported again must not move the cursor backwards.
         known = [entry.acceptTime for entry in self._cursor.told if entry.origin == origin]
         told = ttypes.VectorEntry(origin=origin, acceptTime=max([time, *known]))
         return ttypes.WatchCursor(told=[*others, told], target=end.target)
 
     def _ask(self, position: ttypes.WatchFrom, wait: float) -> ttypes.WatchChanges:
-        """The first answer of a replica that holds what was told."""
+        """Return the first reply from a replica that has all changes reported so far."""
         request = ttypes.WatchRequest(
             prefix=self._prefix or None,
             position=position,
@@ -161,17 +161,17 @@ class Watch(Iterator[Change]):
             lacking = missing_of(connection, reply)
         if lacking is not None:
             raise lacking
-        assert last is not None, "there is an endpoint, and it gave no answer"
+        assert last is not None, "at least one endpoint must have failed"
         raise UnreachableError(f"no replica could be reached: {last.message}") from last
 
 
 def position_of(prefix: str, cursor: Optional[str], start: bool) -> ttypes.WatchFrom:
-    """Where a watch begins. ERR_TOKEN for a cursor that is damaged, or of another prefix."""
+    """Return the start position of a watch. Raises ERR_TOKEN if the cursor is corrupt or for another prefix."""
     if cursor is None:
         nothing = ttypes.WatchCursor(told=[], target=[])
         return ttypes.WatchFrom(cursor=nothing) if start else ttypes.WatchFrom(now=ttypes.FromNow())
     if start:
-        raise ValueError("a watch begins at the start or at a cursor, not both")
+        raise ValueError("pass either start or cursor, not both")
     scope = prefix.encode() + b"\0"
     try:
         given = base64.b64decode(cursor, altchars=b"-_", validate=True)
@@ -180,7 +180,7 @@ def position_of(prefix: str, cursor: Optional[str], start: bool) -> ttypes.Watch
         told = ttypes.WatchCursor()
         told.read(TBinaryProtocol(TMemoryBuffer(given[4 + len(scope) :]), container_length_limit=LIST_SIZE_MAX))
     except (binascii.Error, ValueError, EOFError, TypeError) as error:
-        raise BaristaError("ERR_TOKEN", f"the watch cursor is not one of this prefix: {error}") from error
+        raise BaristaError("ERR_TOKEN", f"the watch cursor is not valid for this prefix: {error}") from error
     return ttypes.WatchFrom(cursor=told)
 
 
@@ -189,7 +189,7 @@ def _change(change: ttypes.WatchChange) -> Change:
     if not isinstance(change.key, str) or not isinstance(change.client, str):
         raise malformed("a key or client is missing")
     if not isinstance(change.stands, bool) or not isinstance(change.reordered, bool):
-        raise malformed("it does not say what came of a change")
+        raise malformed("the outcome of a change is missing")
     return Change(
         change.key,
         change.value,

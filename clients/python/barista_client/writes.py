@@ -1,4 +1,4 @@
-"""The words of the protocol that a program sees."""
+"""Public types for writes and their IDs."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from .checks import Operand, check_key, check_member, check_number, check_ttl, c
 
 
 class Origin(NamedTuple):
-    """A replica in one life of its storage."""
+    """A replica ID and the incarnation of its data directory."""
 
     id: str
-    #: From 1; never repeats for that id.
+    #: Starts at 1, and never repeats for the same ID.
     incarnation: int
 
     def __str__(self) -> str:
@@ -20,9 +20,9 @@ class Origin(NamedTuple):
 
 
 class Stamp(NamedTuple):
-    """Orders a write the same everywhere: by accept time, then by origin as the cluster breaks ties."""
+    """A write ID. Writes are ordered by timestamp, and then by origin according to the cluster's tie-break rule."""
 
-    #: The origin's clock reading given to the write; strictly increasing per origin.
+    #: The timestamp from the origin's clock; strictly increasing for each origin.
     accept_time: int
     origin: Origin
 
@@ -31,16 +31,16 @@ class Stamp(NamedTuple):
 
 
 class Operation(NamedTuple):
-    """Says what a write does to its key. See docs/reference/guarantees.md, "Operations"."""
+    """The change that a write makes to its key. See docs/reference/guarantees.md."""
 
-    #: The name of its field of ``Operation`` in barista.thrift: "put", "remove", "increment" and so on.
+    #: The field name in the ``Operation`` union of barista.thrift, such as "put", "remove" or "increment".
     kind: str
-    #: The value or bytes, the number, the member, the fields of a merge or of what has a time to live; None for "remove".
+    #: The value, number or set member; a mapping of fields for a merge or a put with a TTL; None for "remove".
     operand: Operand
 
     @classmethod
     def put(cls, value: Union[bytes, bytearray, memoryview], *, ttl_ms: Optional[int] = None) -> Operation:
-        """Do as ``Session.put``."""
+        """The operation of ``Session.put``."""
         return cls("put", check_value(value)) if ttl_ms is None else cls("putFor", _lasting(value, ttl_ms))
 
     @classmethod
@@ -79,11 +79,11 @@ class Operation(NamedTuple):
         expects_absent: bool = False,
         reads: Sequence[str] = (),
     ) -> Operation:
-        """Do as ``Session.merge``."""
+        """The operation of ``Session.merge``."""
         if expects is not None and expects_absent:
-            raise ValueError("a merge expects a value or an absent key, not both")
+            raise ValueError("pass either expects or expects_absent, not both")
         if not isinstance(procedure, str):
-            raise TypeError(f"a merge procedure is named by a str, not a {type(procedure).__name__}")
+            raise TypeError(f"the name of a merge procedure must be str, not {type(procedure).__name__}")
         operand = {
             "procedure": procedure,
             "value": check_value(value),
@@ -95,12 +95,12 @@ class Operation(NamedTuple):
 
     @property
     def is_blind(self) -> bool:
-        """True if it does not read what it overwrites."""
+        """True if the result does not depend on the previous value."""
         return self.kind in ("put", "putFor", "remove")
 
     @property
     def reads(self) -> Sequence[str]:
-        """The other keys that it reads."""
+        """The other keys that the operation reads."""
         return (isinstance(self.operand, Mapping) and self.operand.get("reads")) or ()
 
 
@@ -110,14 +110,14 @@ def _lasting(value: Union[bytes, bytearray, memoryview], ttl_ms: int) -> Mapping
 
 @dataclass(frozen=True)
 class Write:
-    """A write as a session sends it, again and again if need be: (client, client time) names it once and for all."""
+    """A write request. The client ID and the sequence number (``client_time``) identify it across retries."""
 
     client: str
     client_time: int
-    #: By key: one for a write of one key, any number of a batch.
+    #: The operation for each key. Only a batch has more than one.
     operations: Mapping[str, Operation]
     is_batch: bool
-    #: The highest accept time the session had read or written; the write is stamped after it.
+    #: The highest timestamp that the session had read or written. The write gets a later one.
     after: int
-    #: What a replica must hold before it may take the write.
+    #: The writes that a replica must have before it accepts this one.
     needs: Mapping[Origin, int]

@@ -378,7 +378,7 @@ class ErrorsTest(Pair):
         self.assertIn("needs a new id", raised.exception.advice)
 
     def test_the_write_of_another_is_not_sent(self) -> None:
-        with connect(self.a) as session, self.assertRaisesRegex(ValueError, "client other's"):
+        with connect(self.a) as session, self.assertRaisesRegex(ValueError, "belongs to client other,"):
             session.send(Write("other", 1, {"k": Operation.put(b"v")}, False, 0, {}))
 
     def test_a_replica_that_knows_no_such_method_says_so(self) -> None:

@@ -39,7 +39,7 @@ class TlsTest(unittest.TestCase):
         with connect(os.environ["BARISTA_A"], tls=self.alice, timeout=20.0) as session:
             with self.assertRaises(BaristaError) as raised:
                 session.get("k")
-        self.assertIn("does not speak TLS", str(raised.exception))
+        self.assertIn("does not use TLS", str(raised.exception))
 
     def test_another_authority_is_refused(self) -> None:
         other = Tls(os.path.join(self.folder, "other", "ca.crt"))

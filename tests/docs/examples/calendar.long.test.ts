@@ -36,7 +36,7 @@ test('who want one room at one time have it one after the other, on every laptop
 test('what it does not understand it says, and goes on', async () => {
   const laptop = await start('laptop', '0');
   expect(await laptop.do('book atlas budget')).toEqual([expect.stringMatching(/^\? book ROOM TITLE TIME/)]);
-  expect(await laptop.do('book atlas budget soon')).toEqual(['? soon is no time: they are like mon-9:30+60']);
+  expect(await laptop.do('book atlas budget soon')).toEqual(['? soon is not a time: use a form like mon-9:30+60']);
   expect(await laptop.do('sure atlas')).toEqual(['there is no booking']);
   expect(await laptop.do('show atlas')).toEqual([]);
   expect(await laptop.end()).toBe(0);

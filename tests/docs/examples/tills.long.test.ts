@@ -36,7 +36,7 @@ test('tills that sell apart from each other come to one stock', async () => {
 test('what it does not understand it says, and goes on', async () => {
   const till = await start('till', '0');
   expect(await till.do('sell espresso')).toEqual([expect.stringMatching(/^\? restock ITEM COUNT/)]);
-  expect(await till.do('sell espresso none')).toEqual(['? none is no count']);
+  expect(await till.do('sell espresso none')).toEqual(['? none is not a positive integer']);
   expect(await till.do('stock')).toEqual([]);
   expect(await till.end()).toBe(0);
 });

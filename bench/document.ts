@@ -18,26 +18,21 @@ const FEW = fileURLToPath(new URL('../../docs/PERFORMANCE.md', import.meta.url))
 const HEADLINES: readonly (readonly [label: string, name: string, measure: string, peers: readonly string[]])[] = [
   ['durable puts, 64 in flight', 'durable', 'durable puts, 64 in flight', ['sqlite', 'lmdb']],
   ['durable puts, one at a time', 'durable', 'durable puts, 1 in flight', ['sqlite', 'lmdb']],
-  ['gets in the library, of a million keys', 'durable', 'get in the library', ['lmdb']],
-  ['a scan of a million keys', 'scan', 'scan of 1000000 keys, one state', ['lmdb']],
+  ['embedded gets, 1 million keys', 'durable', 'get in the library', ['lmdb']],
+  ['scan of 1 million keys', 'scan', 'scan of 1000000 keys, one state', ['lmdb']],
   ['durable puts over the network, 64 in flight', 'network', 'durable put, 64 in flight', ['redis', 'etcd']],
   ['gets over the network, 64 in flight', 'network', 'get, 64 in flight', ['redis', 'etcd']],
   ['gets over the network, one at a time', 'network', 'get, 1 in flight', ['redis', 'etcd']],
-  ['puts that a group of three agrees on, 64 in flight', 'group', 'agreed put, 64 in flight', ['etcd']],
-  ['the same, one at a time', 'group', 'agreed put, 1 in flight', ['etcd']],
-  ['a durable put, until it shows at a neighbour', 'latency', 'a durable put here, visible', ['raw']],
-  ['a durable put, until 1,000 watchers know', 'watch', 'a durable put, told to all', ['as many']],
-  ['a new replica takes a million writes', 'catchup', 'catch-up of a fresh replica, 1,000,000 writes', ['yjs', 'loro']],
-  ['a new replica takes 500 writes over 2 kB/s', 'slow', 'catch-up over 2 kB/s', ['key']],
-  [
-    '100 new writes to a neighbour, a million in common',
-    'resync',
-    '100 new writes to a neighbour with 1,000,000',
-    ['with'],
-  ],
-  ['a healed cut, 100,000 writes on each side', 'merge', 'a healed cut, 100,000 writes', []],
-  ['a start after kill -9, to the first get of a million keys', 'opening', 'open after kill -9', ['sqlite', 'lmdb']],
-  ['bytes on disk, every key overwritten ten times', 'growth', 'bytes on disk, barista, one client', ['live']],
+  ['puts in a group of three, 64 in flight', 'group', 'agreed put, 64 in flight', ['etcd']],
+  ['puts in a group of three, one at a time', 'group', 'agreed put, 1 in flight', ['etcd']],
+  ['durable put, until readable at a neighbour', 'latency', 'a durable put here, visible', ['raw']],
+  ['durable put, until delivered to 1,000 watchers', 'watch', 'a durable put, told to all', ['as many']],
+  ['catch-up of 1 million writes', 'catchup', 'catch-up of a fresh replica, 1,000,000 writes', ['yjs', 'loro']],
+  ['catch-up of 500 writes at 2 kB/s', 'slow', 'catch-up over 2 kB/s', ['key']],
+  ['sync of 100 new writes, with 1 million shared', 'resync', '100 new writes to a neighbour with 1,000,000', ['with']],
+  ['sync after a partition, 100,000 writes per side', 'merge', 'a healed cut, 100,000 writes', []],
+  ['restart after kill -9 until the first get, 1 million keys', 'opening', 'open after kill -9', ['sqlite', 'lmdb']],
+  ['disk usage after overwriting every key ten times', 'growth', 'bytes on disk, barista, one client', ['live']],
 ];
 
 interface Result {
@@ -59,7 +54,7 @@ function tableOf(name: string): string | null {
   if (!existsSync(pathOf(name))) return null;
   const { date, machine, rows } = resultOf(name);
   const lines = rows.map(({ measure, barista, beside, ratio }) => `| ${measure} | ${barista} | ${beside} | ${ratio} |`);
-  const head = ['| measure | barista | beside | ratio |', '|---|---:|---:|---:|'];
+  const head = ['| Measure | Barista | Baseline | Ratio |', '|---|---:|---:|---:|'];
   return [`${date.slice(0, 10)}, ${machine}:`, '', ...head, ...lines, '', ''].join('\n');
 }
 
@@ -70,7 +65,7 @@ function headlines(): string {
     if (rows[0] === undefined || beside.length !== peers.length) throw new Error(`${name} has no such row: ${begin}`);
     return `| ${label} | ${rows[0].barista} | ${beside.join(', ')} | \`npm run bench -- ${name}\` |`;
   });
-  return ['| | Barista | beside | command |', '|---|---:|---:|---|', ...lines, '', ''].join('\n');
+  return ['| Measure | Barista | Baseline | Command |', '|---|---:|---:|---|', ...lines, '', ''].join('\n');
 }
 
 function rewrite(path: string, pattern: RegExp, table: (name: string) => string | null): void {

@@ -375,7 +375,7 @@ class ErrorsTest(Pair):
             with self.assertRaises(BaristaError) as raised:
                 session.put("client-time", b"w")
         self.assertEqual(raised.exception.code, "ERR_CLIENT_TIME")
-        self.assertIn("needs a new id", raised.exception.advice)
+        self.assertIn("needs a new ID", raised.exception.advice)
 
     def test_the_write_of_another_is_not_sent(self) -> None:
         with connect(self.a) as session, self.assertRaisesRegex(ValueError, "belongs to client other,"):

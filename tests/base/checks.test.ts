@@ -40,7 +40,7 @@ describe('errors', () => {
     for (const code of ERROR_CODES) expect(new BaristaError(code, '').advice).toMatch(/^[A-Z`].*\.$/);
   });
 
-  test('what was thrown stays as the cause', () => {
+  test('the thrown error is kept as the cause', () => {
     const thrown = new TypeError('oops');
     expect(toBaristaError(thrown)).toMatchObject({ code: 'ERR_INTERNAL', message: 'oops', cause: thrown });
     expect(toBaristaError('text').message).toBe('text');

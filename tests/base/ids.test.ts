@@ -15,7 +15,7 @@ describe('ids', () => {
     expect(['10', '9', 'b', '100', 'a', 'aa'].sort(compareIds)).toEqual(['9', 'a', 'b', '10', 'aa', '100']);
   });
 
-  test('an origin gives back its id and incarnation, whatever the id holds', () => {
+  test('an origin splits into its id and incarnation, whatever the id contains', () => {
     for (const id of ['1', 'a#2', '#', 'till 7']) {
       const origin = originOf(id as ReplicaId, 12);
       expect([replicaIdOf(origin), incarnationOf(origin)]).toEqual([id, 12]);

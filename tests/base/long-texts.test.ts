@@ -9,7 +9,7 @@ const texts = fc
   .tuple(fc.constantFrom(0, 127, 999, 1_000, 16_384, 20_000, 100_000), fc.string({ unit: 'grapheme', maxLength: 3 }))
   .map(([length, end]) => `${'a'.repeat(length)}${end}`);
 
-test('texts of any length are read as they were written', () => {
+test('strings of any length round-trip', () => {
   fc.assert(
     fc.property(fc.array(texts, { maxLength: 4 }), (all) => {
       const writer = new ByteWriter();
@@ -21,7 +21,7 @@ test('texts of any length are read as they were written', () => {
   );
 });
 
-test('and go out whole, or not at all if they have no form in UTF-8', () => {
+test('a long string is encoded whole, or rejected if it has no UTF-8 form', () => {
   fc.assert(
     fc.property(texts, (text) => {
       const writer = new BinaryWriter(1_000_000);

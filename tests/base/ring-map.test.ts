@@ -3,7 +3,7 @@ import { seededRandom } from '../../dist/src/base/random.js';
 import { RingMap } from '../../dist/src/base/ring-map.js';
 import { searchLength } from '../support/length.js';
 
-test('a ring map holds what a Map holds, also when some entries stay for long and others are many', () => {
+test('a ring map behaves like a Map, with a few long-lived entries among many short-lived ones', () => {
   for (let seed = 1; seed <= searchLength('BARISTA_RING_MAPS', 3, 20); seed++) {
     const random = seededRandom(seed);
     const [ring, map] = [new RingMap(), new Map()];

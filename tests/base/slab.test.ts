@@ -3,7 +3,7 @@ import { Slab } from '../../src/base/byte-codec.js';
 
 const bytes = (length: number, value: number): Uint8Array => new Uint8Array(length).fill(value);
 
-test('copies keep what they were made of, however many there are and whatever is written to others', () => {
+test('copies keep their bytes, however many there are and whatever is written to others', () => {
   const slab = new Slab();
   const lengths = Array.from({ length: 5_000 }, (_, i) => (i * 37) % 1_500);
   const copies = lengths.map((length, i) => slab.copyOf(bytes(length, i % 251)));
@@ -15,7 +15,7 @@ test('copies keep what they were made of, however many there are and whatever is
   }
 });
 
-test('a part is copied, of short and of long bytes', () => {
+test('a subrange of a short or long buffer is copied', () => {
   const slab = new Slab();
   const all = Uint8Array.from({ length: 4_096 }, (_, i) => i);
   for (const length of [0, 1, 128, 129, 1_024, 1_025, 4_000]) {

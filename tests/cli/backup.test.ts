@@ -113,7 +113,7 @@ test('in a folder, backups get a name each, and old ones of the same replica are
   );
 });
 
-test('what cannot be restored changes nothing', async () => {
+test('a restore that is refused changes nothing', async () => {
   const hub = await open('hub');
   await hub.session.put('k', 'v');
   const whole = join(folder, 'whole');
@@ -143,7 +143,7 @@ test('what cannot be restored changes nothing', async () => {
   expect(readdirSync(used)).toEqual(['notes']);
 });
 
-test('a directory that was being restored is no replica, and can be restored to again', async () => {
+test('a partly restored directory does not open as a replica, and can be restored into again', async () => {
   const hub = await open('hub');
   await hub.session.put('k', 'v');
   const backup = join(folder, 'b');

@@ -100,7 +100,7 @@ describe('watch', () => {
     return read;
   }
 
-  test('prints what is there, if that is asked for, and what changes, as it comes', async () => {
+  test('prints existing keys on request, and changes as they arrive', async () => {
     const { at } = await startServer('s');
     await barista(['put', 'table-1', 'one', '--at', at]);
     await barista(['put', 'chair-1', 'no', '--at', at]);
@@ -111,7 +111,7 @@ describe('watch', () => {
     expect(await lines(watch, 2)).toEqual(['table-2:two\\nlines', 'table-1:ERR_KEY']);
   });
 
-  test('with --json says all of it, and from where another goes on', async () => {
+  test('with --json prints every field, and a cursor to resume from', async () => {
     const { at } = await startServer('s');
     await barista(['put', 'k', 'before', '--at', at]);
     const watch = watching(['--json', '--at', at]);
@@ -138,7 +138,7 @@ describe('watch', () => {
     expect(await lines(watching(['--from', told[0].cursor, '--at', at]), 1)).toEqual(['l:v']);
   });
 
-  test('ends with a failure when it cannot begin, and quietly when nobody reads', async () => {
+  test('fails when it cannot start, and exits quietly on a broken pipe', async () => {
     const { at } = await startServer('s');
     expect(await barista(['watch', '--at', NOBODY, '--timeout', '200ms'])).toMatchObject({
       status: 1,
@@ -159,7 +159,7 @@ describe('watch', () => {
   });
 });
 
-test('help ends quietly when nobody reads the rest of it', async () => {
+test('help exits quietly on a broken pipe', async () => {
   const { stdout, stderr } = await inShell('"$@" | true', ['sim', '--help']);
   expect({ stdout, stderr }).toEqual({ stdout: '', stderr: '' });
 });
@@ -167,7 +167,7 @@ test('help ends quietly when nobody reads the rest of it', async () => {
 describe('history', () => {
   const fate = (by: string) => new RegExp(by);
 
-  test('prints the writes on a key, and what became of each', async () => {
+  test('prints the writes to a key, and the outcome of each', async () => {
     const { at } = await startServer('s');
     await barista(['put', 'k', 'one\nline', '--at', at]);
     await barista(['put', 'k', 'text', '--at', at]);
@@ -184,7 +184,7 @@ describe('history', () => {
     expect(await barista(['history', 'nothing', '--at', at])).toMatchObject(done());
   });
 
-  test('with --json says all of it', async () => {
+  test('with --json prints every field', async () => {
     const { at } = await startServer('s');
     await barista(['put', 'k', '-', '--at', at], { input: Uint8Array.of(0xff) });
     await barista(['delete', 'k', '--at', at]);
@@ -226,7 +226,7 @@ async function takeFromAnother(at: string, command: readonly string[], input?: U
 }
 
 describe('conflicts', () => {
-  test('prints which writes lost, and to which, all or since a place', async () => {
+  test('prints which writes lost and to which, in full or from a cursor', async () => {
     const { at } = await startServer('s');
     await barista(['put', 'other', 'v', '--at', at]);
     await barista(['put', 'k', 'text', '--at', at]);
@@ -246,7 +246,7 @@ describe('conflicts', () => {
     });
   });
 
-  test('with --json says all of it, and from where another goes on', async () => {
+  test('with --json prints every field, and a cursor to resume from', async () => {
     const { at } = await startServer('s');
     await barista(['put', 'other', 'v', '--at', at]);
     await barista(['delete', 'k', '--at', at]);
@@ -276,7 +276,7 @@ describe('conflicts', () => {
 });
 
 describe('restore', () => {
-  test('puts back what was lost', async () => {
+  test('restores a lost write', async () => {
     const { at } = await startServer('s');
     await barista(['put', 'k', 'one', '--at', at]);
     await barista(['put', 'k', 'two', '--at', at]);
@@ -309,7 +309,7 @@ describe('put, get and delete', () => {
     });
   });
 
-  test('carry any bytes, and no more than a value may have', async () => {
+  test('accept any bytes, up to the value size limit', async () => {
     const { at } = await startServer('s');
     const input = Uint8Array.from({ length: 256 }, (_, byte) => byte);
     expect(await barista(['put', 'k', '-', '--at', at], { input })).toMatchObject(done());
@@ -321,7 +321,7 @@ describe('put, get and delete', () => {
     expect((await barista(['get', 'k', '--raw', '--at', at])).bytes).toEqual(input);
   });
 
-  test('write several keys at once, from words or from lines', async () => {
+  test('write several keys atomically, from arguments or input lines', async () => {
     const { at } = await startServer('s');
     const words = ['put order two espressos', "put 'a key' ' '", 'increment sold -2', 'append line "one\\n"'];
     expect(await barista(['batch', ...words, '--at', at])).toMatchObject(done());
@@ -352,18 +352,18 @@ describe('put, get and delete', () => {
     [['put k v', 'delete k'], 'ERR_BATCH: the batch writes "k" twice'],
     [['# nothing'], 'ERR_BATCH: the batch is empty'],
     [[`put ${'k'.repeat(4097)} v`], 'ERR_INVALID_KEY: '],
-  ])('say what is no batch: %j', async (operations, message) => {
+  ])('reject an invalid batch: %j', async (operations, message) => {
     const { status, error } = await barista(['batch', ...operations, '--at', NOBODY]);
     expect([status, error]).toEqual([1, expect.stringContaining(`barista: ${message}`)]);
   });
 
-  test('take no lines that are not text, and no more than a batch can have', async () => {
+  test('reject lines that are not text, and more lines than a batch allows', async () => {
     const lines = (input: Uint8Array) => barista(['batch', '--at', NOBODY], { input });
     expect((await lines(Uint8Array.of(0xff))).error).toContain('ERR_SYNTAX: standard input is not UTF-8');
     expect((await lines(new Uint8Array(8 * 1024 * 1024 + 1).fill(0x20))).error).toContain('ERR_INVALID_VALUE: ');
   });
 
-  test('take an empty value, and words that look like options after --', async () => {
+  test('accept an empty value, and arguments that look like options after --', async () => {
     const { at } = await startServer('s');
     expect(await barista(['put', 'empty', '', '--at', at])).toMatchObject(done());
     expect(await barista(['put', '--at', at, '--', '-k', '--at'])).toMatchObject(done());
@@ -371,7 +371,7 @@ describe('put, get and delete', () => {
     expect(await barista(['get', '--at', at, '--', '-k'])).toMatchObject(done('--at\n'));
   });
 
-  test('do not take a directory for a value', async () => {
+  test('reject a directory as a value', async () => {
     const { exitCode, stderr } = await inShell('"$@" < .', ['put', 'k', '-', '--at', NOBODY]);
     expect(exitCode).toBe(2);
     expect(stderr).toMatch(/^barista: ERR_OPTION: cannot read standard input: it is a directory$/m);
@@ -403,7 +403,7 @@ describe('put, get and delete', () => {
     expect(second).not.toBe(first);
   });
 
-  test('put for a time', async () => {
+  test('put with a time to live', async () => {
     const { at } = await startServer('s');
     const run = (...words: readonly string[]) => barista([...words, '--at', at]);
     expect(await run('put', 'k', 'v', '--ttl', '24h')).toMatchObject(done());
@@ -432,7 +432,7 @@ describe('put, get and delete', () => {
     expect(await run('get', 'no')).toMatchObject({ status: 1 });
   });
 
-  test('merge where they do not find what they expect', async () => {
+  test('merge when the expected value does not match', async () => {
     const procedures = fileURLToPath(new URL('../client/library/fixtures/procedures.mjs', import.meta.url));
     const { at } = await startServer('s', '--procedures', procedures);
     const merge = (...words: readonly string[]) => barista(['merge', ...words, '--at', at]);
@@ -475,7 +475,7 @@ describe('put, get and delete', () => {
     expect((await barista(['increment', 'k', '--at', NOBODY])).error).toContain('Nothing was done.');
   });
 
-  test('say what a key may be', async () => {
+  test('explain what a valid key is', async () => {
     expect(await barista(['get', '', '--at', NOBODY])).toMatchObject({
       status: 1,
       error: 'barista: ERR_INVALID_KEY: the key is empty\n  Keys are 1 to 4,096 bytes of UTF-8.\n',
@@ -484,7 +484,7 @@ describe('put, get and delete', () => {
 });
 
 describe('status', () => {
-  test('says a fact a line, or all of them in JSON', async () => {
+  test('prints one field per line, or all fields as JSON', async () => {
     const { at } = await startServer('till 7', '--anti-entropy', 'off', '--peer', 'hub=[::1]:7071', '--cluster', 'bar');
     await barista(['put', 'k', 'v', '--at', at]);
     const facts = [
@@ -528,7 +528,7 @@ describe('status', () => {
     });
   });
 
-  test('shows several replicas, and tells of one that cannot be reached', async () => {
+  test('shows several replicas, and reports an unreachable one', async () => {
     const [a, b] = await Promise.all([startServer('a'), startServer('b')]);
     const env = { BARISTA_AT: `${a.at},${NOBODY},${b.at}` };
     const text = await barista(['status'], { env });
@@ -542,7 +542,7 @@ describe('status', () => {
 });
 
 describe('link and unlink', () => {
-  test('have two replicas exchange writes, and no longer', async () => {
+  test('start and stop replication between two replicas', async () => {
     const often = ['--anti-entropy', '50ms'];
     const [a, b] = await Promise.all([startServer('a', ...often), startServer('b', ...often)]);
     await barista(['put', 'k', 'v', '--at', a.at]);
@@ -560,7 +560,7 @@ describe('link and unlink', () => {
     expect(await linksOfB()).toEqual([]);
   });
 
-  test('say what is wrong with a link when it is made', async () => {
+  test('report a faulty link when it is created', async () => {
     const often = ['--anti-entropy', '50ms'];
     const [a, b] = await Promise.all([startServer('a', ...often), startServer('b', ...often)]);
     expect(await barista(['link', `hub=${b.at}`, '--at', a.at])).toMatchObject({
@@ -578,7 +578,7 @@ describe('link and unlink', () => {
     expect((await barista(['status', '--at', a.at])).out).toContain(`link hub=${NOBODY} ERR_CONN`);
   });
 
-  test('are remembered with the data', async () => {
+  test('are persisted in the data directory', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'barista-links-'));
     onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
     const often = ['--anti-entropy', '50ms'];
@@ -600,7 +600,7 @@ describe('link and unlink', () => {
     expect((await barista(['status', '--at', last.at])).out).not.toMatch(/^link /m);
   });
 
-  test('let a write be waited for until others have it', async () => {
+  test('let a command wait until a write is replicated', async () => {
     const often = ['--anti-entropy', '50ms'];
     const [a, b] = await Promise.all([startServer('a', ...often), startServer('b', ...often)]);
     const wait = ['--at', a.at, '--replicated', '2'];
@@ -636,7 +636,7 @@ describe('link and unlink', () => {
     );
   });
 
-  test('pass on what the replica refuses', async () => {
+  test("pass on the replica's errors", async () => {
     const { at } = await startServer('s');
     expect(await barista(['link', `s=${NOBODY}`, '--at', at])).toMatchObject({
       status: 1,
@@ -668,7 +668,7 @@ describe('a status', () => {
     ],
   };
 
-  test('says what is folded, whom it waits for, who was retired and how far a pull is', () => {
+  test('shows compaction, the members it waits for, retired members and pull progress', () => {
     expect(formatStatus(status)).toEqual([
       'replica a#2',
       'cluster bar',
@@ -691,7 +691,7 @@ describe('a status', () => {
     ]);
   });
 
-  test('says the same in JSON', () => {
+  test('shows the same fields in JSON', () => {
     expect(JSON.parse(formatStatusJson(status))).toMatchObject({
       retryWindowMs: 1500,
       history: 'pruned',
@@ -718,7 +718,7 @@ describe('compact and retire', () => {
     return { a, b };
   }
 
-  test('fold what every member holds, and wait for none that is retired', async () => {
+  test('compact what every member holds, without waiting for retired members', async () => {
     const { a, b } = await linkedPair();
     for (const key of ['j', 'k', 'l']) await barista(['put', key, 'v', '--at', a.at]);
     for (const at of [b.at, a.at, b.at, a.at]) {
@@ -745,7 +745,7 @@ describe('compact and retire', () => {
     expect(text).not.toMatch(/^waits-for /m);
   });
 
-  test('refuse what makes no sense', async () => {
+  test('reject invalid arguments', async () => {
     const { at } = await startServer('s');
     for (const id of ['s', 'absent']) {
       expect(await barista(['retire', id, '--at', at])).toMatchObject({
@@ -766,7 +766,7 @@ describe('store and log', () => {
     expect(out).toMatch(/^1@s#1 \S+:1 put a key:two\\nlines\n2@s#1 \S+:1 put bytes:0xff00\n$/);
   });
 
-  test('print nothing of a replica that has nothing', async () => {
+  test('print nothing for an empty replica', async () => {
     const { at } = await startServer('s');
     expect(await barista(['store', '--at', at])).toMatchObject(done());
     expect(await barista(['log', '--at', at])).toMatchObject(done());
@@ -785,7 +785,7 @@ describe('store and log', () => {
     expect((await barista(['log', '--at', at])).out.split('\n')).toHaveLength(keys.length + 1);
   });
 
-  test('end quietly when nobody reads them', async () => {
+  test('exit quietly on a broken pipe', async () => {
     const { at } = await startServer('s');
     await barista(['put', 'k', 'v', '--at', at]);
     for (const words of [['store'], ['log'], ['status'], ['get', 'k']]) {
@@ -796,7 +796,7 @@ describe('store and log', () => {
     }
   });
 
-  test.runIf(process.platform === 'linux')('say when their results have no room', async () => {
+  test.runIf(process.platform === 'linux')('report a full output device', async () => {
     const { at } = await startServer('s');
     await barista(['put', 'k', 'v', '--at', at]);
     for (const words of [['store', '--at', at], ['metadr'], ['resqlite'], ['--help']]) {
@@ -813,7 +813,7 @@ describe('export and import', () => {
 
   afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-  test('carry writes between replicas that never meet, both ways', async () => {
+  test('carry writes both ways between replicas that never connect', async () => {
     const [a, b] = await Promise.all([startServer('a'), startServer('b')]);
     await barista(['put', 'k', 'v', '--at', a.at]);
     const made = await barista(['export', all, '--at', a.at]);
@@ -829,7 +829,7 @@ describe('export and import', () => {
     expect(vector.out).toMatch(/^from b#1\nentries 1\n/);
   });
 
-  test('say what is wrong, and then take nothing', async () => {
+  test('report invalid input, and import nothing', async () => {
     const [a, b, other] = await Promise.all([
       startServer('a'),
       startServer('b'),
@@ -856,12 +856,15 @@ describe('export and import', () => {
     const nowhere = await barista(['export', join(folder, 'absent', 'all'), '--at', a.at]);
     expect(nowhere).toMatchObject({ status: 1, error: expect.stringContaining('barista: ERR_OUTPUT: ') });
     const vague = await barista(['export', all, '--since', 'a#0:1', '--at', a.at]);
-    expect(vague).toMatchObject({ status: 2, error: expect.stringContaining('"a#0:1" is not of the form ID#INCARNATION:TIME') });
+    expect(vague).toMatchObject({
+      status: 2,
+      error: expect.stringContaining('"a#0:1" is not of the form ID#INCARNATION:TIME'),
+    });
   });
 });
 
 describe('a value on a terminal', () => {
-  test('keeps its lines and tabs, and steers nothing', () => {
+  test('keeps its newlines and tabs, and cannot control the terminal', () => {
     const text = (value: string) => formatForTerminal(new TextEncoder().encode(value));
     expect(text('two\n\tespressos\n')).toBe('two\n\tespressos\n');
     expect(text('\u001b[2Jgone\r')).toBe('\\u001b[2Jgone\\r');
@@ -870,7 +873,7 @@ describe('a value on a terminal', () => {
   });
 });
 
-describe('the words', () => {
+describe('the arguments', () => {
   async function ask(...words: readonly string[]) {
     const asked: unknown[] = [];
     const told = { out: '', error: '' };
@@ -898,7 +901,7 @@ describe('the words', () => {
     return { status, asked, ...told };
   }
 
-  test('are read into a request', async () => {
+  test('are parsed into a request', async () => {
     const { asked } = await ask(...'put k v --at h:1 --at [::1]:2,i:3 --timeout 1.5s'.split(' '));
     expect(asked).toMatchObject([
       {
@@ -970,7 +973,7 @@ describe('the words', () => {
     ['compact b --at h:1', 'compact takes no arguments but was given 1'],
     ['link =h:2 --at h:1', 'Expected ID=HOST:PORT'],
     ['statsu', 'Did you mean barista status?'],
-  ])('that are wrong end with status 2 and what would be right: %s', async (words, message) => {
+  ])('exit with status 2 and advice if they are invalid: %s', async (words, message) => {
     const { status, error, asked } = await ask(...words.split(' '));
     expect(error).toContain('barista: ERR_OPTION: ');
     expect(error).toContain(message);

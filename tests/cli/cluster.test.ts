@@ -26,7 +26,7 @@ async function isRefused(at) {
   return refused;
 }
 
-test('a cluster exchanges writes, and ends with its command however that ends', async () => {
+test('a cluster replicates writes, and stops with its command however that exits', async () => {
   const { child, said, ended } = cluster('3', '--json');
   await once(child.stdout, 'data');
   const { replicas } = JSON.parse(said.out);
@@ -76,7 +76,7 @@ test.each([
   expect(said.error).toContain(why);
 });
 
-test('a cluster that cannot have its port says so and leaves nothing behind', async () => {
+test('a cluster whose port is in use reports it and leaves nothing behind', async () => {
   const other = createServer().listen(0, '127.0.0.1');
   await once(other, 'listening');
   onTestFinished(() => void other.close());

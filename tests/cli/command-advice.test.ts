@@ -8,6 +8,6 @@ const late = new BaristaError('ERR_TIMEOUT', 'set took more than 5000 ms');
 test.each([
   ['set', /group status.* may still have been applied: check with `barista tree get "\/table"`/],
   ['get', /^`barista group status` shows which members are unavailable\.$/],
-])('a group that is late to %s is asked about itself', (subcommand, advice) => {
+])('the advice for a group timeout in %s points to the group', (subcommand, advice) => {
   expect(advisedFor({ task: { kind: 'tree', subcommand, path: '/table' }, at } as never, late).advice).toMatch(advice);
 });

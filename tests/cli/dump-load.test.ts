@@ -104,7 +104,7 @@ onlyShort('the last of several lines with one key stands, and what has expired i
   expect((await run(['get', 'new', '--at', at])).out).toBe('first\n');
 });
 
-test.runIf(isLong)('a dump that was killed goes on where it stood', async () => {
+test.runIf(isLong)('a killed dump resumes where it stopped', async () => {
   const at = await replica();
   const cwd = folder();
   const value = 'x'.repeat(100_000);
@@ -215,7 +215,7 @@ onlyShort.each([
   [['dump', 'no/such/folder'], 1, 'directory no/such does not exist'],
   [['load', '--encoding', 'latin-x'], 2, 'windows-1252'],
   [['load', '--separator', 'ab'], 2, 'Expected one character'],
-])('what cannot be is refused: %j', async (words, status, error) => {
+])('invalid arguments are refused: %j', async (words, status, error) => {
   const at = await replica();
   const ended = await run([...words, '--at', at], { cwd: folder(), input: '' });
   expect(ended.status).toBe(status);

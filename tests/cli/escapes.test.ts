@@ -8,7 +8,7 @@ const TEXT = 'one\u001b[2J\u009b2J\u007f\r\ntwo';
 // biome-ignore lint/suspicious/noControlCharactersInRegex: these must not be printed
 const CONTROLS = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f]/;
 
-test("users' text stays text in the output of every command", async () => {
+test('user data is escaped in the output of every command', async () => {
   const certs = `${freshFolder()}/certs`;
   initFolder(certs, 'shop', [{ kind: 'replica', name: 'hub' }], 1);
   const cert = `${certs}/replica-hub.crt`;

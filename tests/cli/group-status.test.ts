@@ -28,7 +28,7 @@ const leading = stateOf(1, {
 });
 const report = (state, ...others) => ({ state, answers: new Map([state, ...others].map((own) => [own.number, own])) });
 
-test('a group that works is told in a line for each member', () => {
+test('a healthy group is shown with one line per member', () => {
   const state = { ...leading, progress: leading.progress.map((one) => ({ ...one, index: 5_000 })) };
   expect(groupStatusLines(report(state, stateOf(2), stateOf(3)))).toEqual([
     'group shop, applied index 5000',
@@ -55,7 +55,7 @@ test.each([
   expect(waitsFor).toEqual([]);
 });
 
-test('a group without a majority says for whom it waits, and where to rescue it', () => {
+test('a group without a quorum shows which members it waits for, and where to rescue it', () => {
   const alone = stateOf(3, { leader: null });
   const { leader, waitsFor, notices } = groupStatusJson(report(alone));
   expect({ leader, waitsFor }).toEqual({ leader: null, waitsFor: ['a', 'b'] });
@@ -64,7 +64,7 @@ test('a group without a majority says for whom it waits, and where to rescue it'
   );
 });
 
-test('a rescue is refused while the group can go on, or where another member holds more', () => {
+test('a rescue is refused while the group is available, or if another member has a longer log', () => {
   const alone = stateOf(3, { leader: null });
   expect(rescuePlan(alone, report(alone)).plan.join('\n')).toContain('lost: any writes that a and b committed');
   expect(() => rescuePlan(alone, report(alone, stateOf(2, { leader: null })))).toThrow('has a quorum');

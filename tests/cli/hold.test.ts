@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import { Job } from '../../src/cli/group/hold-run.js';
 
-test('a program that missed the end of its command is ended behind the shell', async () => {
+test('a child of the shell that outlives its command is terminated', async () => {
   const kill = process.kill.bind(process);
   // The shell alone gets the first signal.
   const killing = vi.spyOn(process, 'kill').mockImplementationOnce((group, signal) => kill(-group, signal));

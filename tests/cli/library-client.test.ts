@@ -6,7 +6,7 @@ import { replica } from './running.js';
 
 const address = (text) => ({ host: text.split(':')[0], port: Number(text.split(':')[1]) });
 
-test('a replica that is silent keeps no command from ending', async () => {
+test('an unresponsive replica does not keep a command from exiting', async () => {
   const server = createServer();
   const connected = once(server, 'connection');
   await once(server.listen(0, '127.0.0.1'), 'listening');

@@ -25,7 +25,7 @@ async function refused(words, message, advice = '') {
   expect(error).toContain(advice);
 }
 
-test('limits of a replica that nobody knows are given ahead, and are not taken away', async () => {
+test('limits can be set in advance for an unknown replica, but not removed', async () => {
   await refused('limit hut --revoke', 'ERR_UNKNOWN_ID: replica hub does not know replica hut, only itself');
   await refused('limit hut --lift', 'does not know replica hut', 'Nothing was changed. Check the ID.');
   expect((await barista('user list')).out).toBe('');
@@ -61,7 +61,7 @@ test('exact permissions are validated, listed, and kept when only the token chan
   expect((await barista('user add ben --read --write order/')).error).toContain('covers all keys');
 });
 
-test('only the authority and current admins list users', async () => {
+test('only the CA and current admins list users', async () => {
   const list = async (token) => {
     const env = { BARISTA_TOKEN: token.trim() };
     return (await runHere(['user', 'list', '--tls-ca', `${certs}/c/ca.crt`, '--at', at], { env })).error;

@@ -40,7 +40,7 @@ async function run(words, { config, env = {} } = {}) {
 
 const withFile = (...words) => [...words, '--config', file];
 
-test('the command line is stronger than the environment, and that than the file', async () => {
+test('the command line overrides the environment, which overrides the file', async () => {
   const config = 'id: till\nport: 7001\nhost: 0.0.0.0\nretry-window: 5m\n';
   const env = { BARISTA_PORT: '7002', BARISTA_HOST: '::1' };
   const words = withFile('server', '--host', 'localhost');
@@ -58,7 +58,7 @@ test('the command line is stronger than the environment, and that than the file'
   expect(await run(['server', '--host', 'localhost'], { env: { BARISTA_CONFIG: file } })).toMatchObject({ id: 'till' });
 });
 
-test('a list replaces a weaker one', async () => {
+test('a list replaces one of lower precedence', async () => {
   const config = 'id: till\npeer:\n  - a=h:1\n  - b=h:2\nprocedures: [x.js, y.js]\n';
   const ids = ({ peers }) => peers.map(({ id }) => id);
   const fromFile = await run(withFile('server'), { config });
@@ -171,7 +171,7 @@ test('every option of a replica and of a cluster can be a setting', async () => 
   ).toEqual(cluster);
 });
 
-test('commands that speak to replicas find them in the file', async () => {
+test('client commands read replica addresses from the file', async () => {
   const config = 'id: till\nat: [127.0.0.1:7001, 127.0.0.1:7002]\ntimeout: 5s\ntls-ca: ca.crt\n';
   const request = await run(withFile('get', 'k'), { config });
   expect(request).toMatchObject({ at: [{ port: 7001 }, { port: 7002 }], timeoutMs: 5_000, tls: { ca: 'ca.crt' } });
@@ -185,13 +185,13 @@ test.each([
   ['id: a\nport:\n', 'till.yaml, line 2: port must have a value'],
   ['port 7\n', 'till.yaml, line 1: expected a setting\n  Expected a setting such as port: 7070.'],
   ['id: a\nnew-incarnation: perhaps\n', 'till.yaml, line 2: new-incarnation is "perhaps". Expected true or false.'],
-])('a mistake is told with its line: %j', async (config, message) => {
+])('an error is reported with its line: %j', async (config, message) => {
   const { status, said } = await run(withFile('server'), { config });
   expect(status).toBe(2);
   expect(said).toContain(message);
 });
 
-test('a mistake in the environment is told with its name', async () => {
+test('an error in the environment is reported with the variable name', async () => {
   const { said } = await run(['server', '--id', 'a'], { env: { BARISTA_CLOCK: 'hybird' } });
   expect(said).toContain('BARISTA_CLOCK: clock is "hybird". Expected logical or hybrid; did you mean "hybrid"?');
   // Kubernetes sets it where a service has that name.
@@ -200,7 +200,7 @@ test('a mistake in the environment is told with its name', async () => {
   ).toMatchObject({ port: 0 });
 });
 
-test('the settings that hold can be printed, and are a file again', async () => {
+test('the effective settings are printed as a valid configuration file', async () => {
   expect((await run(['server', '--print-config'])).said).toMatch(/^# id:\n# host: 127.0.0.1\n/);
   const { status, said } = await run(withFile('server', '--port', '7002', '--print-config'), {
     config: 'id: "till 7"\npeer: { hub: h:1 }\n',

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { done, jsonIn, replica, run } from './running.js';
 
-test('JSON tells apart what text cannot: where a key ends, and bytes from their digits', async () => {
+test('JSON output delimits keys, and distinguishes bytes from their hex digits', async () => {
   const at = await replica();
   const barista = (...words) => run([...words, '--at', at]);
   await barista('put', 'a:b', 'c');
@@ -24,7 +24,7 @@ test('JSON tells apart what text cannot: where a key ends, and bytes from their 
   expect(told).toMatchObject({ value: '0xff00', base64: '/wA=' });
 });
 
-test('keys are listed by their beginning, one a line', async () => {
+test('keys are listed by prefix, one per line', async () => {
   const at = await replica();
   const barista = (...words) => run([...words, '--at', at]);
   for (const key of ['table-2', 'table-1', 'chair', 'two\nlines']) await barista('put', key, 'v');
@@ -34,7 +34,7 @@ test('keys are listed by their beginning, one a line', async () => {
   expect(await barista('keys', 'none')).toEqual(done());
 });
 
-test('a value with a time to live says until when', async () => {
+test('a value with a time to live shows its expiry', async () => {
   const at = await replica();
   const before = Date.now();
   await run(['put', 'lock', 'ana', '--ttl', '1h', '--at', at]);
@@ -44,7 +44,7 @@ test('a value with a time to live says until when', async () => {
   expect(Date.parse(until) - before).toBeLessThan(3_660_000);
 });
 
-test('commands go by the names that other stores have for them, and by those they had', async () => {
+test('commands accept the names used by other stores, and their former names', async () => {
   const at = await replica();
   const barista = (...words) => run([...words, '--at', at]);
   expect(await barista('set', 'k', 'v')).toEqual(done());

@@ -33,7 +33,7 @@ async function shown(words: readonly string[], awaited: RegExp): Promise<string>
   return text;
 }
 
-test.skipIf(!hasTerminal)('a server says in words where it listens, what it keeps and what to try', async () => {
+test.skipIf(!hasTerminal)('a server prints where it listens, what it stores and what to try', async () => {
   const text = await shown(['server', '--id', 's1'], /Ctrl-C to stop/);
   expect(text).toMatch(/^Replica s1 is listening on 127\.0\.0\.1:\d+\.$/m);
   expect(text).toContain('Its data is in memory');
@@ -48,7 +48,7 @@ test.skipIf(!hasTerminal)('a server says in words where it listens, what it keep
   expect(answers).toEqual(['', 'two espressos']);
 });
 
-test.skipIf(!hasTerminal)('it logs in sentences, and with --json in lines for programs', async () => {
+test.skipIf(!hasTerminal)('a server logs sentences, or JSON lines with --json', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'barista-terminal-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const server = ['server', '--id', 's1', '--data-dir', folder, '--peer', 's2=127.0.0.1:1'];

@@ -70,7 +70,7 @@ const verify = async (...at) => {
   return { status, error, ...(out === '' ? {} : JSON.parse(out)) };
 };
 
-test('replicas that hold the same are equal; it finds those that are linked', async () => {
+test('replicas with the same data verify as equal, and linked replicas are discovered', async () => {
   const [a, b, c] = [await replica('a'), await replica('b'), await replica('c')];
   await link(a, b);
   await link(b, c);
@@ -93,7 +93,7 @@ test('replicas that hold the same are equal; it finds those that are linked', as
   expect(out).toMatch(/^replica a#1\nreplica b#1\nreplica c#1\nkeys 20\ntraffic \d+\nequal up to 22\n$/);
 });
 
-test('a replica that is behind is told from one that differs', async () => {
+test('a lagging replica is distinguished from a divergent one', async () => {
   const [a, b] = [await replica('a'), await replica('b')];
   await link(a, b);
   await a.put('both', 'have it');
@@ -208,14 +208,14 @@ test.each([
     ],
     'b',
   ],
-])('a key that only one has is found: %s', async (_, writes, others, key) => {
+])('a key that only one replica has is found: %s', async (_, writes, others, key) => {
   const replicas = await diverged(writes, others);
   for (const [one, two] of [replicas, replicas.toReversed()]) {
     expect(await verify(one.at, two.at)).toMatchObject({ status: 1, different: { key } });
   }
 });
 
-test('it says why it cannot tell', async () => {
+test('an inconclusive verification gives the reason', async () => {
   const a = await replica('a');
   expect(await verify(a.at)).toMatchObject({ status: 2, error: expect.stringContaining('only one replica') });
   const b = await replica('b');

@@ -60,21 +60,21 @@ function clientOf(answers: readonly (ErrorCode | 'missing' | 'ok')[], limit?: Re
 }
 
 describe('a client', () => {
-  test('takes the first answer that meets its session, in the order of the ids', async () => {
+  test('takes the first reply that satisfies its session, in id order', async () => {
     const { client, asked } = clientOf(['ERR_CONN', 'missing', 'ok', 'ok']);
     expect(await client.get('k')).toEqual({ kind: 'absent' });
     expect(asked()).toEqual([['read k'], ['read k'], ['read k'], []]);
   });
 
   test.each(['ERR_CORRUPT', 'ERR_COPIED', 'ERR_CLOCK_DRIFT', 'ERR_UNKNOWN_METHOD', 'ERR_STORAGE'] as const)(
-    'goes on after %s, and says that if no other serves',
+    'fails over after %s, and reports it if no other replica serves',
     async (code) => {
       expect(await clientOf([code, 'ok']).client.get('k')).toEqual({ kind: 'absent' });
       await expect(clientOf([code, 'ERR_CONN']).client.get('k')).rejects.toMatchObject({ code });
     },
   );
 
-  test('sends a write again elsewhere, but not when the replicas may have forgotten it, as after its machine slept', async () => {
+  test('retries a write elsewhere, but not beyond the retry window, as after a suspend', async () => {
     for (const [passedMs, isTried] of [
       [599_999, true],
       [600_000, false],
@@ -102,7 +102,7 @@ describe('a client', () => {
     expect(listed('TRY_NEXT').toSorted()).toEqual(codes('unreached'));
   });
 
-  test('writes and reads several keys at once, passes by who shows no state, and checks what it is given', async () => {
+  test('writes and reads several keys atomically, skips replicas without a consistent state, and validates its input', async () => {
     const { client, asked } = clientOf(['ERR_BEHIND', 'ok']);
     const readMany = (...keys: readonly string[]) =>
       promised<ReadManyReply<Uint8Array>>((done) => client.readMany(keys, done));
@@ -126,7 +126,7 @@ describe('a client', () => {
     ).rejects.toMatchObject({ code: 'ERR_BEHIND' });
   });
 
-  test('tries a write elsewhere under the same client time, and the next under another', async () => {
+  test('retries a write elsewhere with the same client time, and gives the next write a new one', async () => {
     const { client, asked } = clientOf(['ERR_TIMEOUT', 'ok']);
     await client.put('k', new Uint8Array());
     await client.delete('k');
@@ -136,33 +136,33 @@ describe('a client', () => {
     ]);
   });
 
-  test('says ERR_DEP only if a replica answered and none could serve', async () => {
+  test('returns ERR_DEP only if a replica replied and none could serve', async () => {
     expect(await clientOf(['ERR_CONN', 'missing']).client.get('k')).toMatchObject({ kind: 'missing' });
     await expect(clientOf(['ERR_CONN', 'ERR_TIMEOUT']).client.get('k')).rejects.toMatchObject({ code: 'ERR_CONN' });
     await expect(clientOf([]).client.get('k')).rejects.toMatchObject({ code: 'ERR_CONN' });
   });
 
-  test('says why a replica that is there refuses', async () => {
+  test('reports why a reachable replica refuses', async () => {
     for (const code of ['ERR_STORAGE', 'ERR_OVERLOADED'] as const) {
       const { client } = clientOf([code, 'ERR_CONN']);
       await expect(client.put('k', new Uint8Array())).rejects.toMatchObject({ code });
     }
   });
 
-  test('goes no further when the request itself is at fault', async () => {
+  test('does not fail over when the request itself is invalid', async () => {
     const { client, asked } = clientOf(['ERR_CLIENT_TIME', 'ok']);
     await expect(client.put('k', new Uint8Array())).rejects.toMatchObject({ code: 'ERR_CLIENT_TIME' });
     expect(asked()[1]).toEqual([]);
   });
 
-  test('refuses bad keys and values before anybody is asked', async () => {
+  test('rejects invalid keys and values before sending a request', async () => {
     const { client, asked } = clientOf(['ok']);
     await expect(client.get('')).rejects.toMatchObject({ code: 'ERR_INVALID_KEY' });
     await expect(client.put('k', new Uint8Array(2 ** 20 + 1))).rejects.toMatchObject({ code: 'ERR_INVALID_VALUE' });
     expect(asked()).toEqual([[]]);
   });
 
-  test('closes a connection that is cut or replaced', () => {
+  test('closes a connection that is broken or replaced', () => {
     const { client, replicas } = clientOf(['ok', 'ok']);
     client.detach('0' as ReplicaId);
     client.detach('0' as ReplicaId);

@@ -51,7 +51,7 @@ test.each([
   [11 * MINUTE, 1],
   [0, 2],
 ])(
-  'a client whose reply is lost, and who sleeps for %i ms then, sends its write %i times in all',
+  'a client that loses a reply and is then suspended for %i ms sends its write %i times in all',
   async (sleptMs, times) => {
     const replica = await openReplica({ id: 'r', listen: 0 });
     closers.push(() => replica.close());
@@ -71,7 +71,7 @@ test.each([
   },
 );
 
-test('a stopwatch goes by the clock that went further', () => {
+test('a stopwatch uses the clock that advanced further', () => {
   const wall = vi.spyOn(Date, 'now').mockReturnValue(MINUTE);
   const steady = vi.spyOn(performance, 'now').mockReturnValue(1_000);
   const passedMs = startStopwatch();

@@ -61,7 +61,7 @@ async function earlierHolder(change: object = {}): Promise<ChildProcess> {
 const locked = (message: string) => expect.objectContaining({ code: 'ERR_LOCKED', message });
 
 describe('the lock of a directory', () => {
-  test('is held by one at a time, and comes back when it is released', () => {
+  test('has one holder at a time, and is available after release', () => {
     for (let round = 1; round <= 3; round++) {
       const lock = lockDirectory(path);
       expect(() => lockDirectory(path)).toThrow(locked(`${path} is locked by this process`));
@@ -91,12 +91,12 @@ describe('the lock of a directory', () => {
     lock.release();
   });
 
-  test('is free when its process ended without a word', async () => {
+  test('is free when its process exited without releasing it', async () => {
     await once(run('lockDirectory(path);'), 'exit');
     lockDirectory(path).release();
   });
 
-  test.runIf(process.platform === 'linux')('is seen where an earlier version holds it, while that runs', async () => {
+  test.runIf(process.platform === 'linux')('is respected while a running earlier version holds it', async () => {
     const child = await earlierHolder();
     expect(() => lockDirectory(path)).toThrow(locked(`${path} is locked by process ${child.pid}`));
     child.kill('SIGKILL');
@@ -104,25 +104,19 @@ describe('the lock of a directory', () => {
     lockDirectory(path).release();
   });
 
-  test.runIf(process.platform === 'linux')(
-    'of an earlier version is free when its pid is that of another process now',
-    async () => {
-      const child = await earlierHolder({ startTime: '1' });
-      lockDirectory(path).release();
-      child.kill('SIGKILL');
-    },
-  );
+  test.runIf(process.platform === 'linux')('of an earlier version is free when its pid was reused', async () => {
+    const child = await earlierHolder({ startTime: '1' });
+    lockDirectory(path).release();
+    child.kill('SIGKILL');
+  });
 
-  test.runIf(process.platform === 'linux')(
-    'of an earlier version is free when the machine was started again',
-    async () => {
-      const child = await earlierHolder({ bootId: '00000000-0000-0000-0000-000000000000' });
-      lockDirectory(path).release();
-      child.kill('SIGKILL');
-    },
-  );
+  test.runIf(process.platform === 'linux')('of an earlier version is free after a reboot', async () => {
+    const child = await earlierHolder({ bootId: '00000000-0000-0000-0000-000000000000' });
+    lockDirectory(path).release();
+    child.kill('SIGKILL');
+  });
 
-  test('tells earlier versions who holds it, until it is released', () => {
+  test('shows its holder to earlier versions until it is released', () => {
     const lock = lockDirectory(path);
     const text = (): string => readFileSync(join(path, lockFiles()[0] as string), 'utf8');
     expect(JSON.parse(text())).toMatchObject({ pid: process.pid, inode: `${statSync(join(path, 'lock.1')).ino}` });
@@ -130,7 +124,7 @@ describe('the lock of a directory', () => {
     expect(text()).toBe('released\n');
   });
 
-  test('ends with the thread that took it', async () => {
+  test('is released when the thread that took it exits', async () => {
     const source = `import('node:worker_threads').then(async ({ parentPort }) => {
       const { lockDirectory } = await import(${JSON.stringify(MODULE)});
       lockDirectory(${JSON.stringify(path)});
@@ -166,13 +160,16 @@ describe('the lock of a directory', () => {
     lockDirectory(path).release();
   });
 
-  test.each(['', '{', 'null', '[]', '{"pid":-1}', '{"pid":"x"}', '\0\0\0\0'])('is free when it says %j', (text) => {
-    writeFileSync(join(path, 'lock.41'), text);
-    lockDirectory(path).release();
-    expect(lockFiles()).toEqual(['lock.42']);
-  });
+  test.each(['', '{', 'null', '[]', '{"pid":-1}', '{"pid":"x"}', '\0\0\0\0'])(
+    'is free when its file contains %j',
+    (text) => {
+      writeFileSync(join(path, 'lock.41'), text);
+      lockDirectory(path).release();
+      expect(lockFiles()).toEqual(['lock.42']);
+    },
+  );
 
-  test('clears what starters that are gone left behind', async () => {
+  test('cleans up after processes that died while acquiring it', async () => {
     const gone = run('');
     await once(gone, 'exit');
     writeFileSync(join(path, `lock-${gone.pid}-0.new`), '');
@@ -190,7 +187,7 @@ describe('the lock of a directory', () => {
     );
   });
 
-  test('is never held by two, however many want it, leave it, and die with it', async () => {
+  test('never has two holders, however many processes acquire it, release it and die with it', async () => {
     const WINS = 50;
     const program = `
       const isGuard = (name) => {

@@ -10,7 +10,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-test('a directory is made with its parents, and left as it is if it is there', () => {
+test('a directory is created with its parents, and left unchanged if it exists', () => {
   const path = join(folder, 'a', 'b', 'c');
   for (const mode of [0o700, 0o755]) makeDirectory(path, mode);
   for (const made of [path, join(folder, 'a')]) expect(statSync(made).mode & 0o777).toBe(0o700);
@@ -18,7 +18,7 @@ test('a directory is made with its parents, and left as it is if it is there', (
   makeDirectory(join(folder, 'link'));
 });
 
-test('a directory that cannot be made is told of at once', () => {
+test('a directory that cannot be created fails immediately', () => {
   writeFileSync(join(folder, 'file'), '');
   symlinkSync(join(folder, 'unplugged'), join(folder, 'stick'));
   const codeOf = (path: string): unknown => {

@@ -18,7 +18,7 @@ beforeEach(() => {
 afterEach(() => rmSync(path, { recursive: true, force: true }));
 
 describe('a directory of files', () => {
-  test('is made with all that leads to it', () => {
+  test('is created with its parents', () => {
     const deep = join(path, 'a', 'b');
     expect(new FileLogDirectory(deep).list()).toEqual([]);
     expect(new FileLogDirectory(deep).list()).toEqual([]);
@@ -45,7 +45,7 @@ describe('a directory of files', () => {
     expect(Buffer.from(directory.read('x').subarray(-4)).toString()).toBe('two!');
   });
 
-  test('does not keep the caller waiting for a sync that nobody waits for', async () => {
+  test('does not block the caller on a background sync', async () => {
     const file = new FileLogDirectory(path).open('x');
     await promised<void>((done) => file.append(bytesOf('one'), done));
     let isSynced = false;
@@ -60,7 +60,7 @@ describe('a directory of files', () => {
     file.close();
   });
 
-  test('has room behind what is appended, shows none of it, and gives it back', async () => {
+  test('preallocates space after the appended data, hides it, and releases it', async () => {
     const directory = new FileLogDirectory(path);
     const sizes: number[] = [];
     const write = async (file: LogFile, text: string): Promise<void> => {
@@ -87,7 +87,7 @@ describe('a directory of files', () => {
     expect(directory.open('y').length).toBe(0);
   });
 
-  test('cuts a file and leaves the rest as it was', () => {
+  test('truncates a file and leaves the rest unchanged', () => {
     const directory = new FileLogDirectory(path);
     const bytes = new Uint8Array(3_000_000).map((_, i) => i % 251);
     writeFileSync(join(path, 'x'), bytes);
@@ -105,7 +105,7 @@ describe('a directory of files', () => {
     expect(directory.list()).toEqual([]);
   });
 
-  test('says what the system refused, and of which file', () => {
+  test('reports the system error and the file', () => {
     const directory = new FileLogDirectory(path);
     mkdirSync(join(path, 'folder'));
     writeFileSync(join(path, 'file'), '');
@@ -156,7 +156,7 @@ describe('a log of files', () => {
   const flush = (log: WriteAheadLog) => promised<void>((done) => log.flush(done));
   const close = (log: WriteAheadLog) => promised<void>((done: Done<void>) => log.close(done));
 
-  test('gives back what was flushed, over segments, rotations and lives', async () => {
+  test('returns what was flushed, across segments, rotations and restarts', async () => {
     const expected: string[] = [];
     let first = FIRST_SEGMENT;
     for (let life = 0; life < 4; life++) {
@@ -180,7 +180,7 @@ describe('a log of files', () => {
     expect(open(first).found).toEqual(expected);
   });
 
-  test('flushes that come while one is under way share a write', async () => {
+  test('flushes requested while one is in flight share a write', async () => {
     const { log } = open();
     // So much is handed to another thread.
     const large = new Uint8Array(100_000);
@@ -197,7 +197,7 @@ describe('a log of files', () => {
     expect(open().found.slice(1)).toEqual(['1', '2', '3', '4']);
   });
 
-  test('drops a torn end and goes on behind it', async () => {
+  test('drops a torn tail and continues appending', async () => {
     const { log } = open();
     log.append(bytesOf('one'));
     await flush(log);

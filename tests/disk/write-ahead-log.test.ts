@@ -63,7 +63,7 @@ function exampleLog(): FaultyDirectory {
 }
 
 describe('a write-ahead log', () => {
-  test('gives back what was flushed, in order, and forgets what was not', () => {
+  test('returns flushed records in order, and drops unflushed ones', () => {
     const directory = new FaultyDirectory(1);
     const { log, found } = open(directory);
     expect(found).toEqual([]);
@@ -75,7 +75,7 @@ describe('a write-ahead log', () => {
     expect(open(directory).found).toEqual(['one', '', 'two', 'three']);
   });
 
-  test('goes on where it ended', () => {
+  test('resumes at its end', () => {
     const directory = new FaultyDirectory(1);
     for (const [i, record] of ['one', 'two', 'three'].entries()) {
       const { log, found } = open(directory);
@@ -98,7 +98,7 @@ describe('a write-ahead log', () => {
     expect(() => log.append(new Uint8Array(RECORD_BYTES_MAX + 1))).toThrow();
   });
 
-  test('takes records as they lie, each in its place and in the next group', () => {
+  test('takes pre-encoded records, in order and in the next group', () => {
     const directory = new FaultyDirectory(1);
     const { log } = open(directory);
     // Two and two that lie one behind the other, each behind its length.
@@ -117,7 +117,7 @@ describe('a write-ahead log', () => {
     expect(open(directory).found).toEqual(['first', 'a', 'bb', 'between', 'c', 'd']);
   });
 
-  test('does not keep what it was given', () => {
+  test("does not retain the caller's buffer", () => {
     const directory = new FaultyDirectory(1);
     const { log } = open(directory);
     const record = bytesOf('one');
@@ -128,7 +128,7 @@ describe('a write-ahead log', () => {
     expect(open(directory).found).toEqual(['one']);
   });
 
-  test('has nothing to do for a flush of nothing', () => {
+  test('does no I/O for an empty flush', () => {
     const directory = new FaultyDirectory(1);
     const { log } = open(directory);
     flushed(log, 'one');
@@ -160,7 +160,7 @@ describe('group commit', () => {
     expect(answers).toHaveLength(21);
   });
 
-  test('lets a flush of nothing new wait for what is under way', () => {
+  test('makes an empty flush wait for the one in flight', () => {
     const directory = new FaultyDirectory(1, { answers: 'when told' });
     const { log } = open(directory);
     log.append(bytesOf('one'));
@@ -173,7 +173,7 @@ describe('group commit', () => {
     expect(directory.syncs).toBe(1);
   });
 
-  test('a flush asked for in an answer is a flush of its own', () => {
+  test('a flush requested from a flush callback is a separate flush', () => {
     const directory = new FaultyDirectory(1);
     const { log } = open(directory);
     const answers: string[] = [];
@@ -196,7 +196,7 @@ describe('segments', () => {
     expect(open(directory).found).toHaveLength(15);
   });
 
-  test('a rotation divides what was appended before it from what came after, whatever is under way', () => {
+  test('a rotation separates earlier appends from later ones, whatever is in flight', () => {
     const directory = new FaultyDirectory(1, { answers: 'when told' });
     const { log } = open(directory, {});
     for (const record of ['a', 'b']) {
@@ -216,7 +216,7 @@ describe('segments', () => {
     expect(open(directory, {}, 2).found).toEqual(['c']);
   });
 
-  test('a rotation with nothing pending comes at once, and only once', () => {
+  test('a rotation with nothing pending completes immediately, and only once', () => {
     const directory = new FaultyDirectory(1);
     const { log } = open(directory);
     expect(outcomesOf<number>((done) => log.flushAndRotate(done))).toEqual([{ ok: true, value: 1 }]);
@@ -248,7 +248,7 @@ describe('segments', () => {
 });
 
 describe('a failure', () => {
-  test.each(['append', 'sync'] as const)('of one %s ends all acknowledgement until the log is opened again', (call) => {
+  test.each(['append', 'sync'] as const)('of one %s stops all acknowledgements until the log is reopened', (call) => {
     for (let seed = 0; seed < 200; seed++) {
       const directory = new FaultyDirectory(seed, { sectorBytes: 16, answers: 'when told' });
       const { log } = open(directory);
@@ -297,7 +297,7 @@ describe('a failure', () => {
     expect(open(directory).found).toEqual(['one', 'two']);
   });
 
-  test('to begin a segment breaks the log, and what was flushed stays', () => {
+  test('to start a segment breaks the log, and flushed records survive', () => {
     const directory = new FaultyDirectory(1);
     const { log } = open(directory);
     directory.failAt('open', 1);
@@ -320,7 +320,7 @@ describe('a failure', () => {
 });
 
 describe('a log that closes', () => {
-  test('answers what is under way and refuses what waits', () => {
+  test('completes the flush in flight and rejects queued ones', () => {
     const directory = new FaultyDirectory(1, { answers: 'when told' });
     const { log } = open(directory);
     log.append(bytesOf('one'));
@@ -341,7 +341,7 @@ describe('a log that closes', () => {
 });
 
 describe('damage', () => {
-  test('any flipped bit is refused, naming file and place, and changes nothing', () => {
+  test('any flipped bit is refused with file and offset, and changes nothing', () => {
     const directory = exampleLog();
     const replayed = open(directory).found.join();
     for (const name of directory.names()) {
@@ -383,7 +383,7 @@ describe('damage', () => {
     }
   });
 
-  test('within the last segment, zeros before the last group are refused, and zeros in it are taken for torn', () => {
+  test('in the last segment, zeros before the last group are refused, and zeros in it count as a torn write', () => {
     const directory = new FaultyDirectory(1, { sectorBytes: SECTOR_BYTES });
     const { log } = open(directory, { sectorBytes: SECTOR_BYTES });
     for (const group of ['a', 'b', 'c']) flushed(log, group.repeat(150));
@@ -406,7 +406,7 @@ describe('damage', () => {
     }
   });
 
-  test('groups that changed places are refused', () => {
+  test('swapped groups are refused', () => {
     const directory = exampleLog();
     const bytes = directory.contents('log-00000001');
     const group = (bytes.length - SEGMENT_HEADER_BYTES) / 2;
@@ -631,7 +631,7 @@ function goesDown(step: () => void): boolean {
   }
 }
 
-describe('whatever happens, what was acknowledged is there after it, and nothing in part', () => {
+describe('acknowledged records survive any crash, and no record is partial', () => {
   function live(seed: number): void {
     const random = seededRandom(seed);
     const sectorBytes = [16, 64, 512][random.below(3)] ?? 64;
@@ -672,7 +672,7 @@ describe('whatever happens, what was acknowledged is there after it, and nothing
     owner.reopen();
   }
 
-  test(`in ${SEEDS} random lives of logs`, () => {
+  test(`in ${SEEDS} random runs`, () => {
     for (let seed = 0; seed < SEEDS; seed++) {
       try {
         live(seed);

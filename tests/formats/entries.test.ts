@@ -64,7 +64,7 @@ describe('JSON documents', () => {
     expect(await read('{"key":"k","value":"v"}', form)).toEqual([expect.stringMatching(/^ERR_SYNTAX line 1/)]);
   });
 
-  test('keep any content', () =>
+  test('preserve any content', () =>
     fc.assert(
       fc.asyncProperty(fc.array(fc.jsonValue({ stringUnit: 'binary' })), async (value) => {
         const line = JSON.stringify({ before: value, value, key: 'k' }, null, '\t').replaceAll('\n', ' ');
@@ -100,7 +100,7 @@ describe('a file reads the same', () => {
     expect(await read(file)).toEqual(MENU);
   });
 
-  test('in another encoding that is said', async () => {
+  test('in another declared encoding', async () => {
     expect(await read(cp1252(CSV), { encoding: 'windows-1252' })).toEqual(MENU);
     expect(await read(Buffer.from(JSONL, 'utf16le'), { encoding: 'utf-16le' })).toEqual(MENU);
   });
@@ -145,12 +145,12 @@ test.each([
   ['\n{"key":"a","value":"b"\n', 'ERR_SYNTAX line 2: it is not valid JSON'],
   ['[{"key":"a","value":"b"}]\n', 'ERR_SYNTAX line 1: it is not a JSON object'],
   ['{"value":"b"}\n', 'ERR_SYNTAX line 1: it has no key'],
-])('what cannot be read is told with its line: %#', async (file, error) => {
+])('a parse error is reported with its line: %#', async (file, error) => {
   // Pieces of 7 bytes are in vain for a mebibyte.
   expect((await read(file)).at(-1)).toBe(error);
 });
 
-test('what stands before a line that cannot be read is read', async () => {
+test('the entries before an invalid line are read', async () => {
   expect(await read(cp1252('key,value\na,b\nc,d\ne,\xe9\n'))).toEqual([
     ['a', 'b'],
     ['c', 'd'],
@@ -158,12 +158,12 @@ test('what stands before a line that cannot be read is read', async () => {
   ]);
 });
 
-test('what separates columns without a header is not guessed', async () => {
+test('the delimiter is not guessed without a header', async () => {
   expect(await read('a;b,c\n', { header: false })).toEqual(['ERR_SYNTAX line 1: cannot detect the column separator']);
   expect(await read('a;b,c\n', { header: false, separator: ';' })).toEqual([['a', 'b,c']]);
 });
 
-test('a spreadsheet takes no text for a formula', async () => {
+test('text is escaped so that a spreadsheet does not evaluate it', async () => {
   const form = { format: 'csv', separator: ',' };
   const values = ['=1+1', '-5', '+1.5', '-1+1', "'=1", '@home', "it's"];
   const file = headerText(form) + values.map((value) => entryText(form, 'k', Buffer.from(value))).join('');
@@ -173,7 +173,7 @@ test('a spreadsheet takes no text for a formula', async () => {
   expect(await read("key,value\nk,'-)\n")).toEqual([['k', "'-)"]]);
 });
 
-test('whatever is written is read again', async () => {
+test('any entries round-trip', async () => {
   const text = fc.string({
     unit: fc.constantFrom(
       'a',

@@ -20,14 +20,14 @@ async function linesOf(...chunks: Uint8Array[]): Promise<string[]> {
 }
 
 describe('the bytes of a script', () => {
-  it('are cut into numbered lines, with or without an end to the last', async () => {
+  it('are split into numbered lines, with or without a final newline', async () => {
     expect(await linesOf(bytes('a\n\nb\n'))).toEqual(['1 a', '2 ', '3 b']);
     expect(await linesOf(bytes('a\nb'))).toEqual(['1 a', '2 b']);
     expect(await linesOf()).toEqual([]);
     expect(await linesOf(bytes('\n'))).toEqual(['1 ']);
   });
 
-  it('give a line as soon as its end is there', async () => {
+  it('yield a line as soon as it is complete', async () => {
     const source = new ScriptBytes(from([bytes('get c a\nget'), bytes(' c b\n')]));
     await source.more();
     expect(source.take()).toMatchObject({ text: 'get c a' });
@@ -36,7 +36,7 @@ describe('the bytes of a script', () => {
     expect(source.take()).toMatchObject({ text: 'get c b', number: 2 });
   });
 
-  it('are the same lines wherever the chunks are cut', async () => {
+  it('yield the same lines however they are chunked', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(fc.string({ unit: 'grapheme' })), fc.array(fc.nat(200)), async (texts, cuts) => {
         const lines = texts.map((text) => text.replaceAll('\n', ' '));
@@ -48,7 +48,7 @@ describe('the bytes of a script', () => {
     );
   });
 
-  it('that are not UTF-8 cost their own line only', async () => {
+  it('that are not UTF-8 invalidate only their own line', async () => {
     expect(await linesOf(bytes('a\n'), Uint8Array.of(0x67, 0xff, 0x0a), bytes('b\n'))).toEqual([
       '1 a',
       '2 refused: the line is not UTF-8',
@@ -71,7 +71,7 @@ describe('the bytes of a script', () => {
     ['Windows', bytes(SCRIPT.replaceAll('\n', '\r\n'))],
     ['old Macs', bytes(SCRIPT.replaceAll('\n', '\r'))],
     ['old Macs, in UTF-16', utf16(`\ufeff${SCRIPT.replaceAll('\n', '\r')}`, false)],
-  ])('are read as %s writes them, wherever the chunks are cut', async (_, all) => {
+  ])('are read as %s writes them, however they are chunked', async (_, all) => {
     for (const size of [1, 2, 3, 5, all.length]) {
       const chunks = Array.from({ length: Math.ceil(all.length / size) }, (_, i) =>
         all.slice(i * size, (i + 1) * size),
@@ -80,7 +80,7 @@ describe('the bytes of a script', () => {
     }
   });
 
-  it('have a carriage return within a line as it was written', async () => {
+  it('preserve a carriage return inside a line', async () => {
     expect(await linesOf(bytes('a\nput c k x\ry\nb'))).toEqual(['1 a', '2 put c k x\ry', '3 b']);
     expect(await linesOf(bytes('put c k x\r'), bytes('y\nb'))).toEqual(['1 put c k x\ry', '2 b']);
   });
@@ -92,11 +92,11 @@ describe('the bytes of a script', () => {
     ['it has a UTF-16 byte-order mark, but is not valid UTF-16', Uint8Array.of(0xff, 0xfe, 0x61, 0, 0, 0xd8, 0x61, 0)],
     ['it is compressed with gzip', Uint8Array.of(0x1f, 0x8b, 8, 0)],
     ['it is a zip archive, such as a word processor or spreadsheet file', bytes('PK\x03\x04')],
-  ])('say what they are that no line can be read of: %s', async (what, all) => {
+  ])('are identified when no line can be read: %s', async (what, all) => {
     expect(await linesOf(all)).toEqual([`1 refused: ${what}`]);
   });
 
-  it('of a line that is too long are dropped, not gathered', async () => {
+  it('of an overlong line are dropped, not buffered', async () => {
     const piece = new Uint8Array(LINE_BYTES_MAX / 2).fill(0x61);
     const refused = `2 refused: the line is longer than ${LINE_BYTES_MAX} bytes`;
     expect(await linesOf(bytes('a\nb'), piece, piece, piece, piece, bytes('c\nd\n'))).toEqual(['1 a', refused, '3 d']);

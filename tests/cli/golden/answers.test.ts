@@ -154,7 +154,7 @@ function steady(text: string): string {
     .replace(/Node.js v[\d.]+/g, 'Node.js VERSION');
 }
 
-test.runIf(isLong)('wrong input is answered for the person who typed it', async () => {
+test.runIf(isLong)('invalid input gets the expected error messages', async () => {
   const lines = readFileSync(file('wrong-input.txt'), 'utf8').trimEnd().split('\n');
   const answers: string[] = [];
   /**
@@ -185,7 +185,7 @@ test.runIf(isLong)('wrong input is answered for the person who typed it', async 
   await expect(`${answers.join('\n')}\n`).toMatchFileSnapshot(file('wrong-input.out'));
 });
 
-test('and so is a wrong script', async () => {
+test('an invalid script gets the expected error messages', async () => {
   const { all } = await typed('barista master script.txt');
   await expect(`${steady(all ?? '')}\n`).toMatchFileSnapshot(file('wrong-script.out'));
 });

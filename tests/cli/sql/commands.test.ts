@@ -44,7 +44,7 @@ select 'd';`;
   await expect(on.load(`.output ${folder}/none/x`)).rejects.toThrow(`directory ${folder}/none does not exist`);
 });
 
-test('settings hold for the rows that follow', async () => {
+test('settings apply to the rows that follow', async () => {
   const text = `.bail on
 .mode list
 .head on
@@ -79,7 +79,7 @@ test.each([
   expect(error.advice).toContain(advice);
 });
 
-test('a command that takes long ends with Ctrl-C, and one that its own transaction blocks is refused', async () => {
+test('Ctrl-C cancels a slow command, and a command blocked by its own transaction is refused', async () => {
   const database = new PlainDatabase();
   const { shell } = new ShellOn(database);
   database.restore = (_, { signal }) =>
@@ -92,7 +92,7 @@ test('a command that takes long ends with Ctrl-C, and one that its own transacti
     await expect(shell.command(line)).rejects.toThrow('cannot be used inside a transaction');
 });
 
-test('every command is completed, with what it takes', async () => {
+test('every command and its arguments are completed', async () => {
   const folder = newFolder();
   writeFileSync(join(folder, 'orders.csv'), '');
   await on.load('create table orders(v);');

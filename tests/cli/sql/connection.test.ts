@@ -13,7 +13,7 @@ const never = (_sql, _params, { signal }) =>
     signal.addEventListener('abort', () => reject(new BaristaError('ERR_ABORTED', 'the caller aborted')));
   });
 
-test('a change that takes long is waited for, and not made again', async () => {
+test('a slow write is awaited, and not executed again', async () => {
   let asked = 0;
   const retry = async () => {
     if (++asked < 3) throw busy();
@@ -40,7 +40,7 @@ test('an SQLite error is sent once, whatever its message says', async () => {
   expect(sent).toBe(1);
 });
 
-test('a query that takes long begins again with more time', async () => {
+test('a slow query is retried with a longer timeout', async () => {
   const times = [];
   const query = async (_sql, _params, { timeoutMs }) => {
     times.push(timeoutMs);
@@ -58,7 +58,7 @@ test('a query that takes long begins again with more time', async () => {
   });
 });
 
-test('a statement of a transaction ends when the group is silent, or the user has enough', async () => {
+test('a statement in a transaction aborts when the group is unresponsive or the user cancels', async () => {
   const silence = new BaristaError('ERR_NO_MAJORITY', 'the group has no leader in reach');
   let rollbacks = 0;
   const database = {
@@ -91,7 +91,7 @@ test('a statement of a transaction ends when the group is silent, or the user ha
   await expect(read).rejects.toMatchObject({ code: 'ERR_ABORTED', advice: 'Nothing was changed.' });
 });
 
-test('rows that are interrupted are no change that is in doubt', async () => {
+test('an interrupted query is not reported as a write with unknown outcome', async () => {
   const pieces = async function* () {
     yield { ...RUN, columns: [{ name: 'v', type: null }], rows: [[1n]] };
     throw new BaristaError('ERR_ABORTED', 'the caller aborted');
@@ -116,7 +116,7 @@ test('large values are sent as parameters', async () => {
   expect(Buffer.alloc(600_000).equals(second)).toBe(true);
 });
 
-test('errors speak of statements, and not of the calls that carry them out', async () => {
+test('errors refer to statements, not to the calls that execute them', async () => {
   const failing = (message) => async () => {
     throw new BaristaError('ERR_NO_MAJORITY', message);
   };

@@ -16,7 +16,7 @@ const ORDERS = [
   [12n, null, 3],
 ];
 
-test('a table has its numbers to the right, and shows what is NULL', () => {
+test('a table right-aligns numbers, and shows NULL', () => {
   expect(drawn('table', ['id', 'drink', 'price'], ORDERS)).toBe(
     [' id │ drink    │ price', '────┼──────────┼───────', '  1 │ espresso │   2.5', ' 12 │ NULL     │   3.0', ''].join(
       '\n',
@@ -28,7 +28,7 @@ test('a table has its numbers to the right, and shows what is NULL', () => {
 
 await loadCharacterWidths();
 
-test('only a terminal has wide values cut, the widest first', () => {
+test('wide values are truncated only on a terminal, widest first', () => {
   const rows = [['x'.repeat(100), 'short', '日本語']];
   expect(drawn('table', ['a', 'b', 'c'], rows)).toContain('x'.repeat(100));
   const lines = drawn('table', ['a', 'b', 'c'], rows, 40).split('\n');
@@ -36,7 +36,7 @@ test('only a terminal has wide values cut, the widest first', () => {
   expect(drawn('table', ['a', 'b'], [['日本語日本語日本語', '1']], 14).split('\n')[2]).toBe(' 日本語…  │ 1');
 });
 
-test('texts of users do not steer a terminal', () => {
+test('user data cannot control a terminal', () => {
   const text = '\u001b[2J\nbell\u0007';
   for (const mode of MODES) {
     const on = drawn(mode, [text], [[text]], 80);
@@ -46,7 +46,7 @@ test('texts of users do not steer a terminal', () => {
   expect(drawn('csv', ['a'], [[text]])).toBe(`a\n"${text}"\n`);
 });
 
-test('the other modes are for programs', () => {
+test('the other modes print machine-readable output', () => {
   const rows = [
     [1n, 'a "b",\n', null, Buffer.from([0, 255])],
     [9_007_199_254_740_993n, '', 1e300, 2],
@@ -64,7 +64,7 @@ test('the other modes are for programs', () => {
   );
 });
 
-test('the forms of sqlite3 are there for those who know them', () => {
+test('the output modes of sqlite3 are supported', () => {
   const rows = [
     [1n, 'a|b', null],
     [2n, "it's", 2.5],

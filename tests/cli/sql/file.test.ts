@@ -34,13 +34,13 @@ function losing(database, pattern, losses) {
   };
 }
 
-test('rows are printed in their place among the writes', async () => {
+test('rows are printed in order with the writes around them', async () => {
   const text =
     'create table t(v);insert into t values(1);select * from t;insert into t values(2) returning v;select count(*) n from t';
   expect(await load(text)).toBe('v\n1\nv\n2\nn\n2\n');
 });
 
-test('an error names line and statement, and says what stands', async () => {
+test('an error names the line and statement, and says what was committed', async () => {
   const first = 'create table t(v unique);\ninsert into t values(1);\n';
   await expect(
     load(`${first}insert into t values(2);\ninsert into t\n values(1);insert into t values(3);`),
@@ -78,7 +78,7 @@ test('an error names the command before which a semicolon is missing', async () 
   });
 });
 
-test('a transaction that the group has lost begins again, and prints nothing twice', async () => {
+test('a transaction that the group has lost is retried, and prints nothing twice', async () => {
   await load('create table t(v);');
   losing(database, /3|5/, 3);
   const text =
@@ -91,7 +91,7 @@ test('a transaction that the group has lost begins again, and prints nothing twi
   });
 });
 
-test('a transaction that other files add to begins again with all of them', async () => {
+test('a transaction that spans several files is retried with all of them', async () => {
   const files = { 'b.sql': 'insert into t values(2);', 'c.csv': 'v\n3\n4\n' };
   const reading = new ShellOn(database, files);
   await reading.load('create table t(v integer);');
@@ -105,7 +105,7 @@ insert into t values(5);commit;select group_concat(v, ' ') v from t`;
   }
 });
 
-test('an import that the group loses again and again has changed nothing, and says so', async () => {
+test('an import that the group loses repeatedly changes nothing, and says so', async () => {
   losing(database, /INSERT/, 100);
   const importing = new ShellOn(database, { 'c.csv': 'v\n3\n' });
   await expect(importing.load('.import c.csv t')).rejects.toMatchObject({
@@ -115,7 +115,7 @@ test('an import that the group loses again and again has changed nothing, and sa
   expect(await importing.load('.tables')).toBe('');
 });
 
-test('a dump makes the same database again', async () => {
+test('a dump recreates the database', async () => {
   await load(`
     create table a(id integer primary key autoincrement, v text not null, w generated always as (id * 2));
     insert into a(v) values('it''s'), ('two
@@ -154,7 +154,7 @@ CREATE TRIGGER g after insert on a begin delete from a where id < 0; end;
 `);
 });
 
-test('settings and transactions go on from statement to statement', async () => {
+test('settings and transactions persist across statements', async () => {
   await load('create table p(id integer primary key); create table c(p references p(id));');
   await expect(load('insert into c values(7);')).rejects.toThrow('FOREIGN KEY constraint failed');
   expect(

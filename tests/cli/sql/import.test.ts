@@ -17,7 +17,7 @@ async function imported(text, before = '') {
   return on.load(`${before}\n.import orders.csv t\n.mode list\n.headers on\nselect * from t`);
 }
 
-test('a new table has the columns of the first line, with texts, as sqlite3 makes it', async () => {
+test('a new table gets text columns named by the first line, as in sqlite3', async () => {
   expect(await imported('id,"drink, hot",id,,\n007,"two\nlines",5" pipe,\n\n,,,\n8,"say ""hi""",\n')).toBe(
     'id_1|drink, hot|id_3\n007|two\nlines|5" pipe\n8|say "hi"|\n',
   );
@@ -34,11 +34,11 @@ test.each([
   ['\ufeffa|b\n1|2,5\n'],
   ['a;b\r1;2,5\r'],
   [Buffer.from('\ufeffa;b\n1;2,5\n', 'utf16le')],
-])('%j is read as people save it', async (text) => {
+])('the common file format %j is imported', async (text) => {
   expect(await imported(text)).toBe('a|b\n1|2,5\n');
 });
 
-test('a table that is there takes rows by their place, or by the names in the first line', async () => {
+test('an existing table takes columns by position, or by the names in the first line', async () => {
   const made = 'create table t(id integer primary key, drink text, price real default 3);';
   expect(await imported('1,espresso,2.50\n2,latte\n', made)).toBe('id|drink|price\n1|espresso|2.5\n2|latte|\n');
   expect(on.notes).toBe('A row has fewer values than columns, and NULL in the others: line 2\n');
@@ -50,7 +50,7 @@ test('a table that is there takes rows by their place, or by the names in the fi
   expect(await on.load('select id, drink from t')).toBe('id;drink\n8;1,5\n');
 });
 
-test('rows that are printed as CSV come back as they were', async () => {
+test('rows round-trip through CSV', async () => {
   const text = fc.string({ unit: fc.constantFrom('a', '1', '"', ',', ';', '\t', '|', ' ', '\n', '\r', "'", 'é', '=') });
   const rows = fc.array(fc.tuple(text, text), { minLength: 1, maxLength: 5 });
   await fc.assert(
@@ -73,14 +73,14 @@ test('names of files and tables may have spaces', async () => {
   expect(await on.load('select (select count(*) from "my table") || v x from t')).toBe('x\n21\n');
 });
 
-test('a first line that names some columns alone is a row, and the shell says so', async () => {
+test('a first line that matches only some column names is imported as a row, with a notice', async () => {
   expect(await imported('id,What\n1,tea\n', 'create table t(id, drink);')).toBe('id|drink\nid|What\n1|tea\n');
   expect(on.notes).toBe(
     'Line 1 was imported as a row, because the table has no column "What". To skip it, use --skip 1.\n',
   );
 });
 
-test('an error names the line, and nothing of the file counts', async () => {
+test('an error names the line, and nothing is imported', async () => {
   const made = 'create table t(id integer primary key, drink text not null);insert into t values(1,"a");';
   await expect(imported('5,"b\nb"\n6,c\n1,d\n7,e\n', made)).rejects.toMatchObject({
     message: 'orders.csv, line 4: UNIQUE constraint failed: t.id',
@@ -98,7 +98,7 @@ test('an error names the line, and nothing of the file counts', async () => {
   expect(await on.load('.tables')).toBe('');
 });
 
-test('a transaction that is open goes on behind a file that cannot be imported', async () => {
+test('an open transaction continues after a failed import', async () => {
   files['orders.csv'] = 'id\n2\n1\n';
   await on.shell.enter('create table t(id integer primary key);');
   await on.shell.enter('begin');
@@ -145,7 +145,7 @@ test('text in a numeric column is stored with a warning, unless the column is fo
   expect(on.notes.split('\n')).toEqual([expect.stringContaining('price'), '']);
 });
 
-test('a text that a spreadsheet would calculate is printed as text, and imported as it was', async () => {
+test('text that a spreadsheet would evaluate is escaped on output, and imported unchanged', async () => {
   const csv = await on.load(`select '=1+1' as "@sum", -2.5e30 as n, '-7' as digits, '''+1' as marked`);
   expect(csv).toBe(`'@sum,n,digits,marked\n'=1+1,-2.5e+30,-7,''+1\n`);
   expect(await imported(csv)).toBe(`@sum|n|digits|marked\n=1+1|-2.5e+30|-7|'+1\n`);

@@ -29,7 +29,7 @@ const PARTS = [
   [9, 'COMMIT;'],
 ];
 
-test('a text is cut into its statements, however it arrives', async () => {
+test('input is split into statements, however it is chunked', async () => {
   expect(await parts(DUMP)).toEqual(PARTS);
   expect(await parts(...DUMP)).toEqual(PARTS);
   expect(await parts(DUMP.slice(0, -2))).toEqual([...PARTS.slice(0, -1), [9, 'COMMIT']]);
@@ -37,7 +37,7 @@ test('a text is cut into its statements, however it arrives', async () => {
   expect(await parts('\n-- nothing\n')).toEqual([]);
 });
 
-test('the encodings that people save are read', async () => {
+test('common encodings are read', async () => {
   const utf16 = Buffer.from(`\ufeff${DUMP}`, 'utf16le');
   for (const saved of [`\ufeff${DUMP}`, utf16, Buffer.from(utf16).swap16()]) expect(await parts(saved)).toEqual(PARTS);
   const windows = (await parts(DUMP.replaceAll('\n', '\r\n'))).map(([line, text]) => [line, text.replaceAll('\r', '')]);
@@ -63,7 +63,7 @@ test('carriage returns alone are spaces elsewhere', async () => {
   ]);
 });
 
-test('commands stand on lines of their own', async () => {
+test('commands must be on their own lines', async () => {
   expect(await parts(".mode csv\n.read it's.sql\nselect 1;\n  .tables\nselect .5;\n.quit")).toEqual([
     [1, '.mode csv', 'command'],
     [2, ".read it's.sql", 'command'],
@@ -74,13 +74,13 @@ test('commands stand on lines of their own', async () => {
   ]);
 });
 
-test('a value of many megabytes takes time in proportion', async () => {
+test('a value of many megabytes takes linear time', async () => {
   const piece = 'x'.repeat(64 * 1024);
   const [[line, text], last] = await parts("insert into a values('", ...Array(800).fill(piece), "');\nselect 1;");
   expect([line, text.length, last]).toEqual([1, 800 * piece.length + 25, [2, 'select 1;']]);
 });
 
-test('what is no text is refused with its name', async () => {
+test('binary input is refused by name', async () => {
   await expect(parts('SQLite format 3\0\u0010')).rejects.toThrow('it is an SQLite database, not an SQL script');
   await expect(parts('select 1;\nselect\n', Buffer.from('2,\n\xe9 ', 'latin1'))).rejects.toThrow('line 4 is not UTF-8');
   await expect(parts(Buffer.from('1f8b0800', 'hex'))).rejects.toThrow('it is compressed with gzip');

@@ -27,7 +27,7 @@ async function typed(shell, ...lines) {
   return stripVTControlCharacters(output.read().toString());
 }
 
-test('a command within a statement tells that the semicolon is missing', async () => {
+test('a command inside a statement reports the missing semicolon', async () => {
   const entered = [];
   const shell = new ShellOn(new PlainDatabase()).shell;
   const { enter } = shell;
@@ -40,14 +40,14 @@ test('a command within a statement tells that the semicolon is missing', async (
   expect(entered).toEqual(['select 1\n;', "select '\n.quit\n';"]);
 });
 
-test('a comment may go over several lines', async () => {
+test('a comment may span several lines', async () => {
   const { shell } = new ShellOn(new PlainDatabase());
   const shown = await typed(shell, 'create table a(v); /* one;', 'two', '*/ insert into a values(1);', '.quit');
   expect(shown).not.toContain('Error');
   expect((await shell.query('select v from a')).rows).toEqual([[1n]]);
 });
 
-test('the prompt counts the rows of the statement alone', async () => {
+test('the prompt counts only the rows of the statement itself', async () => {
   const shell = new ShellOn(new PlainDatabase()).shell;
   const shown = await typed(
     shell,
@@ -59,7 +59,7 @@ test('the prompt counts the rows of the statement alone', async () => {
   expect(shown.match(/rows? changed/g)).toHaveLength(1);
 });
 
-test('lines that wait behind a lost transaction are not carried out alone', async () => {
+test('lines queued after a lost transaction are not executed outside it', async () => {
   const database = new PlainDatabase();
   const { shell } = new ShellOn(database, { 'c.csv': 'v\n3\n' });
   await shell.enter('create table t(v);');
@@ -100,7 +100,7 @@ test('lines that wait behind a lost transaction are not carried out alone', asyn
   expect((await shell.query('select * from t')).rows).toEqual([]);
 });
 
-test('the prompt says that it waits for a statement, until there is an answer', async () => {
+test('the prompt shows that it is waiting until a statement returns', async () => {
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval', 'performance'] });
   const input = new PassThrough();
   const output = new PassThrough();

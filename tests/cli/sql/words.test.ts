@@ -24,11 +24,11 @@ test.each([
     ['shop', '-csv', '-c', 'select 1'],
     'barista: ERR_OPTION: sql has no option -csv\n  Set the output mode with --mode, and pass statements with -c.\n',
   ],
-])('sql %j is refused before anybody is asked', async (words, error) => {
+])('sql %j is refused before any request is sent', async (words, error) => {
   expect(await run(['sql', ...words, '--at', '127.0.0.1:1'])).toEqual({ status: 2, out: '', error });
 });
 
-test('a text may stand where a file does, as with sqlite3', async () => {
+test('SQL may be given in place of a file, as with sqlite3', async () => {
   const replica = await openReplica({ id: 'a', listen: 0, group: 'shop', sql: true });
   onTestFinished(() => replica.close());
   const at = `127.0.0.1:${replica.address.port}`;

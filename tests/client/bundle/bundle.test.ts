@@ -51,7 +51,7 @@ function through(bundle: Bundle, change: (place: number) => Outcome<PullBatch<Kv
 }
 
 describe('a bundle', () => {
-  test('brings all to a newcomer, and what it claims with it', () => {
+  test('transfers everything to a new replica, including the claims', () => {
     const { world, a, b } = strangers();
     for (let i = 0; i < 20; i++) world.put(a, `k${i}`);
     const { bytes, made: summary } = made(a.driver.bundles);
@@ -61,7 +61,7 @@ describe('a bundle', () => {
     expect(seenOf(world, b)).toBe('a#1:20 b#1:0');
   });
 
-  test('makes nobody a member by being made', () => {
+  test('adds no member when it is created', () => {
     const { world, a } = strangers();
     world.put(a, 'k');
     made(a.driver.bundles);
@@ -69,7 +69,7 @@ describe('a bundle', () => {
     expect(world.status(a).waitsFor).toEqual([]);
   });
 
-  test('brings what came since the one before, and is empty if nothing did', () => {
+  test('contains the writes since the previous one, and is empty if there are none', () => {
     const { world, a, b } = strangers();
     world.put(a, 'k');
     const first = bundleOf(a);
@@ -81,7 +81,7 @@ describe('a bundle', () => {
     expect(seenOf(world, b)).toBe(`${seenOf(world, a)} b#1:0`);
   });
 
-  test('that goes on from what the replica lacks is refused, with what that is', () => {
+  test('that starts after writes the replica lacks is refused, naming them', () => {
     const { world, a, b } = strangers();
     world.put(a, 'k');
     const first = bundleOf(a);
@@ -92,7 +92,7 @@ describe('a bundle', () => {
     expect(seenOf(world, b)).toBe('b#1:0');
   });
 
-  test('can be taken again, by who has more by then, and by who made it', () => {
+  test('can be imported again, by a replica that is ahead of it, and by its creator', () => {
     const { world, a, b } = strangers();
     world.put(a, 'k');
     const bundle = bundleOf(a);
@@ -121,7 +121,7 @@ describe('a bundle', () => {
     expect(seenOf(world, b)).toBe('b#1:0');
   });
 
-  test('of a retired replica is taken; a replica that finds its retirement in one takes a new incarnation', () => {
+  test('of a retired replica is imported; a replica that finds its own retirement in one takes a new incarnation', () => {
     const { world, a, b } = strangers();
     world.put(a, 'k');
     world.put(b, 'l');
@@ -137,7 +137,7 @@ describe('a bundle', () => {
     expect(['k', 'l', 'm'].map((key) => world.has(a, key))).toEqual([true, true, true]);
   });
 
-  test('that is cut is gone on with, from where it was', () => {
+  test('resumes after an interrupted import', () => {
     const { world, a, b } = strangers();
     for (let i = 0; i < 5_000; i++) world.put(a, `k${i}`);
     const bundle = bundleOf(a);
@@ -163,7 +163,7 @@ describe('a bundle', () => {
     expect([taken + writes, seenOf(world, b)]).toEqual([5_000, 'a#1:5000 b#1:0']);
   });
 
-  test('answers each who takes it from where that one stands', () => {
+  test("serves each importer from that importer's position", () => {
     const { world, a, b } = strangers();
     const c = world.start('c');
     for (let i = 0; i < 5_000; i++) world.put(a, `k${i}`);
@@ -176,7 +176,7 @@ describe('a bundle', () => {
     }
   });
 
-  test('takes its turn with pulls over the link to who made it, and is told of to others', () => {
+  test('is serialized with pulls from its creator, and triggers update notices', () => {
     const world = new World();
     const often = { antiEntropyMs: 100 };
     const [a, b, c] = [world.start('a', often), world.start('b', often), world.start('c', often)];
@@ -194,7 +194,7 @@ describe('a bundle', () => {
     ]);
   });
 
-  test('waits like any pull while what it holds is too far ahead', () => {
+  test('is deferred like any pull while its writes are too far ahead', () => {
     const world = new World();
     const terms = { ...TERMS, clock: 'hybrid' } as const;
     const [a, b] = [world.start('a', {}, terms), world.start('b', {}, terms, 1_000)];
@@ -210,7 +210,7 @@ describe('a bundle', () => {
     expect(world.has(b, 'k')).toBe(true);
   });
 
-  test('is not given between the parts of a batch, also to who asks for one write to see whether it may go on', () => {
+  test('is never split inside a batch, even for a one-write probe', () => {
     const world = new World();
     const terms = { ...TERMS, clock: 'hybrid' } as const;
     const [a, b] = [world.start('a', {}, terms), world.start('b', {}, terms, 1_000)];
@@ -226,7 +226,7 @@ describe('a bundle', () => {
     expect(['k', 'l', 'm'].map((key) => world.has(b, key))).toEqual([true, true, true]);
   });
 
-  test('brings the base store, and what came after it', () => {
+  test('transfers the snapshot, and the log after it', () => {
     const world = new World();
     const terms = { ...TERMS, retryWindowMs: 0 };
     const [a, b] = [world.start('a', {}, terms), world.start('b', {}, terms)];
@@ -242,7 +242,7 @@ describe('a bundle', () => {
     expect(['k0', 'k49', 'tail'].map((key) => world.has(b, key))).toEqual([true, true, true]);
   });
 
-  test('brings all that came after the base store if it brings a part of that', () => {
+  test('includes the whole log after the snapshot if it includes any of the snapshot', () => {
     const world = new World();
     const terms = { ...TERMS, retryWindowMs: 0 };
     const [a, b] = [world.start('a', {}, terms), world.start('b', {}, terms)];
@@ -260,7 +260,7 @@ describe('a bundle', () => {
     expect(seenOf(world, b)).toBe(`${seenOf(world, a)} b#1:0`);
   });
 
-  test('as many as there may be are taken at a time', () => {
+  test('concurrent imports are accepted up to the limit', () => {
     const world = new World();
     const [a, b] = [world.start('a'), world.start('b', { importsMax: 1 })];
     world.put(a, 'k');
@@ -275,7 +275,7 @@ describe('a bundle', () => {
   });
 });
 
-test('an import that a link to the maker of the bundle cuts off can be made again', () => {
+test("an import that is interrupted by a link to the bundle's creator can be retried", () => {
   const { world, a, b } = strangers();
   world.put(a, 'k');
   const bundle = bundleOf(a);
@@ -289,7 +289,7 @@ test('an import that a link to the maker of the bundle cuts off can be made agai
   expect(imported(world, b, bundle)).toEqual(done);
 });
 
-describe('an import by calls', () => {
+describe('an import over RPC', () => {
   function begun() {
     const { world, a, b } = strangers();
     world.put(a, 'k');
@@ -305,7 +305,7 @@ describe('an import by calls', () => {
     return { world, b, first, goOn, batchFor };
   }
 
-  test('asks in its answers, until it has all', () => {
+  test('requests more in each reply until it is complete', () => {
     const { world, b, first, goOn, batchFor } = begun();
     let reply = first;
     while (reply.request !== null) reply = good(goOn(reply.number, batchFor(reply)));
@@ -316,13 +316,13 @@ describe('an import by calls', () => {
     });
   });
 
-  test('ends with what its caller says of the bundle', () => {
+  test("ends with the caller's error about the bundle", () => {
     const { first, goOn } = begun();
     const outcome = goOn(first.number, fail(new BaristaError('ERR_BUNDLE', 'the stick was pulled out')));
     expect(outcome).toMatchObject({ ok: false, error: { code: 'ERR_BUNDLE', message: 'the stick was pulled out' } });
   });
 
-  test('is given up when its next call does not come in time', () => {
+  test('is abandoned when its next call times out', () => {
     const { world, first, goOn, batchFor } = begun();
     world.sleep(31_000);
     expect(goOn(first.number, batchFor(first))).toMatchObject({ ok: false, error: { code: 'ERR_CLOSED' } });
@@ -339,7 +339,7 @@ describe('an import by calls', () => {
     expect(world.has(b, 'k')).toBe(true);
   });
 
-  test('waits on while part of its next call arrives', () => {
+  test('keeps waiting while its next call is arriving', () => {
     const { world, b, first, goOn, batchFor } = begun();
     for (let heard = 0; heard < 100; heard++) {
       world.sleep(20_000);
@@ -348,7 +348,7 @@ describe('an import by calls', () => {
     expect(goOn(first.number, batchFor(first))).toMatchObject({ ok: true });
   });
 
-  test('takes only what was asked', () => {
+  test('accepts only what it requested', () => {
     const { world, b, first, goOn } = begun();
     const strange = { ...good(begun().batchFor(first)), from: 'c#1' as Origin };
     expect(goOn(first.number, { ok: true, value: strange })).toMatchObject({
@@ -375,7 +375,7 @@ describe('a file', () => {
     }
   });
 
-  test('that is cut off at any byte, or goes on after its end, is refused', () => {
+  test('that is truncated at any byte, or has trailing data, is refused', () => {
     for (let end = 0; end < bytes.length; end++) {
       expect(opened(bytes.subarray(0, end)), `${end} bytes`).toMatchObject({
         ok: false,
@@ -408,7 +408,7 @@ describe('a file', () => {
     });
   });
 
-  test('whose checksums are right and whose parts do not go on from each other is refused', () => {
+  test('with valid checksums but non-contiguous parts is refused', () => {
     const bundle = good(opened(bytes));
     const batch = now<PullBatch<KvOperation>>((answer) => {
       const request = { ...good(requestOf(world, bundle)), seen: new VersionVector() };

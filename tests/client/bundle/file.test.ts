@@ -26,8 +26,8 @@ const exported = (to: string, from: BundleSource = source): Promise<ExportResult
 const imported = (from: string, target: BundleTarget): Promise<Bundle> =>
   promised((done) => importBundleFrom(from, target, done));
 
-describe('a bundle in a file', () => {
-  test('is what a bundle in memory is', async () => {
+describe('a bundle file', () => {
+  test('equals the bundle in memory', async () => {
     const { bytes } = await exported(path);
     expect(bytes).toBe(readFileSync(path).length);
     expect(bytes).toBe(made(source).bytes.length);
@@ -35,7 +35,7 @@ describe('a bundle in a file', () => {
     expect(end).toMatchObject({ entries: 1 });
   });
 
-  test('is given to who takes it', async () => {
+  test('can be imported', async () => {
     const offers: string[] = [];
     await imported(path, {
       pullThrough: ({ from, seen }, _way, done) => {
@@ -46,7 +46,7 @@ describe('a bundle in a file', () => {
     expect(offers).toEqual([expect.stringMatching(/^a#1 a#1:\d+$/)]);
   });
 
-  test('stands there only when it is whole; the one before stays till then', async () => {
+  test('replaces the previous file only when it is complete', async () => {
     const before = readFileSync(path);
     let asked = 0;
     const failing: BundleSource = {
@@ -64,7 +64,7 @@ describe('a bundle in a file', () => {
     expect(readFileSync(path).equals(before)).toBe(true);
   });
 
-  test('is whole, also if two are made under one name at a time', async () => {
+  test('is intact even if two are written to one name concurrently', async () => {
     const slow: BundleSource = {
       exportBatch: (request, done) => setTimeout(() => source.exportBatch(request, done), 5),
     };
@@ -83,7 +83,7 @@ describe('a bundle in a file', () => {
     expect(readdirSync(join(folder, '..')).filter((name) => name.endsWith('.unfinished'))).toEqual([]);
   });
 
-  test('that cannot be read, or is none, says so before anybody is offered it', async () => {
+  test('that is unreadable or invalid fails before any replica is contacted', async () => {
     const never: BundleTarget = { pullThrough: () => expect.fail('it was offered') };
     const cut = join(folder, 'cut');
     writeFileSync(cut, readFileSync(path));

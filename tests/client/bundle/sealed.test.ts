@@ -44,7 +44,7 @@ async function imported(from, passphrase = null) {
 }
 
 describe('an encrypted bundle', () => {
-  test('is what it was, for whoever has the passphrase', async () => {
+  test('decrypts to the original with the passphrase', async () => {
     const { bytes } = await exported('tea for two');
     expect(bytes).toBe(readFileSync(path).length);
     expect(bytes).toBeGreaterThan(HEAD + CHUNK);
@@ -54,7 +54,7 @@ describe('an encrypted bundle', () => {
     expect((await promised((done) => inspectBundleIn(path, done, { passphrase: 'tea for two' }))).end.entries).toBe(40);
   });
 
-  test('tells nothing', async () => {
+  test('reveals nothing of its contents', async () => {
     const first = readFileSync(path);
     await exported('tea for two');
     const second = readFileSync(path);
@@ -74,7 +74,7 @@ describe('an encrypted bundle', () => {
     }
   });
 
-  test('is refused before anything is taken, whatever was changed', async () => {
+  test('is refused before anything is imported, whatever was modified', async () => {
     const whole = readFileSync(path);
     const flipped = (at) =>
       Buffer.concat([whole.subarray(0, at), Buffer.from([whole[at] ^ 1]), whole.subarray(at + 1)]);

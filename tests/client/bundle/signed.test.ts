@@ -79,7 +79,7 @@ function bundleOf(blocks) {
 }
 
 describe('a signed bundle', () => {
-  test('is taken by whoever demands that signature, or any, or none', async () => {
+  test('is accepted when that signature, any signature or none is required', async () => {
     await exported();
     for (const [demand, signer] of [
       [{ ca: authority.ca }, { kind: 'replica', id: 'a' }],
@@ -96,19 +96,19 @@ describe('a signed bundle', () => {
     }
   });
 
-  test('can be encrypted, too, and then tells nobody who signed it', async () => {
+  test('can also be encrypted, which hides the signer', async () => {
     const bundle = await exported(authority.options('user', 'annabelle'), { passphrase: 'tea for two' });
     expect(bundle.includes('annabelle')).toBe(false);
     const { outcome } = await imported({ ca: authority.ca, by: 'user-annabelle' }, { passphrase: 'tea for two' });
     expect(outcome.signer).toEqual({ kind: 'user', name: 'annabelle' });
   });
 
-  test('is refused if another has signed it', async () => {
+  test('is refused if it has another signer', async () => {
     await exported(authority.options('user', 'a'));
     await refused('signed by user-a, not by replica-a', { ca: authority.ca, by: 'replica-a' });
   });
 
-  test('is refused if somebody has changed it, with whatever checksums', async () => {
+  test('is refused if it was modified, even with valid checksums', async () => {
     const blocks = blocksOf(await exported());
     expect(blocks.length).toBeGreaterThan(4);
     const [head, first, ...rest] = blocks;
@@ -148,7 +148,7 @@ describe('a signed bundle', () => {
     await refused(message);
   });
 
-  test('is refused when the certificate has ended, or has yet to begin', async () => {
+  test('is refused when the certificate has expired or is not yet valid', async () => {
     vi.useFakeTimers({ toFake: ['Date'] });
     onTestFinished(() => vi.useRealTimers());
     const brief = authority.options('replica', 'a', Date.now() + DAY_MS);
@@ -160,7 +160,7 @@ describe('a signed bundle', () => {
     expect(() => loadSigner(authority.options('replica', 'a'), Date.now() - 3 * DAY_MS)).toThrow('is not valid before');
   });
 
-  test('may have certificates between its own and the authority', async () => {
+  test('may have intermediate certificates', async () => {
     const between = authority.issue('authority', 'ship authority');
     const own = issue(CLUSTER, { kind: 'user', name: 'ann' }, Date.now() + DAY_MS, between);
     const chain = `${own.certificate}${between.certificate}`;
@@ -175,7 +175,7 @@ describe('a signed bundle', () => {
     await refused('was issued by');
   });
 
-  test('cannot be exchanged between the check and the import', async () => {
+  test('cannot be swapped between verification and import', async () => {
     const bundle = await exported();
     const request = { from: 'b#1', seen: new VersionVector(), resume: null, store: null, writesMax: 10, report: true };
     const ask = (way, done) => {
@@ -194,12 +194,12 @@ describe('a signed bundle', () => {
   });
 });
 
-test('a bundle that is not signed is taken as ever, and refused where a signature is demanded', async () => {
+test('an unsigned bundle is accepted, unless a signature is required', async () => {
   await exported(null);
   expect((await imported(null)).offers).toHaveLength(1);
   await refused('the bundle is not signed');
 });
 
-test('a demand names replicas and users', () => {
+test('a required signer may be a replica or a user', () => {
   expect(() => requiredSignatureOf({ ca: authority.ca, by: 'ann' })).toThrow('"ann" is not a valid signer name');
 });

@@ -38,7 +38,7 @@ describe.each([isLong ? ('remote' as const) : ('embedded' as const)])('%s, all t
     expect(METHODS.filter((method) => !methods.has(method))).toEqual([]);
   });
 
-  test('every code was met that codes.ts does not leave out, and no other', () => {
+  test('exactly the error codes that codes.ts does not exclude were raised', () => {
     const known = codesOf(world);
     // Only a disk that is full shows them.
     const isSkipped = (code: string): boolean =>

@@ -180,7 +180,7 @@ export function runCollectionSuite(make: () => LibraryWorld): void {
       expect(await errorOf(orders.getMany([], { onInvalid: 'skip' as never }))).toMatchObject({ code: 'ERR_OPTION' });
     });
 
-    test('take the values of the session if no codec is given', async () => {
+    test("use the session's codec by default", async () => {
       const names = a.sessions.session().collection('name/');
       await names.put('1', 'Ana');
       const typed = a.sessions.session({ codec: json<Order>() }).collection('typed/');
@@ -190,7 +190,7 @@ export function runCollectionSuite(make: () => LibraryWorld): void {
       expect(await a.sessions.session().collection('').get('name/1')).toBe('Ana');
     });
 
-    test('are written to at once by parts of a batch', async () => {
+    test('are written atomically by the parts of a batch', async () => {
       const session = a.sessions.session();
       const orders = session.collection('shop/order/', json<Order>());
       const stock = session.counters('shop/stock/');
@@ -234,7 +234,7 @@ export function runCollectionSuite(make: () => LibraryWorld): void {
       await begun;
     });
 
-    test('are gone through by the page, and watched, without their prefix', async () => {
+    test('are paged and watched without their prefix', async () => {
       const session = a.sessions.session();
       const rooms = session.collection('room/');
       const others = session.collection('room2/');
@@ -280,7 +280,7 @@ export function runCollectionSuite(make: () => LibraryWorld): void {
       }
     });
 
-    test('share what the session has seen, and say so where a replica lacks it', async () => {
+    test("share the session's dependencies, and report a replica that lacks them", async () => {
       const options = { guarantees: ['causal'] } as const;
       const first = a.sessions.session(options);
       await first.counters('seen/n/').increment('1');
@@ -306,7 +306,7 @@ export function runCollectionSuite(make: () => LibraryWorld): void {
       expect(await errorOf(back.counters('seen/n/').get('1'))).toMatchObject({ code: 'ERR_DEP' });
     });
 
-    test('hold the same under any key as the session', async () => {
+    test('hold the same value as the session under any key', async () => {
       const session = a.sessions.session();
       const key = fc.oneof(fc.string({ minLength: 1, unit: 'binary' }), fc.constantFrom('/', 'x/', '\0', '\u{10ffff}'));
       const prefix = fc.constantFrom('any/', 'any:é:', 'any\u{10ffff}', 'any-🧋');
@@ -324,7 +324,7 @@ export function runCollectionSuite(make: () => LibraryWorld): void {
       );
     });
 
-    test('refuse what is no key, value, option or codec, and say what is meant', async () => {
+    test('reject an invalid key, value, option or codec, with advice', async () => {
       const session = a.sessions.session();
       const orders = session.collection('order/', json<unknown>());
       const stock = session.counters('stock/');

@@ -38,7 +38,7 @@ export function runConflictSuite(make: () => LibraryWorld): void {
   };
 
   describe('the history of a key', () => {
-    test('tells what its writes were, whose, and what became of them', async () => {
+    test('lists its writes, their authors and their outcomes', async () => {
       const [ana, ben] = [a.sessions.session(), a.sessions.session()];
       const first = await stampOf(ana.put('table', 'espresso'));
       const second = await stampOf(ben.put('table', 'ristretto'));
@@ -74,7 +74,7 @@ export function runConflictSuite(make: () => LibraryWorld): void {
       });
     });
 
-    test('comes page by page', async () => {
+    test('is paginated', async () => {
       for (let i = 0; i < 5; i++) await a.sessions.session().put('pages', `${i}`);
       const session = a.sessions.session();
       const values: unknown[] = [];
@@ -121,7 +121,7 @@ export function runConflictSuite(make: () => LibraryWorld): void {
       ]);
     });
 
-    test('keeps what the session was promised, and was then read', async () => {
+    test("honors the session's guarantees, and counts as a read", async () => {
       const session = a.sessions.session();
       await session.put('promised', 'v');
       const elsewhere = b.sessions.session({ token: session.token() });
@@ -139,7 +139,7 @@ export function runConflictSuite(make: () => LibraryWorld): void {
       expect(await behind.get('promised')).toMatchObject({ value: 'v' });
     });
 
-    test('refuses what cannot be asked', async () => {
+    test('rejects invalid arguments', async () => {
       const session = a.sessions.session();
       expect(await errorOf(session.history(''))).toMatchObject({ code: 'ERR_INVALID_KEY' });
       for (const limit of [0, -1, 1.5, Number.NaN, '1']) {
@@ -164,7 +164,7 @@ export function runConflictSuite(make: () => LibraryWorld): void {
       await world.sync(b, a);
     };
 
-    test('tell which write lost to which, whose they were, and by what rule', async () => {
+    test('report which write lost to which, their authors, and the rule', async () => {
       const [ana, ben] = [a.sessions.session(), b.sessions.session()];
       const late = await stampOf(ana.put('conflict/k', 'ana'));
       const since = a.sessions.watch('conflict/');
@@ -192,7 +192,7 @@ export function runConflictSuite(make: () => LibraryWorld): void {
       expect(await allOf(ana.conflicts({ prefix: 'conflict/', since: cursor }))).toHaveLength(1);
     });
 
-    test('go on from a cursor, without a gap or a repeat, here and elsewhere', async () => {
+    test('resume from a cursor on any replica, without gaps or duplicates', async () => {
       const begun = a.sessions.conflicts({ prefix: 'on/', since: 'now' });
       expect(begun.cursor).toBeNull();
       expect(await allOf(begun)).toEqual([]);
@@ -220,7 +220,7 @@ export function runConflictSuite(make: () => LibraryWorld): void {
       expect(last).toMatchObject([{ key: 'on/0', operation: { kind: 'increment', by: 1 }, rule: 'inapplicable' }]);
     });
 
-    test('tell of what came late that nobody who accepted what it lost to knew of it', async () => {
+    test('report that a late write was concurrent with the winner', async () => {
       const early = await stampOf(b.sessions.session().put('late/k', 'early'));
       await nextMoment();
       await a.sessions.session().put('late/k', 'later');
@@ -233,7 +233,7 @@ export function runConflictSuite(make: () => LibraryWorld): void {
       expect(await allOf(a.sessions.conflicts({ prefix: 'late/', since: stamp }))).toEqual([]);
     });
 
-    test('keep what the session was promised; and of another codec', async () => {
+    test("honor the session's guarantees, and work with another codec", async () => {
       await b.sessions.session({ codec: json<{ readonly n: number }>() }).put('typed/k', { n: 1 });
       await nextMoment();
       const typed = a.sessions.session({ codec: json<{ readonly n: number }>() });
@@ -252,7 +252,7 @@ export function runConflictSuite(make: () => LibraryWorld): void {
       expect(await allOf(behind.conflicts({ prefix: 'typed/' }))).toHaveLength(1);
     });
 
-    test('of a collection have its keys and values, beside others that are no text', async () => {
+    test('of a collection have its keys and values, even if other keys hold binary data', async () => {
       const [his, hers] = [b, a].map(({ sessions }) => {
         const session = sessions.session();
         return { orders: session.collection('own/order/', json()), photos: session.collection('own/photo/', binary) };
@@ -283,7 +283,7 @@ export function runConflictSuite(make: () => LibraryWorld): void {
       expect(await hers.orders.get('7')).toEqual({ shots: 0 });
     });
 
-    test('are refused since where they cannot be told, and gone through once', async () => {
+    test('are refused from an unavailable position, and can be iterated only once', async () => {
       const wrong = [null, 12, {}, { origin: 'a', acceptTime: 1 }].map((since) => ['ERR_OPTION', { since }] as const);
       const scan = (await a.sessions.session().scan({ prefix: 'on/' })) as Scan<string>;
       const another = a.sessions.conflicts({ prefix: 'other/', since: 'now' });
@@ -330,7 +330,7 @@ export function runConflictSuite(make: () => LibraryWorld): void {
   });
 
   describe('restore', () => {
-    test('puts back what was lost, as a write of its own, and after what it lost to', async () => {
+    test('restores the lost value as a new write, ordered after the winner', async () => {
       const [ana, ben] = [a.sessions.session(), a.sessions.session()];
       const lost = await stampOf(ana.put('restore/put', 'espresso'));
       const winner = await stampOf(ben.put('restore/put', 'ristretto'));
@@ -345,7 +345,7 @@ export function runConflictSuite(make: () => LibraryWorld): void {
       expect(await ana.get('restore/put')).toEqual({ kind: 'absent' });
     });
 
-    test('puts what was conditional, and makes again what changed a value and was lost', async () => {
+    test('turns a conditional write into a put, and reapplies a lost update', async () => {
       const [ana, ben] = [a.sessions.session(), a.sessions.session()];
       await ana.put('restore/claim', 'ana');
       const claim = await stampOf(ben.putIfAbsent('restore/claim', 'ben'));
@@ -362,7 +362,7 @@ export function runConflictSuite(make: () => LibraryWorld): void {
       expect(await ana.get('restore/claim')).toMatchObject({ value: '!' });
     });
 
-    test('any bytes, whatever the codec of the session', async () => {
+    test("handles any bytes, whatever the session's codec", async () => {
       const bytes = Uint8Array.of(0xff, 0);
       const lost = await stampOf(a.sessions.session({ codec: binary }).put('restore/bytes', bytes));
       await a.sessions.session().put('restore/bytes', 'text');
@@ -370,7 +370,7 @@ export function runConflictSuite(make: () => LibraryWorld): void {
       expect(await a.sessions.session({ codec: binary }).get('restore/bytes')).toMatchObject({ value: bytes });
     });
 
-    test('what the log has no more, or never had, is gone; what has not come is missing', async () => {
+    test('reports a write as gone if the log no longer has it or never did, and as missing if it has not arrived', async () => {
       const session = a.sessions.session();
       const gone = await stampOf(session.put('restore/gone', '1'));
       await session.put('restore/gone', '2');

@@ -39,7 +39,7 @@ async function valueAt(replica: EmbeddedReplica, key: string): Promise<string | 
 }
 
 describe('a data directory', () => {
-  test('that is removed while the replica runs ends its writes, and not its reads', async () => {
+  test('that is removed while the replica runs fails writes, but not reads', async () => {
     const dataDir = join(folder, 'till');
     const replica = await open({ id: 'till', dataDir });
     const session = replica.session();
@@ -56,7 +56,7 @@ describe('a data directory', () => {
     expect((await replica.status()).notices).toEqual([expect.stringContaining('was removed or moved')]);
   });
 
-  test('that is named from the working directory stays in its place when the program goes elsewhere', async () => {
+  test('with a relative path is unaffected by a change of working directory', async () => {
     const before = process.cwd();
     process.chdir(folder);
     const replica = await open({ id: 'till', dataDir: 'till' });
@@ -69,7 +69,7 @@ describe('a data directory', () => {
     expect((await replica.status()).notices).toEqual([]);
   });
 
-  test('holds what was written, under the same incarnation, for the next to open it', async () => {
+  test('keeps its writes and its incarnation when it is reopened', async () => {
     const dataDir = join(folder, 'till');
     const first = await open({ id: 'till', dataDir });
     await first.session().put('k', 'v');
@@ -91,7 +91,7 @@ describe('a data directory', () => {
     await (await open({ id: 'till', dataDir })).close();
   });
 
-  test('is let go of when the port is taken', async () => {
+  test('is released when the port is in use', async () => {
     const other = await open({ id: 'other', listen: 0 });
     const dataDir = join(folder, 'till');
     expect(await errorOf(openReplica({ id: 'till', dataDir, listen: nameOf(other) }))).toMatchObject({
@@ -101,7 +101,7 @@ describe('a data directory', () => {
   });
 });
 
-test('a data directory that is undefined, as a missing setting, is warned of', async () => {
+test('an undefined data directory, as from a missing setting, causes a warning', async () => {
   const warnings = [];
   const listen = ({ message }) => warnings.push(message);
   process.on('warning', listen);
@@ -119,7 +119,7 @@ describe('a replica with peers', () => {
     return [hub, till];
   };
 
-  test('exchanges writes with them, both ways, knowing only where they are', async () => {
+  test('replicates both ways, given only their addresses', async () => {
     const [hub, till] = await hubAndTill();
     const write = await till.session().put('sold', '1');
     await hub.session().put('price', '2.40');
@@ -128,7 +128,7 @@ describe('a replica with peers', () => {
     expect(await valueAt(hub, 'sold')).toBe('1');
   });
 
-  test('links with one that comes later, also on another port of this machine', async () => {
+  test('links with a peer that starts later, even on another port of this machine', async () => {
     const hub = await open({ id: 'hub', listen: 0 });
     const where = nameOf(hub);
     await hub.close();
@@ -138,7 +138,7 @@ describe('a replica with peers', () => {
     await eventually('the hub has it', async () => (await valueAt(late, 'sold')) === '1');
   });
 
-  test('links again with one that came back without its links', async () => {
+  test('relinks with a peer that restarted without its links', async () => {
     const hub = await open({ id: 'hub', dataDir: join(folder, 'hub'), listen: 0 });
     const where = nameOf(hub);
     const till = await open({ id: 'till', listen: 0, peers: [where] });
@@ -151,7 +151,7 @@ describe('a replica with peers', () => {
     await eventually('the till has it', async () => (await valueAt(till, 'third')) === '3');
   });
 
-  test('goes on without one of another cluster, or that is itself, and says why', async () => {
+  test('skips a peer that is of another cluster or is itself, and says why', async () => {
     const said: string[] = [];
     const log = { info: () => undefined, warn: ({ code }: { code?: unknown }) => said.push(`${code}`) };
     const other = await open({ id: 'hub', listen: 0, cluster: 'elsewhere' });
@@ -163,7 +163,7 @@ describe('a replica with peers', () => {
     expect((await twin.status()).links).toEqual([]);
   });
 
-  test('may be opened after any option of it was wrong', async () => {
+  test('can be opened after an attempt with any invalid option', async () => {
     const options = { id: 'till', dataDir: join(folder, 'mistaken'), listen: 0 };
     await (await openReplica(options)).close();
     const wrong = [{ id: '' }, { cluster: 'b' }, { group: '' }, { history: 'whole' }, { peers: ['x'] }, { listen: -1 }];
@@ -173,7 +173,7 @@ describe('a replica with peers', () => {
     }
   });
 
-  test('may be given its port as text, as the environment has it', async () => {
+  test('accepts its port as a string, as from the environment', async () => {
     expect((await open({ id: 'till', listen: '0' })).address).toMatchObject({ host: '127.0.0.1' });
   });
 
@@ -182,7 +182,7 @@ describe('a replica with peers', () => {
   });
 });
 
-test('clients reach it where it listens', async () => {
+test('is reachable by clients at its listen address', async () => {
   const replica = await open({ id: 'hub', listen: 0 });
   await using client = await connect({ endpoints: [nameOf(replica)] });
   await client.session().put('k', 'v');
@@ -193,7 +193,7 @@ test('clients reach it where it listens', async () => {
   expect(await replica.session({ token: session.token() }).get('k')).toMatchObject({ value: 'w' });
 });
 
-test('one that an operator ends over the wire closes', async () => {
+test('closes when an operator shuts it down remotely', async () => {
   const replica = await open({ id: 'hub', listen: 0 });
   const operator = new ReplicaConnection({ address: replica.address as NonNullable<typeof replica.address> });
   await promised<void>((done) => operator.shutdown(5_000, done));
@@ -226,7 +226,7 @@ test.each([
   expect(await errorOf(openReplica({ id: 'till', ...options } as OpenOptions))).toMatchObject({ code: 'ERR_OPTION' });
 });
 
-test('an id that is none is refused', async () => {
+test('an invalid id is refused', async () => {
   for (const options of [{ id: '' }, { id: 'a\nb' }, { id: 'a', cluster: '' }, {}, { id: 5 }]) {
     expect(await errorOf(openReplica(options as OpenOptions))).toMatchObject({ code: 'ERR_INVALID_ID' });
   }
@@ -239,7 +239,7 @@ describe('a merge procedure', () => {
     merge: ({ value, current = '' }: Conflict<string>) => (value.length > current.length ? value : undefined),
   };
 
-  test('may be registered while it runs, and what waited for it goes on', async () => {
+  test('can be registered at run time, which unblocks the writes that waited for it', async () => {
     const dataDir = join(folder, 'till');
     const first = await open({ id: 'till', dataDir, procedures: [longest] });
     await first.session().merge('k', 'aa', 'longest@1');
@@ -258,7 +258,7 @@ describe('a merge procedure', () => {
     expect((await second.status()).lacks).toEqual([]);
   });
 
-  test('that throws, or gives what is no value, takes no effect, and the log says so once, without the value', async () => {
+  test('that throws or returns an invalid value has no effect, and is logged once without the value', async () => {
     const said: unknown[] = [];
     const log = { info: () => undefined, warn: (fields: object) => said.push(fields) };
     const replica = await open({ id: 'till', log });
@@ -286,7 +286,7 @@ describe('a merge procedure', () => {
     expect(await valueAt(replica, 'k')).toBe('v');
   });
 
-  test('means one thing for ever: a name and version are given once', async () => {
+  test('is immutable: a name and version can be registered only once', async () => {
     const replica = await open({ id: 'till', procedures: [longest] });
     for (const wrong of [
       longest,
@@ -310,8 +310,8 @@ describe('a merge procedure', () => {
   });
 });
 
-describe('when it was closed', () => {
-  test('what is under way, and what comes, fails; to close it again is nothing', async () => {
+describe('after close', () => {
+  test('in-flight and later calls fail, and a second close does nothing', async () => {
     const replica = await open({ id: 'till', dataDir: join(folder, 'till') });
     const session = replica.session();
     const write = await session.put('k', 'v');
@@ -324,7 +324,7 @@ describe('when it was closed', () => {
     expect(await errorOf(replica.status())).toMatchObject({ code: 'ERR_CLOSED' });
   });
 
-  test('has told of the writes that were under way, which are there when it is opened again', async () => {
+  test('in-flight writes have been reported, and are present after reopening', async () => {
     const options = { id: 'till', dataDir: join(folder, 'hurried') };
     const replica = await open(options);
     const sold = replica.session().counters('sold/');
@@ -335,14 +335,14 @@ describe('when it was closed', () => {
     expect([await again.get('tea'), await again.get('milk')]).toEqual([3, 4]);
   });
 
-  test('is closed also when its directory is gone', async () => {
+  test('the replica is closed even if its directory is gone', async () => {
     const dataDir = join(folder, 'till');
     const replica = await open({ id: 'till', dataDir });
     rmSync(dataDir, { recursive: true });
     await replica.close();
   });
 
-  test('nothing is left that keeps the process: no timer, no handle', async () => {
+  test('no timer or handle keeps the process alive', async () => {
     const program = fileURLToPath(new URL('./fixtures/leaves-nothing.mjs', import.meta.url));
     const { stdout } = await promisify(execFile)(process.execPath, [program, folder], { timeout: 50_000 });
     expect(JSON.parse(stdout)).toEqual({ left: [], rejections: [] });

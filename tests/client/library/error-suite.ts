@@ -36,20 +36,20 @@ export function runErrorSuite(make: () => LibraryWorld): void {
     [world, a, b] = they;
   });
 
-  describe('a session from a place where it is later', () => {
+  describe('a session whose clock is ahead', () => {
     /** One that has seen a write of that time. */
     const sessionAt = ({ sessions }: LibraryReplica, highest: number): Session => {
       const needs = { writeNeeds: new VersionVector(), otherNeeds: new VersionVector(), keyNeeds: [] };
       return sessions.session({ token: encodeToken({ guarantees: [], highest, ...needs }, 'default') });
     };
 
-    test('writes nothing while it is far ahead of the replica', async () => {
+    test('cannot write while it is far ahead of the replica', async () => {
       const inAnHour = (Date.now() + 3_600_000) * HYBRID_TICKS_PER_MS;
       await expectCode('ERR_CLOCK_DRIFT', (limits) => sessionAt(a, inAnHour).put('early', 'v', limits));
       expect(await a.sessions.session().get('early')).toEqual({ kind: 'absent' });
     });
 
-    test('writes nothing after the end of time; others do', async () => {
+    test('cannot write beyond the maximum timestamp, while other sessions still can', async () => {
       const counting = await world.start('counting', { clock: 'logical' });
       const last = sessionAt(counting, Number.MAX_SAFE_INTEGER);
       await expectCode('ERR_CLOCK_EXHAUSTED', (limits) => last.put('last', 'v', limits));
@@ -61,7 +61,7 @@ export function runErrorSuite(make: () => LibraryWorld): void {
     const canLimitFiles = hasTool(whyNoFileLimit() === null, 'prlimit: apt install util-linux');
 
     test.runIf(canLimitFiles)(
-      'whose disk takes no more says so until it does, and has then lost the states that scans began in',
+      'with a full disk reports it until space returns, and loses the states of open scans',
       async () => {
         const session = a.sessions.session();
         for (const key of ['full/1', 'full/2']) await session.put(key, 'x'.repeat(1024 * 1024));
@@ -85,7 +85,7 @@ export function runErrorSuite(make: () => LibraryWorld): void {
       },
     );
 
-    test('whose data is damaged says so of what it cannot read', async () => {
+    test('with corrupt data reports it for the reads that are affected', async () => {
       const dataDir = join(world.folder, 'damaged');
       {
         await using replica = await openReplica({ id: 'damaged', dataDir });
@@ -106,7 +106,7 @@ export function runErrorSuite(make: () => LibraryWorld): void {
       expect(await session.get('sound')).toMatchObject({ kind: 'found' });
     });
 
-    test('over whose data an older state was put goes on as another incarnation once others show it what is lacking', async () => {
+    test('that was reverted to older data takes a new incarnation once peers reveal the gap', async () => {
       const dataDir = join(world.folder, 'restored');
       const bundle = join(world.folder, 'restored.bundle');
       const live = async (value: string): Promise<void> => {
@@ -130,7 +130,7 @@ export function runErrorSuite(make: () => LibraryWorld): void {
     });
   });
 
-  test('while a replica takes over what was folded it shows one key at a time; an import that is stopped can be gone on with', async () => {
+  test('a replica that is receiving a snapshot serves only single keys, and a stopped import can be resumed', async () => {
     const bundle = join(world.folder, 'folded.bundle');
     await exportFolded(bundle);
     const behind = await world.start('behind', { retryWindowMs: 0 });
@@ -174,7 +174,7 @@ export function runErrorSuite(make: () => LibraryWorld): void {
     };
     const refused = async (file: string): Promise<string> => (await errorOf(a.sessions.importBundle(file))).code;
 
-    test('that was made under other terms', async () => {
+    test('if it was made under other cluster settings', async () => {
       expect(await refused(await bundleOf('tied', { tieBreak: 'lower' }))).toBe('ERR_TIE_BREAK_MISMATCH');
       expect(await refused(await bundleOf('counted', { clock: 'logical' }))).toBe('ERR_CLOCK_MISMATCH');
       expect(await refused(await bundleOf('patient', { retryWindowMs: 7 }))).toBe('ERR_RETRY_WINDOW_MISMATCH');
@@ -182,7 +182,7 @@ export function runErrorSuite(make: () => LibraryWorld): void {
       expect(await refused(EARLIER_BUNDLE)).toBe('ERR_VERSION_MISMATCH');
     });
 
-    test('but not for being made by a replica that was retired since', async () => {
+    test('only for other reasons than that its creator was since retired', async () => {
       const first = await bundleOf('retired');
       await a.sessions.importBundle(first);
       await promised<void>((done) => world.admin(a).retire({ id: 'retired' as ReplicaId }, 10_000, done));
@@ -192,7 +192,7 @@ export function runErrorSuite(make: () => LibraryWorld): void {
   });
 
   // The last: it ends them.
-  test('what was ended, or closed, says so', async () => {
+  test('using something that has ended or is closed fails with an error', async () => {
     await promised<void>((done) => world.admin(b).shutdown(10_000, done));
     const { code } = await errorOf(b.sessions.session().get('k', { timeoutMs: 1_000 }));
     expect(['ERR_CLOSED', 'ERR_CONN']).toContain(code);

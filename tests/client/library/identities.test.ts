@@ -34,7 +34,7 @@ async function valueAt(replica: EmbeddedReplica, key: string): Promise<string | 
   return read.kind === 'found' ? read.value : null;
 }
 
-test('a replica that was started without its data directory, again and again, loses no write and counts none twice', async () => {
+test('a replica that repeatedly starts without its data directory loses no write and applies none twice', async () => {
   const dataDir = join(folder, 'till');
   let hub = await open({ id: 'hub', dataDir: join(folder, 'hub') });
   for (let turn = 1; turn <= 3; turn++) {
@@ -57,7 +57,7 @@ test('a replica that was started without its data directory, again and again, lo
   expect((await till.status()).seen.size).toBeLessThan(20);
 });
 
-test('a replica in memory whose clock was behind as it started is heard when it has met the others', async () => {
+test('an in-memory replica whose clock was behind at startup has its writes accepted after it syncs', async () => {
   let behindMs = 0;
   Date.now = () => realNow() - behindMs;
   const hub = await open({ id: 'hub' });
@@ -93,7 +93,7 @@ async function expectBothKept(hub: EmbeddedReplica, tills: readonly EmbeddedRepl
   }
 }
 
-test('two machines under one id tell so, and lose no write of either', async () => {
+test('two machines with one id report it, and lose no write of either', async () => {
   const hub = await open({ id: 'hub' });
   const tills = [];
   for (let i = 0; i < 2; i++) tills.push(await open({ id: 'till', peers: [nameOf(hub)] }));

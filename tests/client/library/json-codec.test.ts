@@ -58,7 +58,7 @@ describe('json', () => {
     );
   });
 
-  test('reads and writes whole numbers to the last digit, if it is to', () => {
+  test('optionally reads and writes large integers exactly', () => {
     const exact = json<unknown>(undefined, { bigints: true });
     const text = '{"id":9007199254740993,"text":"9007199254740993 \\" 9007199254740993","n":[-9007199254740993,1.5,7]}';
     const value = exact.decode(utf8.encode(text));
@@ -71,7 +71,7 @@ describe('json', () => {
     );
   });
 
-  test('takes options that it has', () => {
+  test('accepts only known options', () => {
     expect(() => json({ bigints: true } as never)).toThrow(expect.objectContaining({ code: 'ERR_OPTION' }));
     expect(() => json(undefined, { bigint: true } as never)).toThrow(expect.objectContaining({ code: 'ERR_OPTION' }));
   });

@@ -26,7 +26,7 @@ export function runMergeSuite(make: () => LibraryWorld): void {
   };
 
   describe('a merge', () => {
-    test('puts its value where it finds what it expects, and merges where it does not, at every replica', async () => {
+    test('puts its value if the expected value matches, and merges otherwise, at every replica', async () => {
       const [ana, ben] = [a.sessions.session(), b.sessions.session()];
       const first = await ana.merge('stock', '12', 'first-wins@1', { expectsAbsent: true });
       if (first.kind !== 'accepted') throw new Error(first.kind);
@@ -56,7 +56,7 @@ export function runMergeSuite(make: () => LibraryWorld): void {
       expect(await session.get('form')).toMatchObject({ value: { settled: true } });
     });
 
-    test('needs what is there, and what it adds, as an operation does', async () => {
+    test('makes the session depend on the existing value and on the merge, like any operation', async () => {
       const session = a.sessions.session();
       await session.merge('bid', '7', 'highest@1');
       const elsewhere = b.sessions.session({ token: session.token() });
@@ -65,7 +65,7 @@ export function runMergeSuite(make: () => LibraryWorld): void {
       expect(await elsewhere.get('bid')).toMatchObject({ value: '7' });
     });
 
-    test('is refused where nobody has its procedure, or it is none', async () => {
+    test('is refused if its procedure is unknown or invalid', async () => {
       const session = a.sessions.session();
       expect(await errorOf(session.merge('wrong', 'v', 'guess@7'))).toMatchObject({ code: 'ERR_PROCEDURE' });
       for (const call of [
@@ -84,7 +84,7 @@ export function runMergeSuite(make: () => LibraryWorld): void {
   });
 
   describe('a merge that reads other keys', () => {
-    test('is told what they hold where it stands, and again when something comes late to stand before it', async () => {
+    test('sees their values at its log position, and reruns when a late write precedes it', async () => {
       const settings = { history: 'whole', procedures: PROCEDURES } as const;
       const [c, d] = [await world.start('whole-c', settings), await world.start('whole-d', settings)];
       await world.link(c, d);
@@ -113,7 +113,7 @@ export function runMergeSuite(make: () => LibraryWorld): void {
       expect(await shownTo(ben, 'order')).toBe('4');
     });
 
-    test('needs what they need', async () => {
+    test('inherits their dependencies', async () => {
       const settings = { history: 'whole' } as const;
       const [c, d] = [await world.start('needs-c', settings), await world.start('needs-d', settings)];
       await world.link(c, d);
@@ -126,7 +126,7 @@ export function runMergeSuite(make: () => LibraryWorld): void {
       expect(await elsewhere.get('guest')).toMatchObject({ value: 'ana' });
     });
 
-    test('is refused where what stood there may be gone, and if it names none, or too many', async () => {
+    test('is refused if history may be pruned, and if it names no keys or too many', async () => {
       const session = a.sessions.session();
       const read = (reads: unknown) => errorOf(session.merge('wrong', 'v', 'if-there@1', { reads } as never));
       expect(await read(['other'])).toMatchObject({ code: 'ERR_PRUNED' });
@@ -139,8 +139,8 @@ export function runMergeSuite(make: () => LibraryWorld): void {
     });
   });
 
-  describe('a procedure of the program', () => {
-    test('is run at replicas that have it, and waited for at those that have not', async () => {
+  describe('an application-defined procedure', () => {
+    test('runs at replicas that have it, and is waited for at the others', async () => {
       const c = await world.start('c', { procedures: PROCEDURES });
       await world.link(a, c);
       const session = c.sessions.session();

@@ -24,14 +24,14 @@ export function runOpeningSuite(): void {
     return (await errorOf(REACHED.embedded.opening(opened))).code;
   };
 
-  test('a replica is not opened under a name or address that cannot be its own', async () => {
+  test('a replica does not open with an invalid name or address', async () => {
     expect(await refusal({ id: '' })).toBe('ERR_INVALID_ID');
     expect(await refusal({ listen: till.address?.port ?? 0 })).toBe('ERR_PORT_IN_USE');
     // An address that is kept for documentation.
     expect(await refusal({ listen: '192.0.2.1:0' })).toBe('ERR_START');
   });
 
-  test('an option of a wrong name or type is refused, with what is meant', async () => {
+  test('an option with a wrong name or type is refused, with advice', async () => {
     for (const [options, message] of [
       [undefined, '{ id: "till" }'],
       ['till', '{ id: "till" }'],

@@ -120,7 +120,7 @@ describe('the later write wins, and every increment counts', () => {
     expect(await barista('hub', 'store')).toBe('price:3.10\nstock:96\n');
   });
 
-  test('when two clusters that were founded apart are linked', async () => {
+  test('when two separately initialized clusters are linked', async () => {
     for (const shop of ['north', 'south']) {
       await start(shop);
       await start(`${shop}2`, [shop]);

@@ -61,7 +61,7 @@ function farAway(service: KvService, ms: number): KvService {
 }
 
 describe('a client', () => {
-  test('asks the nearest replica, by measured round trip, wherever that stands in the list', async () => {
+  test('uses the nearest replica by measured round trip, whatever its position in the list', async () => {
     const [far, near] = [counting(), counting()];
     const client = await open([await serve(farAway(far.service, 40)), await serve(near.service)]);
     await eventually('both are measured', () => client.endpoints.every(({ roundTripMs }) => roundTripMs !== null));
@@ -73,7 +73,7 @@ describe('a client', () => {
     ]);
   });
 
-  test('sends changes of SQL databases to the replica that leads, however far that is, and reads to the nearest', async () => {
+  test('sends SQL writes to the leader, however far it is, and reads to the nearest replica', async () => {
     const asked: string[] = [];
     /** A member that knows who leads. */
     const member = (id: string, leader: string | null): Partial<ListenOptions> => {
@@ -101,7 +101,7 @@ describe('a client', () => {
     expect(asked).toEqual(['near run', 'far run', 'near read', 'far begin', 'far run', 'far commit']);
   });
 
-  test('goes to another when one is gone, and comes back when that is there again', async () => {
+  test('fails over when a replica is down, and fails back when it returns', async () => {
     const [near, far] = [counting(), counting()];
     const service = near.service;
     const first = await promised<Listener>((done) => listen({ host: '127.0.0.1', port: 0, service }, done));
@@ -120,7 +120,7 @@ describe('a client', () => {
     });
   });
 
-  test('sends a write again under the same client time, so that it takes effect once', async () => {
+  test('retries a write with the same client time, so that it takes effect once', async () => {
     const deaf = counting({ write: () => undefined });
     const heard = counting();
     const client = await open([await serve(deaf.service), await serve(farAway(heard.service, 20))], { attemptMs: 200 });
@@ -134,7 +134,7 @@ describe('a client', () => {
     expect(times).toEqual([1, 2]);
   });
 
-  test('does not send a write again once replicas may have forgotten it', async () => {
+  test('does not retry a write beyond the retry window', async () => {
     const { service, asked } = counting({ write: (_, done) => done(fail(new BaristaError('ERR_STORAGE', 'full'))) });
     const forgetful: KvService = {
       ...service,
@@ -150,7 +150,7 @@ describe('a client', () => {
   });
 
   test.each(['ERR_PROCEDURE', 'ERR_CORRUPT'] as const)(
-    'goes on to another from one that cannot serve (%s), and asks it no more if none can',
+    'fails over from a replica that cannot serve (%s), and stops retrying if none can',
     async (code) => {
       const unable = () => counting({ read: (_, done) => done(fail(new BaristaError(code, 'unable'))) });
       const [near, far] = [unable(), counting({ read: (_, done) => done(succeed(found)) })];
@@ -164,7 +164,7 @@ describe('a client', () => {
     },
   );
 
-  test('backs off from one that is overloaded, and goes on trying until its deadline', async () => {
+  test('backs off from an overloaded replica, and retries until its deadline', async () => {
     let refusals = 3;
     const overloaded = counting({
       read: (_, done) => done(refusals-- > 0 ? fail(new BaristaError('ERR_OVERLOADED', 'busy')) : succeed(found)),
@@ -189,7 +189,7 @@ describe('a client', () => {
     expect(await errorOf(read)).toMatchObject({ code: 'ERR_ABORTED' });
   });
 
-  test('does not try elsewhere what no replica takes', async () => {
+  test('does not fail over for a request that no replica would accept', async () => {
     const { service, asked } = counting({
       write: (_, done) => done(fail(new BaristaError('ERR_CLIENT_TIME', 'named already'))),
     });
@@ -219,7 +219,7 @@ describe('a scan', () => {
     return keys;
   };
 
-  test('stays with the replica that holds its state, also when another is nearer by then', async () => {
+  test('stays with the replica that holds its snapshot, even if another becomes nearer', async () => {
     const client = await open([await serve(farAway(pages(['a', 'b', 'c'], 7).service, 20))]);
     expect(await keysOf(client, true)).toEqual(['a', 'b', 'c']);
     const [near, far] = [pages(['a', 'b'], 7), pages(['a', 'b'], 8)];
@@ -228,7 +228,7 @@ describe('a scan', () => {
     for (let i = 0; i < 3; i++) expect(await keysOf(both, true)).toEqual(['a', 'b']);
   });
 
-  test('says so when the state is gone', async () => {
+  test('reports that its snapshot is gone', async () => {
     const { service } = pages(['a', 'b'], 7);
     const gone: KvService = {
       ...service,
@@ -238,7 +238,7 @@ describe('a scan', () => {
     expect(await errorOf(keysOf(client, true))).toMatchObject({ code: 'ERR_SNAPSHOT' });
   });
 
-  test('without a snapshot goes on at another replica', async () => {
+  test('without a snapshot continues at another replica', async () => {
     const first = pages(['a', 'b', 'c'], null);
     const listener = await promised<Listener>((done) =>
       listen({ host: '127.0.0.1', port: 0, service: first.service }, done),
@@ -266,7 +266,7 @@ describe('a replica that lacks what a session needs', () => {
     return { client, near, far };
   };
 
-  test('is passed over for another, if the caller says so', async () => {
+  test('is skipped for another, if the caller asks for that', async () => {
     const { client, near, far } = await both();
     expect(await client.session().get('k', { onMissing: 'try-another' })).toMatchObject({ value: 'v' });
     expect([near.asked.reads, far.asked.reads]).toEqual([1, 1]);
@@ -290,7 +290,7 @@ describe('a replica that lacks what a session needs', () => {
 });
 
 describe('connect', () => {
-  test('takes the replicas that answer, and finds the others later', async () => {
+  test('uses the replicas that respond, and finds the others later', async () => {
     const late = await serve(memoryService());
     await promised<void>((done) => late.close(done));
     const client = await open([late, await serve(memoryService())]);
@@ -300,7 +300,7 @@ describe('connect', () => {
     await eventually('it is found', () => client.endpoints[0]?.id === 'r1');
   });
 
-  test('fails at its deadline with why nobody serves', async () => {
+  test('fails at its deadline with the reason that no replica serves', async () => {
     expect(await errorOf(connect({ endpoints: ['127.0.0.1:1'], timeoutMs: 200 }))).toMatchObject({ code: 'ERR_CONN' });
     const server = await serve(memoryService());
     const other = { endpoints: [nameOf(server)], cluster: 'other', timeoutMs: 200 };
@@ -325,12 +325,12 @@ describe('connect', () => {
     { endpoints: ['127.0.0.1:1'], attemptMs: 'short' },
     { endpoints: ['127.0.0.1:1'], timeout: 5 },
     undefined,
-  ])('refuses options that cannot be (%#)', async (options) => {
+  ])('rejects invalid options (%#)', async (options) => {
     expect(await errorOf(connect(options as ConnectOptions))).toMatchObject({ code: 'ERR_OPTION' });
   });
 });
 
-test('what is under way when a client is closed fails, and so does what comes', async () => {
+test('closing a client fails in-flight and later calls', async () => {
   const hung = counting({ read: () => undefined, write: (_, done) => done(fail(new BaristaError('ERR_STORAGE', ''))) });
   const client = await open([await serve(hung.service)], { attemptMs: 10_000 });
   const session = client.session();

@@ -58,7 +58,7 @@ async function seenAt(port: number): Promise<VersionVector> {
   }
 }
 
-test('whichever replica is killed, a watch tells of each change once, and of what stands in the end', async () => {
+test('whichever replica is killed, a watch delivers each change once, and ends with the final values', async () => {
   const ports = [await freePort(), await freePort()];
   const peersOf = (id: string): string[] => (id === 'a' ? [`b=127.0.0.1:${ports[1]}`] : [`a=127.0.0.1:${ports[0]}`]);
   const b = await start('b', ports[1], peersOf('b'));

@@ -61,7 +61,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       });
     });
 
-    test('counts, appends, keeps sets, and puts what is absent', async () => {
+    test('increments, appends, updates sets, and puts if absent', async () => {
       const session = a.sessions.session();
       const typed = a.sessions.session({ codec: json<number | string[]>() });
       const values = async (keys: readonly string[]): Promise<unknown[]> => {
@@ -93,7 +93,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       expect(await session.get('l')).toMatchObject({ value: 'one, twö!' });
     });
 
-    test('puts for a time, which ends by the stamp', async () => {
+    test('puts with a time to live that counts from the stamp', async () => {
       const session = a.sessions.session();
       const ttlMs = 10 * 365 * 24 * 3_600_000;
       const write = await session.put('lasting/long', 'v', { ttlMs });
@@ -148,7 +148,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       expect(await session.get('lasting/no')).toEqual({ kind: 'absent' });
     });
 
-    test('counts what others count elsewhere, and needs all of it', async () => {
+    test('includes increments made elsewhere, and then depends on all of them', async () => {
       const session = a.sessions.session();
       await session.increment('both', 1);
       const elsewhere = b.sessions.session({ token: session.token() });
@@ -162,7 +162,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       expect(await back.get('both')).toMatchObject({ value: '3' });
     });
 
-    test('refuses what an operation cannot carry, where it enters', async () => {
+    test('rejects invalid operands at the call', async () => {
       const session = a.sessions.session();
       const typed = a.sessions.session({ codec: json(isOrder) });
       for (const call of [
@@ -182,7 +182,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       expect(await session.get('wrong')).toEqual({ kind: 'absent' });
     });
 
-    test('any number of its calls may be under way', async () => {
+    test('may have many calls in flight', async () => {
       const session = a.sessions.session();
       const keys = Array.from({ length: 200 }, (_, i) => `many/${i}`);
       await Promise.all(keys.map((key) => session.put(key, key)));
@@ -190,7 +190,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       expect(reads.map((read) => read.kind === 'found' && read.value)).toEqual(keys);
     });
 
-    test('beyond so many it is told so, and the others are served', async () => {
+    test('rejects calls beyond the in-flight limit, and serves the others', async () => {
       const session = a.sessions.session({ timeoutMs: 60_000 });
       const calls = await Promise.allSettled(Array.from({ length: 1_100 }, (_, i) => session.put('busy', `${i}`)));
       const failed = calls.filter((call) => call.status === 'rejected');
@@ -201,7 +201,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       expect(await session.get('busy')).toMatchObject({ kind: 'found' });
     });
 
-    test('tells of its guarantees; causal is all four', () => {
+    test('reports its guarantees; causal means all four', () => {
       expect(a.sessions.session().guarantees).toEqual(['read-your-writes', 'monotonic-reads']);
       expect(a.sessions.session({ guarantees: [] }).guarantees).toEqual([]);
       expect(a.sessions.session({ guarantees: ['causal'] }).guarantees).toHaveLength(4);
@@ -216,7 +216,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       return keys;
     };
 
-    test('by name: of one state, without those that are absent', async () => {
+    test('by name: returns one consistent state, without absent keys', async () => {
       const session = a.sessions.session();
       const write = await session.put('some/1', 'one');
       await session.put('some/2', 'two');
@@ -231,7 +231,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       expect(await errorOf(session.getMany(['k', '']))).toMatchObject({ code: 'ERR_INVALID_KEY' });
     });
 
-    test('by name: no more than fits into an answer', async () => {
+    test('by name: is limited to what fits in one reply', async () => {
       const session = a.sessions.session({ codec: binary });
       const keys = Array.from({ length: 9 }, (_, i) => `large/${i}`);
       for (const key of keys) await session.put(key, new Uint8Array(1024 * 1024));
@@ -240,7 +240,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       for (const key of keys) await session.delete(key);
     });
 
-    test('by prefix and range, either way, up to a limit, and on from a cursor', async () => {
+    test('by prefix and range: in both directions, with a limit, and from a cursor', async () => {
       const session = a.sessions.session();
       const names = ['scan', 'scan/a', 'scan/b', 'scan/é', 'scan/日', 'scan/😀', 'scan0'];
       for (const name of names) await session.put(name, name);
@@ -301,7 +301,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       expect(await session.get(keys.at(-1) as string)).toMatchObject({ value: 'again' });
     });
 
-    test('lacks what the session needs for any key of the range, and no other', async () => {
+    test('fails on a missing dependency for a key in the range, and for no other key', async () => {
       const first = a.sessions.session();
       await first.put('range/k', 'v');
       const session = b.sessions.session({ token: first.token() });
@@ -315,7 +315,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       expect(await keysOf(await waiting)).toEqual(['range/k']);
     });
 
-    test('what a scan, or a read of several keys, has shown is needed from then on', async () => {
+    test('the session depends on the results of a scan or multi-key read', async () => {
       await a.sessions.session().put('shown/1', 'v');
       await a.sessions.session().put('shown/2', 'v');
       const session = a.sessions.session();
@@ -327,7 +327,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       }
     });
 
-    test('is refused for what cannot be', async () => {
+    test('rejects invalid arguments', async () => {
       const session = a.sessions.session();
       for (const limit of [0, -1, 1.5, '2']) {
         expect(await errorOf(session.scan({ limit } as never))).toMatchObject({ code: 'ERR_OPTION' });
@@ -352,7 +352,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
   });
 
   describe('a batch', () => {
-    test('writes several keys at once, and each is what its key needs from then on', async () => {
+    test('writes several keys atomically, and the session then depends on each', async () => {
       const session = a.sessions.session({ codec: json<number | string[]>() });
       await session.put('batch/gone', 1);
       const batch = await session.batch([
@@ -383,7 +383,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       expect(await there.getMany(keys)).toMatchObject({ kind: 'found' });
     });
 
-    test('is refused as a whole where the session wants its writes to follow what the replica lacks', async () => {
+    test('is refused as a whole if the replica lacks writes that it must follow', async () => {
       const session = a.sessions.session({ guarantees: ['monotonic-writes'] });
       const { stamp } = (await session.put('batch/before', 'v')) as { stamp: Stamp };
       const there = b.sessions.session({ token: session.token(), onMissing: 'report' });
@@ -396,7 +396,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       expect(await b.sessions.session().get('batch/follows')).toEqual({ kind: 'absent' });
     });
 
-    test('is told to who watches in one piece', async () => {
+    test('is delivered to watchers atomically', async () => {
       const watch = a.sessions.watch('batch-watched/');
       await watch.begun();
       const part = (key: string) => ({ key: `batch-watched/${key}`, kind: 'put', value: key }) as const;
@@ -411,7 +411,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       expect([told, cursors.size]).toEqual([['a', 'b', 'c'], 1]);
     });
 
-    test('that is none is refused where it enters', async () => {
+    test('that is invalid is rejected at the call', async () => {
       const session = a.sessions.session();
       const put = (key: string, value = 'v') => ({ key, kind: 'put', value }) as const;
       const many = Array.from({ length: 129 }, (_, i) => put(`k${i}`));
@@ -443,7 +443,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       return read.value;
     };
 
-    test('are text, JSON, bytes, or what a codec of the program makes of them', async () => {
+    test('are text, JSON, bytes, or use a custom codec', async () => {
       expect(await roundTrip('text', utf8, 'é日😀\0')).toBe('é日😀\0');
       expect(await roundTrip('empty', utf8, '')).toBe('');
       expect(await roundTrip('json', json(), { a: [1, null, 'x'] })).toEqual({ a: [1, null, 'x'] });
@@ -460,7 +460,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       expect(await roundTrip('date', date, new Date(77))).toEqual(new Date(77));
     });
 
-    test('that are changed after they were handed in, or read, change nothing', async () => {
+    test('are copied, so mutating them after a write or read changes nothing', async () => {
       const session = a.sessions.session({ codec: binary });
       const bytes = new Uint8Array([1, 2, 3]);
       const write = session.put('own bytes', bytes);
@@ -480,7 +480,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       }
     });
 
-    test('of a wrong type are refused where they enter, and what others stored where it is read', async () => {
+    test('of a wrong type are rejected on write, and on read if another client stored them', async () => {
       const text = a.sessions.session();
       for (const wrong of [12, null, undefined, new Uint8Array(1), {}]) {
         const error = await errorOf(text.put('typed', wrong as never));
@@ -513,7 +513,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
     });
   });
 
-  describe('what cannot be', () => {
+  describe('invalid input', () => {
     test('keys are refused', async () => {
       const session = a.sessions.session();
       for (const key of ['', 'x'.repeat(4_097), '\ud800', 12, null, undefined]) {
@@ -607,7 +607,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       expect(await session.get('other', { onMissing: 'report' })).toEqual({ kind: 'absent' });
     });
 
-    test('is waited for, so long as the caller says', async () => {
+    test("is waited for up to the caller's timeout", async () => {
       const session = await moved('awaited');
       expect(await session.get('awaited', { waitMs: 50 })).toMatchObject({ kind: 'missing' });
       const read = session.get('awaited', { waitMs: 20_000, timeoutMs: 30_000 });
@@ -615,7 +615,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       expect(await read).toMatchObject({ kind: 'found', value: 'new' });
     });
 
-    test('is not waited for when the caller aborts, or when the time is over', async () => {
+    test('is no longer waited for after an abort or a timeout', async () => {
       const session = await moved('aborted');
       const controller = new AbortController();
       const read = session.get('aborted', { waitMs: 20_000, timeoutMs: 30_000, signal: controller.signal });
@@ -629,7 +629,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       });
     });
 
-    test('refuses writes that are to follow, as a value', async () => {
+    test('refuses dependent writes with a result, not an exception', async () => {
       const session = await moved('before', { guarantees: ['causal'] });
       const write = await session.put('after', 'v', { onMissing: 'report' });
       expect(write).toMatchObject({ kind: 'missing', code: 'ERR_DEP', missing: [expect.anything()] });
@@ -640,7 +640,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       expect(await session.put('after', 'v')).toMatchObject({ kind: 'accepted' });
     });
 
-    test('a causal session is served nothing before all it knows of is there', async () => {
+    test('serves a causal session nothing until all its dependencies have arrived', async () => {
       const session = await moved('question', { guarantees: ['causal'] });
       expect(await session.get('elsewhere', { onMissing: 'report' })).toMatchObject({ kind: 'missing' });
       await world.sync(a, b);
@@ -649,7 +649,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
   });
 
   describe('a token', () => {
-    test('is short and URL-safe, and carries guarantees, needs and the highest time', async () => {
+    test('is short and URL-safe, and carries guarantees, dependencies and the highest time', async () => {
       const session = a.sessions.session({ guarantees: ['causal'] });
       const write = await session.put('carried', 'v');
       const token = session.token();
@@ -679,7 +679,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       for (const key of keys.slice(0, 20)) expect(await resumed.get(key)).toMatchObject({ kind: 'found' });
     });
 
-    test('may be used twice, and beside its session: no two writes have one name', async () => {
+    test('may be used twice, and alongside its session, without duplicate write IDs', async () => {
       const session = a.sessions.session();
       const token = session.token();
       const others = [session, a.sessions.session({ token }), a.sessions.session({ token })];
@@ -689,7 +689,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       expect(new Set(stamps).size).toBe(3);
     });
 
-    test('that is damaged, cut or not one is refused', async () => {
+    test('that is corrupt, truncated or invalid is refused', async () => {
       const session = a.sessions.session();
       await session.put('token', 'v');
       const token = session.token();
@@ -726,7 +726,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       expect((await write.replicated(2)).holders).toHaveLength(2);
     });
 
-    test('is replicated by itself where replicas exchange writes by themselves', async () => {
+    test('is replicated automatically when periodic sync is on', async () => {
       const [c, d] = await Promise.all(
         ['c', 'd'].map((id) => world.start(id, { antiEntropyMs: 60_000, cluster: 'two' })),
       );
@@ -757,7 +757,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
     });
   });
   describe('a bundle', () => {
-    test('brings what one replica holds to another; again it brings nothing new', async () => {
+    test("copies one replica's writes to another, and a second import adds nothing", async () => {
       const [from, to] = await Promise.all([world.start('giver'), world.start('taker')]);
       const session = from.sessions.session();
       for (let i = 0; i < 50; i++) await session.put(`bundled/${i}`, `${i}`);
@@ -777,7 +777,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       expect(await there.get('bundled/list')).toMatchObject({ value: '[9007199254740993,1]' });
     });
 
-    test('may leave out what is there already; it is refused where that is not', async () => {
+    test('may be incremental, and is then refused by a replica that lacks the earlier writes', async () => {
       const [from, to, third] = await Promise.all([world.start('hut'), world.start('base'), world.start('third')]);
       const session = from.sessions.session();
       await session.put('note/1', 'one');
@@ -792,7 +792,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       expect(await third.sessions.session().get('note/2')).toEqual({ kind: 'absent' });
     });
 
-    test('that is damaged, missing, foreign or cannot be written is refused, with nothing taken', async () => {
+    test('that is corrupt, missing, foreign or unwritable is refused, and nothing is imported', async () => {
       const stranger = await world.start('stranger', { cluster: 'elsewhere' });
       const file = join(world.folder, 'damaged');
       await a.sessions.session().put('damaged', 'v');
@@ -808,7 +808,7 @@ export function runLibrarySuite(make: () => LibraryWorld): void {
       expect(await code(inspectBundle(file))).toBe('ERR_BUNDLE');
     });
 
-    test('what cannot be asked for is refused, and an abort ends it without a file', async () => {
+    test('invalid arguments are refused, and an abort leaves no file', async () => {
       const file = join(world.folder, 'aborted');
       const code = (promise: Promise<unknown>): Promise<string> => errorOf(promise).then((error) => error.code);
       expect(await code(a.sessions.exportBundle('', {}))).toBe('ERR_OPTION');

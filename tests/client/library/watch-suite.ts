@@ -26,7 +26,7 @@ export function runWatchSuite(make: () => LibraryWorld): void {
   });
 
   describe('a watch', () => {
-    test('tells of each change under its prefix from when it was begun, and ends with its loop', async () => {
+    test('delivers each change under its prefix since it began, and closes with its loop', async () => {
       const session = a.sessions.session();
       await session.put('loop/before', 'v');
       const watch = a.sessions.watch('loop/');
@@ -48,7 +48,7 @@ export function runWatchSuite(make: () => LibraryWorld): void {
       expect(put.kind).toBe('accepted');
     });
 
-    test('says of each who wrote, under which stamp, and that it stands', async () => {
+    test('reports the author and stamp of each change, and that it won', async () => {
       const changes = through(a.sessions.watch('what/'));
       const next = take(changes, 1);
       const write = await a.sessions.session().put('what/k', 'v');
@@ -68,7 +68,7 @@ export function runWatchSuite(make: () => LibraryWorld): void {
       ]);
     });
 
-    test('waits for as long as nothing comes', async () => {
+    test('waits indefinitely for a change', async () => {
       const changes = through(a.sessions.watch('patience/'));
       const next = take(changes, 1);
       await delay(300);
@@ -76,7 +76,7 @@ export function runWatchSuite(make: () => LibraryWorld): void {
       expect(await next).toMatchObject([{ key: 'patience/k' }]);
     });
 
-    test('goes on from its cursor, behind the change that was given last, in another process', async () => {
+    test('resumes from its cursor in another process, after the last delivered change', async () => {
       const session = a.sessions.session();
       const watch = a.sessions.watch('cursor/');
       expect(watch.cursor).toBeNull();
@@ -94,7 +94,7 @@ export function runWatchSuite(make: () => LibraryWorld): void {
       expect(seen).toEqual(Array.from({ length: 6 }, (_, i) => `cursor/${i}`));
     });
 
-    test('from the start tells of what is there, then of what changes', async () => {
+    test('from the start delivers existing keys, then changes', async () => {
       const codec = json<{ readonly n: number }>();
       const session = a.sessions.session({ codec });
       await session.put('start/1', { n: 1 });
@@ -105,7 +105,7 @@ export function runWatchSuite(make: () => LibraryWorld): void {
       expect(await take(changes, 1)).toMatchObject([{ key: 'start/1', value: undefined }]);
     });
 
-    test('from a stamp tells of what stands after it', async () => {
+    test('from a stamp delivers the writes ordered after it', async () => {
       const session = a.sessions.session();
       const stamps: Stamp[] = [];
       for (let i = 0; i < 3; i++) {
@@ -116,7 +116,7 @@ export function runWatchSuite(make: () => LibraryWorld): void {
       expect((await take(changes, 2)).map(({ stamp }) => stamp)).toEqual(stamps.slice(1));
     });
 
-    test('tells who is slow of the newest, not of all that it was meanwhile', async () => {
+    test('gives a slow consumer the latest value, not every intermediate one', async () => {
       const session = a.sessions.session();
       const watch = a.sessions.watch('slow/');
       await watch.begun();
@@ -124,7 +124,7 @@ export function runWatchSuite(make: () => LibraryWorld): void {
       expect(await take(through(watch), 1)).toMatchObject([{ value: '49' }]);
     });
 
-    test('tells of a write that came late that it lost, and to which', async () => {
+    test('reports that a late write lost, and to which write', async () => {
       const early = await a.sessions.session().put('late/k', 'early');
       await nextMoment();
       const later = await b.sessions.session().put('late/k', 'later');
@@ -137,7 +137,7 @@ export function runWatchSuite(make: () => LibraryWorld): void {
       ]);
     });
 
-    test('asks more than one frame of what is there, each change once', async () => {
+    test('delivers existing keys that exceed one frame, each once', async () => {
       const session = a.sessions.session({ codec: binary });
       const keys = Array.from({ length: 3_000 }, (_, i) => `many/${String(i).padStart(4, '0')}`);
       for (let i = 0; i < keys.length; i += 500) {
@@ -147,7 +147,7 @@ export function runWatchSuite(make: () => LibraryWorld): void {
       expect(told.map(({ key }) => key).sort()).toEqual(keys);
     });
 
-    test('any number may watch the same', async () => {
+    test('may share its prefix with any number of others', async () => {
       const watches = Array.from({ length: 100 }, () => through(a.sessions.watch('crowd/')));
       const told = watches.map((changes) => take(changes, 1));
       await delay(50);
@@ -157,7 +157,7 @@ export function runWatchSuite(make: () => LibraryWorld): void {
   });
 
   describe('a watch of a session', () => {
-    test('has it read what it tells: that is needed from then on', async () => {
+    test('counts as a read: the session depends on what it delivers', async () => {
       const session = a.sessions.session();
       const changes = through(session.watch('read/'));
       const next = take(changes, 1);
@@ -167,7 +167,7 @@ export function runWatchSuite(make: () => LibraryWorld): void {
       expect(await elsewhere.get('read/k', { onMissing: 'report' })).toMatchObject({ kind: 'missing' });
     });
 
-    test('begins where the replica holds what the session has seen; a token says that too', async () => {
+    test('starts only at a replica that has the dependencies of the session or its token', async () => {
       const session = a.sessions.session();
       await session.put('begin/k', 'v');
       const token = session.token();
@@ -187,7 +187,7 @@ export function runWatchSuite(make: () => LibraryWorld): void {
       expect(await next).toMatchObject([{ value: 'w' }]);
     });
 
-    test('goes on from a cursor at a replica that holds what it told, or waits until it does', async () => {
+    test('resumes from a cursor once the replica has everything that it delivered', async () => {
       const watch = a.sessions.watch('roam/');
       await watch.begun();
       await a.sessions.session().put('roam/1', 'v');
@@ -205,7 +205,7 @@ export function runWatchSuite(make: () => LibraryWorld): void {
   });
 
   describe('a watch ends', () => {
-    test('when it is closed, also while it waits: its loop ends', async () => {
+    test('when it is closed, even while waiting, which ends its loop', async () => {
       const watch = a.sessions.watch('closed/');
       setTimeout(() => watch.close(), 50);
       const told: string[] = [];
@@ -225,7 +225,7 @@ export function runWatchSuite(make: () => LibraryWorld): void {
       );
     });
 
-    test('when its values are not of its codec, and its cursor is before them', async () => {
+    test('when its codec cannot decode a value, with its cursor before that value', async () => {
       const watch = a.sessions.watch('codec/', { codec: json() });
       await watch.begun();
       await a.sessions.session().put('codec/k', 'not JSON');
@@ -234,7 +234,7 @@ export function runWatchSuite(make: () => LibraryWorld): void {
       expect(await take(through(again), 1)).toMatchObject([{ value: 'not JSON' }]);
     });
 
-    test('with ERR_FOLDED when what comes next was folded before it was told; from the start it goes on', async () => {
+    test('with ERR_FOLDED when undelivered changes were compacted, and can restart from the start', async () => {
       const [c, d] = await Promise.all([
         world.start('c', { retryWindowMs: 0, cluster: 'folds' }),
         world.start('d', { retryWindowMs: 0, cluster: 'folds' }),
@@ -261,7 +261,7 @@ export function runWatchSuite(make: () => LibraryWorld): void {
     });
   });
 
-  test('a watch is refused for what cannot be', async () => {
+  test('a watch rejects invalid arguments', async () => {
     const { sessions } = a;
     const refused = (code: string) => expect.objectContaining({ code });
     for (const prefix of [12, '\ud800', 'x'.repeat(4_097), null]) {

@@ -25,7 +25,7 @@ export function runWireSuite(): void {
     test.each([
       ['HTTP', 'HTTP/1.1 400 Bad Request\r\n\r\n', 'ERR_FRAME_TOO_LARGE'],
       ['something else', '\xff\xff\xff\xff', 'ERR_PROTOCOL'],
-    ])('says that what speaks %s is no replica', async (_, greeting, code) => {
+    ])('reports that a server speaking %s is not a replica', async (_, greeting, code) => {
       const endpoints = [await serve((socket) => socket.write(greeting, 'latin1'))];
       await expectCode(code, (limits) => world.connect({ endpoints, ...limits }));
     });
@@ -42,7 +42,7 @@ export function runWireSuite(): void {
     expect(await session.put('k', 'v')).toMatchObject({ kind: 'accepted' });
   });
 
-  test('a write that is sent again, and that a later one of its session came before, is refused', async () => {
+  test('a retried write is refused if a later write of its session overtook it', async () => {
     let isHeldUp = true;
     const slow = await relay(a.address, (frame) => !isHeldUp || !frame.includes('the first'));
     const session = (await world.connect({ endpoints: [slow], attemptMs: 200 })).session();

@@ -14,7 +14,7 @@ function loopOver<T>(items: readonly (() => T | null | Promise<T | null>)[]): {
 const given = (value: number) => ({ done: false, value });
 const done = { done: true, value: undefined };
 
-test('items come in order, those that are there and those that are waited for', async () => {
+test('items arrive in order, whether buffered or awaited', async () => {
   const late = async (value: number): Promise<number> => value;
   const { loop, ends } = loopOver([() => 1, () => late(2), () => 3, () => late(4)]);
   expect([await loop.next(), await loop.next(), await loop.next(), await loop.next()]).toEqual([1, 2, 3, 4].map(given));
@@ -22,7 +22,7 @@ test('items come in order, those that are there and those that are waited for', 
   expect([await loop.next(), await loop.next(), ends()]).toEqual([done, done, 1]);
 });
 
-test('what is asked for while an item is waited for comes in its turn', async () => {
+test('calls made while an item is awaited are served in order', async () => {
   let come: (value: number) => void = () => undefined;
   const first = new Promise<number>((resolve) => {
     come = resolve;
@@ -50,7 +50,7 @@ test.each([
   expect([await asked[1], await loop.next(), ends()]).toEqual([done, done, 1]);
 });
 
-test('a loop that is left ends its source once', async () => {
+test('leaving a loop closes its source once', async () => {
   const { loop, ends } = loopOver([() => 1, () => 2, () => 3]);
   const found: number[] = [];
   for await (const item of { [Symbol.asyncIterator]: () => loop }) {

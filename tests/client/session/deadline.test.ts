@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { succeed } from '../../../src/base/outcome.js';
 import { Deadline } from '../../../src/client/session/arguments.js';
 
-test('an answer that came while the program was busy counts, also if its time ran out meanwhile', async () => {
+test('a reply that arrived while the event loop was blocked counts, even past the deadline', async () => {
   const { stdout } = spawn('sh', ['-c', 'sleep 0.1; echo answer']);
   const deadline = new Deadline(300, undefined);
   const answer = deadline.run('get', (done) => stdout.once('data', (text) => done(succeed(`${text}`))));
@@ -12,6 +12,6 @@ test('an answer that came while the program was busy counts, also if its time ra
   expect(await answer).toBe('answer\n');
 });
 
-test('without an answer the time is over', async () => {
+test('a call without a reply times out', async () => {
   await expect(new Deadline(10, undefined).run('get', () => undefined)).rejects.toMatchObject({ code: 'ERR_TIMEOUT' });
 });

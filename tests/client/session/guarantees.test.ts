@@ -48,7 +48,7 @@ describe.each(CASES)('$name, $clients', ({ circumstance, copies }) => {
     expect(ofThis).toHaveLength((1 + scenario.without.length) * circumstance.elsewhere.length * copies);
   });
 
-  test('its history passes every checker, and would not if those without had been promised more', () => {
+  test('its history passes every checker, and would fail if sessions without guarantees were held to them', () => {
     const { header, events } = cluster;
     expect(checkHistory({ header, events }).violations).toEqual([]);
     for (const scenario of SCENARIOS) {

@@ -134,7 +134,7 @@ describe.runIf(MISSING === null)('calls of Barista SQL', () => {
       expect((await client.sql(`select ${value}`)).rows).toEqual([[cell]]);
     });
 
-    test('binary data comes as it is, whatever the database is set to', async () => {
+    test('binary data is returned unchanged, whatever the database settings', async () => {
       const client = await program();
       await client.sql('set bytea_output = escape');
       const { cells } = await client.sql("select '\\x00ff5c27'::bytea, '\\x00ff5c27'::bytea");
@@ -151,7 +151,7 @@ describe.runIf(MISSING === null)('calls of Barista SQL', () => {
   });
 
   describe('parameters', () => {
-    test('go in as text, and as they are where binary data is expected', async () => {
+    test('are sent as text, or unchanged where binary data is expected', async () => {
       const client = await program();
       const name = await table('a int, b text, c bytea, d timestamp');
       const raw = Buffer.from([0, 0xff, 0x5c]);
@@ -171,7 +171,7 @@ describe.runIf(MISSING === null)('calls of Barista SQL', () => {
       ['select $1::text', [Buffer.from([0xff])], 'the value for $1 is not UTF-8'],
       ['select $1::nothing', ['1'], 'type "nothing" does not exist'],
     ])(
-      '%s with %j is an error, and the client goes on',
+      '%s with %j is an error, and the client can continue',
       async (text, values, error) => {
         const client = await program();
         await expect(client.sql(text, { values })).rejects.toThrow(error);
@@ -196,7 +196,7 @@ describe.runIf(MISSING === null)('calls of Barista SQL', () => {
       expect(await count(name)).toBe(1);
     });
 
-    test('a client without a connection is told so, and nobody else notices', async () => {
+    test('a client without a connection gets an error, and other clients are unaffected', async () => {
       const stranger = new Program('stranger', ports);
       programs.push(stranger);
       for (const name of ['execute_sql', 'execute_sql_txn']) {
@@ -212,7 +212,7 @@ describe.runIf(MISSING === null)('calls of Barista SQL', () => {
       expect((await client.sql('select 1')).rows).toEqual([['1']]);
     });
 
-    test('COPY is refused, and the client goes on', async () => {
+    test('COPY is refused, and the client can continue', async () => {
       const client = await program();
       const name = await table();
       await expect(client.sql(`copy ${name} from stdin`)).rejects.toThrow('use INSERT');
@@ -272,7 +272,7 @@ describe.runIf(MISSING === null)('calls of Barista SQL', () => {
       proxy.close();
     });
 
-    test('copies that come at once, at two members, take effect once', async () => {
+    test('concurrent duplicates at two members take effect once', async () => {
       const client = await program();
       const name = await table('a serial');
       const copies = [0, 1, 0, 1].map((at) => {
@@ -284,7 +284,7 @@ describe.runIf(MISSING === null)('calls of Barista SQL', () => {
       expect(await count(name)).toBe(1);
     });
 
-    test('a program that runs again with the same numbers has its statements carried out', async () => {
+    test('a program that restarts with the same sequence numbers has its statements executed', async () => {
       const name = await table();
       for (let run = 1; run <= 3; run++) {
         const client = new Program('fixed', [ports[run % 2]]);
@@ -295,14 +295,14 @@ describe.runIf(MISSING === null)('calls of Barista SQL', () => {
       }
     });
 
-    test('calls without a number are all carried out', async () => {
+    test('calls without a sequence number are all executed', async () => {
       const client = await program();
       const name = await table();
       for (const at of [0, 0, 1]) await client.sql(`insert into ${name} values (1)`, { at, seq: null });
       expect(await count(name)).toBe(3);
     });
 
-    test('the number stands in the database with the change, or neither does', async () => {
+    test('the sequence number is committed atomically with the change', async () => {
       const client = await program();
       const name = await table();
       const stored = async () =>
@@ -315,7 +315,7 @@ describe.runIf(MISSING === null)('calls of Barista SQL', () => {
   });
 
   describe('transactions', () => {
-    test('go on at any member, and are seen by others once they are committed', async () => {
+    test('continue at any member, and are visible to others once committed', async () => {
       const client = await program();
       const name = await table();
       await client.call('begin_txn', 0);
@@ -374,7 +374,7 @@ describe.runIf(MISSING === null)('calls of Barista SQL', () => {
       await client.call('commit_txn', 0, 52);
     });
 
-    test('another client goes on meanwhile, and waits only for the same rows', async () => {
+    test('do not block another client, except on the same rows', async () => {
       const [client, other] = [await program(), await program()];
       const name = await table('a int primary key, b int');
       await client.sql(`insert into ${name} values (1, 0), (2, 0)`);
@@ -388,7 +388,7 @@ describe.runIf(MISSING === null)('calls of Barista SQL', () => {
       expect((await client.sql(`select b from ${name} order by a`)).rows).toEqual([['6'], ['3']]);
     });
 
-    test('one whose client is silent is rolled back, and its client hears why', async () => {
+    test('of an idle client are rolled back, and the client gets the reason', async () => {
       const [client, other] = [await program(), await program()];
       const name = await table('a int primary key');
       await client.call('begin_txn');
@@ -400,7 +400,7 @@ describe.runIf(MISSING === null)('calls of Barista SQL', () => {
       await client.call('commit_txn', 1);
     });
 
-    test('one is lost with its member, and its client hears that at another', async () => {
+    test('are lost with their member, and another member reports that to the client', async () => {
       const member = await startMember(postgres);
       const client = new Program('survivor', [member.port, ports[0]]);
       programs.push(client);

@@ -57,7 +57,7 @@ describe.runIf(MISSING === null)('failures', () => {
   test.each([
     ['numbered', undefined],
     ['unnumbered', null],
-  ])('a %s statement whose commit was not answered is carried out once', async (name, seq) => {
+  ])('a %s statement whose commit was not acknowledged is executed once', async (name, seq) => {
     const program = await open(name);
     await program.sql(`create table ${name} (a serial)`);
     for (const word of ['insert into', COMMIT]) {
@@ -73,7 +73,7 @@ describe.runIf(MISSING === null)('failures', () => {
     program.close();
   });
 
-  test('a transaction whose commit was not answered is committed, and one that was cut off before is not', async () => {
+  test('a transaction whose commit was not acknowledged is committed, and one interrupted earlier is not', async () => {
     const program = await open('transactions');
     await program.sql('create table twice (a int)');
     for (const [word, outcome] of [
@@ -136,7 +136,7 @@ describe.runIf(MISSING === null)('a PostgreSQL that asks for passwords', () => {
     await postgres?.stop();
   });
 
-  test('takes the right one, at each member that the program uses', async () => {
+  test('accepts the right password at each member that the program uses', async () => {
     const program = new Program('careful', ports, { password: 'wrong' });
     await expect(program.open()).rejects.toThrow('password authentication failed for user "postgres"');
     program.options = { password: '' };
@@ -151,7 +151,7 @@ describe.runIf(MISSING === null)('a PostgreSQL that asks for passwords', () => {
     program.close();
   });
 
-  test('a role without rights has a session, and sees no other', async () => {
+  test('a role without privileges has a session, and sees no other', async () => {
     const admin = new Program('admin', ports);
     await admin.open();
     const ann = new Program('ann', ports, { user: 'ann', password: 'secret' });
@@ -165,7 +165,7 @@ describe.runIf(MISSING === null)('a PostgreSQL that asks for passwords', () => {
     for (const program of [admin, ann]) program.close();
   });
 
-  test('a database that the role may not change says who has to come first', async () => {
+  test('a database that the role may not change reports which role must connect first', async () => {
     await postgres.ask('create database fresh');
     const ann = new Program('early', ports, { user: 'ann', password: 'secret', database: 'fresh' });
     await expect(ann.open()).rejects.toThrow('permission denied for database fresh');

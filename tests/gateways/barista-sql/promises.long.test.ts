@@ -63,7 +63,7 @@ describe.runIf(MISSING === null)('five servers', () => {
     for (const one of programs) one.close();
   });
 
-  test('R3: with two of five cut off, one of them the leader, the others read and write', async () => {
+  test('R3: with two of five partitioned, including the leader, the others read and write', async () => {
     const leader = await cluster.leader();
     const cut = [leader, servers.find((server) => server !== leader)];
     for (const server of cut) server.freeze();
@@ -74,7 +74,7 @@ describe.runIf(MISSING === null)('five servers', () => {
     for (const server of cut) server.thaw();
   });
 
-  test('R4: in a minority neither reads nor writes complete, and both do once it is over', async () => {
+  test('R4: in a minority neither reads nor writes complete, and both do after the partition heals', async () => {
     const cut = servers.slice(2);
     const before = await orders(0);
     const reader = await open('reader');
@@ -160,7 +160,7 @@ describe.runIf(MISSING === null)('five servers', () => {
     expect((await program.sql(kept)).rows).toEqual([['1']]);
   });
 
-  test('R10: a server with an emptied disk is filled while the others go on serving', async () => {
+  test('R10: a server with a wiped disk catches up while the others keep serving', async () => {
     const server = servers[3];
     await server.kill();
     rmSync(server.folder, { recursive: true });
@@ -201,7 +201,7 @@ describe.runIf(MISSING === null)('five servers', () => {
     other.close();
   });
 
-  test('R14: a client that goes on at the next server has each call take effect once', async () => {
+  test('R14: a client that fails over to the next server has each call take effect once', async () => {
     const one = await open('moving');
     const before = await orders(0, one);
     const seq = ++one.seq;

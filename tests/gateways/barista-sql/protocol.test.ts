@@ -45,7 +45,7 @@ describe.runIf(MISSING === null)("Barista SQL's protocol", () => {
   const SQL_JSON =
     '[1,"execute_sql",1,4,{"1":{"rec":{"1":{"str":"jö"},"2":{"str":"2"},"3":{"str":"postgres"},"4":{"str":"postgres"}}},"2":{"str":"select $1::bytea as \\"[{\\", 7 as b"},"3":{"lst":["str",1,"AP9c"]}}]';
 
-  describe('one port takes', () => {
+  describe('one port accepts', () => {
     test('JSON, whose binary data is in base64', async () => {
       const client = new Client(member.port);
       client.socket.write(`${OPEN_JSON}\n`);
@@ -81,7 +81,7 @@ describe.runIf(MISSING === null)("Barista SQL's protocol", () => {
       client.close();
     });
 
-    test('calls in a row, and in pieces of any length', () => {
+    test('pipelined calls, in chunks of any length', () => {
       const names = { client: 'pieces', seq: '1' };
       const calls = [
         message('open_connection', params(names)),
@@ -107,8 +107,8 @@ describe.runIf(MISSING === null)("Barista SQL's protocol", () => {
     });
   });
 
-  describe('what is no call', () => {
-    test('an unknown method gets the exception that every client of Thrift knows', async () => {
+  describe('an invalid call', () => {
+    test('to an unknown method gets the standard Thrift exception', async () => {
       const client = new Client(member.port);
       const error = await client.call('drop_everything', params({ client: 'a' })).catch((it) => it);
       expect([error.message, error.exception]).toEqual(['Unknown function drop_everything', 1]);
@@ -167,31 +167,28 @@ describe.runIf(MISSING === null)("Barista SQL's protocol", () => {
       client.close();
     });
 
-    test.runIf(isLong)(
-      'a statement of more than 16 MiB is refused with a reason, and one below is carried out',
-      async () => {
-        const names = { client: 'long', seq: '1' };
-        const client = new Client(member.port);
-        await client.call('open_connection', params(names));
-        const length = 15 * 1024 * 1024;
-        const result = await client
-          .call('execute_sql', ...statement(names, `select ${length} /*${'x'.repeat(length)}*/`))
-          .catch((it) => it);
-        expect(result.message).toMatch('seq_id 1 is not new');
-        const { 4: tuples } = await client.call(
-          'execute_sql',
-          ...statement({ ...names, seq: '2' }, 'select length($1), $1', ['x'.repeat(length)]),
-        );
-        expect(String(tuples[0][1][0])).toBe(`${length}`);
-        expect(tuples[0][1][1].length).toBe(length);
-        await expect(
-          client.call('execute_sql', ...statement({ ...names, seq: '3' }, 'select $1', ['x'.repeat(length * 2)])),
-        ).rejects.toThrow('a message of more than');
-        client.close();
-      },
-    );
+    test.runIf(isLong)('a statement over 16 MiB is refused with a reason, and a smaller one is executed', async () => {
+      const names = { client: 'long', seq: '1' };
+      const client = new Client(member.port);
+      await client.call('open_connection', params(names));
+      const length = 15 * 1024 * 1024;
+      const result = await client
+        .call('execute_sql', ...statement(names, `select ${length} /*${'x'.repeat(length)}*/`))
+        .catch((it) => it);
+      expect(result.message).toMatch('seq_id 1 is not new');
+      const { 4: tuples } = await client.call(
+        'execute_sql',
+        ...statement({ ...names, seq: '2' }, 'select length($1), $1', ['x'.repeat(length)]),
+      );
+      expect(String(tuples[0][1][0])).toBe(`${length}`);
+      expect(tuples[0][1][1].length).toBe(length);
+      await expect(
+        client.call('execute_sql', ...statement({ ...names, seq: '3' }, 'select $1', ['x'.repeat(length * 2)])),
+      ).rejects.toThrow('a message of more than');
+      client.close();
+    });
 
-    test.runIf(isLong)('a result that is too long is an error, and the client goes on', async () => {
+    test.runIf(isLong)('an oversized result is an error, and the client can continue', async () => {
       const names = { client: 'longer', seq: '1' };
       const client = new Client(member.port);
       await client.call('open_connection', params(names));

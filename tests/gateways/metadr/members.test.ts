@@ -44,7 +44,7 @@ test('members that do not lead refuse every call, whatever its path', async () =
   }
 });
 
-test('without a majority nothing is answered or changed, and a new leader has all that was', async () => {
+test('without a quorum nothing is answered or changed, and a new leader has all earlier data', async () => {
   let at = await leader();
   await expect.poll(async () => answers('create', '/kept', 'old'), { timeout: 10_000 }).toContain('1');
   at = await leader();

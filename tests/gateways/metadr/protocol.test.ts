@@ -43,7 +43,7 @@ test('known calls have known answers, to the byte', async () => {
   expect(await client.call('list', '/')).toEqual([]);
 });
 
-test('each call has its errors, the first that applies', async () => {
+test('each call returns the first error that applies', async () => {
   for (const path of ['', '/', 'a', '/a/', '//', '/a-b', '/a.b', '/a b', '/ä', '/a\n']) {
     for (const words of [
       ['create', path, 'x'],
@@ -72,7 +72,7 @@ test('each call has its errors, the first that applies', async () => {
   }
 });
 
-test('children are those of their parent alone, ascending by bytes', async () => {
+test('only direct children are listed, in byte order', async () => {
   for (const path of ['/k', '/k/q', '/k/q/r', '/q', '/k/b', '/k/B', '/k/_', '/k/1']) {
     expect(await client.call('create', path, '')).toBe(0);
   }
@@ -95,7 +95,7 @@ test('values are any bytes, up to the limit of a group', async () => {
   expect(large.equals(await client.call('get', '/bytes'))).toBe(true);
 });
 
-test('a wrong call is refused with its reason, and the connection goes on', async () => {
+test('an invalid call is refused with the reason, and the connection stays open', async () => {
   expect((await client.rpc(PROGRAM, 1, 0)).status).toBe(3);
   expect((await client.rpc(PROGRAM, 1, 6)).status).toBe(3);
   expect(await client.rpc(PROGRAM, 2, 4, string('/a'))).toEqual({
@@ -113,7 +113,7 @@ test('a wrong call is refused with its reason, and the connection goes on', asyn
   expect(await client.call('get', '/none')).toBe(2);
 });
 
-test('a connection that brings no calls is closed', async () => {
+test('a connection that sends no calls is closed', async () => {
   const strange = [
     Buffer.from('GET / HTTP/1.1\r\n\r\n'),
     Buffer.concat([word(0x8000_0005), Buffer.alloc(5)]),
@@ -126,7 +126,7 @@ test('a connection that brings no calls is closed', async () => {
   expect(await client.call('get', '/none')).toBe(2);
 });
 
-test('calls may come in pieces, and several at once', async () => {
+test('calls may be fragmented or pipelined', async () => {
   const call = (xid, path) => Buffer.concat([...[xid, 0, 2, PROGRAM, 1, 4, 0, 0, 0, 0].map(word), string(path)]);
   const [first, second] = [call(1, '/none'), call(2, 'malformed')];
   const inFragments = Buffer.concat([word(10), first.subarray(0, 10), word(0), record(first.subarray(10))]);
@@ -141,14 +141,14 @@ test('calls may come in pieces, and several at once', async () => {
   expect((await client.answer()).readUInt32BE(32)).toBe(2);
 });
 
-test('a client that has ended its side gets the answers to what it has sent', async () => {
+test('a client that half-closes its connection still gets its replies', async () => {
   const call = (xid) => record(...[xid, 0, 2, PROGRAM, 1, 4, 0, 0, 0, 0].map(word), string('/none'));
   client.socket.end(Buffer.concat([call(1), call(2)]));
   expect([await client.answer(), await client.answer()].map((answer) => answer?.readUInt32BE(4))).toEqual([1, 2]);
   expect(await client.answer()).toBeNull();
 });
 
-test('records are found wherever the stream is cut', () => {
+test('records are parsed however the stream is chunked', () => {
   const stream = Buffer.concat([recordOf(Buffer.from('abcd')), recordOf(), recordOf(Buffer.from('efghijkl'))]);
   for (let cut = 0; cut <= stream.length; cut++) {
     for (let next = cut; next <= stream.length; next++) {

@@ -18,7 +18,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-test('servers of three configuration files found a group, and one that restarts comes back', async () => {
+test('servers with three configuration files initialize a group, and a restarted one rejoins', async () => {
   const first = await freePort(6);
   const ports = Array.from({ length: 6 }, (_, i) => first + i);
   const [clientPorts, replicationPorts] = [ports.slice(0, 3), ports.slice(3)];

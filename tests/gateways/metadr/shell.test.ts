@@ -86,7 +86,7 @@ test('a script prints what its commands say, and nothing else', async () => {
   expect(await shell([at, script('echo without an end')])).toEqual([0, 'without an end \n']);
 });
 
-test('a script may be as Windows saves it, and one that cannot be read is named', async () => {
+test('a script saved on Windows is read, and an unreadable one is named', async () => {
   const lines = 'create /w v\r\nget /w\r\n\r\n# done\r\nremove /w\r\nexit\r\necho not reached';
   const path = script('');
   for (const content of [lines, `\ufeff${lines}`, Buffer.from(`\ufeff${lines}`, 'utf16le')]) {
@@ -99,7 +99,7 @@ test('a script may be as Windows saves it, and one that cannot be read is named'
   expect(await shell([at, path])).toEqual([1, `${path}: it is compressed with gzip\n`]);
 });
 
-test('at the prompt each line is asked for, also when nobody types', async () => {
+test('the prompt is printed for each line, even when the input is not interactive', async () => {
   expect(await shell([at], 'create /t 1\nlist /\n\nremove /t\n')).toEqual([
     0,
     'Client Shell\n> CREATED\n> t\n> > REMOVED\n> ',
@@ -109,7 +109,7 @@ test('at the prompt each line is asked for, also when nobody types', async () =>
   expect(await shell([at], 'echo a\necho b')).toEqual([0, 'Client Shell\n> a \n> b \n']);
 });
 
-test('a shell that cannot begin says why, with status 1', async () => {
+test('a shell that cannot start says why, with status 1', async () => {
   const closed = await new Promise((resolve) => {
     const server = createServer().listen(0, '127.0.0.1', () => {
       const { port } = server.address();
@@ -130,7 +130,7 @@ test('a shell that cannot begin says why, with status 1', async () => {
   expect(await shell([at, missing])).toEqual([1, `${missing}: No such file or directory\n`]);
 });
 
-test('a port at which something else answers is told', async () => {
+test('a port with another service on it is reported', async () => {
   for (const said of ['HTTP/1.1 400 Bad Request\r\n\r\n', '\x80\x01\x00\x03', 'N']) {
     const server = createServer((socket) => socket.once('data', () => socket.end(said, 'latin1')));
     onTestFinished(() => void server.close());

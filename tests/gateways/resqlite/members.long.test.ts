@@ -158,7 +158,7 @@ test('a dump, a backup and a file that is restored are the same database', async
   expect(await run(['sql', 'again', '-c', `.restore ${file}\n.dump`])).toEqual([0, dump]);
 });
 
-test('a text that ends within a transaction changes nothing, and says so', async () => {
+test('a script that ends inside a transaction changes nothing, and says so', async () => {
   expect(await run(['sql', 'shop'], 'begin; delete from orders;')).toEqual([
     1,
     '',
@@ -168,7 +168,7 @@ test('a text that ends within a transaction changes nothing, and says so', async
   expect(await run(['sql', 'shop', '--mode', 'line', '-c', 'select count(*) n from orders'])).toEqual([0, 'n = 3\n']);
 });
 
-test('a file of a pipe is imported, and the texts of the command line go on with each other', async () => {
+test('a file is imported from a pipe, and SQL arguments run in one session', async () => {
   const texts = [
     '.import - imported',
     'begin',
@@ -183,7 +183,7 @@ test('a file of a pipe is imported, and the texts of the command line go on with
   ]);
 });
 
-test('nothing is said when the reader of the rows has enough', async () => {
+test('the shell exits quietly on a broken pipe', async () => {
   const numbers = 'with recursive n(i) as (select 1 union all select i + 1 from n where i < 300000) select i from n';
   const shell = execa(process.execPath, [CLI, 'sql', 'shop', '--at', leader.at, '-c', numbers], { reject: false });
   await once(shell.stdout, 'data');
@@ -192,7 +192,7 @@ test('nothing is said when the reader of the rows has enough', async () => {
   expect([exitCode, stderr]).toEqual([141, '']);
 });
 
-test('an endless change whose client is gone keeps nobody from the next one', async () => {
+test('an endless write whose client is gone does not block the next one', async () => {
   const [gone, other] = replicas.map(callerOf);
   await gone.command('create table counts(v)');
   const endless = 'with recursive c(x) as (select 1 union all select x + 1 from c) select count(*) from c';
@@ -204,7 +204,7 @@ test('an endless change whose client is gone keeps nobody from the next one', as
   other.close();
 });
 
-test('a load goes on when the leader is killed', async () => {
+test('a load continues when the leader is killed', async () => {
   const count = 60_000;
   const lines = Array.from({ length: count }, (_, i) => `INSERT INTO t VALUES(${i},'${'x'.repeat(50)}');\n`);
   const load = run(['sql', 'big'], `BEGIN;\nCREATE TABLE t(id INTEGER PRIMARY KEY, v);\n${lines.join('')}COMMIT;\n`);

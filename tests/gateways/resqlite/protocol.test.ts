@@ -39,7 +39,7 @@ test('commands and queries are answered to the byte', async () => {
   expect(await caller.query('select count(*) from students')).toBe(rows('0\n'));
 });
 
-test('a command that fails says so, and leaves what was done before', async () => {
+test('a failing command reports it, and keeps earlier changes', async () => {
   await caller.command('create table t(v unique);');
   expect(await caller.command('insert into t values(1); insert into t values(1); insert into t values(2);')).toBe(
     aborted('UNIQUE constraint failed: t.v'),
@@ -73,7 +73,7 @@ test('a transaction belongs to its connection, and ends with it', async () => {
   await expect.poll(() => caller.query('select count(*) from u')).toBe(rows('0\n'));
 });
 
-test('a transaction ends when its client is gone without a word', async () => {
+test('a transaction is rolled back when its client vanishes', async () => {
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
   onTestFinished(() => void vi.useRealTimers());
   const { address, close } = await listenToResqlite({ host: '127.0.0.1', port: 0 }, new PlainDatabase(), SILENT_LOG);
@@ -105,7 +105,7 @@ test('foreign keys are checked only for clients that ask for it', async () => {
   expect(await caller.command('insert into c values(1)')).toBe('');
 });
 
-test('a statement ends when nobody waits for it any longer', async () => {
+test('a statement is cancelled when no client waits for it', async () => {
   const waiting = new Map();
   const carryOut = (text, { signal }) =>
     new Promise((_, reject) => {
@@ -136,7 +136,7 @@ test('values of many megabytes go both ways', async () => {
   expect((await caller.query('select v from big')).length).toBe(value.length + 6);
 });
 
-test('tools learn what the messages hold', async () => {
+test('tools can discover the message schemas', async () => {
   const path = '/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo';
   const requests = [field(7, '*'), field(4, 'proto_raft.Raft'), field(3, 'raft.proto'), field(4, 'x.Nope')].map(framed);
   const { status, messages } = await caller.call(path, ...requests);
@@ -151,7 +151,7 @@ test('tools learn what the messages hold', async () => {
   expect(unknown).toContain('this server does not know it');
 });
 
-test('what is no such call gets an error, and the connection goes on', async () => {
+test('an invalid call gets an error, and the connection stays open', async () => {
   const path = '/proto_raft.Raft/ClientCommand';
   // Some clients decode no slash.
   expect(await caller.call('/proto_raft.Raft/RequestVote', framed(Buffer.alloc(0)))).toMatchObject({

@@ -4,7 +4,7 @@ import { printReal, printRows } from '../../../src/gateways/resqlite/rows.js';
 const printed = (type, ...values) =>
   printRows({ columns: [{ name: 'c', type }], rows: values.map((value) => [value]) }).toString('latin1');
 
-test('values have the forms of the original', () => {
+test('values are formatted as in the original', () => {
   const columns = ['a', 'b', 'c'].map((name) => ({ name, type: null }));
   const rows = [
     [null, '', 9_007_199_254_740_993n],
@@ -22,7 +22,7 @@ test('reals have the fewest digits, and an exponent where Go writes one', () => 
   expect(texts.map((text) => printReal(Number(text.replace('Inf', 'Infinity'))))).toEqual(texts);
 });
 
-test('columns of truth values and times print them as such', () => {
+test('boolean and time columns are printed as such', () => {
   expect(printed('BOOLEAN', 1n, 0n, 7n, -3n, 'true', 1.5)).toBe('true\nfalse\ntrue\nfalse\ntrue\n1.5\n');
   const times = {
     '2009-01-01': '2009-01-01T00:00:00Z',

@@ -70,7 +70,7 @@ test('a line may hold several statements, and a statement several lines', async 
   ]);
 });
 
-test('what is whole in front of an unfinished statement is carried out at the end of the input', async () => {
+test('complete statements before an unfinished one are executed at the end of the input', async () => {
   expect(await shell([server], 'select 1')).toEqual([0, `resqlite>      ...> ${progress(0)}`]);
   expect(await shell([server], 'select 1; select 2;\nselect 3; select')).toEqual([
     0,
@@ -91,7 +91,7 @@ test('the prompt refuses what the original refuses, in its words', async () => {
   expect(await shell([server], Object.keys(refused).join('\n'))).toEqual([0, `${said.join('')}resqlite> `]);
 });
 
-test('the input may be as other systems write it, and text that would be spoilt is refused', async () => {
+test('input from other platforms is accepted, and text that would be corrupted is refused', async () => {
   const text = "select 'ä';\r\nselect 2;";
   const said = `resqlite> ${progress(1)}ä\nresqlite> ${progress(1)}2\nresqlite> `;
   expect(await shell([server], `\ufeff${text}`)).toEqual([0, said]);
@@ -103,7 +103,7 @@ test('the input may be as other systems write it, and text that would be spoilt 
   ]);
 });
 
-test('Ctrl-C ends the prompt, also while a statement is carried out', async () => {
+test('Ctrl-C exits the prompt, even while a statement executes', async () => {
   const asked = [];
   const slow = { pieces: inOnePiece((statement) => new Promise(() => void asked.push(statement))) };
   const { address, close } = await listenToResqlite({ host: '127.0.0.1', port: 0 }, slow, SILENT_LOG);
@@ -133,14 +133,14 @@ test('Ctrl-C ends the prompt, also while a statement is carried out', async () =
   for (const spy of [exit, ...spies]) spy.mockRestore();
 });
 
-test('an interrupt ends the prompt with status 0, also when nobody types', async () => {
+test('an interrupt exits the prompt with status 0, even without input', async () => {
   const prompt = execa(process.execPath, [CLI, 'resqlite', server], { reject: false, stdin: 'pipe' });
   await once(prompt.stdout, 'data');
   prompt.kill('SIGINT');
   expect(await prompt).toMatchObject({ exitCode: 0, stdout: 'resqlite> ', stderr: '' });
 });
 
-test('a file is carried out without its rows, and its first error ends it with status 1', async () => {
+test('a file is executed without printing rows, and its first error exits with status 1', async () => {
   const inserts = Array.from({ length: 2_500 }, (_, i) => `insert into t values(${i}, 'a;\nb');\n`).join('');
   const batch = file(
     `\ufeffPRAGMA foreign_keys=OFF;\r\nBEGIN TRANSACTION;\ncreate table t(id primary key, v);\n${inserts}select * from t;\nCOMMIT`,
@@ -164,7 +164,7 @@ resqlite> `,
   expect(await shell([server, '-batch', file('')])).toEqual([0, `${progress(0)}Success\n`]);
 });
 
-test('wrong words, files and servers are told', async () => {
+test('wrong arguments, files and servers are reported', async () => {
   const missing = join(folder, 'missing.txt');
   expect(await shell([server, `-batch=${missing}`])).toEqual([
     1,
@@ -201,7 +201,7 @@ test('wrong words, files and servers are told', async () => {
   ]);
 });
 
-test('the prompt follows the servers that name another leader', async () => {
+test('the prompt follows redirects to the leader', async () => {
   const asked = [];
   const follower = async (leader) => {
     const answer = async () => {
@@ -228,7 +228,7 @@ test('the prompt follows the servers that name another leader', async () => {
   ]);
 });
 
-test('no statement of a transaction is carried out after its connection was lost', async () => {
+test('no statement of a transaction is executed after its connection was lost', async () => {
   const { address, close } = await listenToResqlite({ host: '127.0.0.1', port: 0 }, new PlainDatabase(), SILENT_LOG);
   const client = new ResqliteClient(address);
   await client.run('create table t(v);\nBEGIN TRANSACTION;\ninsert into t values(1);');
@@ -245,7 +245,7 @@ test('no statement of a transaction is carried out after its connection was lost
   again.close();
 });
 
-test('a statement may take as long as it likes, unless its server is silent', async () => {
+test('a statement has no time limit unless its server is unresponsive', async () => {
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
   onTestFinished(() => void vi.useRealTimers());
   let asked = 0;
@@ -273,7 +273,7 @@ test.each([
   ['hangs up', (socket) => socket.end()],
   ['resets', (socket) => socket.resetAndDestroy()],
   ['speaks something else', (socket) => socket.end('SSH-2.0\r\n')],
-])('a server that %s is told in time, and its file has failed', async (_, answer) => {
+])('a server that %s is reported in time, and the file fails', async (_, answer) => {
   const strange = createServer((socket) => answer(socket.on('error', () => undefined))).listen(0, '127.0.0.1');
   onTestFinished(() => void strange.close());
   await new Promise((resolve) => strange.once('listening', resolve));

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { IDS, SimMembers } from './sim-members.js';
 
-test('a member that was away takes part again, also if one leads of which it has never heard', () => {
+test('a member that was offline rejoins, even under a leader that it does not know', () => {
   const members = new SimMembers();
   const leader = members.leader();
   const away = IDS.find((id) => id !== leader);

@@ -72,7 +72,7 @@ const copy = (host, request, from = null) => promised((done) => host.copySql(req
 const give = (_, done) => done(succeed({ ...PIECE, bytes: new Uint8Array([1]) }));
 const ignore = () => undefined;
 
-test('a member whose connection has gone silent is given up, and the next one is asked', async () => {
+test('a member whose connection times out is abandoned for the next one', async () => {
   const silent = await otherMember(ignore, 0);
   const good = await otherMember(give);
   const host = await hostBeside(silent, good);
@@ -82,7 +82,7 @@ test('a member whose connection has gone silent is given up, and the next one is
   expect([silent.calls.copies, good.calls.copies]).toEqual([1, 2]);
 });
 
-test('a member that takes long for a copy, and says that it is there, is waited for', async () => {
+test('a member that is slow to make a copy but sends keep-alives is waited for', async () => {
   const slow = await otherMember((request, done, calls) => {
     const look = () => (calls.states < 2 ? setTimeout(look, 10) : give(request, done));
     look();
@@ -93,7 +93,7 @@ test('a member that takes long for a copy, and says that it is there, is waited 
   expect(other.calls.copies).toBe(0);
 });
 
-test('a piece that arrives slowly is waited for', async () => {
+test('a chunk that arrives slowly is waited for', async () => {
   const bytes = new Uint8Array(400_000).fill(7);
   const far = await otherMember((_, done) => done(succeed({ ...PIECE, length: bytes.length, bytes })));
   const other = await otherMember(give);
@@ -104,7 +104,7 @@ test('a piece that arrives slowly is waited for', async () => {
   expect(far.calls.states).toBeGreaterThan(0);
 });
 
-test('a copy that was begun goes on at the same member once it answers again, and nowhere else', async () => {
+test('a partial copy resumes only at the same member, once it responds again', async () => {
   const source = await otherMember((request, done, calls) => {
     if (calls.copies !== 2) give(request, done);
   }, 0);
@@ -115,7 +115,7 @@ test('a copy that was begun goes on at the same member once it answers again, an
   expect([source.calls.copies, other.calls.copies]).toEqual([3, 0]);
 });
 
-test('a copy whose member stays silent fails, and the next one is begun at another', async () => {
+test('a copy from an unresponsive member fails, and the next one starts at another member', async () => {
   const source = await otherMember((request, done) => {
     if (request.copy === 0) give(request, done);
   }, 0);

@@ -3,7 +3,7 @@ import { IDS, SimMembers } from './sim-members.js';
 
 /* A leader whose disk is full, or hangs, must not keep the others waiting. */
 
-test('a leader whose disk is full gives way, says so, and takes part again once there is room', () => {
+test('a leader whose disk is full steps down, reports it, and rejoins once there is space', () => {
   const members = new SimMembers();
   const full = members.leader();
   const other = IDS.find((id) => id !== full);
@@ -22,7 +22,7 @@ test('a leader whose disk is full gives way, says so, and takes part again once 
   members.put(full);
 });
 
-test('a leader whose disk hangs gives way, and says how long it has waited', () => {
+test('a leader whose disk hangs steps down, and reports how long it waited', () => {
   const members = new SimMembers();
   const hung = members.leader();
   const other = IDS.find((id) => id !== hung);

@@ -4,7 +4,7 @@ import { EventHistory } from '../../../src/group/host/events.js';
 const watched = { space: 'tree', path: '/menu', isDeep: false };
 const event = (index) => ({ space: 'tree', path: '/menu', version: index, index });
 
-test('a watch that goes on at a member that began with a copy of the state is told that it missed something', () => {
+test('a watch that resumes at a member restored from a snapshot is notified that it missed events', () => {
   const events = new EventHistory(10);
   expect(events.after(9, watched)).toEqual({ kind: 'missed', upTo: 10 });
   expect(events.after(10, watched)).toBeNull();

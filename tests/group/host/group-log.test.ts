@@ -10,7 +10,7 @@ import { FaultyDirectory, PowerLoss } from '../../../src/lab/sim/disk/faulty-dir
 import { isLong } from '../../support/length.js';
 
 test.runIf(isLong)(
-  'a log is cut with more entries behind the cut than one group of records takes',
+  'a log is compacted with more remaining entries than fit in one record group',
   async ({ onTestFinished }) => {
     const folder = mkdtempSync(join(tmpdir(), 'barista-group-log-'));
     onTestFinished(() => rmSync(folder, { recursive: true }));
@@ -31,7 +31,7 @@ test.runIf(isLong)(
   },
 );
 
-test('of two snapshots that come at once the last one counts', async ({ onTestFinished }) => {
+test('of two concurrent snapshots the last one wins', async ({ onTestFinished }) => {
   const folder = mkdtempSync(join(tmpdir(), 'barista-group-log-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const members = new Map([[1, { part: 'voter', name: 'a' }]]);
@@ -47,7 +47,7 @@ test('of two snapshots that come at once the last one counts', async ({ onTestFi
   expect([found.snapshot.index, [...found.data], found.entries.map(({ index }) => index)]).toEqual([20, [20], [21]]);
 });
 
-test('a snapshot that takes several flushes is there whole or not at all, whenever the power fails', () => {
+test('a snapshot that takes several flushes is atomic, whenever the power fails', () => {
   const members = new Map([[1, { part: 'voter', name: 'a' }]]);
   const state = { epoch: 1, votedFor: null };
   const entry = (index) => ({ index, epoch: 1, command: new Uint8Array(300), members: null });

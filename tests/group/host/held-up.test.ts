@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { IDS, SimMembers } from './sim-members.js';
 
-test('a group whose machine is held up keeps its leader', () => {
+test('a group keeps its leader when its machine stalls', () => {
   const members = new SimMembers();
   const leader = members.leader();
   const { epoch } = members.stateOf(leader);

@@ -16,7 +16,7 @@ const create = (path, more = {}) => ({
   ...more,
 });
 
-test('any member takes a command, and shows it once it has answered', () => {
+test('any member accepts a command, and shows its effect once it is acknowledged', () => {
   const hosts = new Hosts(1);
   for (const [i, host] of hosts.up().entries()) {
     const answer = unwrap(hosts.wait((done) => host.propose(change('c', i + 1, create(`/n${i}`)), 5_000, done)));
@@ -25,7 +25,7 @@ test('any member takes a command, and shows it once it has answered', () => {
   }
 });
 
-test('without a majority nobody is promised anything, and reads here go on', () => {
+test('without a quorum nothing is acknowledged, and local reads continue', () => {
   const hosts = new Hosts(2);
   const [host] = hosts.up();
   unwrap(hosts.wait((done) => host.propose(change('c', 1, create('/a')), 5_000, done)));
@@ -42,7 +42,7 @@ test('without a majority nobody is promised anything, and reads here go on', () 
   expect(host.nodes('tree').get('/a')).not.toBeNull();
 });
 
-test('a session whose client is silent ends, and its nodes with it; a watch hears of it at another member', () => {
+test('a session without heartbeats expires with its nodes, and a watch at another member sees it', () => {
   const hosts = new Hosts(3);
   const [one, two] = hosts.up();
   const open = encodeCommand({ client: 'c', clientTime: 1, answered: 1, action: { kind: 'open', timeoutMs: 500 } });
@@ -59,7 +59,7 @@ test('a session whose client is silent ends, and its nodes with it; a watch hear
   expect(events).toMatchObject({ kind: 'events', events: [{ path: '/lock', version: 0 }] });
 });
 
-test('a session that is opened again has its whole new time-out', () => {
+test('a reopened session gets its full new timeout', () => {
   const hosts = new Hosts(4);
   const [host] = hosts.up();
   const open = (clientTime, timeoutMs) =>
@@ -73,7 +73,7 @@ test('a session that is opened again has its whole new time-out', () => {
   expect(hosts.wait((done) => host.keepSession('c', 1_000, done))).toMatchObject({ error: { code: 'ERR_SESSION' } });
 });
 
-test('a member that was removed lets nobody wait for what it will never have', () => {
+test('a removed member fails calls that wait for entries it will never get', () => {
   const hosts = new Hosts(5);
   const [one] = hosts.up();
   unwrap(hosts.wait((done) => one.propose(change('c', 1, create('/a')), 5_000, done)));
@@ -105,7 +105,7 @@ test('a witness joins a group whose log comes in several messages', () => {
   expect(host.applied).toBeGreaterThanOrEqual(index);
 });
 
-test('a member joins whose leader came later than the beginning of the log', () => {
+test('a member joins under a leader that was added after the log began', () => {
   const hosts = new Hosts(9);
   const all = (done) => hosts.up()[0].propose(change('c', 1, create('/a')), 5_000, done);
   unwrap(hosts.wait(all));
@@ -127,7 +127,7 @@ test('a member joins whose leader came later than the beginning of the log', () 
   expect(hosts.members.get(5).host.applied).toBe(leader().applied);
 });
 
-test('a member answers who waits for an index that it never reaches', () => {
+test('a member replies to a call that waits for an index it never reaches', () => {
   const hosts = new Hosts(6);
   const [host] = hosts.up();
   expect(hosts.wait((done) => host.waitForApplied(1_000, done, 1_000))).toMatchObject({
@@ -135,7 +135,7 @@ test('a member answers who waits for an index that it never reaches', () => {
   });
 });
 
-test('a deposed leader answers nobody with what the next one put into the log', () => {
+test("a deposed leader never replies with the result of its successor's entry", () => {
   let met = 0;
   for (let seed = 1; seed <= 40; seed++) {
     const hosts = new Hosts(seed);
@@ -156,7 +156,7 @@ test('a deposed leader answers nobody with what the next one put into the log', 
   expect(met).toBeGreaterThan(0);
 });
 
-test('a leader that leads again gives each session a whole time-out', () => {
+test('a re-elected leader gives each session a full timeout', () => {
   const hosts = new Hosts(7);
   const [one] = hosts.up();
   const open = encodeCommand({ client: 'c', clientTime: 1, answered: 1, action: { kind: 'open', timeoutMs: 2_000 } });
@@ -177,7 +177,7 @@ test('a leader that leads again gives each session a whole time-out', () => {
   }
 });
 
-test('clients see one order of all that was answered, whoever dies or is cut off', () => {
+test('clients see one order of all acknowledged commands through crashes and partitions', () => {
   for (let seed = 1; seed <= searchLength('BARISTA_HOSTS', 10, 200); seed++) {
     const hosts = new Hosts(seed, 3 + 2 * (seed % 2));
     const { random } = hosts;

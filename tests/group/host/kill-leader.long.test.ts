@@ -10,7 +10,7 @@ const CLIENTS = 8;
  * once, and so is each that was sent again.
  */
 test.each(ORDER_NAMES)(
-  'with %s no answered change is lost with a leader, and none counts twice',
+  'with %s no acknowledged change is lost with a leader, and none is applied twice',
   { timeout: 3_600_000 },
   async (order) => {
     const servers = new Servers('kills', ['a', 'b', 'c'], ['--order', order]);

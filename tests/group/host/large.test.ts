@@ -67,7 +67,7 @@ test('a watch does not poll again right away, since its loop may close after one
   call.mockRestore();
 });
 
-test('lists come by the page, with or without values', async () => {
+test('lists are paginated, with or without values', async () => {
   const { keys, tree } = client.group;
   await keys.batch(['p/1', 'p/2', 'p/3', 'p0', 'o'].map((key) => ({ kind: 'put', key, value: `of ${key}` })));
   expect(await keys.list('p/', { after: 'a', limit: 2 })).toEqual(['p/1', 'p/2']);

@@ -18,7 +18,7 @@ afterAll(async () => {
   for (const replica of replicas) await replica.close();
 });
 
-test('a group is founded when the last of its replicas has started', async () => {
+test('a group is initialized when the last of its replicas has started', async () => {
   const options = { listen: 0, group: 'van' };
   const [first, absent] = [await openReplica({ id: 'one', ...options }), await openReplica({ id: 'two', ...options })];
   const addresses = [first, absent].map(({ address }) => `127.0.0.1:${address.port}`);
@@ -64,7 +64,7 @@ test('nodes are created, set, read and removed, with the version that is expecte
   expect(await tree.list('/menu')).toEqual([]);
 });
 
-test('a batch takes effect as a whole, or not at all', async () => {
+test('a batch is atomic', async () => {
   const prices = client.group.tree.withCodec(json());
   await prices.batch([
     { kind: 'create', path: '/price' },
@@ -84,7 +84,7 @@ test('a batch takes effect as a whole, or not at all', async () => {
   expect((await prices.get('/price/n0000000000')).value).toBe(1);
 });
 
-test('of those who want one key, one gets it', async () => {
+test('exactly one of several clients that compete for a key gets it', async () => {
   const names = ['Ana', 'Ben', 'Cem', 'Dua'];
   const got = await Promise.all(names.map((name) => client.group.keys.compareAndSet('table/7', 0, name)));
   const winners = names.filter((_, i) => got[i] !== undefined);
@@ -104,7 +104,7 @@ test('of those who want one key, one gets it', async () => {
   expect(await refusal(keys.delete('table/7', { version: 1 }))).toMatchObject({ code: 'ERR_NODE' });
 });
 
-test('each member brings a read to the leader, or answers from what it has', async () => {
+test('each member forwards a read to the leader, or serves it locally', async () => {
   await client.group.keys.put('till', 'open');
   for (const { group } of replicas) {
     for (const at of ['current', 'leader'])
@@ -114,7 +114,7 @@ test('each member brings a read to the leader, or answers from what it has', asy
   await client.group.keys.delete('till');
 });
 
-test('a watch tells what is there, and then each change, with its value', async () => {
+test('a watch delivers existing entries, then each change with its value', async () => {
   const { tree } = client.group;
   await tree.create('/settings');
   await tree.create('/settings/color', 'green');
@@ -141,7 +141,7 @@ test('a watch tells what is there, and then each change, with its value', async 
   }
 });
 
-test('the nodes of a session end with it', async () => {
+test('the nodes of a session are deleted with it', async () => {
   const { tree } = client.group;
   const session = await client.group.session({ silenceMs: 1_000 });
   await session.tree.create('/here', 'me', { ephemeral: true });
@@ -166,7 +166,7 @@ test('a session whose program cannot reach the group says that it was lost', asy
   await expect.poll(() => client.group.tree.get('/apart'), { timeout: 10_000 }).toBeUndefined();
 });
 
-test('bad input is refused at once, with what would be right', async () => {
+test('invalid input is rejected immediately, with advice', async () => {
   const { tree, keys, session } = client.group;
   for (const [call, code, text] of [
     [() => tree.create('menu'), 'ERR_INVALID_KEY', 'does not begin with /'],

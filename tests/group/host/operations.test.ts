@@ -61,7 +61,7 @@ test('all group commands work after all members have moved', async () => {
   expect(await running.get('d').group.keys.get('k')).toMatchObject({ value: 'v' });
 });
 
-test('the order is fixed at founding, kept over a restart, and checked when a member joins', async () => {
+test('the election policy is fixed at initialization, survives a restart, and is checked when a member joins', async () => {
   await start('a', { order: 'vr' });
   await start('b', { order: 'paxos' });
   await start('c');

@@ -24,7 +24,7 @@ function untilDown(run) {
   }
 }
 
-test('a rescue that a loss of power cuts short can be done again, and loses nothing', () => {
+test('a rescue interrupted by power loss can be repeated, and loses nothing', () => {
   let cuts = 0;
   for (let nth = 1; ; nth++) {
     const members = aloneGroup();
@@ -53,7 +53,7 @@ test('a rescue that a loss of power cuts short can be done again, and loses noth
   expect(cuts).toBeGreaterThan(5);
 });
 
-test('members that come back after a rescue never outvote the one that went on', () => {
+test('members that return after a rescue never outvote the rescued member', () => {
   const members = aloneGroup();
   members.ask('c', 'rescue', { id: 'x', newId: 'y' });
   members.put('c', 'later');
@@ -65,7 +65,7 @@ test('members that come back after a rescue never outvote the one that went on',
   expect(members.keys('c')).toEqual(['k', 'kept', 'later']);
 });
 
-test('a rescue is refused where the group has a leader, or is another one', () => {
+test('a rescue is refused if the group has a leader, or is a different group', () => {
   const members = new SimMembers();
   const refusal = (request) => members.try('a', 'rescue', request).error?.message;
   expect(refusal({ id: 'x', newId: 'y' })).toContain('has a leader');

@@ -31,7 +31,7 @@ const statusAt = async (id) => JSON.parse(await barista('group', 'status', '--js
 
 afterEach(() => servers.end());
 
-test.each(ORDER_NAMES)('a %s group that has lost two of three disks goes on from the third', async (order) => {
+test.each(ORDER_NAMES)('a %s group that has lost two of three disks is rescued from the third', async (order) => {
   servers = new Servers('rescue', ['a', 'b', 'c'], ['--sql', '--order', order]);
   await servers.start();
   await servers.found();

@@ -28,7 +28,7 @@ beforeAll(async () => {
 
 afterAll(() => servers.end());
 
-test('a group is founded once, agrees, outlives its leader, and replaces a member', async () => {
+test('a group is initialized once, commits, survives its leader, and replaces a member', async () => {
   expect(await barista('tree', 'create', '/config')).toContain('1 barista: ERR_GROUP');
   expect(await barista('group', 'found')).toMatch(/^group shop has 3 members; [abc] leads$/);
   expect(await barista('group', 'found')).toContain('is already initialized');
@@ -57,7 +57,7 @@ test('a group is founded once, agrees, outlives its leader, and replaces a membe
   expect(await barista('tree', 'get', '/config', '--here')).toBe('blue');
 });
 
-test('a member whose addition was cut short is counted once it is added again', async () => {
+test('a member whose addition was interrupted counts once it is added again', async () => {
   const address = await servers.run('e', 0);
   const [here, there] = [at, address].map((text) => ({ host: '127.0.0.1', port: Number(text.split(':')[1]) }));
   const work = new GroupAdmin({ at: [here], timeoutMs: 60_000, tls: null });
@@ -86,7 +86,7 @@ test('a removed member is added again, and its old log is set aside', async () =
   expect(await barista('group', 'remove', 'e')).toContain('was removed');
 });
 
-test('the leadership is handed to a member that is there', async () => {
+test('leadership is transferred to a reachable member', async () => {
   const { leader, members } = await status();
   const { id } = members.find((member) => member.id !== leader);
   expect(await barista('group', 'lead', id)).toBe(`${id} leads group shop`);
@@ -120,7 +120,7 @@ test('a node is held while a command runs, and no longer', async () => {
   expect(await barista('tree', 'list', '/jobs')).toBe('');
 });
 
-test('a leader whose data directory is removed gives way, and says why', async () => {
+test('a leader whose data directory is removed steps down, and says why', async () => {
   const { members } = await status();
   const { id } = members.find((member) => member.id !== 'd');
   await barista('group', 'lead', id);

@@ -14,7 +14,7 @@ function slowDown({ world: { network } }, a, b, bytesPerSecond, delayMs = 50) {
 test.each([
   ['its snapshot', 10],
   ['its log', 10_000],
-])('a new member behind a slow link has %s as soon as that can bring it', (_, entriesKept) => {
+])('a new member behind a slow link gets %s as fast as the link allows', (_, entriesKept) => {
   const members = new SimMembers({
     ...GROUP_LIMITS,
     entriesKept,
@@ -37,7 +37,7 @@ test.each([
   expect((scheduler.now - begun) / neededMs).toBeLessThan(1.5);
 });
 
-test('a member behind a slow link hears what is new while others read much', () => {
+test('a member behind a slow link receives new entries under heavy read load', () => {
   const members = new SimMembers();
   const leader = members.leader();
   const far = IDS.find((id) => id !== leader);
@@ -51,7 +51,7 @@ test('a member behind a slow link hears what is new while others read much', () 
   }
 });
 
-test.each([300, 1_000])('members %i ms apart find another leader, and keep it', (delayMs) => {
+test.each([300, 1_000])('members %i ms apart elect a new leader, and keep it', (delayMs) => {
   const members = new SimMembers();
   const dead = members.leader();
   const others = IDS.filter((id) => id !== dead);

@@ -24,7 +24,7 @@ function member() {
   return { host, commit, flush };
 }
 
-test('the rest of a large change is not written once more behind a snapshot that began within it', () => {
+test('the rest of a large change is not written again after a snapshot that began inside it', () => {
   const { host, commit, flush } = member();
   commit(100);
   flush();
@@ -33,7 +33,7 @@ test('the rest of a large change is not written once more behind a snapshot that
   expect(host.records).toMatchObject({ snapshot: { index: host.applied }, entries: [] });
 });
 
-test('the log is cut though large changes never end', () => {
+test('the log is compacted under a continuous stream of large changes', () => {
   const { host, commit, flush } = member();
   commit(100);
   const { applied } = host;
@@ -43,7 +43,7 @@ test('the log is cut though large changes never end', () => {
   expect(host.records.snapshot.index).toBe(applied);
 });
 
-test('the log is cut when deletes have halved the data', () => {
+test('the log is compacted when deletes have halved the data', () => {
   const hosts = new Hosts(1, 1, { limits: { ...GROUP_LIMITS, bytesKept: 80_000 } });
   hosts.pass(5_000);
   const [host] = hosts.up();

@@ -42,7 +42,7 @@ test('keys expire only after the last member is upgraded, and keep their time to
   expect(ttlMs).toBeLessThanOrEqual(DAY.ttlMs);
 }, 600_000);
 
-test('a released replica cannot join a group with another order than Raft', async () => {
+test('a released replica cannot join a group with an election policy other than Raft', async () => {
   const site = await new Site().begin({ words: ['--order', 'paxos'] });
   await site.start(['d'], { program: releaseWithGroups() });
   await site.admitted('d');

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { promised, succeed } from '../../../src/base/outcome.js';
 import { openGroup } from '../../../src/client/group/group-session.js';
 
-test('a change that waits keeps none of the thousands back that come after it', async () => {
+test('a waiting change does not block the thousands after it', async () => {
   const asked = [];
   let answerFirst = () => undefined;
   const connection = {

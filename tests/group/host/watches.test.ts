@@ -44,7 +44,7 @@ test('an idle watch does not expire, even if the history turns over between two 
   expect(ask(1, QUIET).reply).toEqual({ kind: 'events', events: [{ path: 'quiet', version: 1, index: 5 }], upTo: 5 });
 });
 
-test('a watch is told that it missed a change of its own key that is no longer kept', () => {
+test('a watch is notified that it missed a change of its own key that is no longer kept', () => {
   const { watches, ask } = registry();
   ask(0, QUIET).cancel();
   watches.applied(1, quiet(1));
@@ -62,7 +62,7 @@ test('a subscription is dropped a minute after its last request', () => {
   expect(ask(0, QUIET).reply.kind).toBe('missed');
 });
 
-test('a client that cannot page gets an entry whole, or is told to read again if it fits no reply', () => {
+test('a client that cannot page gets an entry whole, or must read again if it fits no reply', () => {
   const history = new EventHistory(0);
   history.applied(1, eventsOf(1, 5_000));
   history.applied(2, quiet(2));

@@ -50,7 +50,7 @@ test('nodes are created below their parents, changed by version, and removed wit
   expect(client.state.nodes('tree').get('/a')?.value).toEqual(bytes('2'));
 });
 
-test('several changes are one: if the last cannot be made, none is, and nobody hears of any', () => {
+test('a batch is atomic: if its last change fails, none is applied and no event is emitted', () => {
   const client = new Client(new GroupState());
   client.change(create('/a'));
   const before = client.state.snapshot();
@@ -68,7 +68,7 @@ class GroupStateOf extends GroupState {
   }
 }
 
-test('numbered nodes sort by their number, which is never given again', () => {
+test('sequential nodes sort by their number, which is never reused', () => {
   const client = new Client(new GroupState());
   client.change(create('/q'));
   const paths = [1, 2].map(() => client.change(create('/q/n-', { isNumbered: true })).nodes[0].path);
@@ -77,7 +77,7 @@ test('numbered nodes sort by their number, which is never given again', () => {
   expect(client.change(create('/q/n-', { isNumbered: true }))).toMatchObject({ nodes: [{ path: '/q/n-0000000002' }] });
 });
 
-test('a node ends with the session of its client, which needs one', () => {
+test('an ephemeral node requires a session, and is deleted with it', () => {
   const client = new Client(new GroupState());
   const lock = create('/lock', { isEphemeral: true });
   expect(client.change(lock)).toMatchObject({ fault: 'no session' });
@@ -90,7 +90,7 @@ test('a node ends with the session of its client, which needs one', () => {
   expect(client.state.nodes('tree').get('/lock')).toBeNull();
 });
 
-test('a command that comes again is carried out once, and gets its first answer, also after a snapshot', () => {
+test('a retried command is executed once and gets its first result, even after a snapshot', () => {
   const client = new Client(new GroupState());
   const add = { kind: 'change', space: 'tree', changes: [create('/a')] } as const;
   const first = client.do(add, 1, 1);
@@ -101,7 +101,7 @@ test('a command that comes again is carried out once, and gets its first answer,
   }
 });
 
-test('a snapshot is the state as it was when it began, whatever is changed between its steps', () => {
+test('a snapshot holds the state at its start, whatever changes between its steps', () => {
   const client = new Client(new GroupState());
   for (let i = 0; i < 5_000; i++) client.change(create(`/n${i}`));
   const before = client.state.snapshot();
@@ -117,7 +117,7 @@ test('a snapshot is the state as it was when it began, whatever is changed betwe
   expect(client.state.snapshot()).not.toEqual(before);
 });
 
-test('a command that the group has forgotten is not called done', () => {
+test('a command whose result was evicted is not reported as executed', () => {
   const client = new Client(new GroupState());
   for (let i = 0; i < 1_030; i++) client.do({ kind: 'change', space: 'tree', changes: [create(`/n${i}`)] }, i + 2, 1);
   expect(client.do({ kind: 'change', space: 'tree', changes: [create('/late')] }, 1, 1).result).toMatchObject({
@@ -126,7 +126,7 @@ test('a command that the group has forgotten is not called done', () => {
   expect(client.state.nodes('tree').get('/late')).toBeNull();
 });
 
-test('a member that begins with a snapshot comes to the same as one that applied the whole log', () => {
+test('a member restored from a snapshot reaches the same state as one that applied the whole log', () => {
   const path = fc.constantFrom('/a', '/b', '/a/c', '/a/d', '/a/c/e');
   const version = fc.option(fc.nat(3));
   const value = fc.uint8Array({ maxLength: 3 });
@@ -173,7 +173,7 @@ test('a member that begins with a snapshot comes to the same as one that applied
   );
 });
 
-test('nodes beyond the room are refused, and may be removed', () => {
+test('nodes beyond the capacity are refused, and removal still works', () => {
   const nodes = new Nodes(true, [], 20);
   const put = (path, length) => ({ kind: 'put', path, value: new Uint8Array(length), version: null });
   expect(nodes.change([put('/a', 10)], null, 1).result).toMatchObject({ kind: 'changed' });
@@ -184,5 +184,7 @@ test('nodes beyond the room are refused, and may be removed', () => {
   });
 });
 
-test.each(['', 'a', '/', '/a/', '/a//b', '/a/..'])('%j is no path', (path) => expect(wrongPath(path)).not.toBeNull());
+test.each(['', 'a', '/', '/a/', '/a//b', '/a/..'])('%j is not a valid path', (path) =>
+  expect(wrongPath(path)).not.toBeNull(),
+);
 test.each(['/a', '/a b/é', '/.x'])('%j is a path', (path) => expect(wrongPath(path)).toBeNull());

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ResultCache } from '../../../src/group/machine/result-cache.js';
 
-test('answers are found and forgotten by client time, also if most client times have no request', () => {
+test('results are found and evicted by client time, even if client times are sparse', () => {
   const time = fc.oneof(fc.nat(40), fc.nat(5_000));
   const step = fc.record({ kind: fc.constantFrom('add', 'add', 'forgetBelow', 'forgetFirst'), time });
   fc.assert(

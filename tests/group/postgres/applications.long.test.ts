@@ -38,7 +38,7 @@ beforeEach(({ skip }) => {
   if (MISSING !== null) skip(MISSING);
 });
 
-test('knex, Sequelize, pg-boss and Graphile Worker do what they do with PostgreSQL', async () => {
+test('knex, Sequelize, pg-boss and Graphile Worker behave as with plain PostgreSQL', async () => {
   const { stdout } = await execa(process.execPath, ['features.mjs'], { cwd: FOLDER, env });
   expect(`${stdout}\n`).toBe(readFileSync(join(FOLDER, 'features.out'), 'utf8'));
 });

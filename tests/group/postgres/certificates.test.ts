@@ -63,7 +63,7 @@ async function run(replica, certificate, user, text) {
   }
 }
 
-test('a user with a certificate and a right has the role of the same name, at each replica', async () => {
+test('a user with a certificate and permission gets the role of the same name, at each replica', async () => {
   const [first] = replicas;
   await run(first, 'replica-1', 'postgres', 'create role ann login');
   await barista('user', 'add', 'ann', '--read', '--authority', certs, '--at', first.at);
@@ -72,7 +72,7 @@ test('a user with a certificate and a right has the role of the same name, at ea
   }
 });
 
-test('others are refused, and hear what to do', async () => {
+test('clients without a certificate or permission are refused with advice', async () => {
   const [first] = replicas;
   const { host, port } = singleAddress(first.postgres);
   const open = new pg.Client({ host, port, user: 'postgres' });

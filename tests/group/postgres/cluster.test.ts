@@ -127,7 +127,7 @@ print(cursor.fetchone()[0])`;
   expect(python).toMatchObject({ stdout: '3', stderr: '' });
 });
 
-test('bad input gets an answer, and the role of Barista itself is nobody else’s', async () => {
+test('invalid input gets an error, and no client can use the role of Barista', async () => {
   await expect(run(doors[0], 'select 1', { user: 'barista' })).rejects.toMatchObject({ code: '28000' });
   await expect(run(doors[0], 'select 1', { database: 'nowhere' })).rejects.toMatchObject({ code: '3D000' });
   // Else it would read elsewhere than its author thinks.
@@ -168,7 +168,7 @@ test('a connection that reads at its member cannot make itself writable', async 
   }
 });
 
-test('the rows survive the replica that leads, and its clients hear of it', async () => {
+test('rows survive the loss of the primary, and its clients are notified', async () => {
   const here = { options: '-c barista.read=here' };
   const standbys = await Promise.all(doors.map((door) => run(door, 'select pg_is_in_recovery()', here)));
   expect(standbys.flat(2).sort()).toEqual([false, true, true]);

@@ -21,7 +21,7 @@ async function expectAllTheSame() {
   await expect.poll(() => members.contents('kept'), { timeout: 20_000 }).toHaveLength(1);
 }
 
-test('all members stop at once, and go on with all rows', async ({ skip }) => {
+test('all members stop together, and restart with all rows', async ({ skip }) => {
   if (MISSING !== null) skip(MISSING);
   for (const id of members.ids) members.kill(id);
   await Promise.all(members.ids.map((id) => members.restart(id)));
@@ -29,9 +29,7 @@ test('all members stop at once, and go on with all rows', async ({ skip }) => {
   expect(await members.query('b', 'select count(*)::int from kept')).toEqual([[1000]]);
 });
 
-test('a primary whose data directory is moved away gives way, and sends its clients to the others', async ({
-  skip,
-}) => {
+test('a primary whose data directory is moved steps down, and sends its clients to the others', async ({ skip }) => {
   if (MISSING !== null) skip(MISSING);
   const id = await members.primary();
   const other = members.ids.find((one) => one !== id);
@@ -46,7 +44,7 @@ test('a primary whose data directory is moved away gives way, and sends its clie
   await expectAllTheSame();
 });
 
-test('a member whose disk was emptied is replaced by itself, and copies the database while the others serve', async ({
+test('a member whose disk was wiped is replaced under its own id, and copies the database while the others serve', async ({
   skip,
 }) => {
   if (MISSING !== null) skip(MISSING);
@@ -70,7 +68,7 @@ test('a member whose disk was emptied is replaced by itself, and copies the data
   await expectAllTheSame();
 });
 
-test('a member that lost the folder of PostgreSQL copies it anew', async ({ skip }) => {
+test('a member that lost its PostgreSQL directory copies it again', async ({ skip }) => {
   if (MISSING !== null) skip(MISSING);
   const primary = await members.primary();
   members.kill(primary);
@@ -81,7 +79,7 @@ test('a member that lost the folder of PostgreSQL copies it anew', async ({ skip
   expect(await members.query(primary, 'select count(*)::int from kept')).toEqual([[1002]]);
 });
 
-test('a member that was away for longer than the WAL is kept copies the database anew', async ({ skip }) => {
+test('a member that was offline beyond WAL retention copies the database again', async ({ skip }) => {
   if (MISSING !== null) skip(MISSING);
   const primary = await members.primary();
   const id = members.ids.find((one) => one !== primary);
@@ -95,7 +93,7 @@ test('a member that was away for longer than the WAL is kept copies the database
   await expectAllTheSame();
 });
 
-test('a large database is rewound when its member led before', async ({ skip }) => {
+test('a former primary with a large database is rewound', async ({ skip }) => {
   if (MISSING !== null) skip(MISSING);
   const primary = await members.primary();
   const id = members.ids.find((one) => one !== primary);
@@ -118,7 +116,7 @@ test('a large database is rewound when its member led before', async ({ skip }) 
   await expectAllTheSame();
 });
 
-test('a primary whose group is rescued goes on alone', async ({ skip }) => {
+test('a primary whose group is rescued continues alone', async ({ skip }) => {
   if (MISSING !== null) skip(MISSING);
   const primary = await members.primary();
   const [[count]] = await members.query(primary, 'select count(*)::int from kept');

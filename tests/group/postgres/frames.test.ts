@@ -13,7 +13,7 @@ function message(type, content) {
   return Buffer.concat([head, Buffer.from(content)]);
 }
 
-test('messages are found however the network cuts them', () => {
+test('messages are parsed however the stream is chunked', () => {
   const sent = [
     ['T', 'columns'],
     ['D', 'x'.repeat(300)],
@@ -37,7 +37,7 @@ test('messages are found however the network cuts them', () => {
   }
 });
 
-test('a message that is cut off is noticed', () => {
+test('a truncated message is detected', () => {
   const frames = new Frames();
   frames.push(message('D', 'a row').subarray(0, 7), () => undefined);
   expect(frames.isBetween).toBe(false);
@@ -68,7 +68,7 @@ test('one byte is read, and the rest stays', async () => {
   server.close();
 });
 
-test('what is no first message is refused, and none is waited for without end', () => {
+test('an invalid startup message is refused, and a missing one times out', () => {
   for (const text of ['GET / HTTP/1.1\r\n', '\0\0\0\x04abcd', '\xff\xff\xff\xffabcd']) {
     expect(() => readFirst(Buffer.from(text, 'latin1'))).toThrow('invalid PostgreSQL startup message');
   }

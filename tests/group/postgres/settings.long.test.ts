@@ -33,7 +33,7 @@ function showEverywhere(name, options = {}) {
   );
 }
 
-test('a setting by `alter system` holds at every member, and outlasts the primary', async () => {
+test('a setting made by `alter system` applies at every member, and survives a failover', async () => {
   const primary = await members.primary();
   await members.query(primary, "alter system set work_mem = '9MB'");
   await members.query(primary, 'select pg_reload_conf()');
@@ -65,7 +65,7 @@ test('members follow a primary that has more connections than they were started 
   expect(await showEverywhere('max_connections')).toEqual(['150', '150', '150']);
 });
 
-test('restarts of one member after the other lower max_connections', async () => {
+test('a rolling restart lowers max_connections', async () => {
   await members.query('a', 'alter system set max_connections = 50');
   await expect.poll(() => members.ids.every((id) => settingsOf(id).includes("max_connections = '50'"))).toBe(true);
   for (const id of [...members.ids, ...members.ids]) await stopAndStart(id);
@@ -87,7 +87,7 @@ test('a member whose PostgreSQL fails with a setting keeps its data, and returns
   expect(said()).not.toContain('copied');
 });
 
-test('a setting with which PostgreSQL starts nowhere is mended in the files of two members', async () => {
+test('a setting that keeps PostgreSQL from starting anywhere is repaired in the files of two members', async () => {
   await members.query('a', "alter system set shared_preload_libraries = 'no_such_library'");
   await expect.poll(() => settingsOf('a') === settingsOf('b') && settingsOf('b') === settingsOf('c')).toBe(true);
   for (const id of members.ids) members.kill(id);
@@ -101,7 +101,7 @@ test('a setting with which PostgreSQL starts nowhere is mended in the files of t
   expect(settingsOf('c')).not.toContain('no_such_library');
 });
 
-test('the members go on when clients need a password', async () => {
+test('members keep working when clients need a password', async () => {
   await members.query('a', "alter role postgres password 'beans'");
   for (const id of members.ids) {
     const rules = readFileSync(fileOf(id, 'pg_hba.conf'), 'utf8').replaceAll(/^(local|host)(.*)trust$/gm, '$1$2reject');

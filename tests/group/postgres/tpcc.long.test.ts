@@ -39,7 +39,7 @@ async function work(members, number, answered, isOver) {
   }
 }
 
-test('TPC-C is consistent after its primary was killed, and has all orders that were answered', {
+test('TPC-C is consistent after its primary was killed, and has all acknowledged orders', {
   timeout: LIMIT_MS,
 }, async ({ skip }) => {
   if (MISSING !== null) skip(MISSING);

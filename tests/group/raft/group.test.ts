@@ -13,7 +13,7 @@ test.each([
   ['Raft', RAFT],
   ['Viewstamped Replication', VIEWSTAMPED],
   ['Multi-Paxos', MULTI_PAXOS],
-])('a group agrees on one log whatever happens, with the elections of %s', { timeout: 600_000 }, (_, order) => {
+])('a group commits one log under any faults, with the elections of %s', { timeout: 600_000 }, (_, order) => {
   let [agreed, confirmed, epochs] = [0, 0, 0];
   for (const seed of SEEDS) {
     const { wrong, group } = playGroup(seed, order);

@@ -52,7 +52,7 @@ const taken = (index) => ({
   isWaiting: false,
 });
 
-test('an entry of an earlier epoch is agreed only with one of the leader itself', () => {
+test('an entry of an earlier epoch is committed only with one of the current epoch', () => {
   const member = elected([entry(1, 1)]);
   member.receive(2, taken(1), 10_000);
   expect(member.committed).toBe(0);
@@ -60,7 +60,7 @@ test('an entry of an earlier epoch is agreed only with one of the leader itself'
   expect(member.committed).toBe(2);
 });
 
-test('a member alone leads by itself', () => {
+test('a single member elects itself', () => {
   const member = memberWith([], new Map([[1, { part: 'voter', name: '' }]]));
   member.tick(10_000);
   work(member);
@@ -71,7 +71,7 @@ test('a member alone leads by itself', () => {
   ]);
 });
 
-test('an entry that was lost on its way to a follower whose log is unknown is brought again', () => {
+test('an entry lost on its way to a follower whose log is unknown is sent again', () => {
   const limits = { ...MEMBER_LIMITS, messagesMax: 1 };
   const member = elected([], limits);
   // The first entry never arrives, and the follower has the start of the log in common with the leader.
@@ -81,7 +81,7 @@ test('an entry that was lost on its way to a follower whose log is unknown is br
   expect(brought.flatMap(({ message }) => message.entries ?? [])).toMatchObject([{ index: 1 }]);
 });
 
-test('a witness hears of an entry once the leader has it on disk, which alone can bring it to others', () => {
+test('a witness learns of an entry only once it is durable at the leader, which alone can replicate it', () => {
   const witness = { part: 'witness', name: '3' };
   const member = elected([], MEMBER_LIMITS, new Map([...MEMBERS, [3, witness]]));
   for (const number of [2, 3]) member.receive(number, taken(1), 10_000);
@@ -94,7 +94,7 @@ test('a witness hears of an entry once the leader has it on disk, which alone ca
   expect(receivers(member.take())).toEqual([3]);
 });
 
-test('a snapshot that comes late replaces nothing newer', () => {
+test('a late snapshot replaces nothing newer', () => {
   const member = memberWith([]);
   const piece = (index) => ({
     ...{ kind: 'piece', epoch: 2, snapshot: { index, epoch: 1, members: MEMBERS } },
@@ -107,7 +107,7 @@ test('a snapshot that comes late replaces nothing newer', () => {
   expect(member.last.index).toBe(10);
 });
 
-test('the members change again only when the last change is agreed', () => {
+test('a membership change waits until the previous one is committed', () => {
   const member = elected([]);
   member.receive(2, taken(1), 10_000);
   const withLearner = new Map([...MEMBERS, [4, { part: 'learner', name: '4' }]]);
@@ -118,7 +118,7 @@ test('the members change again only when the last change is agreed', () => {
   expect(member.proposeMembers(MEMBERS)?.index).toBe(3);
 });
 
-test('a leader that hears no majority resigns, and gives up its reads', () => {
+test('a leader that loses its quorum steps down, and fails its reads', () => {
   const member = elected([]);
   member.receive(2, taken(1), 10_000);
   expect(member.read(5)).toBe(true);
@@ -129,7 +129,7 @@ test('a leader that hears no majority resigns, and gives up its reads', () => {
   expect(member.propose(new Uint8Array())).toBeNull();
 });
 
-test('a leader that hears nobody resigns, however often it is asked to let another lead', () => {
+test('an isolated leader steps down, however often a leadership transfer is requested', () => {
   const member = elected([]);
   for (let now = 10_000; now <= 12_000; now += 25) {
     member.tick(now);
@@ -139,7 +139,7 @@ test('a leader that hears nobody resigns, however often it is asked to let anoth
   expect(member.isLeader).toBe(false);
 });
 
-test('a member whose removal is not agreed leads once more if it alone has the last entries', () => {
+test('a member whose removal is uncommitted is elected again if it alone has the last entries', () => {
   const [, ...others] = MEMBERS;
   const removal = { index: 2, epoch: 1, command: null, members: new Map(others) };
   const member = memberWith([entry(1, 1), removal]);

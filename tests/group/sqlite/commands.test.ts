@@ -36,7 +36,7 @@ const run = (text, id = 1) => ({ kind: 'run', id, text, ...statement });
 const putsOf = ({ changes }) =>
   changes.map((part, i) => ({ kind: 'put', id: 1, isFirst: i === 0, isLast: i === changes.length - 1, changes: part }));
 
-test('the log of SQLite stays short however little each commit changes, also when the leader changes', () => {
+test('the SQLite WAL stays short however small the commits are, even across leader changes', () => {
   const random = seededRandom(1);
   let [leader, follower] = [open('a.db'), open('b.db')];
   follower.execute(putsOf(leader.execute([run('create table t(k integer primary key, v)')])));
@@ -83,7 +83,7 @@ test('many statements are reported in two halves, in their order', () => {
   expect(reported(101)).toEqual([from(11, 50), from(61, 51)]);
 });
 
-test('orders arrive as they were sent, in few frames, however the stream is cut', () => {
+test('commands arrive intact, in few frames, however the stream is chunked', () => {
   const put = { kind: 'put', id: 2, isFirst: true, isLast: false, changes: new Uint8Array(5_000_000) };
   const orders = [{ ...run('select "é"'), pieces: '/a' }, put, put, { kind: 'checkpoint', id: 3, index: 7 }, run('x')];
   const stream = Buffer.concat(encodeSqlCommands(orders));

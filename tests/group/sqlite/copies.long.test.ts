@@ -36,7 +36,7 @@ async function at(address, ask) {
   }
 }
 
-test('a new member gets what the log has no more', async () => {
+test('a new member gets data that is no longer in the log', async () => {
   await db.exec(`create table pictures(id integer primary key, data);
     create table notes(id integer primary key, note); insert into notes values (1, 'first')`);
   // The log is cut after 64 MiB.
@@ -53,7 +53,7 @@ test('a new member gets what the log has no more', async () => {
   ]);
 }, 300_000);
 
-test('a member whose file was damaged notices with the next change there, and mends itself', async () => {
+test('a member detects a corrupt file at the next change to it, and repairs itself', async () => {
   const leader = await servers.leader();
   const id = ['b', 'c'].find((other) => other !== leader);
   const { root } = await db.get("select rootpage as root from sqlite_schema where name = 'notes'");

@@ -57,7 +57,7 @@ test('entries that come before the process has opened its file do not hide that 
   expect(other.writer.isComplete).toBe(true);
 });
 
-test('a statement that is ended while the file is replaced does not keep the next process from answering', () => {
+test('a statement that is aborted while the file is replaced does not block the next process', () => {
   const { writer, started, told } = world();
   started[0].open();
   writer.pause(() => told.push('paused'));
@@ -85,7 +85,7 @@ test('a checkpoint that ends with its process keeps no reader waiting', () => {
   expect(writer.isStarved(100_000)).toBe(false);
 });
 
-test('changes of others are put into the database together, before any order, and at once for who waits', () => {
+test('replicated changes are applied in batches, before any command, and immediately if a caller waits', () => {
   const { writer, started, passTime, apply } = world();
   const [{ orders, open, answer }] = started;
   open();
@@ -114,7 +114,7 @@ test('changes of others are put into the database together, before any order, an
   expect(started[1].orders.map(({ changes }) => changes[0])).toEqual([1, 2, 3, 4, 5, 6, 7]);
 });
 
-test('a long log of SQLite makes a checkpoint due, for which no reader has to wait', () => {
+test('a long SQLite WAL triggers a checkpoint that blocks no reader', () => {
   const { writer, started, apply } = world();
   const [{ orders, open, answer }] = started;
   open();
@@ -129,7 +129,7 @@ test('a long log of SQLite makes a checkpoint due, for which no reader has to wa
   expect(writer.isStarved(100_000)).toBe(false);
 });
 
-test('a digest is of its place in the log, also if it comes before the process has opened its file', () => {
+test('a digest matches its log index, even if it is requested before the process has opened its file', () => {
   const { writer, started, apply } = world();
   const digests = [];
   const digest = (index) => writer.digest(index, (answer) => digests.push([index, answer]));
@@ -147,7 +147,7 @@ test('a digest is of its place in the log, also if it comes before the process h
   expect(digests.slice(1)).toEqual([4, 6].map((index) => [index, ANSWER]));
 });
 
-test('a file is torn until the entries of a checkpoint that was cut short have come again', () => {
+test('a file is torn until the entries of an interrupted checkpoint are replayed', () => {
   const { writer, started, apply } = world();
   started[0].open({ flushed: 1, pages: 1, reached: 3 });
   apply(2);
@@ -156,7 +156,7 @@ test('a file is torn until the entries of a checkpoint that was cut short have c
   expect(writer.isTorn).toBe(false);
 });
 
-test('the rest of a commit behind a snapshot is never put: the file has all of it, or a copy is due', () => {
+test('the rest of a commit after a snapshot is never applied: the file has all of it, or needs a copy', () => {
   const behind = world();
   behind.started[0].open();
   behind.apply(1, true, false);

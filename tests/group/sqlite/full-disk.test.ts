@@ -71,7 +71,7 @@ test('a leader whose disk is full lets another member take the changes', async (
   expect(told).toEqual(['hand over', 'hand over']);
 });
 
-test('a member whose disk is full passes a query on, for which it has no room', async () => {
+test('a member whose disk is full forwards a query that needs space', async () => {
   const { database, processes } = world({ expected: 0 });
   processes[0].open();
   const request = {
@@ -83,7 +83,7 @@ test('a member whose disk is full passes a query on, for which it has no room', 
   await expect(answer).rejects.toMatchObject({ code: 'ERR_NO_MAJORITY' });
 });
 
-test('a full disk is known by the text of SQLite, which has no code where rows are asked for', () => {
+test("a full disk is recognized by SQLite's message, since queries give no error code", () => {
   const db = new DatabaseSync(':memory:');
   db.exec('create table t(v); pragma max_page_count = 3');
   const insert = db.prepare('insert into t values (zeroblob(100000)) returning 1');
@@ -98,7 +98,7 @@ test('a full disk is known by the text of SQLite, which has no code where rows a
   expect(isOfDisk(new Error('no such table: t'))).toBe(false);
 });
 
-test('a member without room for a copy asks for none until there is some', () => {
+test('a member without space for a copy requests none until there is space', () => {
   let asked = 0;
   const copySql = (_request, _from, done) => {
     asked += 1;

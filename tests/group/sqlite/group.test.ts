@@ -40,7 +40,7 @@ async function everywhere(name, statement) {
 
 const count = async (options) => (await db.get('select count(*) as n from orders', [], { ...PATIENT, ...options })).n;
 
-test('statements answer as those of SQLite do', async () => {
+test('statements return the same results as in SQLite', async () => {
   await db.exec('create table orders(id integer primary key, what text unique, price real)');
   expect(await db.run('insert into orders values (?, ?, ?)', [7, 'espresso', 2])).toEqual({
     changes: 1,
@@ -72,7 +72,7 @@ test('statements answer as those of SQLite do', async () => {
   expect(await count({ read: 'here' })).toBe(3);
 });
 
-test('a statement that waits keeps none of the thousand back that come after it', async () => {
+test('a waiting statement does not block the thousand after it', async () => {
   // Processes that read are slow to start on a busy machine, and a transaction whose client is silent for long is rolled back.
   await everywhere('shop', 'select 1');
   const transaction = await db.begin(PATIENT);
@@ -87,7 +87,7 @@ test('a statement that waits keeps none of the thousand back that come after it'
   expect((await waiting).changes).toBe(1);
 });
 
-test('a transaction counts as a whole, and others wait for it', async () => {
+test('a transaction is atomic, and others wait for it', async () => {
   const before = await count();
   const transaction = await db.begin(PATIENT);
   onTestFinished(() => transaction.rollback().catch(() => undefined));
@@ -110,7 +110,7 @@ test('a transaction counts as a whole, and others wait for it', async () => {
   expect(await count()).toBe(before + 2);
 });
 
-test('members find out who differs, and in which table, and that one mends itself', async () => {
+test('members detect which one diverges and in which table, and it repairs itself', async () => {
   await db.exec("create table notes(id integer primary key, note); insert into notes values (1, 'right as rain')");
   expect(await db.check()).toEqual([]);
   const leader = await servers.leader();
@@ -127,7 +127,7 @@ test('members find out who differs, and in which table, and that one mends itsel
   expect(await db.check()).toEqual([]);
 });
 
-test('a backup is a file of SQLite, and may come back', async () => {
+test('a backup is an SQLite file, and can be restored', async () => {
   const path = join(servers.folder, 'backup.db');
   const orders = await db.all('select * from orders');
   await db.backup(path);
@@ -160,7 +160,7 @@ test('the database outlives its leader, and every member has it', async () => {
   }
 });
 
-test('a dropped database is gone, and the next one of its name begins anew, also after a restart', async () => {
+test('a dropped database is gone, and a new one of that name starts empty, even after a restart', async () => {
   const db = client.group.sql('Bar');
   await db.exec('create table orders(what); insert into orders values (1)', PATIENT);
   await client.group.sql('other').exec('create table kept(what)', PATIENT);
@@ -184,7 +184,7 @@ test('a dropped database is gone, and the next one of its name begins anew, also
   expect(folders.filter((name) => name.startsWith('=bar'))).toHaveLength(1);
 });
 
-test('a drop waits for the transaction that is open, and others go on with the next database', async () => {
+test('a drop waits for the open transaction, and other calls continue with the new database', async () => {
   const db = client.group.sql('busy');
   await db.exec('create table made(number)', PATIENT);
   const transaction = await db.begin(PATIENT);

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { succeed } from '../../../src/base/outcome.js';
 import { JoinedCalls } from '../../../src/group/sqlite/joined-calls.js';
 
-test('a statement whose answer was lost counts once for as long as its client may ask again', () => {
+test('a statement whose reply was lost is applied once for as long as its client may retry', () => {
   let now = 0;
   const timers = new Set();
   const after = (ms, work) => {

@@ -40,7 +40,7 @@ function check(rows) {
   expect(rows.every(({ id, note }, i) => id === i + 1 && Number(note) === id && note.length === TEXT)).toBe(true);
 }
 
-test('all rows of a large table come, also from a member by itself and within a transaction', async () => {
+test('all rows of a large table are returned, also by a local read and inside a transaction', async () => {
   check(await db.all(ALL, [], PATIENT));
   check(await db.all(ALL, [], { ...PATIENT, read: 'here' }));
   await db
@@ -74,7 +74,7 @@ test('the rows of a change are decoded a slice at a time', async () => {
   expect(lengths).toEqual([32_768, 32_768, 4_464]);
 });
 
-test('rows that are read one after the other are those of one state, and others change the table meanwhile', async () => {
+test('streamed rows come from one consistent state while others change the table', async () => {
   const rows = [];
   for await (const row of db.each(ALL, [], PATIENT)) {
     rows.push(row);
@@ -85,7 +85,7 @@ test('rows that are read one after the other are those of one state, and others 
   await db.run('update notes set note = id', [], PATIENT);
 });
 
-test('a loop that is left ends the statement, and leaves nothing behind', async () => {
+test('leaving a loop closes the statement, and leaks nothing', async () => {
   const endless = 'with recursive n(i) as (select 1 union all select i + 1 from n) select i from n';
   for (let i = 0; i < 6; i++) {
     for await (const { i: number } of db.each(endless, [], PATIENT)) if (number > 10) break;
@@ -98,7 +98,7 @@ test('a loop that is left ends the statement, and leaves nothing behind', async 
   await expect.poll(left, { timeout: 90_000 }).toEqual([]);
 });
 
-test('rows that are lost with their member are read anew, or the loop says so', async () => {
+test('rows that are lost with their member are read again, or the loop throws', async () => {
   const rows = db.each(ALL, [], { timeoutMs: 6_000 });
   await rows.next();
   servers.kill('a');

@@ -27,10 +27,10 @@ async function askedFor(outcomes) {
   return asked;
 }
 
-test('a long query stays with the member that carries it out, though another one is nearer by now', async () => {
+test('a long query stays with the member that executes it, even if another becomes nearer', async () => {
   expect(await askedFor([NOT_YET, NOT_YET, NOT_YET, NOT_YET, ROWS])).toEqual(['a', 'a', 'a', 'a', 'a']);
 });
 
-test('it begins again elsewhere if that member is lost, and stays there', async () => {
+test('a long query restarts elsewhere if its member is lost, and stays there', async () => {
   expect(await askedFor([NOT_YET, GONE, NOT_YET, NOT_YET, ROWS])).toEqual(['a', 'a', 'b', 'b', 'b']);
 });

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { SILENT_LOG } from '../../../src/base/log.js';
 import { MemberDatabases } from '../../../src/group/sqlite/databases.js';
 
-test('a member that reads its log anew after its disk failed keeps the files of its databases', () => {
+test('a member that replays its log after a disk failure keeps its database files', () => {
   const folder = mkdtempSync(join(tmpdir(), 'barista-databases-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const processes = [];
@@ -33,7 +33,7 @@ test('a member that reads its log anew after its disk failed keeps the files of 
   expect(existsSync(dirname(now.path))).toBe(true);
 });
 
-test('a member passes reads on to the leader until it has the whole database', () => {
+test('a member forwards reads to the leader until it has the whole database', () => {
   const folder = mkdtempSync(join(tmpdir(), 'barista-databases-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const asked = [];

@@ -28,7 +28,7 @@ afterAll(async () => {
 
 const refusal = (call) => call.then(() => expect.fail('it was not refused')).catch((error) => error);
 
-test('a text that SQLite would cut is refused', async () => {
+test('SQL that SQLite would truncate is refused', async () => {
   for (const params of [['a\0b'], { name: 'a\0b' }]) {
     const error = await refusal(db.run('insert into item(name) values (:name)', params));
     expect(error.message).toBe(
@@ -55,7 +55,7 @@ onlyLong('a program may make any number of calls at once, which count in their o
   await db.run('drop table busy');
 });
 
-test('a dump longer than a message is carried out as one text', async () => {
+test('a dump longer than a message is executed as one script', async () => {
   const insert = `insert into dumped(v) values ('${'x'.repeat(1_000)}');\n`;
   const dump = `begin transaction;\ncreate table dumped(v);\n${insert.repeat(17_000)}`;
   const count = async () => (await db.get('select count(*) as n from dumped')).n;
@@ -85,7 +85,7 @@ test('a change whose rows nobody asks for succeeds, whatever integers they have'
   await db.run('delete from item');
 });
 
-test('a call to a transaction that has ended says that this call alone did nothing', async () => {
+test('a call to a finished transaction reports that only this call had no effect', async () => {
   const transaction = await db.begin();
   await transaction.run("insert into item(name) values ('tea')");
   await transaction.commit();
@@ -113,7 +113,7 @@ test('values that are given one by one, as to a prepared statement, are refused 
   }
 });
 
-test('a program that waits for its own transaction is told so', async () => {
+test('a program that waits for its own transaction gets an error', async () => {
   const error = await refusal(db.transaction(() => db.run('delete from item', [], { timeoutMs: 500 })));
   expect(error).toMatchObject({
     code: 'ERR_SQL_BUSY',
@@ -121,7 +121,7 @@ test('a program that waits for its own transaction is told so', async () => {
   });
 });
 
-test('a parameter that SQLite cannot store is refused with one that it can', async () => {
+test('a parameter that SQLite cannot store is refused, with an alternative', async () => {
   const advice = async (params) => (await refusal(db.run('select ?', params))).advice;
   expect(await advice([undefined])).toBe('Pass null.');
   expect(await advice([true])).toBe('Pass 1 or 0.');
@@ -182,7 +182,7 @@ test('a statement that changes no rows counts none, whatever others have changed
   expect(await db.query("delete from item where name = 'ale' returning id")).toMatchObject(counts);
 });
 
-test('a function that tells of the statement before is refused where that may be of another client', async () => {
+test("a function that reports on the previous statement is refused where that may be another client's", async () => {
   await db.run("insert into item(id, name) values (70, 'cider')");
   for (const text of ['select last_insert_rowid()', 'insert into item(name) select Changes ( )']) {
     for (const call of [db.run(text), db.all(text), db.query(text)]) {
@@ -205,7 +205,7 @@ test('a function that tells of the statement before is refused where that may be
   await db.exec('drop trigger make; drop table made');
 });
 
-test('names that no database can have, and what is no function, are refused at once', async () => {
+test('invalid database names and non-function callbacks are rejected immediately', async () => {
   for (const name of ['', undefined, 'a/b', '.hidden', 'two words', 'x'.repeat(65)]) {
     expect(() => client.group.sql(name), name).toThrow(/expected a database name|is not a valid database name/);
   }
@@ -215,7 +215,7 @@ test('names that no database can have, and what is no function, are refused at o
   });
 });
 
-test('a backup of a database that is not there, or to a place that is not, says so', async () => {
+test('a backup of a missing database, or to a missing directory, reports it', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'barista-backup-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const mistyped = client.group.sql('shpo');
@@ -234,7 +234,7 @@ test('a backup of a database that is not there, or to a place that is not, says 
   });
 });
 
-test('calls wait until the group is founded', async () => {
+test('calls wait until the group is initialized', async () => {
   const early = await openReplica({ id: 'early', listen: 0, group: 'early', sql: true });
   onTestFinished(() => early.close());
   const other = await connect({ endpoints: [`127.0.0.1:${early.address.port}`] });
@@ -255,7 +255,7 @@ test('calls wait until the group is founded', async () => {
   await Promise.all(waiting);
 });
 
-test('a change that was never sent took no effect, which is no question', async () => {
+test('a change that was never sent is reported as definitely not applied', async () => {
   const lone = await openReplica({ id: 'lone', listen: 0, group: 'lone', sql: true });
   const other = await connect({ endpoints: [`127.0.0.1:${lone.address.port}`] });
   onTestFinished(() => other.close());

@@ -19,7 +19,7 @@ afterAll(() => rmSync(folder, { recursive: true }));
 const databaseOf = (answers) => new SqlClient(new LocalRoute('cluster', null, { ...NO_GROUP, ...answers }), 'shop');
 const refusing = (code, message) => (_, done) => done(fail(new BaristaError(code, message)));
 
-test('calls that may take an hour end soon where no member keeps databases', async () => {
+test('calls with a one-hour timeout fail fast if no member hosts databases', async () => {
   const database = databaseOf({});
   for (const call of [
     () => database.check(),
@@ -32,7 +32,7 @@ test('calls that may take an hour end soon where no member keeps databases', asy
   expect(readdirSync(folder)).toEqual([]);
 });
 
-test('a check and a restore end soon without a majority', async () => {
+test('a check and a restore fail fast without a quorum', async () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const database = databaseOf({ sql: refusing('ERR_NO_MAJORITY', 'the group has no leader in reach') });
@@ -44,7 +44,7 @@ test('a check and a restore end soon without a majority', async () => {
   expect(codes).toEqual(['ERR_NO_MAJORITY', 'ERR_NO_MAJORITY']);
 });
 
-test('a transaction that could not begin took no effect, which is no question', async () => {
+test('a transaction that could not begin is reported as definitely not applied', async () => {
   const database = databaseOf({ sql: refusing('ERR_NO_MAJORITY', 'the group has no leader in reach') });
   const refused = database.transaction(() => expect.fail('it has begun'), { timeoutMs: 200 });
   const nothing = { code: 'ERR_NO_MAJORITY', advice: expect.stringContaining('Nothing was changed.') };
@@ -55,7 +55,7 @@ test('a transaction that could not begin took no effect, which is no question', 
   });
 });
 
-test('a change whose answer was lost has it when it is sent again, with its rows', async () => {
+test('a change whose reply was lost gets its result and rows on retry', async () => {
   const columns = [{ name: 'id', type: 'INTEGER' }];
   const answer = encodeAnswer(columns, [[7n]], () => ({ changes: 1, lastInsertRowid: 7 }), 1024);
   const requests = [];
@@ -72,7 +72,7 @@ test('a change whose answer was lost has it when it is sent again, with its rows
   expect(second).toEqual(first);
 });
 
-test('a transaction that its leader loses begins again as often as it may', async () => {
+test('a transaction that its leader loses is retried up to its limit', async () => {
   const kinds = [];
   let losses = 0;
   const sql = ({ kind }, done) => {
@@ -101,7 +101,7 @@ test('a transaction that its leader loses begins again as often as it may', asyn
   await expect(databaseOf({ sql }).transaction(work, { tries: 0 })).rejects.toMatchObject({ code: 'ERR_OPTION' });
 });
 
-test('what was written through one object of a database is asked for through another', async () => {
+test('a write through one database handle is required by reads through another', async () => {
   const asked = [];
   const sql = ({ after }, done) => {
     asked.push(after);
@@ -135,7 +135,7 @@ test('a restore names the folder that has no room for it', async () => {
   });
 });
 
-test('a query behind a comment is read where it is asked for', async () => {
+test('a query after a comment is read from the requested member', async () => {
   const kinds = [];
   const sql = ({ kind, at }, done) => {
     kinds.push([kind, at]);
@@ -160,7 +160,7 @@ test('a query that takes too long says so, also if the last answer does not come
   expect(asked).toBe(2);
 });
 
-test('a backup begins again when its member has yet to open the database, or is lost', async () => {
+test('a backup restarts when its member has yet to open the database, or is lost', async () => {
   const whole = Buffer.from('the whole database');
   const asked = [];
   const answers = [

@@ -66,7 +66,7 @@ function someChange(below: (limit: number) => number) {
 
 const SCHEMA = 'create table t(k text primary key, v); create table pair(a, b); create index by_a on pair(a)';
 
-test('commits that are brought as pages are seen by every connection, whoever made them', () => {
+test('commits replicated as pages are visible to every connection, whoever made them', () => {
   const random = seededRandom(1);
   let [leader, follower] = [open('a.db'), open('b.db')];
   const change = (sql: string) => {
@@ -93,7 +93,7 @@ test('commits that are brought as pages are seen by every connection, whoever ma
   follower.db.close();
 });
 
-test('so are commits that come together, also when one makes the database smaller and the next one larger', () => {
+test('batched commits are visible to every connection, even if one shrinks the database and the next grows it', () => {
   const random = seededRandom(3);
   const [leader, follower] = ['a.db', 'b.db'].map((name) => Database.open(join(folder, name)) as Database) as [
     Database,
@@ -117,7 +117,7 @@ test('so are commits that come together, also when one makes the database smalle
   follower.close();
 }, 60_000);
 
-test('a copy and a checksum of a database have no part of a commit', () => {
+test('a copy and a checksum of a database never include a partial commit', () => {
   const [leader, follower] = ['a.db', 'b.db'].map((name) => Database.open(join(folder, name), { partBytes: 1000 })) as [
     Database,
     Database,
@@ -146,7 +146,7 @@ test('a copy and a checksum of a database have no part of a commit', () => {
   follower.close();
 });
 
-test('a crash at any moment leaves what was agreed, if no other page has reached the file', () => {
+test('a crash at any moment leaves the committed state, if no other page has reached the file', () => {
   const random = seededRandom(2);
   const below = (limit: number) => random.below(limit);
   for (let round = 0; round < CRASHES; round++) {

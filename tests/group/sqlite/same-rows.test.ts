@@ -212,7 +212,7 @@ test('no statement leaves anything to the next client', () => {
   expect(answersTo(['select count(*) from t'])[0].rows).toEqual([[3n]]);
 });
 
-test('what differs from time to time is the same at every member', () => {
+test('nondeterministic results are the same at every member', () => {
   const leader = Database.open(join(folder, 'here.db'));
   const follower = Database.open(join(folder, 'there.db'));
   const script = `create table chance(at default current_timestamp, r default (random()), id);

@@ -24,7 +24,7 @@ function answersTo(database, text) {
   return { rows, changes };
 }
 
-test('a member has all of a change also where the disk takes it in parts', () => {
+test('a member stores a whole change despite short writes', () => {
   const folder = mkdtempSync(join(tmpdir(), 'barista-short-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const leader = Database.open(join(folder, 'leader.db'));

@@ -91,7 +91,7 @@ async function agreed(asked) {
   return answer;
 }
 
-test('a request that is sent again while the group has yet to agree counts once', async () => {
+test('a request that is retried before it is committed is applied once', async () => {
   await agreed(request('create table t(v)'));
   const insert = request('insert into t values (1)', { budgetMs: 300 });
   await expect(write(insert)).rejects.toMatchObject({ code: 'ERR_OUTCOME' });
@@ -118,7 +118,7 @@ test('a delayed statement of a transaction is not executed once its client has m
   expect((await count()).rows).toEqual([[0]]);
 });
 
-test('a commit that is sent again finds the first one', async () => {
+test('a retried commit finds the first one', async () => {
   await agreed(request('create table t(v)'));
   const begin = request('', { kind: 'begin' });
   await write(begin);
@@ -166,7 +166,7 @@ test('a transaction that is rolled back while its statement runs ends no other',
   expect((await write(commit)).failure).toBeNull();
 });
 
-test('nobody hears of a change, or of an error that rests on one, before the group has agreed', async () => {
+test('no change, or error that depends on one, is returned before it is committed', async () => {
   await agreed(request('create table t(v unique)'));
   const heard = [];
   const first = write(request('insert into t values (7)')).then(() => heard.push('first'));
@@ -188,7 +188,7 @@ async function count() {
   }
 }
 
-test('a leader that is deposed takes back what the group has not agreed on', async () => {
+test('a deposed leader rolls back uncommitted changes', async () => {
   await agreed(request('create table t(v)'));
   const lost = write(request('insert into t values (1)'));
   await until(() => proposed.length > 0);
@@ -200,7 +200,7 @@ test('a leader that is deposed takes back what the group has not agreed on', asy
   expect(await count()).toEqual([[0]]);
 });
 
-test('a leader that has to take a copy of the database lets another member lead', async () => {
+test('a leader that needs a copy of the database transfers leadership', async () => {
   let isAsked = false;
   parts.host.copySql = () => {
     isAsked = true;

@@ -3,7 +3,7 @@ import { splitSql } from '../../../src/group/machine/split-sql.js';
 
 const texts = (text: string) => splitSql(text).map((part) => part.text);
 
-test('a text is cut at the semicolons that end its statements', () => {
+test('a script is split at the semicolons that end its statements', () => {
   expect(splitSql(' select 1;\n-- two; of them\nselect 2')).toEqual([
     { text: 'select 1;', offset: 1, isComplete: true },
     { text: 'select 2', offset: 27, isComplete: false },
@@ -23,7 +23,7 @@ test('semicolons in quotations and comments end nothing', () => {
   ]);
 });
 
-test('a trigger ends with the semicolon behind its end', () => {
+test('a trigger ends at the semicolon after its END', () => {
   const body = 'after insert on t begin update t set v = case when v then 1 else 2 end; delete from u; end;';
   for (const head of ['create trigger g', 'CREATE TEMP TRIGGER g', 'explain query plan create /* a */ trigger g']) {
     expect(texts(`${head} ${body} select 1;`)).toEqual([`${head} ${body}`, 'select 1;']);
@@ -32,7 +32,7 @@ test('a trigger ends with the semicolon behind its end', () => {
   expect(splitSql('create trigger g after insert on t begin delete from u; end')[0]?.isComplete).toBe(false);
 });
 
-test('a long dump is cut in one go', () => {
+test('a long dump is split in one pass', () => {
   const line = "insert into t values(1,'it''s; fine');\n-- a comment; with a semicolon\n";
   expect(splitSql(line.repeat(100_000))).toHaveLength(100_000);
 });

@@ -11,7 +11,7 @@ const statement = (text) => ({
   ...{ foreignKeys: true, looseQuotes: false },
 });
 
-test('a database whose first page is of a later entry is whole once all entries are put', () => {
+test('a database whose first page is from a later entry is intact once all entries are applied', () => {
   const folder = mkdtempSync(join(tmpdir(), 'barista-torn-'));
   const flush = (_, done) => done(null);
   const path = join(folder, 'leader.db');
@@ -39,7 +39,7 @@ test('a database whose first page is of a later entry is whole once all entries 
   rmSync(folder, { recursive: true });
 });
 
-test('so is one whose first page is of two entries, which SQLite alone would refuse', () => {
+test('a database whose first page mixes two entries, which SQLite would refuse, is intact after replay', () => {
   const folder = mkdtempSync(join(tmpdir(), 'barista-torn-'));
   const flush = (_, done) => done(null);
   const leader = Database.open(join(folder, 'leader.db'), { flush });
@@ -73,7 +73,7 @@ test('so is one whose first page is of two entries, which SQLite alone would ref
   rmSync(folder, { recursive: true });
 });
 
-test('so is one whose first checkpoint was never finished', () => {
+test('a database whose first checkpoint never finished is intact after replay', () => {
   const folder = mkdtempSync(join(tmpdir(), 'barista-torn-'));
   const flush = (_, done) => done(null);
   const leader = Database.open(join(folder, 'leader.db'), { flush });

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { Semaphore } from '../../../src/client/group/semaphore.js';
 import { Deadline } from '../../../src/client/session/arguments.js';
 
-test('calls beyond the most wait for their turn, in their order, and no longer than they may', async () => {
+test('calls beyond the limit queue in order, and no longer than their timeout', async () => {
   const turns = new Semaphore(2);
   const begun = [];
   const wait = (name, timeoutMs) =>

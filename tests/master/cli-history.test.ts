@@ -11,7 +11,7 @@ beforeEach(() => {
 afterEach(() => rmSync(folder, { recursive: true }));
 
 describe('the history of the prompt', () => {
-  it('is kept for the next prompt, for nobody else to read', () => {
+  it('is saved for the next prompt, readable only by its owner', () => {
     const file = join(folder, 'state', 'barista', 'history');
     const history = new History(file);
     history.add('get c k');
@@ -28,7 +28,7 @@ describe('the history of the prompt', () => {
     expect(readFileSync(file, 'utf8').split('\n')).toHaveLength(1001);
   });
 
-  it('that cannot be kept is not in the way', () => {
+  it('that cannot be saved does no harm', () => {
     writeFileSync(join(folder, 'file'), '');
     for (const file of [join(folder, 'file', 'barista', 'history'), '/proc/nowhere/barista/history', folder]) {
       const history = new History(file);
@@ -37,7 +37,7 @@ describe('the history of the prompt', () => {
     }
   });
 
-  it('stands where XDG says, unless it says a relative path', () => {
+  it('is stored where XDG says, unless that path is relative', () => {
     const usual = join(homedir(), '.local', 'state', 'barista', 'history');
     expect(historyFile({ XDG_STATE_HOME: '/state' })).toBe('/state/barista/history');
     expect(historyFile({ XDG_STATE_HOME: 'state' })).toBe(usual);

@@ -98,7 +98,7 @@ describe('barista master', () => {
     expect(all.asked).toMatchObject([{ cluster: { guarantees: { length: 4 } } }]);
   });
 
-  it('says everything with --help', async () => {
+  it('explains every option with --help', async () => {
     for (const words of [
       ['master', '--help'],
       ['help', 'master'],
@@ -183,7 +183,7 @@ describe('barista server', () => {
 });
 
 describe('barista repair', () => {
-  it('takes a directory, and ends with the status it is given', async () => {
+  it('takes a directory, and exits with the status it is given', async () => {
     expect(await barista('repair', './d')).toMatchObject({ status: 1, asked: [{ path: './d', apply: false }] });
     expect(await barista('repair', './d', '--apply')).toMatchObject({
       status: 1,
@@ -191,14 +191,14 @@ describe('barista repair', () => {
     });
   });
 
-  it('says everything with --help', async () => {
+  it('explains every option with --help', async () => {
     const { status, out } = await barista('repair', '--help');
     expect(status).toBe(0);
     for (const word of ['--apply', 'Exit status', 'Examples', 'starts empty']) expect(out).toContain(word);
   });
 });
 
-describe('wrong words', () => {
+describe('invalid arguments', () => {
   it.each([
     ['mastr', 'Did you mean barista master [SCRIPT]?'],
     ['master --wrld x', 'master has no option "--wrld"; did you mean --world?'],
@@ -222,18 +222,18 @@ describe('wrong words', () => {
     ['server --id s1 --incarnation 2 --new-incarnation', '--new-incarnation and --incarnation cannot be used together'],
     ['repair', 'repair requires DIR'],
     ['server --id s1 --incarnation 0', 'Expected a positive integer'],
-  ])('end with status 2 and what would be right: %s', async (words, message) => {
+  ])('exit with status 2 and advice: %s', async (words, message) => {
     const { status, error, asked } = await barista(...words.split(' '));
     expect(error).toContain('barista: ERR_OPTION: ');
     expect(error).toContain(message);
     expect({ status, asked }).toEqual({ status: 2, asked: [] });
   });
 
-  it('are no words at all: help says what there is', async () => {
+  it('include an empty command line, which prints help', async () => {
     expect(await barista()).toMatchObject({ status: 2, out: '', error: expect.stringContaining('master') });
   });
 
-  it('are not --help and --version', async () => {
+  it('do not include --help and --version', async () => {
     expect(await barista('--help')).toMatchObject({ status: 0, error: '' });
     expect(await barista('--version')).toMatchObject({ status: 0, out: expect.stringMatching(/^\d+\.\d+\.\d+/) });
   });

@@ -19,7 +19,7 @@ class SlowStream extends Writable {
 }
 
 describe('results', () => {
-  it('are gathered until they are flushed', () => {
+  it('are buffered until they are flushed', () => {
     const stream = new SlowStream();
     const results = new ResultStream(stream);
     results.print('a');

@@ -8,7 +8,7 @@ const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const s1 = originOf('s1' as ReplicaId, 1);
 const write = { origin: s1, acceptTime: 3, client: 'c1' as ClientId, clientTime: 2, key: 'espresso' };
 
-describe('what is printed', () => {
+describe('the output', () => {
   it('of a get is the value or why there is none', () => {
     expect(formatGet('k', { kind: 'found', value: bytes('a b') })).toBe('k:a b');
     expect(formatGet('k', { kind: 'found', value: bytes('') })).toBe('k:');

@@ -34,7 +34,7 @@ const CTRL_D = '\x04';
 const UP = '\x1b[A';
 
 describe('the prompt', () => {
-  it('runs what is typed, and goes on after what is wrong', async () => {
+  it('runs what is typed, and continues after an error', async () => {
     const { key, ended, shown, cluster, remembered } = prompt();
     await key('put c k v\r');
     await key('get c k\r');
@@ -72,7 +72,7 @@ describe('the prompt', () => {
     await ended;
   });
 
-  it('brings back what was typed before, the last first', async () => {
+  it('recalls earlier input, latest first', async () => {
     const { key, ended, cluster } = prompt(new RecordingCluster(), ['get c first', 'get c last']);
     await key(`${UP}\r`);
     await key(`${UP}${UP}\r`);
@@ -81,7 +81,7 @@ describe('the prompt', () => {
     expect(cluster.events).toEqual(['get c last', 'get c first']);
   });
 
-  it('completes with the tabulator', async () => {
+  it('completes with Tab', async () => {
     const { key, ended, cluster } = prompt();
     await key('printM\t');
     await key('s1\r');

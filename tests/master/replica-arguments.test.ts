@@ -32,7 +32,7 @@ test.each([
       clock: 'hybrid',
     },
   ],
-] as const)('a replica %s is told the same as by the command line', async (_, words) => {
+] as const)('a replica %s gets the same settings as from the command line', async (_, words) => {
   let told: unknown = null;
   const refuse = (): never => {
     throw new Error('another command');

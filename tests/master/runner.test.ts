@@ -117,7 +117,7 @@ describe('the runner', () => {
     expect(shown).toBe(1);
   });
 
-  it('begins reads and writes ahead, and shows and reports them in the order of the lines', async () => {
+  it('pipelines reads and writes, and reports them in line order', async () => {
     const cluster = new RecordingCluster();
     const ended: (() => void)[] = [];
     cluster.pipelineGet = (_, key, done) => {
@@ -164,7 +164,7 @@ describe('the runner', () => {
     await running;
   });
 
-  it('reports failures with their own lines, in the order of the lines, and goes on', async () => {
+  it('reports failures with their lines, in order, and continues', async () => {
     const cluster = new RecordingCluster();
     cluster.failures.set('joinServer s1', new BaristaError('ERR_START', 'no room'));
     cluster.failures.set('joinServer s3', new BaristaError('ERR_DUPLICATE_ID', 's3 is taken'));
@@ -202,14 +202,14 @@ describe('the runner', () => {
     ['help', 'unknown command "help"'],
     ['constructor', 'unknown command "constructor"'],
     ['"" c', 'unknown command ""'],
-  ])('names the nearest to a command it does not know: %s', async (line, message) => {
+  ])('suggests the closest match for an unknown command: %s', async (line, message) => {
     expect(await run(new RecordingCluster(), [line])).toMatchObject({
       status: 2,
       told: [`1 ERR_UNKNOWN_COMMAND: ${message}`],
     });
   });
 
-  it('ends with the worst status, whatever came last', async () => {
+  it('exits with the worst status, whatever came last', async () => {
     expect(await run(new RecordingCluster(), ['get c', 'nonsense', 'get c', 'get c k'])).toMatchObject({ status: 2 });
   });
 
@@ -265,7 +265,7 @@ describe('the runner', () => {
     expect(await run(new RecordingCluster())).toMatchObject({ status: 0, printed: [], told: [] });
   });
 
-  it('does not go on after a mistake of our own', async () => {
+  it('stops after an internal error', async () => {
     const cluster = new RecordingCluster();
     cluster.stabilize = () => Promise.reject(new TypeError('x is not a function'));
     await expect(run(cluster, ['stabilize', 'get c k'])).rejects.toThrow(TypeError);

@@ -30,14 +30,14 @@ function ring(ids: readonly string[]): Topology {
 
 const IDS = ['1', '2', '3', '4', '5', '6'];
 
-test('every replica of a part ends with the same vector', async () => {
+test('every replica of a connected component ends with the same vector', async () => {
   const { vectors, pullFrom } = network(IDS, []);
   await stabilizePart(ring(IDS), pullFrom);
   for (const vector of vectors.values())
     expect(vector.sorted().map(([origin]) => origin)).toEqual(IDS.map((id) => `${id}#1`));
 });
 
-test('a link that fails is named, and keeps nobody apart whom another way connects', async () => {
+test('a failing link is named, and separates no replicas that another path connects', async () => {
   for (const dead of IDS.map((id, i) => `${id}-${IDS[(i + 1) % 6]}`)) {
     const { vectors, pullFrom } = network(IDS, [dead, dead.split('-').reverse().join('-')]);
     await stabilizePart(ring(IDS), pullFrom).catch((error: BaristaError) => {

@@ -37,7 +37,7 @@ describe('a topology', () => {
     expect([topology.linked('1', '2'), topology.linked('2', '1')]).toEqual([false, false]);
   });
 
-  test('falls into the parts that some of its ids make among themselves', () => {
+  test('splits a subset of its ids into connected components', () => {
     const topology = topologyOf(['1', '2'], ['2', '3'], ['3', '4'], ['5', '6']);
     const parts = topology.parts(['1', '2', '4', '5', '6', '7']).map((part) => part.ids);
     expect(parts).toEqual([['1', '2'], ['4'], ['5', '6'], ['7']]);
@@ -49,7 +49,7 @@ describe('a topology', () => {
     expect(chain.sweep()).toHaveLength(50);
   });
 
-  test('a sweep brings everything everywhere, with two pulls a replica, whatever the topology', () => {
+  test('a sweep replicates everything everywhere, with two pulls per replica, in any topology', () => {
     const links = fc.array(fc.tuple(fc.nat(11), fc.nat(11)), { minLength: 1, maxLength: 40 });
     fc.assert(
       fc.property(links, (pairs) => {

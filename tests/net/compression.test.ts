@@ -63,7 +63,7 @@ async function pulled(says: { inflates?: boolean }, compressReplies?: CompressRe
 }
 
 describe('writes are deflated', () => {
-  test('for who can read that, if it is said so', async () => {
+  test('for a peer that supports it, if compression is enabled', async () => {
     for (const { compression, bytes } of await pulled({ inflates: true }, 'always')) {
       expect(compression).toBe(2);
       expect(unpack(inflateRawSync(bytes))).toHaveLength(200);
@@ -84,7 +84,7 @@ describe('writes are deflated', () => {
     }
   });
 
-  test('and our own client reads them', async () => {
+  test('in a form that our own client reads', async () => {
     const { address } = await startServer({ service, compressReplies: 'always' });
     const replica = connectTo(address);
     const request: PullRequest = {

@@ -27,7 +27,7 @@ describe('the connections of a listener', () => {
     connections = [new Connection(), new Connection(), new Connection()];
   });
 
-  test('make room in the order in which they were last of use', () => {
+  test('are evicted least recently used first', () => {
     fill(0);
     table.used(connections[0]);
     expect(table.makeRoom()).toBeNull();
@@ -35,14 +35,14 @@ describe('the connections of a listener', () => {
     expect([...table.connections()]).toEqual([connections[2], connections[0]]);
   });
 
-  test('make no room while a call waits for its answer', () => {
+  test('are not evicted while a call waits for its reply', () => {
     fill(0);
     connections[0].isIdle = false;
     expect(table.makeRoom()).toBeNull();
     expect(evicted()).toEqual([false, true, false]);
   });
 
-  test('make no room if all are at work, or were just now', () => {
+  test('are not evicted if all are busy, or recently were', () => {
     fill(0);
     for (const connection of connections) connection.isIdle = false;
     expect(table.makeRoom()).toBeTypeOf('string');
@@ -52,7 +52,7 @@ describe('the connections of a listener', () => {
     expect(evicted()).toEqual([false, false, false]);
   });
 
-  test('are ended, the one that holds most first, while together they hold too much', () => {
+  test('are closed, largest first, while together they hold too much memory', () => {
     fill(0);
     table.holds(connections[0], 30);
     table.holds(connections[1], 50);

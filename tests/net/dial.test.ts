@@ -51,13 +51,13 @@ async function slowServer(): Promise<number> {
   return port;
 }
 
-test('an address that answers late is not given up for the next', async () => {
+test('a slow address is not abandoned for the next', async () => {
   const port = await slowServer();
   named('127.0.0.1', '127.0.0.2', '127.0.0.3');
   expect(await connected(port)).toBe('127.0.0.1');
 });
 
-test('an address that does not answer keeps no other from being tried', async () => {
+test('an unresponsive address does not keep others from being tried', async () => {
   const port = await slowServer();
   const other = createServer((socket) => socket.resume()).listen(port, '127.0.0.2');
   onTestFinished(() => void other.close());
@@ -75,7 +75,7 @@ test('a host that refuses at every address names the reasons', async () => {
   });
 });
 
-test('an attempt that was ended is not answered', async () => {
+test('a cancelled attempt gets no callback', async () => {
   const port = await freePort();
   let isAnswered = false;
   dial({ host: '127.0.0.1', port }, () => {

@@ -4,7 +4,7 @@ import { FrameSplitter } from '../../src/net/frames.js';
 import { BinaryReader } from '../../src/net/thrift.js';
 import { frame } from '../rpc/wire.js';
 
-test('frames come out whole and in order, however the stream is cut', () => {
+test('frames come out whole and in order, however the stream is chunked', () => {
   const payload = fc.oneof(
     fc.uint8Array({ maxLength: 20 }),
     fc.constantFrom(4096, 5000, 70_000).map((length) => new Uint8Array(length).fill(7)),
@@ -36,7 +36,7 @@ test('frames come out whole and in order, however the stream is cut', () => {
   );
 });
 
-test('a length no frame may have is refused, also when its prefix comes in pieces', () => {
+test('an invalid frame length is refused, even if its prefix is fragmented', () => {
   for (const length of [-1, 101, 2 ** 31 - 1]) {
     for (const first of [1, 3, 4]) {
       const splitter = new FrameSplitter(100);

@@ -4,7 +4,7 @@ import { PrefixSplitter } from '../../src/net/prefix-splitter.js';
 
 const framed = (message) => Buffer.concat([Buffer.of(0, message.length), message]);
 
-test('the messages are the same wherever the stream is cut', () => {
+test('the messages are the same however the stream is chunked', () => {
   const messages = fc.array(fc.uint8Array({ maxLength: 20 }).map((bytes) => Buffer.from(bytes)));
   fc.assert(
     fc.property(messages, fc.array(fc.nat(30)), (sent, sizes) => {

@@ -13,7 +13,7 @@ function busy(turns: Turns): void {
   while (turns.mayContinue());
 }
 
-test('those who wait go on one after the other, and the event loop runs between', async () => {
+test('waiters resume one at a time, and the event loop runs in between', async () => {
   const turns = new Turns();
   const order: string[] = [];
   busy(turns);
@@ -33,7 +33,7 @@ test('those who wait go on one after the other, and the event loop runs between'
   expect(rounds).toBeGreaterThanOrEqual(6);
 });
 
-test('who has left is not called', async () => {
+test('a cancelled waiter is not called', async () => {
   const turns = new Turns();
   busy(turns);
   const goOn = vi.fn();
@@ -44,7 +44,7 @@ test('who has left is not called', async () => {
   expect(turns.mayContinue()).toBe(true);
 });
 
-test('who waits goes on while clients connect without end', async () => {
+test('a waiter resumes while clients keep connecting', async () => {
   const turns = new Turns();
   busy(turns);
   const goOn = vi.fn();
@@ -56,7 +56,7 @@ test('who waits goes on while clients connect without end', async () => {
   expect(goOn).toHaveBeenCalledOnce();
 });
 
-test('a client that asks for one thing is served before the end of one that asked for very much', async () => {
+test('a client with one request is served before a client with very many has finished', async () => {
   const served: string[] = [];
   const service = memoryService({
     read: ({ key }, done) => {

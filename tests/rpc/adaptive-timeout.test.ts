@@ -17,8 +17,8 @@ function known(distanceMs: number): AdaptiveTimeout {
   return patience;
 }
 
-describe('a call that hears nothing', () => {
-  test('is given up after its time', () => {
+describe('a call that receives nothing', () => {
+  test('is abandoned at its timeout', () => {
     expect(waits(known(10), 1_000)).toBe(1_000 + T);
   });
 
@@ -28,13 +28,13 @@ describe('a call that hears nothing', () => {
     expect(new AdaptiveTimeout(0).deadlineOf({ sentAt: 0, timeoutMs: 60_000 }, 0, false)).toBeLessThan(70_000);
   });
 
-  test('waits for a large request on its way to a server that does not tell of it', () => {
+  test('waits for a large request in transit to a server that reports no progress', () => {
     expect(waits(known(10), 1_000, 20_000)).toBe(1_000 + T + 10_000);
     expect(waits(known(10), 1_000, 1e9)).toBeLessThan(60_000);
     expect(waits(known(10), 1_000, 1e9, true)).toBe(1_000 + T);
   });
 
-  test('is the sign of a silent connection, unless something else was heard', () => {
+  test('marks the connection as dead, unless something else was received', () => {
     const patience = known(10);
     expect(patience.silentMs(3_000, { sentAt: 1_000, timeoutMs: T })).toBe(2_000);
     patience.received(2_500, 100, false);
@@ -42,8 +42,8 @@ describe('a call that hears nothing', () => {
   });
 });
 
-describe('while a large message moves', () => {
-  test('every call waits on, however long it takes', () => {
+describe('while a large message is in transit', () => {
+  test('every call keeps waiting, however long it takes', () => {
     const patience = known(10);
     for (let now = 1_000; now < 600_000; now += 700) {
       expect(waits(patience, 1_000)).toBeGreaterThan(now);
@@ -51,7 +51,7 @@ describe('while a large message moves', () => {
     }
   });
 
-  test.each([125, 20, 8, 2])('at %d bytes a millisecond, 64 KiB at a time, no pause is taken for the end', (rate) => {
+  test.each([125, 20, 8, 2])('at %d bytes a millisecond, 64 KiB at a time, no pause causes a timeout', (rate) => {
     const patience = known(10);
     for (let now = 1_000, i = 0; i < 20; i++, now += 65_536 / rate) {
       expect(waits(patience, 1_000)).toBeGreaterThan(now);
@@ -61,13 +61,13 @@ describe('while a large message moves', () => {
     }
   });
 
-  test('a connection that was fast is given up soon when it goes silent', () => {
+  test('a connection that was fast is abandoned soon when it stalls', () => {
     const patience = known(10);
     for (let i = 0; i < 100; i++) patience.received(1_000 + i, 65_536, true);
     expect(waits(patience, 1_000)).toBeLessThan(1_100 + 4 * T);
   });
 
-  test('and is whole, the next silence counts as any', () => {
+  test('the normal timeout applies again once it is complete', () => {
     const patience = known(10);
     patience.received(1_000, 65_536, true);
     patience.received(1_500, 100, false);
@@ -81,7 +81,7 @@ describe('while a large message moves', () => {
   });
 });
 
-test.each([1, 50])('%d bytes a second are silence', (bytes) => {
+test.each([1, 50])('%d bytes a second count as a stall', (bytes) => {
   const patience = known(10);
   let now = 1_000;
   for (; waits(patience, 1_000) > now && now < 600_000; now += 1_000) patience.received(now, bytes, true);
@@ -90,7 +90,7 @@ test.each([1, 50])('%d bytes a second are silence', (bytes) => {
   expect(patience.silentMs(now, { sentAt: 1_000, timeoutMs: T })).toBeGreaterThan(T);
 });
 
-test('to be told that nothing more of a request has arrived is silence', () => {
+test('a progress report without progress counts as a stall', () => {
   const patience = known(10);
   let now = 1_000;
   for (; waits(patience, 1_000) > now && now < 600_000; now += 500) patience.sending(now, 0);

@@ -160,7 +160,7 @@ describe('a call that is not answered', () => {
     expect(['ERR_TIMEOUT', 'ERR_CONN']).toContain(error.code);
   });
 
-  test('again and again has the connection given up for a fresh one', async () => {
+  test('repeatedly causes the connection to be replaced', async () => {
     const { address, connections } = await fakeServer((socket, id) => {
       if (connections() > 1) socket.write(absentReply(id));
     });
@@ -177,7 +177,7 @@ describe('a call that is not answered', () => {
 });
 
 describe('close', () => {
-  test('answers what is under way, and every later call, with ERR_CLOSED', async () => {
+  test('fails in-flight and later calls with ERR_CLOSED', async () => {
     const { address } = await fakeServer(() => undefined);
     const replica = connectTo(address);
     const pending = Promise.all([getError(replica), getError(replica)]);
@@ -271,7 +271,7 @@ describe('a call that cannot be sent fails alone', () => {
   });
 });
 
-describe('a reply that is none drops the connection, and is ERR_PROTOCOL', () => {
+describe('an invalid reply drops the connection, and is ERR_PROTOCOL', () => {
   const reply = MessageType.reply;
   const cases: readonly (readonly [string, (sequenceId: number) => Buffer])[] = [
     ['garbage', () => frame(Buffer.from('garbage, garbage, garbage'))],
@@ -339,7 +339,7 @@ test('a failure of the service comes back as its error', async () => {
   await reply((timeoutMs, done: Done<unknown>) => replica.shutdown(timeoutMs, done));
 });
 
-describe('a server that has a call wait', () => {
+describe('a server that stalls a call', () => {
   /** How a call ends that hears `next` every few milliseconds. */
   async function trickle(first: Uint8Array, next: (count: number) => Uint8Array): Promise<string> {
     const { address } = await fakeServer((socket) => {
@@ -353,12 +353,12 @@ describe('a server that has a call wait', () => {
     return (await getError(replica, 50)).code;
   }
 
-  test('by a byte of its reply now and then is given up', async () => {
+  test('by trickling its reply is abandoned', async () => {
     expect(await trickle(frame(Buffer.alloc(0), 1_000_000), () => Buffer.alloc(1))).toBe('ERR_TIMEOUT');
   });
 
   // It waits as long as a slow link may pause.
-  test.runIf(isLong)('by telling that more of the request arrived than was sent is given up', async () => {
+  test.runIf(isLong)('by reporting more received bytes than were sent is abandoned', async () => {
     const told = (bytes: number): Buffer => frame(message('', Buffer.alloc(1), bytes, MessageType.oneway));
     expect(await trickle(told(1), (count) => told(1 + 5_000 * count))).toBe('ERR_TIMEOUT');
   });

@@ -33,7 +33,7 @@ describe('the code that Thrift generates reads every message, and writes the sam
   });
 });
 
-describe('no cut of a message decodes, and each fails as a coded error', () => {
+describe('no truncated message decodes, and each fails with a coded error', () => {
   test.each(MESSAGES)('$name', ({ codec, values }) => {
     fc.assert(
       fc.property(values, (value) => {

@@ -50,12 +50,12 @@ const getWith = (...fields: readonly Uint8Array[]): Buffer =>
   getCall(Buffer.concat([bytesOf.field(WireType.struct, 1, Buffer.concat([...fields, bytesOf.stop])), bytesOf.stop]));
 const keyField = (key: Uint8Array | string): Buffer => bytesOf.field(WireType.string, 1, bytesOf.string(key));
 
-describe('a frame that cannot be', () => {
+describe('an invalid frame', () => {
   test('of negative length', async () => {
     expect(await lastWordTo(frame(Buffer.alloc(0), -1))).toBe('ERR_PROTOCOL');
   });
 
-  test('of the least length', async () => {
+  test('of the most negative length', async () => {
     expect(await lastWordTo(frame(Buffer.alloc(0), -(2 ** 31)))).toBe('ERR_PROTOCOL');
   });
 
@@ -63,7 +63,7 @@ describe('a frame that cannot be', () => {
     expect(await lastWordTo(frame(Buffer.alloc(100), 2 ** 31 - 1))).toBe('ERR_FRAME_TOO_LARGE');
   });
 
-  test('of one byte more than may be', async () => {
+  test('of one byte over the limit', async () => {
     expect(await lastWordTo(frame(Buffer.alloc(0), 16 * 1024 * 1024 + 1))).toBe('ERR_FRAME_TOO_LARGE');
   });
 
@@ -97,7 +97,7 @@ describe('a frame that cannot be', () => {
   });
 });
 
-describe('a header that cannot be', () => {
+describe('an invalid header', () => {
   const head = (bytes: Uint8Array): Buffer => frame(Buffer.concat([bytes, Buffer.alloc(30)]));
 
   test.each([
@@ -113,7 +113,7 @@ describe('a header that cannot be', () => {
     expect(await lastWordTo(bytes)).toBe('ERR_PROTOCOL');
   });
 
-  test('cut at any byte', async () => {
+  test('truncated at any byte', async () => {
     const header = message('KeyValue:get', Buffer.alloc(0));
     for (let length = 0; length < header.length; length++) {
       client = await RawClient.connect(address);
@@ -122,7 +122,7 @@ describe('a header that cannot be', () => {
   });
 });
 
-describe('a method that is not there', () => {
+describe('an unknown method', () => {
   test.each([
     ['KeyValue:frobnicate', 'frobnicate'],
     ['Nothing:get', 'get'],
@@ -170,7 +170,7 @@ describe.each(CALLS)('a call of $name', ({ method, frame: whole }) => {
     });
   });
 
-  test('cut at any byte of its body fails, and the connection stays', async () => {
+  test('truncated at any byte of its body fails, and the connection stays open', async () => {
     for (let end = headerBytes; end < whole.length; end++) {
       expect(await answerTo(frame(whole.subarray(4, end)), method)).toBe('ERR_PROTOCOL');
     }
@@ -218,7 +218,7 @@ describe.each(CALLS)('a call of $name', ({ method, frame: whole }) => {
   });
 });
 
-describe('lengths that lie', () => {
+describe('false lengths', () => {
   test('a string beyond the frame', async () => {
     expect(await answerTo(getWith(bytesOf.field(WireType.string, 1, bytesOf.string('k', 1_000_000))))).toBe(
       'ERR_PROTOCOL',
@@ -323,7 +323,7 @@ describe('keys', () => {
 });
 
 describe('a slow sender', () => {
-  test('is answered though every byte comes alone', async () => {
+  test('is answered although its bytes arrive one at a time', async () => {
     for (const byte of callFrame(METHODS.get, { key: 'k', needs: null }, 3)) {
       client.send(Buffer.from([byte]));
       await new Promise((resolve) => setImmediate(resolve));

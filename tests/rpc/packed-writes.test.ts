@@ -127,8 +127,8 @@ describe.each(ORDERS)('writes in $order', ({ sort }) => {
   });
 });
 
-describe('packed writes that were harmed', () => {
-  test('by a cut at any byte are refused', () => {
+describe('packed writes that were corrupted', () => {
+  test('by truncation at any byte are refused', () => {
     fc.assert(
       fc.property(arbitrary.writes(5), (writes) => {
         const bytes = pack(writes);
@@ -171,7 +171,7 @@ describe('packed writes that were harmed', () => {
     );
   });
 
-  test('that are noise are read or refused', () => {
+  test('into random bytes are read or refused', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (noise) => {
         verdictOf(() => readPackedWrites(Buffer.concat([number(4), number(3), noise])));
@@ -192,8 +192,8 @@ const MAX = 2n ** 53n - 1n;
 const verdict = (count: number | bigint, ...parts: readonly Uint8Array[]): string =>
   verdictOf(() => readPackedWrites(Buffer.concat([number(4), number(count), ...parts])));
 
-describe('packed writes that cannot be', () => {
-  test('a write by hand is as it should be', () => {
+describe('invalid packed writes', () => {
+  test('differ from a valid hand-encoded write, which is accepted', () => {
     expect(verdict(1, STAMPS, KEY, DELETE)).toBe('ok');
     expect(verdict(2, STAMPS, KEY, DELETE, SECOND, number(1), number(0), DELETE)).toBe('ok');
     expect(verdict(0)).toBe('ok');
@@ -294,7 +294,7 @@ describe('packed writes that cannot be', () => {
     expect(verdict(2, ...parts, Buffer.alloc(20))).toBe(expected);
   });
 
-  test('keys that share a long beginning do not come to more than a frame', () => {
+  test('keys with a long shared prefix cannot expand beyond a frame', () => {
     const key = Buffer.concat([number(0), string('k'.repeat(4096)), DELETE]);
     const again = Buffer.concat([SECOND, number(4096), number(0), DELETE]);
     const rest = (count: number): Buffer[] => Array.from({ length: count - 1 }, () => again);
@@ -303,7 +303,7 @@ describe('packed writes that cannot be', () => {
   });
 });
 
-describe('what is deflated', () => {
+describe('deflated data', () => {
   const structOf = (bytes: Uint8Array): Buffer =>
     stockEncode(stock('PackedWrites', { compression: 2, bytes: Buffer.from(bytes) }));
   const verdictOnDeflated = (bytes: Uint8Array): string => verdictOf(() => decode(packedWrites, structOf(bytes)));
@@ -311,13 +311,13 @@ describe('what is deflated', () => {
 
   test('is read', () => expect(verdictOnDeflated(whole)).toBe('ok'));
 
-  test('and cut at any byte is refused', () => {
+  test('that is truncated at any byte is refused', () => {
     for (let length = 0; length < whole.length; length++) {
       expect(verdictOnDeflated(whole.subarray(0, length))).toBe('ERR_PROTOCOL at ');
     }
   });
 
-  test('and followed by more is refused', () => {
+  test('with trailing bytes is refused', () => {
     expect(verdictOnDeflated(Buffer.concat([whole, Buffer.alloc(1)]))).toBe('ERR_PROTOCOL at ');
   });
 
@@ -325,7 +325,7 @@ describe('what is deflated', () => {
     ['a bomb', deflateRawSync(Buffer.alloc(FRAME_BYTES_MAX + 1))],
     ['noise', Buffer.from('noise, noise, noise')],
     ['nothing', Buffer.alloc(0)],
-  ])('but is %s is refused', (_, bytes) => {
+  ])('that is %s is refused', (_, bytes) => {
     expect(verdictOnDeflated(bytes)).toBe('ERR_PROTOCOL at ');
   });
 
@@ -350,7 +350,7 @@ function puts(count: number, valueAt: (index: number) => Uint8Array, keyBytes = 
 const noise = (length: number): Uint8Array =>
   Uint8Array.from(fc.sample(fc.nat({ max: 255 }), { numRuns: length, seed: length }));
 
-describe('it is deflated only where that pays', () => {
+describe('data is deflated only where that pays', () => {
   const compression = (writes: readonly KvWrite[]): unknown =>
     stockDecode('PackedWrites', encodeDeflated(writes)) as unknown;
   const NONE = expect.objectContaining({ compression: 1 });
@@ -361,7 +361,7 @@ describe('it is deflated only where that pays', () => {
   test('less than a KiB', () => expect(compression(puts(5, () => text))).toEqual(NONE));
   test('noise', () => expect(compression(puts(50, (i) => noise(100 + i)))).toEqual(NONE));
 
-  test('noise at the beginning is taken for the whole', () => {
+  test('an incompressible start is taken as typical of the whole', () => {
     const writes = puts(500, (i) => (i < 200 ? noise(100 + i) : text));
     expect(compression(writes)).toEqual(NONE);
     expect(compression(writes.toReversed())).toEqual(DEFLATE);
@@ -400,7 +400,7 @@ describe('a value that was read', () => {
   });
 });
 
-test('keys and ids may be what objects inherit', () => {
+test('keys and ids may be names of Object.prototype properties', () => {
   const names = ['__proto__', 'constructor', 'toString'];
   const writes = names.map((name, i) => ({
     ...(puts(1, () => noise(1))[0] as KvWrite),
@@ -412,7 +412,7 @@ test('keys and ids may be what objects inherit', () => {
   expect(readPackedWrites(pack([...writes, ...writes]))).toEqual([...writes, ...writes]);
 });
 
-test('a write whose value was dropped has the end of its time to live, and nothing of the value', () => {
+test('a write whose value was dropped keeps its expiry, and nothing of the value', () => {
   const write = puts(1, () => noise(3))[0] as KvWrite;
   const lasting = { kind: 'put', ttlMs: 5, expires: 9 } as const;
   const named = { ...write, operation: { ...lasting, value: noise(3) }, replaced: true } as const;
@@ -421,7 +421,7 @@ test('a write whose value was dropped has the end of its time to live, and nothi
   ]);
 });
 
-describe('what may not come in may not go out', () => {
+describe('the encoder rejects what the decoder would reject', () => {
   const write = puts(1, () => noise(3))[0] as KvWrite;
   const large = { ...write, operation: { kind: 'put' as const, value: new Uint8Array(1024 * 1024) } };
 

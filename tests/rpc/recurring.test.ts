@@ -3,7 +3,7 @@ import { WireType } from '../../src/base/thrift-types.js';
 import { type Codec, recurring, structOf } from '../../src/rpc/codec.js';
 import { decode, encode } from './wire.js';
 
-describe('values that come again and again', () => {
+describe('recurring values', () => {
   let read = 0;
   let written = 0;
   const text: Codec<string> = {
@@ -25,7 +25,7 @@ describe('values that come again and again', () => {
       .build((one, other) => [one, other]);
   const plain = pair(text);
 
-  test('are made and encoded once, and stand on the wire as they would', () => {
+  test('are built and encoded once, with the usual wire format', () => {
     const codec = pair(recurring(text));
     const bytes = encode(plain, ['a', 'a']);
     [read, written] = [0, 0];
@@ -36,7 +36,7 @@ describe('values that come again and again', () => {
     expect([read, written]).toEqual([1, 1]);
   });
 
-  test('are told from all others, however many there are, short or long, and whatever they begin with', () => {
+  test('are distinguished from all others, whatever their number, length or prefix', () => {
     const codec = pair(recurring(text));
     const values = Array.from({ length: 30 }, (_, i) => 'x'.repeat(i * 4)).concat('', 'é', 'xé', 'x');
     for (let round = 0; round < 3; round++) {
@@ -48,7 +48,7 @@ describe('values that come again and again', () => {
     }
   });
 
-  test('are not taken for what ends before they do', () => {
+  test('do not match input that ends before they do', () => {
     const codec = recurring(text);
     const bytes = encode(codec, 'abc');
     expect(decode(codec, bytes)).toBe('abc');

@@ -95,7 +95,7 @@ describe('a time', () => {
     expect(read(putRequest, client('c'), clientTime(time), key('k'), NO_VALUE)).toBe(expected);
   });
 
-  test('an incarnation is from 1', () => {
+  test('an incarnation starts at 1', () => {
     const origin = Buffer.concat([field(WireType.string, 1, string('r')), field(WireType.i64, 2, i64(0n)), stop]);
     const entry = Buffer.concat([field(WireType.struct, 1, origin), field(WireType.i64, 2, i64(1n)), stop]);
     const needs = field(WireType.list, 2, list(WireType.struct, 1, entry));
@@ -174,7 +174,7 @@ describe('a union', () => {
 });
 
 describe('a number with a meaning', () => {
-  test.each([0, 65_536, -1])('a port is not %d', (port) => {
+  test.each([0, 65_536, -1])('a port cannot be %d', (port) => {
     const fields = [field(WireType.string, 1, string('p')), field(WireType.string, 2, string('h'))];
     expect(read(linkRequest, ...fields, field(WireType.i32, 3, i32(port)))).toBe('ERR_PROTOCOL at .port');
   });
@@ -213,7 +213,7 @@ test('a vector names no origin twice', () => {
   expect(verdictOf(() => decode(versionVector, twice))).toBe('ERR_PROTOCOL at ');
 });
 
-describe('what may not come in may not go out', () => {
+describe('the encoder rejects what the decoder would reject', () => {
   test.each([
     ['an empty key', put('', 'v'), 'ERR_INVALID_KEY at .key'],
     ['a lone surrogate', put('\ud800', 'v'), 'ERR_INVALID_KEY at .key'],

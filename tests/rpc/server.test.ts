@@ -96,7 +96,7 @@ describe('listening', () => {
   });
 });
 
-test('a service hears who makes a call, with a request or without one', async () => {
+test('a service is given the caller, with or without a request', async () => {
   const { status } = memoryService();
   const principals: unknown[] = [];
   const { address } = await startServer({
@@ -118,7 +118,7 @@ test('a service hears who makes a call, with a request or without one', async ()
 });
 
 describe('at its limits a server', () => {
-  test('ends the connection that was idle longest for a new one', async () => {
+  test('closes the longest-idle connection for a new one', async () => {
     const { address } = await startServer({ connectionsMax: 2, idleMsMin: 0 });
     const first = await rawClient(address);
     const second = await rawClient(address);
@@ -134,7 +134,7 @@ describe('at its limits a server', () => {
     }
   });
 
-  test('ends who holds most of its memory', async () => {
+  test('closes the connection that holds the most memory', async () => {
     const { address } = await startServer({ heldBytesMax: 1024 * 1024 });
     const modest = await rawClient(address);
     modest.send(frame(Buffer.alloc(100_000), 200_000));
@@ -226,7 +226,7 @@ describe('answers', () => {
     expect([before, after]).toEqual([{ kind: 'absent' }, { kind: 'absent' }]);
   });
 
-  test('that are no such answers become ERR_INTERNAL', async () => {
+  test('of the wrong shape become ERR_INTERNAL', async () => {
     const service = memoryService({
       read: (_, done) =>
         done(succeed({ kind: 'found', value: new Uint8Array(), stamp: { origin: ORIGIN, acceptTime: -1 } })),
@@ -239,7 +239,7 @@ describe('answers', () => {
 });
 
 describe('a client that', () => {
-  test('sends half a frame and stops is let go', async () => {
+  test('sends half a frame and stops is disconnected', async () => {
     const { address } = await startServer({ stallMsMax: 30 });
     for (const bytes of [Buffer.from([0]), frame(Buffer.alloc(10), 100), getFrame('k', 1).subarray(0, -1)]) {
       const client = await rawClient(address);
@@ -269,7 +269,7 @@ describe('a client that', () => {
     expect(readReply(await client.frame(), METHODS.get).sequenceId).toBe(1);
   });
 
-  test('does not read its replies is not served on, and let go', async () => {
+  test('does not read its replies is no longer served, and is disconnected', async () => {
     let served = 0;
     const value = new Uint8Array(1024 * 1024);
     const service = memoryService({
@@ -328,7 +328,7 @@ describe('a client that', () => {
     }
   });
 
-  test('makes very many calls at once is served so many at a time', async () => {
+  test('makes very many calls at once is served with bounded concurrency', async () => {
     const { service, asked } = lateReads();
     const { address } = await startServer({ service });
     const client = await rawClient(address);
@@ -345,7 +345,7 @@ describe('a client that', () => {
     for (let i = 1; i <= count; i++) expect(readReply(await client.frame(), METHODS.get).sequenceId).toBe(i);
   });
 
-  test('ends its side after its call is still answered', async () => {
+  test('half-closes after its call is still answered', async () => {
     const { address } = await startServer();
     const client = await rawClient(address);
     client.socket.end(getFrame('k', 9));

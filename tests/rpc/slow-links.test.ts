@@ -48,7 +48,7 @@ describe.each(MANNERS)('over a link that carries %s', (_, manner) => {
 });
 
 describe('a connection that went silent', () => {
-  test('is replaced by the first call that hears nothing, also with one open that the replica holds', async () => {
+  test('is replaced by the first call that times out, even while the replica holds another call open', async () => {
     const { address } = await startServer({ service: memoryService({ watch: () => undefined }) });
     const link = await slowLink(address, { bytesPerMs: 10_000 });
     const replica = connectTo(link.address);
@@ -64,7 +64,7 @@ describe('a connection that went silent', () => {
     expect(link.connections).toBe(2);
   });
 
-  test('is not one whose replica is slow with one call, and serves others', async () => {
+  test('is not confused with one whose replica is slow with one call but serves others', async () => {
     const service = memoryService({
       read: ({ key }, done) => {
         if (key !== 'stuck') done(succeed({ kind: 'absent' }));

@@ -139,7 +139,7 @@ describe('a stock client', () => {
     });
   });
 
-  test('asks what became of the writes on a key, page by page', async () => {
+  test('pages through the outcomes of the writes to a key', async () => {
     await put('k', '1');
     await put('k', '2');
     const history = (fields: object) =>
@@ -157,7 +157,7 @@ describe('a stock client', () => {
     expect(await history({ only: second?.stamp })).toEqual({ page: { writes: [other], more: false } });
   });
 
-  test('asks which writes lost, on from a cursor that it was given', async () => {
+  test('lists conflicts from a cursor that it was given', async () => {
     await put('k', '1');
     await put('k', '2');
     const conflicts = (position: object) =>

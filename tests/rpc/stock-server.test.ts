@@ -169,7 +169,7 @@ describe('a pull', () => {
     });
   });
 
-  test('gets a page of a base store, deflated, and a report', async () => {
+  test('gets a deflated snapshot page, and a report', async () => {
     const entries = { compression: 2, bytes: deflateRawSync(bytes) };
     const store = { time: 5, vector, after: 'a', entries, upTo: 'é' };
     const report = { attestations: [{ origin, clock: 1, held: 2, view: 2 ** 53 - 1 }], retired: [origin] };
@@ -194,7 +194,7 @@ describe('a pull', () => {
   });
 });
 
-test('news is taken note of', async () => {
+test('an update notice is acknowledged', async () => {
   await startWith({ news: () => stock('EmptyMessage') });
   const news = { terms: TERMS, from: originOf('r2' as ReplicaId, 9), to: 'r1' as ReplicaId, fresh: VECTOR };
   expect(await reply((timeoutMs, done) => replica.news(news, timeoutMs, done))).toBeUndefined();

@@ -76,7 +76,7 @@ describe('with systemd', () => {
     },
   );
 
-  test('a replica says that it listens and is alive, is backed up, and ends in order', async () => {
+  test('a replica signals readiness and liveness, is backed up, and shuts down cleanly', async () => {
     command('barista', `exec node '${CLI}' "$@"`);
     command('systemd-notify', `echo "$@" >> '${folder}/told'`);
     writeFileSync(join(folder, 'barista.yaml'), 'id: till\nport: 0\n');

@@ -74,7 +74,7 @@ describe('a master', () => {
     ['SIGTERM', 143],
     ['SIGHUP', 129],
   ] as const) {
-    test(`ends its replicas with it on ${signal}`, async () => {
+    test(`stops its replicas on ${signal}`, async () => {
       const { master, lines } = startMaster();
       say(master, 'joinServer 1', 'printMembers 1');
       await nextLine(lines);
@@ -86,7 +86,7 @@ describe('a master', () => {
     });
   }
 
-  test('ends quietly when nobody reads its results', async () => {
+  test('exits quietly on a broken pipe', async () => {
     const { master, lines } = startMaster();
     say(master, 'joinServer 1', 'joinClient c 1', 'get c k');
     await nextLine(lines);
@@ -99,7 +99,7 @@ describe('a master', () => {
     await untilGone(replicas);
   });
 
-  test('tells of a replica that somebody else killed, and goes on with the others', async () => {
+  test('reports a replica that was killed externally, and continues with the others', async () => {
     const { master, lines } = startMaster();
     say(master, 'joinServer 1', 'joinServer 2', 'joinServer 3', 'joinClient c 1', 'put c k v', 'stabilize', 'get c k');
     expect(await nextLine(lines)).toBe('k:v');
@@ -124,7 +124,7 @@ describe('a master', () => {
     expect((await master).stderr).toContain('server bar did not respond to put');
   });
 
-  test('a replica that hangs without its doing delays the others no longer than a pull may take', async () => {
+  test('a replica that hangs unexpectedly delays the others by at most the pull timeout', async () => {
     const { master, lines } = startMaster('--timeout', '2s');
     say(master, 'joinServer 1', 'joinServer 2', 'joinServer 3', 'joinClient c 1', 'put c k v', 'get c k');
     await nextLine(lines);
@@ -171,7 +171,7 @@ describe('a master', () => {
 });
 
 describe('a server', () => {
-  test('says where it listens, serves, and ends on SIGTERM', async () => {
+  test('prints where it listens, serves, and exits on SIGTERM', async () => {
     const server = execa(process.execPath, [CLI, 'server', '--id', 'till-7'], { reject: false });
     const line = await nextLine(createInterface({ input: server.stdout }));
     expect(JSON.parse(line)).toMatchObject({ event: 'listening', host: '127.0.0.1', pid: server.pid });

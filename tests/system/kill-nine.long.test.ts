@@ -172,7 +172,7 @@ test(`every acknowledged write is there after kill -9, ${ROUNDS} times`, { timeo
   peerLine.close();
 });
 
-test('who joins late gets what the others folded and then the rest, also if it is killed in the middle', {
+test('a late joiner gets the snapshot and then the log, even if it is killed midway', {
   timeout: 600_000,
 }, async () => {
   const [a, b] = [await startServer('a'), await startServer('b')];

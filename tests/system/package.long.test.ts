@@ -38,7 +38,7 @@ beforeAll(async () => {
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 describe('the package', () => {
-  test('is what publint and attw want of one', { timeout: TIMEOUT_MS }, async () => {
+  test('passes publint and attw', { timeout: TIMEOUT_MS }, async () => {
     // No dependencies of the project: they would be installed with it from a git URL.
     await run(folder, 'npx', '--yes', 'publint@0.3.25', tarball, '--strict');
     await run(folder, 'npx', '--yes', '@arethetypeswrong/cli@0.18.5', tarball, '--profile', 'esm-only');

@@ -45,7 +45,7 @@ function two(): readonly [KvReplica, KvReplica] {
 }
 
 describe('a merge that reads other keys', () => {
-  test('finds what stands before it, at every replica', () => {
+  test('sees the writes that precede it, at every replica', () => {
     const [a, b] = two();
     a.accept(merge('ana', 1, 'order', 'espresso', ['table']), 0);
     a.accept(put('ana', 2, 'table', '4'), 0);
@@ -55,7 +55,7 @@ describe('a merge that reads other keys', () => {
     expect([store(a), store(b)]).toEqual([['bill=3.50'], ['bill=3.50']]);
   });
 
-  test('is run again when something comes late to stand before it; and so is what reads that', () => {
+  test('is rerun when a late write precedes it, as are the merges that read it', () => {
     const [a, b] = two();
     b.accept(put('ben', 1, 'table', '4'), 0);
     a.accept(put('ana', 1, 'aside', 'v'), 0);
@@ -69,7 +69,7 @@ describe('a merge that reads other keys', () => {
     expect(store(b)).toEqual(store(a));
   });
 
-  test('that was read comes to something else all the same when what it reads has changed', () => {
+  test('changes its result when its inputs change, even after it was read', () => {
     const [a, b] = two();
     a.accept(put('ana', 1, 'table', '4'), 0);
     pull(b, a);
@@ -81,7 +81,7 @@ describe('a merge that reads other keys', () => {
     expect(get(a, 'order')).toBe('absent');
   });
 
-  test('leaves nothing behind of what it found before all that is on the key, when some of that is folded', () => {
+  test("keeps no stale input from before the key's history when part of that is compacted", () => {
     const [a, b] = two();
     const add = (clientTime: number) => ({
       ...put('ana', clientTime, 'sum', ''),
@@ -97,7 +97,7 @@ describe('a merge that reads other keys', () => {
     expect(get(a, 'sum')).toBe('120');
   });
 
-  test('reads in a batch what stood before all of it', () => {
+  test('in a batch reads the state before the whole batch', () => {
     const [a] = two();
     a.accept(put('ana', 1, 'free', 'yes'), 0);
     const book = (clientTime: number, who: string) => {
@@ -112,7 +112,7 @@ describe('a merge that reads other keys', () => {
     expect(store(a)).toEqual(['guest=ben']);
   });
 
-  test('comes to the same once what it read is folded', () => {
+  test('has the same result after its inputs are compacted', () => {
     const [a, b] = two();
     a.accept(put('ana', 1, 'table', '4'), 0);
     a.accept(merge('ana', 2, 'order', 'espresso', ['table']), 0);
@@ -126,7 +126,7 @@ describe('a merge that reads other keys', () => {
     ]);
   });
 
-  test('keeps what its client overwrites in the log until that is folded', () => {
+  test("keeps its client's overwritten writes in the log until they are compacted", () => {
     const [a, b] = two();
     for (let i = 1; i <= 3; i++) a.accept(put('ana', i, 'table', `${i}`), 0);
     expect(sizes([a])).toEqual([3]);
@@ -139,7 +139,7 @@ describe('a merge that reads other keys', () => {
     expect(sizes([a, b])).toEqual([0, 0]);
   });
 
-  test('is not known, nor what reads it, where a procedure is lacking that it rests on', () => {
+  test('is unknown, as are its readers, if a procedure that it depends on is missing', () => {
     const procedures = new Procedures();
     const knowing = new Procedures();
     knowing.add('mine@1', ({ value }) => value);
@@ -158,7 +158,7 @@ describe('a merge that reads other keys', () => {
     expect([get(a, 'table'), get(a, 'order')]).toEqual(['4', 'espresso']);
   });
 
-  test('shows the value that it had to a scan that began before', () => {
+  test('shows its earlier value to a scan that began before it changed', () => {
     const [a, b] = two();
     b.accept(put('ben', 1, 'z-table', '4'), 0);
     a.accept(put('ana', 1, 'a-first', 'v'), 0);
@@ -175,7 +175,7 @@ describe('a merge that reads other keys', () => {
     ]);
   });
 
-  test('is told again to who watches when it comes to something else', () => {
+  test('is delivered to watchers again when its result changes', () => {
     const [a, b] = two();
     a.accept(put('ana', 1, 'else', 'v'), 0);
     a.accept(merge('ana', 2, 'order', 'espresso', ['table']), 0);
@@ -196,7 +196,7 @@ describe('a merge that reads other keys', () => {
     expect(watch(second.cursor).told).toEqual([]);
   });
 
-  test('is told as a conflict when it has lost to what it reads', () => {
+  test('is reported as a conflict when it loses to what it reads', () => {
     const [a, b] = two();
     a.accept(put('ana', 1, 'else', 'v'), 0);
     a.accept(merge('ana', 2, 'order', 'espresso', ['closed'], 'unless-there@1'), 0);
@@ -217,7 +217,7 @@ describe('where history is pruned', () => {
     expect(store(a)).toEqual([]);
   });
 
-  test('so is a peer that keeps it whole; and a batch with such a merge', () => {
+  test('a peer that keeps the whole history is refused, as is a batch with a cross-key merge', () => {
     const [a] = clusterOf(['a']) as [KvReplica];
     const [b] = clusterOf(['b'], WHOLE) as [KvReplica];
     expect(a.serve(b.nextPull(a.id, LIMITS), 0)).toMatchObject({ code: 'ERR_HISTORY_MISMATCH' });

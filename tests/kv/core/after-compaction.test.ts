@@ -87,7 +87,7 @@ describe.each([
   });
 });
 
-test('the counters of clusters that were founded apart add up, however often they are joined', () => {
+test('the counters of separately initialized clusters add up, however often they are joined', () => {
   const sites = new Sites();
   const clusters = [sites.cluster('a', 'b'), sites.cluster('x', 'y')] as const;
   const all = clusters.flat();

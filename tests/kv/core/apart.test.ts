@@ -18,7 +18,7 @@ function apart(): { readonly all: Home[]; readonly groups: readonly (readonly Ho
 const replicas = (homes: readonly Home[]) => homes.map(({ replica }) => replica);
 
 test.each([0, 1])(
-  'groups that retired each other agree on what one of them deleted and folded: group %d',
+  'groups that retired each other converge on a delete that one of them compacted: group %d',
   (deleting) => {
     for (const isFolded of [true, false]) {
       const { all, groups } = apart();
@@ -48,7 +48,7 @@ test.each([0, 1])(
   },
 );
 
-test('a session that wrote where nobody else was is served by all, once that has met the others', () => {
+test('a session that wrote at an isolated replica is served by all once that replica has synced', () => {
   const homes = ['a', 'b', 'c'].map((id) => homeOf(id, TERMS)) as [Home, Home, Home];
   const played = homes.map(({ replica }) => {
     const session = new Session<KvOperation>(`at ${replica.id}` as ClientId);

@@ -17,8 +17,8 @@ function write(replica: KvReplica, count: number): void {
   for (let i = 1; i <= count; i++) replica.accept(put(`of ${replica.id}`, i, `${replica.id}${i}`, 'x'), 0);
 }
 
-describe('what a member attests', () => {
-  test('counts for a peer once that holds all that the member claims, and not after a part of it', () => {
+describe("a member's attestation", () => {
+  test('counts for a peer only once the peer holds everything that the member claims', () => {
     const [a, b] = clusterOf(['a', 'b']) as [KvReplica, KvReplica];
     write(a, 2);
     write(b, 10);
@@ -32,7 +32,7 @@ describe('what a member attests', () => {
     expect(b.logSize).toBe(12);
   });
 
-  test('binds it also when it is opened again', () => {
+  test('still binds the member after it is reopened', () => {
     const { storage, replica: a } = homeOf('a', NO_WINDOW);
     const [b] = clusterOf(['b']) as [KvReplica];
     b.accept(put('x', 1, 'k', 'v', 99), 0);
@@ -45,7 +45,7 @@ describe('what a member attests', () => {
     expect(reply.kind === 'accepted' ? reply.stamp.acceptTime : 0).toBeGreaterThan(clock);
   });
 
-  test('is not that it holds what it has not heard of, however far its clock is', () => {
+  test('does not cover writes that the member has not received, however far its clock has advanced', () => {
     const [a, b, c] = clusterOf(['a', 'b', 'c']) as [KvReplica, KvReplica, KvReplica];
     write(a, 1);
     for (const other of [b, c]) {

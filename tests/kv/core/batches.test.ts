@@ -84,7 +84,7 @@ describe('a batch', () => {
     expect(a.accept(put('c', 2, 'a', 'z'), 0)).toMatchObject({ stamp: { acceptTime: 2 } });
   });
 
-  test('is not divided by a transfer, however little that may bring', () => {
+  test('is never split by a transfer, however small the limits', () => {
     const [a, b] = clusterOf(['a', 'b']) as [KvReplica, KvReplica];
     a.accept(put('c', 1, 'a', 'before'), 0);
     a.accept(batch('c', 2, { a: '1', b: '1', c: '1' }), 0);
@@ -96,7 +96,7 @@ describe('a batch', () => {
     expect(log(b)).toEqual(log(a));
   });
 
-  test('that a transfer has brought shows in reads of several keys once it is claimed, with all else', () => {
+  test('received in a transfer shows in multi-key reads once it is claimed, with the rest of the transfer', () => {
     const [a, b] = clusterOf(['a', 'b']) as [KvReplica, KvReplica];
     b.accept(put('old', 1, 'x', 'old'), 0);
     a.accept(batch('c', 1, { x: '1', y: '1' }, 5), 0);
@@ -118,7 +118,7 @@ describe('a batch', () => {
     expect(rest).toMatchObject({ kind: 'page', entries: [] });
   });
 
-  test('stays whole until each of its parts was replaced by what its client writes later', () => {
+  test('stays whole until later writes of its client have replaced every part', () => {
     const [a, b] = clusterOf(['a', 'b']) as [KvReplica, KvReplica];
     a.accept(batch('c', 1, { x: '1', y: '1' }), 0);
     a.accept(put('c', 2, 'x', '2'), 0);
@@ -133,7 +133,7 @@ describe('a batch', () => {
     expect(log(b)).toEqual(log(a));
   });
 
-  test('of which one part is replaced where it is, and another by what a transfer brings, goes with the claim', () => {
+  test('with one part replaced locally and another by a transfer is pruned when the transfer is claimed', () => {
     const [a, b] = clusterOf(['a', 'b']) as [KvReplica, KvReplica];
     a.accept(batch('c', 1, { x: '1', y: '1' }), 0);
     exchange([a, b]);
@@ -156,7 +156,7 @@ describe('a batch', () => {
     for (const replica of [a, b]) expect(together(replica, 'n', 'x')).toBe('5 1');
   });
 
-  test('is folded whole', () => {
+  test('is compacted whole', () => {
     const replicas = clusterOf(['a', 'b']) as [KvReplica, KvReplica];
     replicas[0].accept(batch('c', 1, { n: { kind: 'increment', by: 5 }, x: '1' }), 0);
     settle(replicas);
@@ -167,10 +167,10 @@ describe('a batch', () => {
   });
 });
 
-describe('a batch that is sent again', () => {
+describe('a retried batch', () => {
   const first = batch('c', 1, { x: '1', y: '1' });
 
-  test('is answered as it was', () => {
+  test('gets its first result', () => {
     const a = replicaOf('a');
     const reply = a.accept(first, 0);
     a.accept(put('d', 1, 'x', 'other'), 0);
@@ -194,7 +194,7 @@ describe('a batch that is sent again', () => {
     expect(log(a)).toHaveLength(2);
   });
 
-  test('is refused where a write has its client time, or all of it was overtaken', () => {
+  test('is refused if another write has its client time, or all of it was overtaken', () => {
     const a = replicaOf('a');
     a.accept(put('c', 1, 'x', '1'), 0);
     expect(a.accept(first, 0)).toMatchObject({ code: 'ERR_CLIENT_TIME' });
@@ -204,8 +204,8 @@ describe('a batch that is sent again', () => {
   });
 });
 
-describe('while a base store is taken over', () => {
-  test('several keys are refused, and one is not', () => {
+describe('while a snapshot is being received', () => {
+  test('multi-key reads are refused, and single-key reads are served', () => {
     const replicas = clusterOf(['a', 'b']) as [KvReplica, KvReplica];
     const [a] = replicas;
     a.accept(batch('c', 1, { x: '1', y: '1', z: '1' }), 0);
@@ -234,7 +234,7 @@ describe('while a base store is taken over', () => {
   });
 });
 
-describe('a batch of a replica that has ended', () => {
+describe('a batch of an incarnation that has ended', () => {
   const TERMS = { clock: 'hybrid', retryWindowMs: 1_000 } as const;
   const NOW = 1_000_000;
   const LATER = NOW + 20_000;
@@ -297,14 +297,14 @@ describe('a batch of a replica that has ended', () => {
     exchange([a, ...others], LATER);
   }
 
-  test('is claimed whole if only a cut transfer has brought it', () => {
+  test('is claimed whole if only an interrupted transfer delivered it', () => {
     const { a, c, b2 } = leaveOrphan();
     takeUp(a, [c, b2]);
     expect(stampsOf(a)).toEqual([['k', 'l', 'n']]);
     for (const replica of [a, c, b2]) expect(together(replica, 'k', 'l', 'n')).toBe('orphan orphan 1');
   });
 
-  test('without the parts that were overwritten since', () => {
+  test('is claimed without the parts that were since overwritten', () => {
     const { a, c, b2 } = leaveOrphan();
     c.accept(put('z', 1, 'k', 'newer'), LATER);
     pull(a, c, LIMITS, LATER);
@@ -312,7 +312,7 @@ describe('a batch of a replica that has ended', () => {
     for (const replica of [a, c, b2]) expect(together(replica, 'k', 'l', 'n')).toBe('newer orphan 1');
   });
 
-  test('nor without one that its client had replaced before it was lost, with what replaced it', () => {
+  test('is claimed without a part that its client had replaced, even if the replacement was lost', () => {
     const [a, b, c] = ['a', 'b', 'c'].map((id) => replicaOf(id, TERMS)) as [KvReplica, KvReplica, KvReplica];
     introduce([a, b, c]);
     exchange([a, b, c], NOW);
@@ -325,7 +325,7 @@ describe('a batch of a replica that has ended', () => {
     for (const replica of [a, c, b2]) expect(together(replica, 'k', 'l')).toBe('1 1');
   });
 
-  test('and is shown whole while a batch that overwrites a part is not claimed', () => {
+  test('is shown whole while a batch that overwrites a part is unclaimed', () => {
     const { a, c, b2 } = leaveOrphan();
     exchange([a, c, b2], LATER);
     c.accept(batch('z', 1, { k: 'newer', m: 'newer' }), LATER);
@@ -338,7 +338,7 @@ describe('a batch of a replica that has ended', () => {
     for (const replica of [a, c, b2]) expect(together(replica, 'k', 'l', 'm', 'n')).toBe('newer orphan behind 1');
   });
 
-  test('and stands before a later append to one of its keys', () => {
+  test('precedes a later append to one of its keys', () => {
     const { a, c, b2 } = leaveOrphan();
     const more: KvOperation = { kind: 'append', bytes: new TextEncoder().encode('more') };
     c.accept({ ...put('z', 1, 'k', ''), operation: more }, LATER);
@@ -356,8 +356,8 @@ describe('a batch of a replica that has ended', () => {
   }
 });
 
-describe('who watches', () => {
-  test('is told of a batch whole, and stands before it until it was told of its last part', () => {
+describe('a watcher', () => {
+  test('receives a whole batch, and its cursor stays before it until the last part is delivered', () => {
     const a = replicaOf('a');
     a.accept(put('c', 1, 'a', '0'), 0);
     a.accept(batch('c', 2, { a: '1', b: '1', other: '1' }), 0);
@@ -378,7 +378,7 @@ describe('who watches', () => {
   });
 });
 
-describe('a peer that sends batches that are none', () => {
+describe('a peer that sends invalid batches', () => {
   const LIAR = originOf('liar' as ReplicaId, 1);
   const part = (key: string, changes: Partial<Write<KvOperation>> = {}): Write<KvOperation> => ({
     origin: LIAR,
@@ -429,12 +429,12 @@ describe('a peer that sends batches that are none', () => {
     expect([take(replica, writes), log(replica)]).toEqual(['ERR_PROTOCOL', []]);
   });
 
-  test('is believed if it is a whole one', () => {
+  test('is accepted if the batch is complete', () => {
     const replica = replicaOf('r');
     expect([take(replica, many(BATCH_PARTS_MAX, 8_000)), log(replica).length]).toEqual(['integrated', BATCH_PARTS_MAX]);
   });
 
-  test('cannot add to one that is here', () => {
+  test('cannot add parts to an existing batch', () => {
     const replica = replicaOf('r');
     take(replica, [part('a'), part('b')]);
     replica.interrupted('liar' as ReplicaId);

@@ -70,14 +70,14 @@ for (const steps of [1, 2]) {
 }
 
 for (const steps of [1, 2]) {
-  test(`a restart after ${steps} batches from that member loses nothing of the base store`, () => {
+  test(`a restart after ${steps} batches from an uncompacted member loses nothing of the snapshot`, () => {
     for (let i = 0; i < steps; i++) step(behind, 100);
     late.replica = openOver(late.storage, 'late', NO_WINDOW, { life: 1 });
     expectAll();
   });
 }
 
-test('the member that has not folded can bring it all', () => {
+test('the member that has not compacted can send everything', () => {
   for (let steps = 0; step(behind, MANY.writesMax); steps++) expect(steps).toBeLessThan(10);
   const held = new Set(store(late.replica));
   expect(store(behind).filter((entry) => !held.has(entry))).toEqual([]);

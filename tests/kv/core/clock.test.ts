@@ -24,26 +24,23 @@ beforeEach(() => {
   skewMs = 0;
 });
 
-describe('a hybrid clock that is ahead of the wall', () => {
-  test.each([50, 500, 50_000, HOUR, 1_000 * HOUR])(
-    'by %i ms shows what a time to live ends at when it does',
-    (aheadMs) => {
-      const clock = clockOf();
-      skewMs = aheadMs;
-      clock.next(0, now());
-      skewMs = 0;
-      for (const ttlMs of [2, 1_000, 30_000, 10 * MINUTE, 3 * HOUR]) {
-        const end = accept(clock, ttlMs);
-        expect(inMs(clock.wallAt(end, now())) - now()).toBeCloseTo(ttlMs, 0);
-        passedMs += ttlMs - 1;
-        expect(isOver(clock, end)).toBe(false);
-        passedMs += 3;
-        expect(isOver(clock, end)).toBe(true);
-      }
-    },
-  );
+describe('a hybrid clock that is ahead of the wall clock', () => {
+  test.each([50, 500, 50_000, HOUR, 1_000 * HOUR])('by %i ms expires a time to live on time', (aheadMs) => {
+    const clock = clockOf();
+    skewMs = aheadMs;
+    clock.next(0, now());
+    skewMs = 0;
+    for (const ttlMs of [2, 1_000, 30_000, 10 * MINUTE, 3 * HOUR]) {
+      const end = accept(clock, ttlMs);
+      expect(inMs(clock.wallAt(end, now())) - now()).toBeCloseTo(ttlMs, 0);
+      passedMs += ttlMs - 1;
+      expect(isOver(clock, end)).toBe(false);
+      passedMs += 3;
+      expect(isOver(clock, end)).toBe(true);
+    }
+  });
 
-  test('has what was accepted before the wall was set back end in time, if that is within a minute', () => {
+  test('expires on time what was accepted before the wall clock was set back by under a minute', () => {
     const clock = clockOf();
     const end = accept(clock, 10_000);
     passedMs = 4_000;
@@ -53,7 +50,7 @@ describe('a hybrid clock that is ahead of the wall', () => {
     expect(isOver(clock, end)).toBe(true);
   });
 
-  test('lets the wall catch up: soon if others wait for that, within 18 minutes else', () => {
+  test('lets the wall clock catch up: quickly if others wait for it, otherwise within 18 minutes', () => {
     for (const [aheadMs, withinMs] of [
       [HOUR, 1.1 * HOUR],
       [MINUTE, 18 * MINUTE],
@@ -68,7 +65,7 @@ describe('a hybrid clock that is ahead of the wall', () => {
     }
   });
 
-  test('is led by what it is shown, and no time to live ends sooner than a sixteenth before it should', () => {
+  test('follows the timestamps it sees, and no time to live expires more than a sixteenth early', () => {
     const clock = clockOf();
     const fast = (): number => (now() + 50_000) * HYBRID_TICKS_PER_MS;
     clock.observe(fast());
@@ -81,7 +78,7 @@ describe('a hybrid clock that is ahead of the wall', () => {
     expect(isOver(clock, end)).toBe(true);
   });
 
-  test('never goes back, whatever the wall does', () => {
+  test('never goes back, whatever the wall clock does', () => {
     const step = fc.record({ passed: fc.nat({ max: HOUR }), skew: fc.integer({ min: -2 * HOUR, max: 2 * HOUR }) });
     fc.assert(
       fc.property(fc.array(step), (steps) => {
@@ -101,7 +98,7 @@ describe('a hybrid clock that is ahead of the wall', () => {
   });
 });
 
-test('a counter knows no wall, and a time to live of it is so many accept times', () => {
+test('a counter clock ignores the wall clock, and measures a time to live in accept times', () => {
   const clock = new AcceptClock('logical', null, () => passedMs);
   const first = clock.next(0, now()) ?? 0;
   passedMs = HOUR;

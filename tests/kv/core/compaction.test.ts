@@ -23,7 +23,7 @@ import {
 
 const MINUTE = 60_000;
 
-describe('writes are folded', () => {
+describe('compaction', () => {
   let a: KvReplica;
   let b: KvReplica;
   let c: KvReplica;
@@ -31,7 +31,7 @@ describe('writes are folded', () => {
     [a, b, c] = clusterOf(['a', 'b', 'c']) as [KvReplica, KvReplica, KvReplica];
   });
 
-  test('when every member holds them, and every one of them then leaves the log', () => {
+  test('removes writes from the log once every member holds them', () => {
     for (let i = 1; i <= 5; i++) a.accept(put('x', i, `a${i}`, 'v'), 0);
     for (let i = 1; i <= 5; i++) b.accept(put('y', i, `b${i}`, 'v'), 0);
     expect(sizes([a, b, c])).toEqual([5, 5, 0]);
@@ -45,7 +45,7 @@ describe('writes are folded', () => {
     expect(a.base).toBeGreaterThanOrEqual(5);
   });
 
-  test('not while one member has not been heard from', () => {
+  test('waits while one member has never been heard from', () => {
     a.accept(put('x', 1, 'k', 'v'), 0);
     settle([a, b]);
     expect([a.base, b.base, a.stable]).toEqual([0, 0, 0]);
@@ -63,7 +63,7 @@ describe('writes are folded', () => {
     expect(sizes([a, b, c])).toEqual([0, 0, 0]);
   });
 
-  test('not while the members are counted differently', () => {
+  test('waits while members disagree on the membership', () => {
     const d = replicaOf('d', NO_WINDOW);
     a.accept(put('x', 1, 'k', 'v'), 0);
     a.meet(d.origin);
@@ -74,7 +74,7 @@ describe('writes are folded', () => {
     expect(sizes([a, b, c, d])).toEqual([0, 0, 0, 0]);
   });
 
-  test('not before each member has attested anew, once there is one more', () => {
+  test('waits for every member to attest again after a member joins', () => {
     a.accept(put('x', 1, 'k', 'v'), 0);
     exchange([a, b, c]);
     const d = replicaOf('d', NO_WINDOW);
@@ -90,7 +90,7 @@ describe('writes are folded', () => {
     expect([sizes([a, b, c, d]), get(b, 'k')]).toEqual([[0, 0, 0, 0], 'late']);
   });
 
-  test('and the next write of any member stands after what is folded anywhere', () => {
+  test('anywhere precedes the next write of any member', () => {
     a.accept(put('x', 1, 'k', 'v', 40), 0);
     settle([a, b, c]);
     const highest = Math.max(a.base, b.base, c.base);
@@ -103,7 +103,7 @@ describe('writes are folded', () => {
     expect([get(a, 'k'), sizes([a, b, c])]).toEqual(['late', [0, 0, 0]]);
   });
 
-  test('without any change of what is read, whatever was written over what', () => {
+  test('changes no read, whatever was overwritten', () => {
     const writers = [a, b, c];
     for (let i = 1; i <= 60; i++) {
       const replica = writers[i % 3] as KvReplica;
@@ -121,7 +121,7 @@ describe('writes are folded', () => {
     }
   });
 
-  test('also by a replica alone, which goes on to be read', () => {
+  test('works on a lone replica, which keeps serving reads', () => {
     const alone = replicaOf('alone', NO_WINDOW);
     alone.accept(put('x', 1, 'k', 'v'), 0);
     alone.accept(put('x', 2, 'l', 'w'), 0);
@@ -132,7 +132,7 @@ describe('writes are folded', () => {
     expect(reply).toMatchObject({ kind: 'found', stamp: { origin: alone.origin, acceptTime: 1 } });
   });
 
-  test('and are still folded when the replica is opened again', () => {
+  test('persists when the replica is reopened', () => {
     const home = homeOf('home', NO_WINDOW);
     home.replica.accept(put('x', 1, 'k', 'v'), 0);
     fold(home.replica);
@@ -144,7 +144,7 @@ describe('writes are folded', () => {
 });
 
 describe('the retry window', () => {
-  test('keeps what is younger than two of it in the log', () => {
+  test('keeps writes younger than two windows in the log', () => {
     const replicas = clusterOf(['a', 'b'], { retryWindowMs: 10 });
     const [a, b] = replicas as [KvReplica, KvReplica];
     for (let i = 1; i <= 30; i++) a.accept(put('x', i, `k${i}`, 'v'), 0);
@@ -157,7 +157,7 @@ describe('the retry window', () => {
     expect(b.logSize).toBe(30 - b.base);
   });
 
-  test('is milliseconds with a hybrid clock, and passes without a write', () => {
+  test('is in milliseconds with a hybrid clock, and elapses without writes', () => {
     const replicas = clusterOf(['a', 'b'], { retryWindowMs: MINUTE, clock: 'hybrid' });
     const [a, b] = replicas as [KvReplica, KvReplica];
     a.accept(put('x', 1, 'k', 'v'), 1_000_000);
@@ -169,7 +169,7 @@ describe('the retry window', () => {
     expect([...sizes(replicas), get(b, 'k')]).toEqual([0, 0, 'v']);
   });
 
-  test('lets a repeat within it stay without effect, also after its first stamp was folded', () => {
+  test('deduplicates a retry, even after its first stamp was compacted', () => {
     const replicas = clusterOf(['a', 'b'], { retryWindowMs: 10 });
     const [a, b] = replicas as [KvReplica, KvReplica];
     a.accept(put('x', 1, 'k', 'mine'), 0);
@@ -192,7 +192,7 @@ describe('the retry window', () => {
     expect(log(a).filter((line) => line.endsWith(' k'))).toEqual([]);
   });
 
-  test('lets a repeat within it stay without effect also if one who joins brings it, when all or some have folded', () => {
+  test('deduplicates a retry from a joining replica, whether all or some members have compacted', () => {
     const terms = { clock: 'hybrid', retryWindowMs: 1_000 } as const;
     const now = 1_000_000;
     const replicas = clusterOf(['a', 'b'], terms);
@@ -211,7 +211,7 @@ describe('the retry window', () => {
     expect([a, b, late].map((replica) => get(replica, 'k'))).toEqual(['theirs', 'theirs', 'theirs']);
   });
 
-  test('answers a repeat of what is folded with its first stamp', () => {
+  test('answers a retry of a compacted write with its first stamp', () => {
     const alone = replicaOf('alone', NO_WINDOW);
     const first = alone.accept(put('x', 1, 'k', 'v'), 0);
     fold(alone);
@@ -238,7 +238,7 @@ describe('a tombstone', () => {
     expect(get(a, 'k')).toBe('absent');
   });
 
-  test('is kept by a replica alone, which others may join that hold what it deletes', () => {
+  test('is kept by a lone replica, since others may join that hold the deleted value', () => {
     const home = homeOf('alone', NO_WINDOW);
     home.replica.accept(put('x', 1, 'k', 'v'), 0);
     const other = replicaOf('other', NO_WINDOW);

@@ -97,7 +97,7 @@ describe('a conflict', () => {
     expect(ask(a, START).conflicts[0]?.operation).toMatchObject({ kind: 'put' });
   });
 
-  test('is not to overwrite what one wrote oneself', () => {
+  test('does not arise when a client overwrites its own write', () => {
     const [a, b] = apart('a', 'b') as [KvReplica, KvReplica];
     a.accept(put('ana', 1, 'k', '1'), 0);
     b.accept(put('x', 1, 'x', ''), 0);
@@ -109,7 +109,7 @@ describe('a conflict', () => {
     expect(drain(a, START).told).toEqual(['k: 2@b ben overwritten 3@a ana (yes)']);
   });
 
-  test('is not an update of what its writer had seen, wherever that was written', () => {
+  test('does not arise from an update of a value that its writer had seen, wherever that was written', () => {
     const [a, b, c] = apart('a', 'b', 'c') as [KvReplica, KvReplica, KvReplica];
     a.accept(put('ana', 1, 'k', '1'), 0);
     a.accept(put('ben', 1, 'k', '2'), 0);
@@ -129,7 +129,7 @@ describe('a conflict', () => {
     expect(drain(a, START).told).toEqual(['k: 4@b fay overwritten 4@c dan (yes)']);
   });
 
-  test('is what a client lost to, also if that client goes on writing after it has heard of it', () => {
+  test('is still listed if the losing client keeps writing after it has seen the winner', () => {
     const [phone, laptop] = apart('phone', 'laptop') as [KvReplica, KvReplica];
     phone.accept(put('ana', 1, 'k', 'phone'), 0);
     laptop.accept(put('x', 1, 'x', ''), 0);
@@ -139,7 +139,7 @@ describe('a conflict', () => {
     expect(drain(laptop, START).told).toEqual(['k: 1@phone ana overwritten 3@laptop ben (yes)']);
   });
 
-  test('is also an operation that does not apply where it stands, whoever left that so', () => {
+  test('includes an operation that does not apply at its position, whoever wrote the value', () => {
     const a = replicaOf('a');
     a.accept(put('ana', 1, 'k', 'text'), 0);
     a.accept(add('ana', 2), 0);
@@ -153,7 +153,7 @@ describe('a conflict', () => {
     ]);
   });
 
-  test('is not a repeat: the operation has its effect elsewhere', () => {
+  test('does not arise from a duplicate, whose operation takes effect elsewhere', () => {
     const [a, b] = apart('a', 'b') as [KvReplica, KvReplica];
     a.accept(add('ana', 1), 0);
     b.accept(put('ben', 1, 'x', 'x'), 0);
@@ -162,7 +162,7 @@ describe('a conflict', () => {
     expect(drain(a, START).told).toEqual([]);
   });
 
-  test('among what is claimed alone', () => {
+  test('is reported only among claimed writes', () => {
     const [a, b] = apart('a', 'b') as [KvReplica, KvReplica];
     b.accept(put('ana', 1, 'k', '1'), 0);
     b.accept(put('ben', 1, 'k', '2'), 0);
@@ -184,8 +184,8 @@ describe('a conflict', () => {
   });
 });
 
-describe('from a cursor', () => {
-  test('each is told once, whichever of the two came later, a few at a time', () => {
+describe('conflicts read from a cursor', () => {
+  test('are each reported once, in pages, whichever of the two writes arrived later', () => {
     const [a, b] = apart('a', 'b') as [KvReplica, KvReplica];
     for (let i = 1; i <= 5; i++) {
       a.accept(put('ana', i, `k${i}`, 'a'), 0);
@@ -202,7 +202,7 @@ describe('from a cursor', () => {
     expect(drain(a, on(cursor)).told).toEqual([]);
   });
 
-  test('what comes late and loses is told, and that nobody who accepted what it lost to knew of it', () => {
+  test('include a late write that loses, marked as concurrent with the winner', () => {
     const [a, b] = apart('a', 'b') as [KvReplica, KvReplica];
     b.accept(put('ben', 1, 'k', 'b'), 0);
     for (let i = 1; i <= 3; i++) a.accept(put('ana', i, 'k', `${i}`), 0);
@@ -212,7 +212,7 @@ describe('from a cursor', () => {
     expect(drain(a, START).told).toEqual(['k: 1@b ben overwritten 3@a ana (yes)']);
   });
 
-  test('what takes away the effect of what was told of is told, as the loss of that', () => {
+  test('include the loss of an already reported write that another deprives of its effect', () => {
     const [a, b] = apart('a', 'b') as [KvReplica, KvReplica];
     b.accept(claim('ben'), 0);
     a.accept(put('x', 1, 'x', 'x'), 0);
@@ -222,7 +222,7 @@ describe('from a cursor', () => {
     expect(drain(a, on(cursor)).told).toEqual(['k: 2@a ana inapplicable 1@b ben (yes)']);
   });
 
-  test('whose loss was told is not told again when the winner overwrites itself, and so is pruned', () => {
+  test('are not reported again when the winner overwrites itself and is pruned', () => {
     const [a, b] = apart('a', 'b') as [KvReplica, KvReplica];
     a.accept(put('ana', 1, 'k', 'a'), 0);
     b.accept(put('x', 1, 'x', ''), 0);
@@ -241,7 +241,7 @@ describe('from a cursor', () => {
     expect(drain(b, START).told).toEqual(['k: 1@a ana overwritten 5@b ben (yes)']);
   });
 
-  test('who was told of the winner and not of the loser is told of it, though others were before', () => {
+  test('include the loser for a reader that has seen only the winner, whatever others have seen', () => {
     const [a, b] = apart('a', 'b') as [KvReplica, KvReplica];
     b.accept(put('ben', 1, 'k', 'b'), 0);
     a.accept(put('ana', 1, 'x', 'a'), 0);
@@ -252,7 +252,7 @@ describe('from a cursor', () => {
     expect(drain(a, on(early)).told).toEqual(['k: 1@b ben overwritten 2@a ana (yes)']);
   });
 
-  test('in the middle of a part goes on behind any loser, at another replica, though more has come', () => {
+  test('resume mid-part after any loser, at another replica, even if more writes have arrived', () => {
     const [a, b] = apart('a', 'b') as [KvReplica, KvReplica];
     for (let i = 1; i <= 6; i++) a.accept(add(`c${i}`, 1), 0);
     b.accept({ ...put('ana', 1, 'k', '0'), after: 6 }, 0);
@@ -298,7 +298,7 @@ describe('from a cursor', () => {
     expect(told).toEqual([0, 0, 4_096, 4_096, 808]);
   });
 
-  test('a cursor that no replica gave costs no more than another', () => {
+  test('cost no more with a fabricated cursor than with a real one', () => {
     const [a, b] = apart('a', 'b') as [KvReplica, KvReplica];
     a.accept(put('ana', 1, 'k', '0'), 0);
     b.accept(put('ben', 1, 'k', '0'), 0);
@@ -310,7 +310,7 @@ describe('from a cursor', () => {
     expect(reply.cursor.told.get(a.origin)).toBe(4_095);
   });
 
-  test('a reply goes through no more of a key with many writes than of others', () => {
+  test('scan no more per reply of a key with many writes than of others', () => {
     const a = replicaOf('a');
     for (let i = 1; i <= 66_000; i++) a.accept(add('ana', i), 0);
     a.accept(operationOf('ben', 1, 'k', { kind: 'setAdd', member: 'm' }), 0);
@@ -319,7 +319,7 @@ describe('from a cursor', () => {
     expect(drain(a, START).told).toEqual(['k: 66001@a ben inapplicable 66000@a ana (no)']);
   });
 
-  test('begins at a stamp: what comes of what stands after it, and of what comes', () => {
+  test('can start at a stamp, covering the writes after it and new arrivals', () => {
     const [a, b] = apart('a', 'b') as [KvReplica, KvReplica];
     const c = replicaOf('c');
     introduce([a, b, c]);
@@ -337,7 +337,7 @@ describe('from a cursor', () => {
     expect(() => ask(a, { kind: 'stamp', stamp: { origin: a.origin, acceptTime: 99 } })).toThrow('ERR_DEP');
   });
 
-  test('continues after compaction, and leaves out a write that its winner had seen', () => {
+  test('continue after compaction, and omit a write that its winner had seen', () => {
     const [a, b] = clusterOf(['a', 'b']) as [KvReplica, KvReplica];
     const begun = now(a);
     a.accept(put('ana', 1, 'k', 'a'), 0);
@@ -351,7 +351,7 @@ describe('from a cursor', () => {
     expect(drain(a, START).told).toEqual(['k: 4@a cem inapplicable 2@a ben (no)']);
   });
 
-  test('is refused while a new replica takes the base store', () => {
+  test('are refused while a new replica receives the snapshot', () => {
     const [a, b] = clusterOf(['a', 'b']) as [KvReplica, KvReplica];
     a.accept(put('ana', 1, 'k', 'a'), 0);
     b.accept(put('ben', 1, 'k', 'b'), 0);
@@ -364,7 +364,7 @@ describe('from a cursor', () => {
     expect(drain(late, START).told).toEqual(['k: 1@a ana overwritten 1@b ben (yes)']);
   });
 
-  test('reports a write of an earlier incarnation under its first stamp', () => {
+  test('report a write of an earlier incarnation under its first stamp', () => {
     const [a, home] = [replicaOf('a', NO_WINDOW), homeOf('b', NO_WINDOW)];
     introduce([a, home.replica]);
     home.replica.accept(put('ben', 1, 'k', 'b'), 0);
@@ -375,7 +375,7 @@ describe('from a cursor', () => {
     expect(drain(home.replica, START).told).toEqual(['k: 1@b ben overwritten 2@a ana (yes)']);
   });
 
-  test('needs what the session does', () => {
+  test("require the session's dependencies", () => {
     const a = replicaOf('a');
     const needs = new VersionVector([[a.origin, 1]]);
     const request = { prefix: '', from: START, needs, conflictsMax: 1 };

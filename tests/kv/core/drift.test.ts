@@ -41,7 +41,7 @@ describe('a write too far ahead of the wall clock', () => {
     fast.accept(put('c', 2, 'ahead', 'early'), NOW + 10_000);
   });
 
-  test('is not taken; what stands before it is, but nothing is claimed', () => {
+  test('is deferred; earlier writes are stored, but nothing is claimed', () => {
     expect(pullAt(NOW, right, fast)).toEqual({ kind: 'deferred', origin: fast.origin, aheadMs: 10_000 });
     expect([get(right, 'before'), get(right, 'ahead')]).toEqual(['good', 'absent']);
     expect(right.seen().get(fast.origin)).toBe(0);
@@ -52,7 +52,7 @@ describe('a write too far ahead of the wall clock', () => {
     expect(stampAt(NOW, right)).toBeLessThan((NOW + 1) * TICKS_PER_MS);
   });
 
-  test('comes by itself when time has caught up, and nothing was lost', () => {
+  test('arrives automatically once time has caught up, and nothing is lost', () => {
     for (const now of [NOW, NOW + 5_000, NOW + 8_999])
       expect(pullAt(now, right, fast)).toMatchObject({ kind: 'deferred' });
     expect(pullAt(NOW + 9_000, right, fast)).toMatchObject({ kind: 'integrated', more: false });
@@ -61,7 +61,7 @@ describe('a write too far ahead of the wall clock', () => {
     expect(right.seen().equals(fast.seen())).toBe(true);
   });
 
-  test('is asked for one write at a time while it waits, and then at full size again', () => {
+  test('is polled one write at a time while it is deferred, then at full batch size again', () => {
     expect(pullAt(NOW, right, fast)).toMatchObject({ kind: 'deferred' });
     for (let i = 1; i <= 10; i++) third.accept(put('d', i, `k${i}`, 'x'), NOW);
     pullAt(NOW, fast, third);
@@ -73,7 +73,7 @@ describe('a write too far ahead of the wall clock', () => {
     expect(get(right, 'k10')).toBe('x');
   });
 
-  test('stays with its peer when that cannot be reached for a while', () => {
+  test('stays deferred for its peer while that peer is briefly unreachable', () => {
     pullAt(NOW, right, fast);
     right.nextPull(fast.id, LIMITS);
     right.interrupted(fast.id);
@@ -88,7 +88,7 @@ describe('a write too far ahead of the wall clock', () => {
     expect(right.seen().covers(third.origin, 1)).toBe(true);
   });
 
-  test('whose write stood before it on the same key is not claimed in its place', () => {
+  test('does not let the previous write to its key be claimed in its place', () => {
     // The good one was replaced by the one ahead before anybody else had it.
     const [author, reader] = [replicaOf('author', HYBRID, MAX_DRIFT_MS), replicaOf('reader', HYBRID, MAX_DRIFT_MS)];
     author.accept(put('c', 1, 'k', 'old'), NOW);
@@ -99,7 +99,7 @@ describe('a write too far ahead of the wall clock', () => {
     expect([get(third, 'k', held), get(reader, 'k', held)]).toEqual(['old', 'missing']);
   });
 
-  test('is passed by the clock as far as it was taken', () => {
+  test('advances the clock only as far as the writes that were stored', () => {
     const near = replicaOf('near', HYBRID, MAX_DRIFT_MS);
     near.accept(put('c', 1, 'k', 'x'), NOW + 500);
     near.accept(put('c', 2, 'l', 'x'), NOW + 10_000);
@@ -110,7 +110,7 @@ describe('a write too far ahead of the wall clock', () => {
     expect(get(right, 'k')).toBe('y');
   });
 
-  test('does not drag the clock by the vector of who asks either', () => {
+  test("does not drag the clock through a requester's vector", () => {
     serve(right, fast.nextPull(right.id, LIMITS), NOW);
     expect(stampAt(NOW, right)).toBeLessThan((NOW + 1) * TICKS_PER_MS);
   });
@@ -124,14 +124,14 @@ describe('a write too far ahead of the wall clock', () => {
     expect(right.seen().has(ghost)).toBe(false);
   });
 
-  test('is no news yet', () => {
+  test('triggers no update notice yet', () => {
     const news = fast.nextNews(right.id, new VersionVector());
     if (news === null) throw new Error('there is news');
     expect(right.missing(news.fresh, NOW)).toBeNull();
     expect(right.missing(news.fresh, NOW + 9_000)?.equals(news.fresh)).toBe(true);
   });
 
-  test('is taken by a replica that allows it, and by one whose clock counts', () => {
+  test('is accepted by a replica that allows the drift, and by one with a counter clock', () => {
     const open = replicaOf('open', HYBRID, null);
     expect(pullAt(NOW, open, fast)).toMatchObject({ kind: 'integrated' });
     const [a, b] = [replicaOf('a', TERMS, MAX_DRIFT_MS), replicaOf('b', TERMS, MAX_DRIFT_MS)];
@@ -151,7 +151,7 @@ describe('a session too far ahead of the wall clock', () => {
     expect(stampAt(NOW + 9_000, right, after)).toBe(after + 1);
   });
 
-  test('can write where it was told the time, though that clock has run on since its last write', () => {
+  test('can write at the replica that gave it the time, although that clock has advanced since its last write', () => {
     let passedMs = 0;
     const fast = replicaOf('fast', HYBRID, MAX_DRIFT_MS, () => passedMs);
     const last = stampAt(NOW + 10_000, fast);
@@ -161,7 +161,7 @@ describe('a session too far ahead of the wall clock', () => {
     expect(stampAt(NOW + passedMs, fast, after)).toBe(after + 1);
   });
 
-  test('may be ahead by what is allowed', () => {
+  test('may be ahead by the allowed drift', () => {
     const right = replicaOf('right', HYBRID, MAX_DRIFT_MS);
     const after = (NOW + MAX_DRIFT_MS) * TICKS_PER_MS;
     expect(stampAt(NOW, right, after)).toBe(after + 1);

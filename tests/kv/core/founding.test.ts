@@ -34,7 +34,7 @@ function change(replica: KvReplica, key: string, operation: KvOperation, clientT
 }
 
 describe('a replica that knows of no other', () => {
-  test('does not begin to fold before its log is long, and then goes on', () => {
+  test('starts compacting only once its log is long, and then continues', () => {
     const a = founderOf('a');
     for (let i = 1; i <= 3; i++) a.accept(put('x', i, `k${i}`, 'v'), 0);
     fold(a);
@@ -48,7 +48,7 @@ describe('a replica that knows of no other', () => {
     expect(store(a)).toHaveLength(5);
   });
 
-  test('adds up what it has counted, gathered and deleted with what others have, when they meet', () => {
+  test('merges its increments, set additions and deletes with those of others when they sync', () => {
     const replicas = ['a', 'b', 'c'].map((id) => founderOf(id, { aloneWritesMax: 100 }));
     const [a, b, c] = replicas as [KvReplica, KvReplica, KvReplica];
     c.accept(put('y', 1, 'gone', 'v'), 0);
@@ -67,7 +67,7 @@ describe('a replica that knows of no other', () => {
 });
 
 describe('a replica with peers that it has never heard from', () => {
-  test('folds nothing, says whom it waits for, and tells nobody that something is stable', () => {
+  test('compacts nothing, reports whom it waits for, and reports nothing as stable', () => {
     const peers = new Set(['b', 'hub.example:7070']);
     const a = founderOf('a', { aloneWritesMax: 0, peers });
     const b = replicaOf('b', NO_WINDOW);
@@ -84,7 +84,7 @@ describe('a replica with peers that it has never heard from', () => {
     expect([a.logSize, b.logSize, a.membership.unmet]).toEqual([0, 0, []]);
   });
 
-  test('promises nothing meanwhile, so that it can still take what others wrote long before', () => {
+  test('promises nothing meanwhile, so that it can still accept much older writes', () => {
     const [a, b] = [founderOf('a', { peers: ['c'] }), replicaOf('b', NO_WINDOW)];
     const c = founderOf('c', { peers: ['a'] });
     c.accept(put('x', 1, 'early', 'v'), 0);
@@ -96,7 +96,7 @@ describe('a replica with peers that it has never heard from', () => {
     expect(c.origin).toBe('c#1');
   });
 
-  test('sends no member away whose writes are still on their way to it', () => {
+  test('retires no member whose writes are still in flight to it', () => {
     const retryWindowMs = 10;
     const members = [founderOf('a', { retryWindowMs }), founderOf('b', { retryWindowMs })] as const;
     const [a, b] = members;
@@ -111,7 +111,7 @@ describe('a replica with peers that it has never heard from', () => {
     expect(get(a, 'new')).toBe('v');
   });
 
-  test('takes what a group has written before, though it has met another newcomer', () => {
+  test("accepts a cluster's earlier writes, even after syncing with another new replica", () => {
     const [a, b, first, second] = ['a', 'b', 'first', 'second'].map((id) => founderOf(id, { retryWindowMs: 10 })) as [
       KvReplica,
       KvReplica,
@@ -128,7 +128,7 @@ describe('a replica with peers that it has never heard from', () => {
   test.each([
     ['', false],
     [', also after a restart', true],
-  ])('restored from a backup, sends no member away that came since%s', (_, restarts) => {
+  ])('restored from a backup, retires no member that joined since%s', (_, restarts) => {
     const late = homeOf('late', NO_WINDOW);
     const [a, lost] = [replicaOf('a', NO_WINDOW), homeOf('lost', NO_WINDOW)];
     a.accept(put('y', 10, 'old', 'v'), 0);
@@ -151,7 +151,7 @@ describe('a replica with peers that it has never heard from', () => {
     expect(get(restored, 'k')).toBe('v');
   });
 
-  test('goes on folding if it had begun: then there is nothing more to lose', () => {
+  test('keeps compacting if it had already started', () => {
     const peers = new Set<string>();
     const a = founderOf('a', { aloneWritesMax: 0, peers });
     a.accept(put('x', 1, 'k', 'v'), 0);
@@ -163,7 +163,7 @@ describe('a replica with peers that it has never heard from', () => {
     expect(a.logSize).toBe(0);
   });
 
-  test('keeps its incarnation and its writes if all who counted it have ended', () => {
+  test('keeps its incarnation and its writes if all members that knew it have ended', () => {
     const [a, c, d] = [replicaOf('a', NO_WINDOW), replicaOf('c', NO_WINDOW), replicaOf('d', NO_WINDOW)];
     exchange([a, c]);
     d.accept({ ...put('x', 1, 'k', 'v'), after: 20 }, 0);

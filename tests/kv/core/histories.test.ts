@@ -42,7 +42,7 @@ const increment = (client: string, clientTime: number, key = 'k') => ({
 });
 
 describe('the history of a key', () => {
-  test('has its writes in their order, whoever accepted them, and says what became of each', () => {
+  test('lists its writes in order, whoever accepted them, with the outcome of each', () => {
     const [a, b] = [replicaOf('a'), replicaOf('b')] as const;
     introduce([a, b]);
     a.accept(put('ana', 1, 'k', 'a'), 0);
@@ -75,7 +75,7 @@ describe('the history of a key', () => {
     expect(lines(ask(b)).at(-1)).toMatch(/cem put c accepted stands$/);
   });
 
-  test('comes page by page, each write once', () => {
+  test('is paginated, with each write once', () => {
     const a = replicaOf('a');
     for (let i = 1; i <= 7; i++) a.accept(put(`c${i}`, 1, 'k', `${i}`), 0);
     const told: string[] = [];
@@ -101,7 +101,7 @@ describe('the history of a key', () => {
     expect(ask(a, { writesMax: 65_536 })).toMatchObject({ more: true, writes: { length: 4_096 } });
   });
 
-  test('tells a single write, by its stamp', () => {
+  test('returns a single write by its stamp', () => {
     const a = replicaOf('a');
     a.accept(put('ana', 1, 'k', 'a'), 0);
     a.accept(put('ben', 1, 'k', 'b'), 0);
@@ -112,7 +112,7 @@ describe('the history of a key', () => {
     expect(ask(a, { only: { origin: a.origin, acceptTime: 3 } }).writes).toEqual([]);
   });
 
-  test('what was folded is what it comes to, on the first page alone; of what its client overwrote nothing is left', () => {
+  test('shows compacted writes as one value on the first page, and omits writes that their client overwrote', () => {
     const [a, b] = clusterOf(['a', 'b']) as [KvReplica, KvReplica];
     a.accept(put('ana', 1, 'one', 'a'), 0);
     a.accept(increment('ana', 2), 0);
@@ -132,7 +132,7 @@ describe('the history of a key', () => {
     expect(ask(a, { key: 'one', only: stamp })).toMatchObject({ base: { stamp }, writes: [] });
   });
 
-  test('is refused who needs what is not there', () => {
+  test("is refused if the session's dependencies are missing", () => {
     const a = replicaOf('a');
     const needs = new VersionVector([[a.origin, 1]]);
     const request = { key: 'k', after: null, only: null, writesMax: 1, needs };

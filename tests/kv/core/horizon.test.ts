@@ -37,7 +37,7 @@ test('the horizon that was set last reaches every member, and survives a restart
   expect([a.replica.horizon.ms, b.replica.horizon.ms]).toEqual([DAY, DAY]);
 });
 
-test('data of an earlier edition has no horizon, and a new member takes that over', () => {
+test('data of an earlier edition has no horizon, and a new member inherits that', () => {
   const sites = new Sites();
   const [old] = sites.cluster('old');
   old.write('k', put('v'));

@@ -50,14 +50,14 @@ function at(replica: KvReplica, now: number, key = 'k'): string {
   return reply.kind === 'found' ? decoder.decode(reply.value) : reply.kind;
 }
 
-describe('what has a time to live', () => {
-  test('is gone so many milliseconds after its accept stamp, and not before', () => {
+describe('a value with a time to live', () => {
+  test('expires that many milliseconds after its stamp, and not before', () => {
     const a = replicaOf('a', HYBRID);
     a.accept(write('k', putFor(100)), 1_000);
     expect([at(a, 1_000), at(a, 1_099), at(a, 1_100)]).toEqual(['v', 'v', 'absent']);
   });
 
-  test('says when that will be', () => {
+  test('reports its expiry time', () => {
     const a = replicaOf('a', HYBRID);
     a.accept(write('k', putFor(100)), 1_000);
     const expires = 1_100 * TICKS_PER_MS;
@@ -68,7 +68,7 @@ describe('what has a time to live', () => {
     expect(other).not.toHaveProperty('expires');
   });
 
-  test('ends by that stamp at whom it comes to late, too', () => {
+  test('expires by its stamp even at a replica that receives it late', () => {
     const [a, b] = clusterOf(['a', 'b'], HYBRID) as [KvReplica, KvReplica];
     a.accept(write('k', putFor(100)), 1_000);
     pull(b, a, undefined, 1_090);
@@ -85,7 +85,7 @@ describe('what has a time to live', () => {
     expect([at(a, 0), store(a)]).toEqual(['absent', ['other=2']]);
   });
 
-  test('does not come back where the wall clock goes back, and stands before what is written then', () => {
+  test('stays expired when the wall clock goes back, and precedes later writes', () => {
     const a = replicaOf('a', HYBRID);
     a.accept(write('k', putFor(100)), 1_000);
     expect(at(a, 2_000)).toBe('absent');
@@ -96,7 +96,7 @@ describe('what has a time to live', () => {
     expect(at(a, 1_003)).toBe('1');
   });
 
-  test('has it not begin anew with a retry', () => {
+  test('does not restart its countdown on a retry', () => {
     const [a, b] = clusterOf(['a', 'b'], HYBRID) as [KvReplica, KvReplica];
     const request = write('k', putFor(100));
     const first = a.accept(request, 1_000);
@@ -109,7 +109,7 @@ describe('what has a time to live', () => {
   });
 
   test.each(['logical', 'hybrid'] as const)(
-    'ends by its first stamp also where that came without the value, with a %s clock',
+    'expires by its first stamp even if that arrived without the value, with a %s clock',
     (clock) => {
       const cluster = clusterOf(['a', 'b', 'c', 'd'], { clock }) as [KvReplica, KvReplica, KvReplica, KvReplica];
       const [a, b, c, d] = cluster;
@@ -148,7 +148,7 @@ describe('what has a time to live', () => {
   });
 });
 
-describe('what comes after it', () => {
+describe('an operation after a value with a time to live', () => {
   test.each<[string, KvOperation, string, string]>([
     ['an increment leaves its end as it is', { kind: 'increment', by: 1 }, '8', 'absent'],
     ['an append likewise', { kind: 'append', bytes: encoder.encode('!') }, '7!', 'absent'],
@@ -178,7 +178,7 @@ describe('what comes after it', () => {
       { kind: 'merge', procedure: 'first-wins@1', value: encoder.encode('9'), expects: 'absent' },
       '9',
     ],
-  ])('where it has expired %s', (_, operation, after) => {
+  ])('once the value has expired, %s', (_, operation, after) => {
     const a = replicaOf('a', HYBRID);
     a.accept(write('k', putFor(100, '7')), 1_000);
     a.accept(write('k', operation, 'y'), 1_100);
@@ -190,10 +190,10 @@ describe('what comes after it', () => {
   });
 });
 
-describe('what has expired', () => {
+describe('an expired value', () => {
   const TERMS = { ...HYBRID, ...NO_WINDOW };
 
-  test('leaves the base store, also of members that write nothing more', () => {
+  test('leaves the snapshot, even on members that write nothing more', () => {
     const cluster = clusterOf(['a', 'b'], TERMS) as [KvReplica, KvReplica];
     const [a, b] = cluster;
     a.accept(write('k', putFor(60_000)), 1_000);
@@ -210,7 +210,7 @@ describe('what has expired', () => {
     }
   });
 
-  test('is there yet for what comes late from a member that was away, and stands before its end', () => {
+  test('is still visible to a late write from an absent member that precedes its expiry', () => {
     const cluster = clusterOf(['a', 'b'], TERMS) as [KvReplica, KvReplica];
     const [a, b] = cluster;
     a.accept(write('k', putFor(60_000, '7')), 1_000);
@@ -222,7 +222,7 @@ describe('what has expired', () => {
     expect([at(a, 55_000), at(a, 61_000)]).toEqual(['8', 'absent']);
   });
 
-  test('is what several writes came to, when those are folded', () => {
+  test('may be the result of several compacted writes', () => {
     const cluster = clusterOf(['a', 'b'], TERMS) as [KvReplica, KvReplica];
     const [a, b] = cluster;
     a.accept(write('k', putFor(60_000, '7')), 1_000);
@@ -241,7 +241,7 @@ describe('what has expired', () => {
     expect(replica.hasToCompact(9_000)).toBe(false);
   });
 
-  test('is dropped some at a time', () => {
+  test('is dropped in batches', () => {
     const cluster = clusterOf(['a', 'b'], TERMS) as [KvReplica, KvReplica];
     const [a, b] = cluster;
     for (let i = 0; i < 3_000; i++) a.accept(write(`k${i}`, putFor(1_000)), 1_000);
@@ -253,7 +253,7 @@ describe('what has expired', () => {
     expect([store(a), store(b)]).toEqual([[], []]);
   });
 
-  test('is not what conflicts tell of, and its history says so', () => {
+  test('is not reported as a conflict, and its history shows the expiry', () => {
     const [a, b] = [replicaOf('a', HYBRID), replicaOf('b', HYBRID)];
     introduce([a, b]);
     a.accept(write('k', putFor(100), 'x'), 1_000);
@@ -274,7 +274,7 @@ describe('what has expired', () => {
     expect(reply).toMatchObject({ conflicts: [{ operation: { kind: 'increment' } }] });
   });
 
-  test('is left out of a scan, which shows the time at which it began', () => {
+  test('is omitted from a scan, which shows the state at its start', () => {
     const a = replicaOf('a', HYBRID);
     for (const key of ['k1', 'k2', 'k3']) a.accept(write(key, putFor(100)), 1_000);
     a.accept(put('y', 1, 'k4', '1'), 1_000);
@@ -297,7 +297,7 @@ describe('what has expired', () => {
     expect(a.reader.scan({ ...next, hold: false }, 1_300)).toMatchObject({ entries: [{ key: 'k4' }] });
   });
 
-  test('is told by a watch with its end beforehand, and not when that comes', () => {
+  test('is announced to a watch with its expiry time in advance, with no event at expiry', () => {
     const a = replicaOf('a', HYBRID);
     const ask = (from: Parameters<typeof a.reader.watch>[0]['from'], now: number) => {
       const reply = a.reader.watch({ prefix: '', from, needs: null, changesMax: 10, budgetMs: 0, name: null }, now);
@@ -316,7 +316,7 @@ describe('what has expired', () => {
 
 describe('a time to live', () => {
   test.each([0, -1, 1.5, Number.NaN, Number.POSITIVE_INFINITY, 10 * 365 * 24 * 3_600_000 + 1])(
-    'is not %d ms',
+    'cannot be %d ms',
     (ttlMs) => {
       expect(checkOperation(putFor(ttlMs))).toMatchObject({ code: 'ERR_INVALID_VALUE' });
       expect(checkOperation(putIfAbsentFor(ttlMs, 'v'))).toMatchObject({ code: 'ERR_INVALID_VALUE' });
@@ -328,12 +328,12 @@ describe('a time to live', () => {
     expect(checkOperation(putFor(1))).toBeNull();
   });
 
-  test("ends where the replica says, which is no client's to say", () => {
+  test('has its expiry set by the replica, never by a client', () => {
     const operation: KvOperation = { kind: 'put', value: encoder.encode('v'), ttlMs: 5, expires: 9 };
     expect(checkOperation(operation)).toMatchObject({ code: 'ERR_INVALID_VALUE' });
   });
 
-  test('does not end beyond what a time can be', () => {
+  test('cannot expire beyond the maximum timestamp', () => {
     const a = replicaOf('a');
     const late = { ...write('k', putFor(10)), after: Number.MAX_SAFE_INTEGER - 3 };
     expect(a.accept(late, 0)).toMatchObject({ kind: 'accepted' });
@@ -342,7 +342,7 @@ describe('a time to live', () => {
   });
 });
 
-describe('a session that was told that something has expired', () => {
+describe('a session that has seen a value expire', () => {
   /** Of the second write of its millisecond. */
   const END = 1_100 * TICKS_PER_MS + 1;
 
@@ -359,7 +359,7 @@ describe('a session that was told that something has expired', () => {
     return { b, session };
   }
 
-  test('does not see it again where the clock is behind, nor what else had expired by then', () => {
+  test('does not see it, or anything else expired by then, at a replica whose clock is behind', () => {
     const { b, session } = told();
     expect(at(b, 1_020)).toBe('7');
     expect(['k', 'l', 'late'].map((key) => b.read(session.read(key), 1_020).kind)).toEqual([
@@ -375,7 +375,7 @@ describe('a session that was told that something has expired', () => {
     expect(page).toMatchObject({ entries: [{ key: 'late' }], expired: END });
   });
 
-  test('writes after its end, also there', () => {
+  test('writes after the expiry, even at a replica whose clock is behind', () => {
     const { b, session } = told([]);
     expect(b.accept(session.write('k', { kind: 'increment', by: 1 }), 1_020)).toMatchObject({
       stamp: { acceptTime: END + 1 },
@@ -383,7 +383,7 @@ describe('a session that was told that something has expired', () => {
     expect(at(b, 1_020)).toBe('1');
   });
 
-  test('goes on so from its token, and sees it again only if it did not ask for monotonic reads', () => {
+  test('keeps that through its token, and sees the value again only without monotonic reads', () => {
     const { b, session } = told();
     const resumed = Session.resume<KvOperation>('t' as ClientId, session.state);
     expect(b.read(resumed.read('k'), 1_020).kind).toBe('absent');

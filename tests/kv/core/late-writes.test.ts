@@ -12,7 +12,7 @@ function change(replica: KvReplica, i: number): void {
   replica.accept({ client: `${replica.id}${i % 3}`, clientTime: i, key, operation, needs: null, after: 0 } as never, 0);
 }
 
-test('two that wrote much on one key while they were apart show what who heard of each write in time does', () => {
+test('two replicas that wrote much to one key while partitioned match one that received each write in time', () => {
   const [a, b, witness] = clusterOf(['a', 'b', 'c']) as [KvReplica, KvReplica, KvReplica];
   for (let i = 1; i <= TIMES; i++) {
     for (const replica of [a, b]) change(replica, i);

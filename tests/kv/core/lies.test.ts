@@ -41,7 +41,7 @@ const origins = (count: number, name: string): VersionVector =>
   );
 
 describe('one stamp given to two writes', () => {
-  test('names the one that came first, also if the transfer began anew between', () => {
+  test('is reported with the first write, even if the transfer restarted in between', () => {
     const replica = replicaOf('r');
     const seen = new VersionVector([[LIAR, 6]]);
     expect(answer(replica, { writes: [writeAt(5, 'first', 'a')], seen, more: true })).toBe('integrated');
@@ -50,7 +50,7 @@ describe('one stamp given to two writes', () => {
     expect(log(replica)).toHaveLength(2);
   });
 
-  test('is taken if it is the same write again', () => {
+  test('is accepted if it is the same write again', () => {
     const replica = replicaOf('r');
     const seen = new VersionVector([[LIAR, 7]]);
     expect(answer(replica, { writes: [writeAt(5, 'k', 'a'), writeAt(7, 'l', 'a')], seen, more: true })).toBe(
@@ -63,7 +63,7 @@ describe('one stamp given to two writes', () => {
 });
 
 describe('more origins than a vector may have', () => {
-  test('are not taken, in one batch or in many', () => {
+  test('are refused, in one batch or in many', () => {
     const replica = replicaOf('r');
     expect(answer(replica, { seen: origins(ORIGINS_MAX, 'a') })).toBe('ERR_OVERLOADED');
     expect(answer(replica, { seen: origins(ORIGINS_MAX - 1, 'a') })).toBe('integrated');
@@ -86,7 +86,7 @@ describe('more origins than a vector may have', () => {
   });
 });
 
-test('a part of a base store that the vector does not cover is refused', () => {
+test('a snapshot page that the vector does not cover is refused', () => {
   const replica = replicaOf('r');
   const entries = [writeAt(5, 'k', 'a')];
   const store = { time: 5, vector: new VersionVector([[LIAR, 5]]), after: null, entries, upTo: null };

@@ -70,7 +70,7 @@ describe('a member that is retired', () => {
     a.replica.accept(put('x', 2, 'k', 'w'), NOW);
   });
 
-  test('is waited for no more, by all who hear of it by way of others', () => {
+  test('is no longer waited for by any member that learns of it indirectly', () => {
     settle([a.replica, b.replica], LATER);
     expect([a.replica.logSize, a.replica.membership.waitsFor()]).toEqual([1, [c.replica.origin]]);
     expect(a.replica.retire(c.replica.id)).toBeNull();
@@ -84,13 +84,13 @@ describe('a member that is retired', () => {
     expect(store(d)).toEqual(['k=w']);
   });
 
-  test('stays so when who heard of it is opened again', () => {
+  test('stays retired when a replica that learned of it is reopened', () => {
     a.replica.retire(c.replica.id);
     a.replica = openOver(a.storage, 'a', SHORT_WINDOW, { life: 1 });
     expect(a.replica.membership.retired).toEqual(['c#1']);
   });
 
-  test('is refused, but its writes are taken', () => {
+  test('is refused, but its writes are accepted', () => {
     a.replica.retire(c.replica.id);
     const request = c.replica.nextPull(a.replica.id, LIMITS);
     expect(a.replica.serve(request, NOW)).toMatchObject({ kind: 'refused', code: 'ERR_RETIRED' });
@@ -103,7 +103,7 @@ describe('a member that is retired', () => {
     expect(get(a.replica, 'mine')).toBe('v');
   });
 
-  test('is not heard if it runs an earlier edition, which would resubmit its writes', () => {
+  test('is ignored if it runs an earlier edition, which would resubmit its writes', () => {
     a.replica.retire(c.replica.id);
     c.replica.accept(put('y', 1, 'mine', 'v'), NOW);
     const request = a.replica.nextPull(c.replica.id, LIMITS);
@@ -112,7 +112,7 @@ describe('a member that is retired', () => {
     expect(get(a.replica, 'mine')).toBe('absent');
   });
 
-  test('cannot be the replica that is asked, or one that is not known', () => {
+  test('cannot be the replica that is asked, or an unknown one', () => {
     expect(a.replica.retire(a.replica.id)).toMatchObject({ kind: 'refused', code: 'ERR_IDENTITY' });
     expect(a.replica.retire('z' as ReplicaId)).toMatchObject({ kind: 'refused', code: 'ERR_UNKNOWN_ID' });
     expect(a.replica.membership.retired).toEqual([]);
@@ -183,7 +183,7 @@ describe('a member that is retired', () => {
     });
   }
 
-  test('and returns to the only one that is left, which still lacks the tail of its base store: both go on', () => {
+  test('and returns to the last member, which still lacks the tail of its snapshot, blocks neither of them', () => {
     const [one, late] = ['one', 'late'].map((id) => homeOf(id, SHORT_WINDOW)) as [Home, Home];
     one.replica.accept(put('x', 1, 'k', 'v'), NOW);
     fold(one.replica, LATER);
@@ -199,7 +199,7 @@ describe('a member that is retired', () => {
     expect(store(one.replica)).toEqual(['k=v', 'l=w']);
   });
 
-  test('tells that it has left, also when it is opened again before it has another incarnation', () => {
+  test('reports that it has left, even if it is reopened before it has a new incarnation', () => {
     expect(c.replica.hasLeft).toBe(false);
     c.replica.leave(0);
     expect(c.replica.hasLeft).toBe(true);
@@ -209,7 +209,7 @@ describe('a member that is retired', () => {
 });
 
 describe('a replica that wrote alone', () => {
-  test('joins a cluster that has folded beyond its writes, and loses none', () => {
+  test('joins a cluster that has compacted beyond its writes, and loses none', () => {
     const [a, b] = foldedCluster(['a', 'b']) as [Home, Home];
     const loner = homeOf('loner', SHORT_WINDOW);
     for (let i = 1; i <= 5; i++) loner.replica.accept(put('y', i, `own${i}`, `v${i}`), NOW);
@@ -221,7 +221,7 @@ describe('a replica that wrote alone', () => {
     expect(a.replica.logSize).toBe(0);
   });
 
-  test('and deleted what another holds that wrote alone too deletes it there', () => {
+  test('replicates its delete of a key to another replica that wrote alone', () => {
     const [a, b] = ['a', 'b'].map((id) => homeOf(id, SHORT_WINDOW)) as [Home, Home];
     a.replica.accept(put('x', 1, 'k', 'v'), NOW);
     pullNow(b.replica, a.replica);
@@ -238,7 +238,7 @@ describe('a replica that wrote alone', () => {
     ['as much', 0],
     ['more', 1],
   ] as const) {
-    test(`and folded ${what} joins a group that has folded too, and nothing is lost`, () => {
+    test(`and compacted ${what} joins a cluster that has also compacted, and nothing is lost`, () => {
       const [a, b] = foldedCluster(['a', 'b']) as [Home, Home];
       const loner = homeOf('loner', SHORT_WINDOW);
       for (let i = 1; i <= 3; i++) loner.replica.accept(put('y', i, `own${i}`, `v${i}`), NOW);
@@ -249,7 +249,7 @@ describe('a replica that wrote alone', () => {
       expectEqual([a, b, loner]);
     });
 
-    test(`and folded ${what} joins a larger group, and nothing is lost`, () => {
+    test(`and compacted ${what} joins a larger cluster, and nothing is lost`, () => {
       const cluster = foldedCluster(['x', 'y', 'z']);
       const loner = homeOf('a', SHORT_WINDOW);
       loner.replica.accept(put('q', 1, 'own', 'v'), NOW);
@@ -259,7 +259,7 @@ describe('a replica that wrote alone', () => {
       expect(store(loner.replica)).toEqual(['old=of the cluster', 'own=v']);
     });
 
-    test(`and folded ${what} than another that did: the later write wins, and the other is listed`, () => {
+    test(`and compacted ${what} than another such replica: the later write wins, and the other is listed`, () => {
       const [x, y] = ['x', 'y'].map((id) => homeOf(id, SHORT_WINDOW)) as [Home, Home];
       for (let i = 1; i <= 3; i++) {
         x.replica.accept(put('p', i, `x${i}`, `v${i}`), NOW);
@@ -281,7 +281,7 @@ describe('a replica that wrote alone', () => {
     });
   }
 
-  test('is admitted as it is by a cluster that could not have folded beyond its writes', () => {
+  test('is admitted unchanged by a cluster that could not have compacted beyond its writes', () => {
     const [a, loner] = ['a', 'loner'].map((id) => homeOf(id, SHORT_WINDOW)) as [Home, Home];
     a.replica.accept(put('x', 1, 'k', 'v'), NOW);
     for (let i = 1; i <= 5; i++) loner.replica.accept(put('y', i, `own${i}`, 'v'), NOW);
@@ -291,8 +291,8 @@ describe('a replica that wrote alone', () => {
   });
 });
 
-describe('a transfer that was cut', () => {
-  test('keeps nobody from joining by what it brought, once that was replaced', () => {
+describe('an interrupted transfer', () => {
+  test('blocks no join once the writes that it delivered were replaced', () => {
     const [one, other, gone] = ['one', 'other', 'gone'].map((id) => homeOf(id, SHORT_WINDOW)) as [Home, Home, Home];
     for (const [i, key] of ['k', 'l'].entries()) other.replica.accept(put('x', i + 1, key, 'old'), NOW);
     const request = one.replica.nextPull(other.replica.id, { ...LIMITS, writesMax: 1 });
@@ -334,7 +334,7 @@ describe('a newer incarnation', () => {
   });
 });
 
-describe('a copy is noticed', () => {
+describe('copy detection', () => {
   let a: KvReplica;
   let c: Home;
   beforeEach(() => {
@@ -349,7 +349,7 @@ describe('a copy is noticed', () => {
     ...change,
   });
 
-  test('when two processes take turns under one origin', () => {
+  test('notices two processes that take turns under one origin', () => {
     serve(a, asked({ life: 1 }));
     serve(a, asked({ life: 2 }));
     serve(a, asked({ life: 2 }));
@@ -358,13 +358,13 @@ describe('a copy is noticed', () => {
     serve(a, asked({ life: 2 }));
   });
 
-  test('when one claims less of its own writes than it has given away', () => {
+  test('notices a replica that claims fewer of its own writes than it has sent', () => {
     serve(a, asked());
     const less = new VersionVector([[c.replica.origin, 2]]);
     expect(a.serve(asked({ seen: less }), 0)).toMatchObject({ kind: 'refused', code: 'ERR_COPIED' });
   });
 
-  test('but not a request that was overtaken by its own writes', () => {
+  test("ignores a request that was overtaken by its sender's own writes", () => {
     const request = asked();
     c.replica.accept(put('x', 4, 'k4', 'v'), 0);
     serve(a, request);
@@ -372,7 +372,7 @@ describe('a copy is noticed', () => {
     serve(a, request);
   });
 
-  test('nor a second one, after the first was given up, that both were', () => {
+  test('ignores an abandoned request and its successor that were both overtaken', () => {
     const [first, second] = [asked(), asked()];
     c.replica.accept(put('x', 4, 'k4', 'v'), 0);
     pull(a, c.replica);
@@ -380,7 +380,7 @@ describe('a copy is noticed', () => {
     serve(a, second);
   });
 
-  test('by the replica itself, when it is shown stamps it never gave: it reads on, and stamps and serves no more', () => {
+  test('makes a replica that sees stamps it never issued stop writing and replicating, but not reading', () => {
     // Its storage is an older one.
     const older = { replica: openOver(homeOf('c').storage, 'c', TERMS, { life: 1 }) };
     older.replica.accept(put('y', 1, 'here', 'v'), 0);
@@ -393,7 +393,7 @@ describe('a copy is noticed', () => {
     expect(older.replica.logSize).toBe(1);
   });
 
-  test('by the replica itself also if the first answer that shows it is lost', () => {
+  test('works in the replica itself even if the first revealing reply is lost', () => {
     const older = openOver(homeOf('c').storage, 'c', TERMS, { life: 1 });
     serve(a, older.nextPull(a.id, LIMITS));
     older.interrupted(a.id);
@@ -402,7 +402,7 @@ describe('a copy is noticed', () => {
     expect(older.accept(put('y', 1, 'k', 'v'), 0)).toMatchObject({ kind: 'refused', code: 'ERR_COPIED' });
   });
 
-  test('and opened under another incarnation it is a member as any other', () => {
+  test('lets a copy that is opened under a new incarnation be a normal member', () => {
     const copy = openOver(c.storage, 'c', TERMS, { incarnation: 2 });
     expect(copy.origin).toBe(originOf('c' as ReplicaId, 2));
     expect(copy.accept(put('y', 1, 'more', 'v'), 0)).toMatchObject({ kind: 'accepted', stamp: { acceptTime: 4 } });

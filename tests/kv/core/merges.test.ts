@@ -62,7 +62,7 @@ function replicasOf(ids: readonly string[], lacking: readonly string[]): readonl
 }
 
 describe('a merge', () => {
-  test('is run where it stands, at every replica, and again when something comes to stand before it', () => {
+  test('runs at its log position at every replica, and again when a late write precedes it', () => {
     const [a, b, c] = clusterOf(['a', 'b', 'c'], WINDOW) as [KvReplica, KvReplica, KvReplica];
     a.accept(put('x', 1, 'k', '12'), 0);
     pull(b, a);
@@ -78,7 +78,7 @@ describe('a merge', () => {
     for (const replica of [a, b, c]) expect(get(replica, 'k')).toBe('{"kept":["14","11"]}');
   });
 
-  test('is folded into the value that it makes, which those read that have not its procedure', () => {
+  test('is compacted into its result, which replicas without its procedure can read', () => {
     const [a, b] = replicasOf(['a', 'b'], []).map(({ replica }) => replica) as [KvReplica, KvReplica];
     for (let i = 1; i <= 6; i++) a.accept(merge(['x', i], i % 2 === 0 ? 'even' : 'odd', 'longest@1', 'v'.repeat(i)), 0);
     // One alone, on an absent key, too.
@@ -95,7 +95,7 @@ describe('a merge', () => {
   });
 });
 
-describe('a replica that has not the procedure', () => {
+describe('a replica without the procedure', () => {
   const made = replicasOf(['a', 'b', 'c'], ['b', 'c']);
   const [a, b, c] = made.map(({ replica }) => replica) as [KvReplica, KvReplica, KvReplica];
   a.accept(put('x', 1, 'before', '1'), 0);
@@ -108,14 +108,14 @@ describe('a replica that has not the procedure', () => {
   const watched = (cursor: WatchCursor) =>
     b.reader.watch({ prefix: '', from: { kind: 'cursor', cursor }, needs: null, changesMax: 10 } as never, 0);
 
-  test('takes what others wrote with it, and says what it lacks', () => {
+  test('stores replicated writes that use it, and reports it as missing', () => {
     pull(b, a);
     expect(b.seen().equals(a.seen())).toBe(true);
     expect(b.lacks).toEqual(['longest@1']);
     expect(a.lacks).toEqual([]);
   });
 
-  test('refuses such a write, and reads of what rests on one', () => {
+  test('refuses new writes that use it, and reads that depend on one', () => {
     expect(b.accept(merge(['y', 1], 'other', 'longest@1', 'v'), 0)).toMatchObject(refusal);
     expect(b.read({ key: 'k', needs: null }, 0)).toMatchObject({
       ...refusal,
@@ -135,13 +135,13 @@ describe('a replica that has not the procedure', () => {
     expect(b.reader.scan({ ...page, reverse: true }, 0)).toMatchObject({ entries: [{ key: 'later' }] });
   });
 
-  test('tells who watches what stands before it, and no further', () => {
+  test('delivers to watchers only the writes before the merge', () => {
     const told = watched(START);
     expect(told).toMatchObject({ kind: 'changes', changes: [{ key: 'before' }], more: true });
     expect(watched((told as { cursor: WatchCursor }).cursor)).toMatchObject(refusal);
   });
 
-  test('hands it on, and folds nothing that stands after it', () => {
+  test('replicates the merge, and compacts nothing after it', () => {
     for (let i = 5; i <= 20; i++) a.accept(put('x', i, 'later', `${i}`), 0);
     pull(c, b);
     expect(get(c, 'before')).toBe('1');
@@ -154,7 +154,7 @@ describe('a replica that has not the procedure', () => {
     expect(sizes([b])[0]).toBeGreaterThan(sizes([a])[0] as number);
   });
 
-  test('goes on as any other once it has it', () => {
+  test('resumes normally once the procedure is registered', () => {
     for (const { give } of made) give();
     expect(b.lacks).toEqual([]);
     expect(get(b, 'k')).toBe('longer one');
@@ -192,7 +192,7 @@ describe('beside a replica of edition 1', () => {
   const EXACT = '{"id":9007199254740993,"paid":true}';
 
   test.each(['asks', 'is asked'])(
-    'a merge rounds as that does, from when it %s on, until it runs a later one',
+    'a merge rounds as in edition 1 from when that replica %s until it is upgraded',
     (how) => {
       const [a, old] = clusterOf(['a', 'old']) as [KvReplica, KvReplica];
       expect(outcomeAt(a, 'w')).toBe(EXACT);
@@ -206,7 +206,7 @@ describe('beside a replica of edition 1', () => {
     },
   );
 
-  test('also where only a neighbour knows of it, until it is retired', () => {
+  test('a merge rounds even if only a neighbour knows of that replica, until it is retired', () => {
     const [a, b, old] = clusterOf(['a', 'b', 'old']) as [KvReplica, KvReplica, KvReplica];
     exchangeWith(b, old, [old]);
     exchangeWith(a, b, [old]);

@@ -22,7 +22,7 @@ const TERMS = { clock: 'hybrid', retryWindowMs: 60_000 } as const;
 const NOW = 1_000_000_000;
 const LATER = NOW + 3_600_000;
 
-test('a newcomer that wrote alone a moment ago has folded nothing, and every member keeps its incarnation', () => {
+test('a new replica that just wrote alone has compacted nothing, and every member keeps its incarnation', () => {
   // Since one member is away, the others keep what is older than two windows in their logs.
   const [a, b] = clusterOf(['a', 'b', 'away'], TERMS) as [KvReplica, KvReplica];
   a.accept(put('x', 1, 'old', 'v'), NOW);
@@ -44,7 +44,7 @@ test('a newcomer that wrote alone a moment ago has folded nothing, and every mem
   for (const each of [a, b, newcomer]) expect(store(each)).toEqual(['fresh=w', 'old=v']);
 });
 
-test('a newcomer gets in at a member that was restarted, while another one is away and all is folded', () => {
+test('a new replica joins at a restarted member while another is offline and everything is compacted', () => {
   const [a, b, away] = ['a', 'b', 'away'].map((id) => homeOf(id, NO_WINDOW)) as [Home, Home, Home];
   const members = [a.replica, b.replica, away.replica];
   introduce(members);
@@ -59,7 +59,7 @@ test('a newcomer gets in at a member that was restarted, while another one is aw
   expect(store(newcomer)).toEqual(['of a=v', 'of away=v', 'of b=v']);
 });
 
-test('a newcomer that was cut off after its first batch ends no incarnation, though another newcomer counts on it', () => {
+test('a new replica that is partitioned after its first batch ends no incarnation, although another new replica depends on it', () => {
   const members = clusterOf(['a', 'b']);
   const [a, b] = members as [KvReplica, KvReplica];
   for (let i = 1; i < 4; i++) a.accept(put('x', i, `k${i}`, 'v'), 0);

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { clusterOf, exchange, fold, homeOf, type KvReplica, LIMITS, NO_WINDOW, put, serve, store } from './replicas.js';
 
-test('an older base store does not replace a newer one during a transfer', () => {
+test('an older snapshot does not replace a newer one during a transfer', () => {
   const members = clusterOf(['ahead', 'behind']);
   const [ahead, behind] = members as [KvReplica, KvReplica];
   for (let i = 0; i < 10; i++) {

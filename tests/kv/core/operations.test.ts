@@ -34,7 +34,7 @@ function append(client: string, clientTime: number, key: string, text: string): 
 const WINDOW = { retryWindowMs: 100 };
 
 describe('an operation that reads its key', () => {
-  test('counts once for each replica that others have it from, whichever way it comes', () => {
+  test('counts once per accepting replica, by whichever route it arrives', () => {
     const [a, b, c] = clusterOf(['a', 'b', 'c'], WINDOW) as [KvReplica, KvReplica, KvReplica];
     a.accept(increment('x', 1, 'k', 1), 0);
     b.accept(increment('y', 1, 'k', 20), 0);
@@ -50,7 +50,7 @@ describe('an operation that reads its key', () => {
     expect([a, b, c].map((replica) => get(replica, 'k'))).toEqual(['321', '321', '321']);
   });
 
-  test('counts once though two replicas accepted it, and others of its client between', () => {
+  test('counts once although two replicas accepted it, with other writes of its client in between', () => {
     const [a, b] = clusterOf(['a', 'b'], WINDOW) as [KvReplica, KvReplica];
     a.accept(increment('x', 1, 'k', 1), 0);
     b.accept(put('y', 1, 'other', ''), 0);
@@ -64,7 +64,7 @@ describe('an operation that reads its key', () => {
     expect([get(a, 'k'), get(b, 'k')]).toEqual(['21', '21']);
   });
 
-  test('gets the first answer again when it is sent again; another under its client time is refused', () => {
+  test('gets its first result on retry, and a different one with its client time is refused', () => {
     const a = replicaOf('a', WINDOW);
     const first = a.accept(increment('x', 1, 'k', 1), 0);
     expect(a.accept(increment('x', 1, 'k', 1), 0)).toEqual(first);
@@ -73,7 +73,7 @@ describe('an operation that reads its key', () => {
     expect(get(a, 'k')).toBe('1');
   });
 
-  test('that comes late, to stand before others, changes what they find', () => {
+  test('that arrives late changes what later operations see', () => {
     const [a, b] = clusterOf(['a', 'b'], WINDOW) as [KvReplica, KvReplica];
     b.accept(put('y', 1, 'k', '5'), 0);
     a.accept(put('x', 1, 'other', ''), 0);
@@ -84,7 +84,7 @@ describe('an operation that reads its key', () => {
     expect(get(a, 'k')).toBe('7');
   });
 
-  test('keeps the puts before it from being pruned behind one after it', () => {
+  test('keeps earlier puts from being pruned by a later one', () => {
     const a = replicaOf('a', WINDOW);
     a.accept(put('x', 1, 'k', '1'), 0);
     a.accept(increment('y', 1, 'k', 1), 0);
@@ -95,7 +95,7 @@ describe('an operation that reads its key', () => {
   });
 });
 
-test('folded operations become the value they come to, a part of them as all', () => {
+test('compacted operations become their resulting value, whether some or all are compacted', () => {
   const [a, b, c] = clusterOf(['a', 'b', 'c'], { retryWindowMs: 2 }) as [KvReplica, KvReplica, KvReplica];
   for (let i = 1; i <= 8; i++) {
     a.accept(increment('x', 2 * i, 'n', i), 0);
@@ -140,7 +140,7 @@ test('what a retired replica wrote counts once, though only one member had recei
   expect(get(c.replica, 'k', first)).toBe('105');
 });
 
-test('a session needs all that a value it read rests on', () => {
+test('a session depends on every write behind a value that it read', () => {
   const [a, b, c] = clusterOf(['a', 'b', 'c'], WINDOW) as [KvReplica, KvReplica, KvReplica];
   const session = new Session<KvOperation>('x' as ClientId);
   const read = (replica: KvReplica): string => {
@@ -168,7 +168,7 @@ test('a session needs all that a value it read rests on', () => {
   expect([read(c), read(a), read(b)]).toEqual(['7', '7', 'missing']);
 });
 
-test('who watches is told of each operation, what it came to, and all that rests on; also of what was folded', () => {
+test('a watcher gets each operation, its result and its dependencies, also for compacted ones', () => {
   const [a, b] = clusterOf(['a', 'b'], { retryWindowMs: 1 }) as [KvReplica, KvReplica];
   const changesAt = (replica: KvReplica, cursor: WatchCursor) => {
     const request = { prefix: '', needs: null, changesMax: 100, budgetMs: 0, name: null };

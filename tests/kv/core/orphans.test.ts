@@ -36,7 +36,7 @@ function leaveOrphan(): { readonly a: KvReplica; readonly c: KvReplica; readonly
   return { a, c, b2 };
 }
 
-test('what only a cut transfer has brought outlives the disk of who accepted it', () => {
+test("writes delivered only by an interrupted transfer survive the loss of their origin's disk", () => {
   const { a, c, b2 } = leaveOrphan();
   for (const replica of [a, c]) replica.meet(b2.origin);
   exchange([a, c, b2], LATER);
@@ -50,7 +50,7 @@ test('what only a cut transfer has brought outlives the disk of who accepted it'
   expect(b2.accept(put('x', 1, 'k', 'orphan'), LATER)).toMatchObject({ stamp: { origin: 'b#1' } });
 });
 
-test('what was overwritten meanwhile does not come back', () => {
+test('an orphaned write that was overwritten meanwhile does not reappear', () => {
   const { a, c, b2 } = leaveOrphan();
   c.accept(put('z', 1, 'k', 'newer'), LATER);
   pull(a, c, LIMITS, LATER);
@@ -62,7 +62,7 @@ test('what was overwritten meanwhile does not come back', () => {
   expect(log(a)).toEqual(log(c));
 });
 
-test('nothing is claimed while a member may still hand it on', () => {
+test('an orphaned write is not claimed while a member may still replicate it', () => {
   const { a, c, b2 } = leaveOrphan();
   a.meet(b2.origin);
   exchange([a, b2], LATER);

@@ -39,8 +39,8 @@ function inWords(fate: Fate | null): string {
 const told = (history: readonly KvWrite[], base: KvWrite | null = null): string[] =>
   outcomesOf(base, history, RULES).writes.map(inWords);
 
-describe('what became of the writes on a key', () => {
-  test('a blind one overwrites what has stood up to there, and is the one that is named', () => {
+describe('the outcomes of the writes to a key', () => {
+  test('a blind write overwrites all earlier effective writes, and is named as the winner', () => {
     const history = [
       write(1, ['ana', 1], put('1')),
       write(2, ['ben', 1], add(1)),
@@ -57,7 +57,7 @@ describe('what became of the writes on a key', () => {
     ]);
   });
 
-  test('so it does with what was folded', () => {
+  test('a blind write overwrites the compacted value', () => {
     const base = write(1, ['ana', 1], { kind: 'total', value: bytes('7') });
     expect(inWords(outcomesOf(base, [write(2, ['ben', 1], add(1))], RULES).base)).toBe('stands');
     const history = [write(2, ['ben', 1], add(1)), write(3, ['ben', 2], put('3')), write(4, ['cem', 1], put('4'))];
@@ -65,7 +65,7 @@ describe('what became of the writes on a key', () => {
     expect(outcomesOf(null, history, RULES).base).toBeNull();
   });
 
-  test('an operation that does not apply is told what left the value as it finds it', () => {
+  test('an operation that does not apply names the write that produced the value it found', () => {
     const base = write(1, ['ana', 1], put('text'));
     expect(told([write(2, ['ben', 1], add(1)), write(3, ['cem', 1], claim('x'))], base)).toEqual([
       'inapplicable 1 ana',
@@ -76,7 +76,7 @@ describe('what became of the writes on a key', () => {
     expect(told(claims)).toEqual(['overwritten by 4 dan', 'inapplicable 2 ben', 'stands']);
   });
 
-  test('what would bring about what is so already is told so', () => {
+  test('an operation whose effect already holds is marked as such', () => {
     const history = [
       write(1, ['ana', 1], member('setRemove', 'x')),
       write(2, ['ana', 2], member('setAdd', 'x')),
@@ -87,7 +87,7 @@ describe('what became of the writes on a key', () => {
     expect(told(history)).toEqual(['met none', 'stands', 'met 2 ana', 'met 2 ana', 'inapplicable 2 ana']);
   });
 
-  test('a repeat yields to the first, what was overwritten by its client to the later one, a first stamp to a new one', () => {
+  test("a duplicate yields to the original, an overwritten write to its client's later one, a first stamp to a new one", () => {
     expect(told([write(1, ['ana', 1], add(1)), write(2, ['ben', 1], add(1)), write(3, ['ana', 1], add(1))])).toEqual([
       'stands',
       'stands',
@@ -103,7 +103,7 @@ describe('what became of the writes on a key', () => {
     expect(told([write(1, ['ana', 1], add(1)), write(101, ['ana', 1], add(1))])).toEqual(['stands', 'stands']);
   });
 
-  test('of what rests on a procedure that is not there nothing is told, until a blind write ends it', () => {
+  test('writes that depend on a missing procedure have no outcome until a blind write follows', () => {
     const history = [
       write(1, ['ana', 1], put('1')),
       write(2, ['ben', 1], merge('no-such@1')),
@@ -154,8 +154,8 @@ function known(folded: ReturnType<typeof foldHistory<KvOperation, Uint8Array>>) 
 
 const RUNS = { numRuns: 2_000 };
 
-describe('as the fold has it', () => {
-  test('what stands, and it alone, comes to the value', () => {
+describe('compared with the fold', () => {
+  test('the effective writes alone produce the value', () => {
     fc.assert(
       fc.property(histories, ([first, ...rest]) => {
         const base = first === undefined || !kvMachine.isBlind(first.operation) ? null : first;
@@ -176,7 +176,7 @@ describe('as the fold has it', () => {
     );
   });
 
-  test('without one that has no effect, or is overwritten, the value is the same; and each names what is there', () => {
+  test('omitting an ineffective or overwritten write keeps the value, and each outcome names an existing write', () => {
     fc.assert(
       fc.property(histories, (history) => {
         const value = known(foldHistory(null, history, RULES))?.value;

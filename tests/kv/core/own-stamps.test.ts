@@ -21,7 +21,7 @@ import {
 const TERMS = { clock: 'hybrid' } as const;
 const NOW = 1_000_000;
 
-test('a claim that a replica never made is of a copy; one that it made says what was delivered', () => {
+test('a claim that a replica never made reveals a copy, and one that it made shows what was delivered', () => {
   const stamps = new OwnStamps({ delivered: 5, begun: 10, gaps: [], hasWriteAt: (time) => time === 8 });
   stamps.claim(20);
   expect([4, 8, 20].map((time) => [stamps.heard(time), stamps.delivered])).toEqual([
@@ -36,7 +36,7 @@ test('a claim that a replica never made is of a copy; one that it made says what
   expect([given.heard(39), given.heard(41)]).toEqual([true, false]);
 });
 
-test('a write of an earlier process that is gone may have been replaced: it is not taken for one of a copy', () => {
+test('a missing write of an earlier process may have been replaced, and is not attributed to a copy', () => {
   const stamps = new OwnStamps({ delivered: 5, begun: 10, gaps: [], hasWriteAt: () => false });
   expect([stamps.heard(7), stamps.delivered]).toEqual([true, 5]);
 });
@@ -47,7 +47,7 @@ test('a claim between the last stamp before a restart and the first one after it
   expect([stamps.heard(15), stamps.forkedAt]).toEqual([false, 10]);
 });
 
-test('a replica hands on what a copy of it has hidden from its peer, and nothing twice', () => {
+test('a replica sends the writes that a copy of it has hidden from its peer, and none twice', () => {
   const [hub, till] = [homeOf('hub', TERMS), homeOf('till', TERMS)];
   introduce([hub.replica, till.replica]);
   const count = (client: string, now: number): void => {
@@ -74,7 +74,7 @@ test('a replica hands on what a copy of it has hidden from its peer, and nothing
   expect(get(hub.replica, 'own')).toBe('v');
 });
 
-test('a peer that claims part of a cut transfer does not make its source look like a copy', () => {
+test('a peer that claims part of an interrupted transfer does not make its source look like a copy', () => {
   const [hub, till] = [homeOf('hub'), homeOf('till')];
   introduce([hub.replica, till.replica]);
   for (const [i, key] of ['k', 'l', 'm'].entries()) till.replica.accept(put(key, 1, key, 'v', 3 * i), 0);
@@ -90,7 +90,7 @@ test('a peer that claims part of a cut transfer does not make its source look li
   expect([till.replica.copied, store(hub.replica)]).toEqual([null, ['k=v', 'l=w', 'm=v']]);
 });
 
-test('names of machines that share an id are told from it, and are ids themselves', () => {
+test('names for machines that share an id differ from it, and are valid ids', () => {
   const till = 'till' as ReplicaId;
   const names = [till, nextSuffixedId(till), nextSuffixedId(nextSuffixedId(till)), quarantineIdOf(till)];
   expect(names).toEqual(['till', 'till~2', 'till~3', 'till~0']);

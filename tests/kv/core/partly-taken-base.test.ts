@@ -13,7 +13,7 @@ import {
   store,
 } from './replicas.js';
 
-test('a delete holds when a transfer of pages is cut and continues with an empty replica', () => {
+test('a delete holds when a snapshot transfer is interrupted and continues with an empty replica', () => {
   const [a, b, c] = ['a', 'b', 'c'].map((id) => homeOf(id, NO_WINDOW)) as [Home, Home, Home];
   a.replica.accept(put('x', 1, 'gone', 'v'), 0);
   a.replica.accept(remove('x', 2, 'gone'), 0);

@@ -5,7 +5,7 @@ import { clusterOf, type KvReplica, LIMITS, NO_WINDOW, put, replicaOf, serve, se
 
 const FEW = { ...LIMITS, writesMax: 2 };
 
-describe('the request after a batch, told before the batch is taken', () => {
+describe('the next pull request, computed before the batch is integrated,', () => {
   let from: KvReplica;
   let to: KvReplica;
   beforeEach(() => {
@@ -13,7 +13,7 @@ describe('the request after a batch, told before the batch is taken', () => {
     for (let i = 1; i <= 5; i++) from.accept(put('c', i, `k${i}`, 'v'), 0);
   });
 
-  test('is the one that would be made then', () => {
+  test('equals the one computed afterwards', () => {
     const request = to.nextPull(from.id, FEW);
     const batch = serve(from, request);
     const ahead = pullAhead(request, batch) as PullRequest;
@@ -27,13 +27,13 @@ describe('the request after a batch, told before the batch is taken', () => {
     ]);
   });
 
-  test('claims nothing of what is not durable yet', () => {
+  test('claims nothing that is not yet durable', () => {
     const request = to.nextPull(from.id, FEW);
     to.accept(put('d', 1, 'own', 'v'), 0);
     expect(pullAhead(request, serve(from, request))?.seen.get(to.origin)).toBe(0);
   });
 
-  test('brings all there is, with a write of its own and new ones there in between', () => {
+  test('fetches everything, despite local and remote writes in between', () => {
     let request = to.nextPull(from.id, FEW);
     let batch = serve(from, request);
     for (let i = 1; ; i++) {
@@ -51,7 +51,7 @@ describe('the request after a batch, told before the batch is taken', () => {
     expect(store(to).filter((entry) => entry.startsWith('k'))).toHaveLength(5);
   });
 
-  test('is of no use if the transfer was given up meanwhile', () => {
+  test('is discarded if the transfer was abandoned meanwhile', () => {
     const request = to.nextPull(from.id, FEW);
     const batch = serve(from, request);
     const ahead = pullAhead(request, batch) as PullRequest;
@@ -60,7 +60,7 @@ describe('the request after a batch, told before the batch is taken', () => {
     expect(substitutesFor(ahead, to.nextPull(from.id, FEW))).toBe(false);
   });
 
-  test('goes on with a base store, part by part, and with what comes after it', () => {
+  test('continues a snapshot page by page, and then the log after it', () => {
     const [a, b] = clusterOf(['a', 'b']) as [KvReplica, KvReplica];
     for (let i = 1; i <= 5; i++) a.accept(put('c', i, `k${i}`, 'v'), 0);
     settle([a, b]);
@@ -82,7 +82,7 @@ describe('the request after a batch, told before the batch is taken', () => {
     expect(store(newcomer)).toEqual(store(a));
   });
 
-  test('is not told if there is none, or the batch is no good', () => {
+  test('is absent if there is no next batch, or the batch is invalid', () => {
     const request = to.nextPull(from.id, LIMITS);
     const whole = serve(from, request);
     expect(pullAhead(request, whole)).toBe(null);

@@ -8,7 +8,7 @@ import { clusterOf, exchange, fold, type KvReplica, LIMITS, log, pull, put, repl
 
 const TERMS = { retryWindowMs: 200 } as const;
 
-describe('a repeat of what is folded elsewhere', () => {
+describe('a duplicate of a write that is compacted elsewhere', () => {
   let a: KvReplica;
   let b: KvReplica;
   let newcomer: KvReplica;
@@ -32,7 +32,7 @@ describe('a repeat of what is folded elsewhere', () => {
     return newcomer.read({ key: 'k', needs: null }, 0);
   };
 
-  test('which a transfer brought that was cut, does not outlast the base store', () => {
+  test('from an interrupted transfer is dropped when the snapshot arrives', () => {
     // So that the transfer cannot be gone on with at a.
     b.accept(put('y', 2, 'new', 'w'), 0);
     const request = newcomer.nextPull(b.id, { ...LIMITS, writesMax: 2 });
@@ -44,7 +44,7 @@ describe('a repeat of what is folded elsewhere', () => {
     expect(end()).toEqual(a.read({ key: 'k', needs: null }, 0));
   });
 
-  test('is not taken from who has yet to fold that', () => {
+  test('is not accepted from a peer that has yet to compact the original', () => {
     for (let more = true; more; ) {
       const request = newcomer.nextPull(a.id, LIMITS);
       const batch = serve(a, request);

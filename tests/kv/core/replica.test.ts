@@ -21,7 +21,7 @@ describe('a replica accepts writes', () => {
     expect(a.accept(put('d', 1, 'k', 'x'), 0)).toMatchObject({ stamp: { acceptTime: 42 } });
   });
 
-  test('a retry takes effect once and gets the first answer', () => {
+  test('a retry takes effect once and gets the first result', () => {
     const first = a.accept(put('c', 1, 'k', 'x'), 0);
     a.accept(put('d', 1, 'k', 'y'), 0);
     expect(a.accept(put('c', 1, 'k', 'x'), 0)).toEqual(first);
@@ -43,7 +43,7 @@ describe('a replica accepts writes', () => {
     expect(get(a, 'k')).toBe('x');
   });
 
-  test('a write waits for what its session needs', () => {
+  test("a write waits for its session's dependencies", () => {
     const b = replicaOf('b');
     b.accept(put('c', 1, 'k', 'x'), 0);
     const request = { ...put('c', 2, 'l', 'y'), needs: b.seen() };
@@ -73,7 +73,7 @@ describe('a replica accepts writes', () => {
 });
 
 describe('a replica prunes', () => {
-  test("a client's write is dropped behind its later one on the key, and only there", () => {
+  test("a client's write that its own later write to the same key replaces, and no other", () => {
     const a = replicaOf('a');
     a.accept(put('c', 1, 'k', '1'), 0);
     a.accept(put('d', 1, 'k', '2'), 0);
@@ -84,7 +84,7 @@ describe('a replica prunes', () => {
     expect(get(a, 'k')).toBe('absent');
   });
 
-  test('a write that arrives in a transfer replaces nothing before the transfer is whole', () => {
+  test('nothing for a write from a transfer until the transfer is complete', () => {
     const [a, b] = [replicaOf('a'), replicaOf('b')];
     a.accept(put('c', 1, 'k', 'old'), 0);
     pull(b, a);
@@ -133,7 +133,7 @@ describe('anti-entropy', () => {
     }
   });
 
-  test('the vector moves only when the transfer is whole, and with it what others are served', () => {
+  test('the vector, and what peers are served, advance only when the transfer is complete', () => {
     const [a, b, c] = [replicaOf('a'), replicaOf('b'), replicaOf('c')];
     for (let i = 1; i <= 3; i++) a.accept(put('x', i, `k${i}`, 'x'), 0);
     const request = b.nextPull(a.id, { ...LIMITS, writesMax: 2 });
@@ -145,7 +145,7 @@ describe('anti-entropy', () => {
     expect(b.seen().get(a.origin)).toBe(3);
   });
 
-  test('a transfer that was cut goes on with any peer whose vector dominates the last target', () => {
+  test('an interrupted transfer resumes with any peer whose vector dominates the last target', () => {
     const [a, b, c] = [replicaOf('a'), replicaOf('b'), replicaOf('c')];
     for (let i = 1; i <= 10; i++) a.accept(put('x', i, `k${i}`, 'x'), 0);
     pull(c, a);
@@ -182,7 +182,7 @@ describe('anti-entropy', () => {
     expect(pull(replicaOf('d'), a, { writesMax: 100, bytesMax: 1 })).toBe(10);
   });
 
-  test('a write that the peer pulled while the request was on its way may come back', () => {
+  test('a write that the peer pulled while the request was in flight may come back', () => {
     const [a, b] = [replicaOf('a'), replicaOf('b')];
     const request = a.nextPull(b.id, LIMITS);
     a.accept(put('x', 1, 'k', 'x'), 0);
@@ -193,14 +193,14 @@ describe('anti-entropy', () => {
     expect(log(a)).toEqual(['1@a#1 k']);
   });
 
-  test('a clock passes every accept time it is shown, also by who asks', () => {
+  test("a clock passes every accept time that it sees, including a requester's", () => {
     const [a, b] = [replicaOf('a'), replicaOf('b')];
     b.accept(put('x', 1, 'k', 'x', 99), 0);
     serve(a, b.nextPull(a.id, LIMITS));
     expect(a.accept(put('y', 1, 'k', 'y'), 0)).toMatchObject({ stamp: { acceptTime: 101 } });
   });
 
-  test('news is what the peer is not known to cover, and nothing if there is none', () => {
+  test('an update notice holds what the peer is not known to cover, and is omitted if empty', () => {
     const [a, b] = [replicaOf('a'), replicaOf('b')];
     a.meet(b.origin);
     a.accept(put('x', 1, 'k', 'x'), 0);

@@ -40,7 +40,7 @@ describe('a clock that was years ahead', () => {
     expect([hub.get('n'), till.get('n')]).toEqual(['21', '21']);
   });
 
-  test('is corrected on a peer that had taken its stamps', () => {
+  test('is corrected on a peer that had accepted its stamps', () => {
     const sites = new Sites();
     const all = sites.cluster('hub', 'till', 'other');
     const [, till, other] = all;
@@ -84,7 +84,7 @@ describe('a copied disk', () => {
     expect([hub.get('n'), other.get('n'), other.replica.origin]).toEqual(['54321', '54321', 'till#2']);
   });
 
-  test('counts every increment once if both were restarted before they met a peer', () => {
+  test('counts every increment once if both were restarted before they synced with a peer', () => {
     const sites = new Sites();
     const [hub, till] = sites.cluster('hub', 'till');
     const copy = till.clone();

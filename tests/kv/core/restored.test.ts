@@ -60,7 +60,7 @@ test('what the others deleted stays deleted when a member is restored from a bac
   expectDeleted(restored());
 });
 
-test('so it does if the restored one does not know the incarnation that another has taken since', () => {
+test("a delete holds if the restored member does not know another member's newer incarnation", () => {
   const homes = restored(([first, second]) => {
     renew(second);
     meetUp([first, second], 0);

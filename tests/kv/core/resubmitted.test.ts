@@ -11,7 +11,7 @@ import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 
 const rules = { machine: kvMachine, order: stampOrder('higher'), retryWindow: 100 };
 
-test('what operations came to is not pruned: copies of the one that it is named after must find it', () => {
+test('the result of operations is not pruned, since copies of the write it is named after must find it', () => {
   const [a, b] = ['a', 'b'].map((id) => originOf(id as ReplicaId, 1)) as [Origin, Origin];
   const name = { client: 'c' as ClientId, key: 'k', resubmitted: true } as const;
   const value = new TextEncoder().encode('1');

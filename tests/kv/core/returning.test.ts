@@ -68,7 +68,7 @@ test.each([
   ['a write', []],
   // What is folded of an origin then reaches further than the write itself.
   ['a write before others that are folded too', [put('z', 1, 'l', 'folded')]],
-] as const)('%s that the others have overwritten does not come back with who accepted it', (_, more) => {
+] as const)('%s that the others have overwritten does not reappear when its origin returns', (_, more) => {
   const [a, b, c] = three();
   const old = accept(c.replica, put('x', 1, 'k', 'old'), NOW);
   for (const request of more) accept(c.replica, request, NOW);
@@ -87,7 +87,7 @@ test.each([
 describe.each([
   ['a put', put('x', 1, 'k', '1')],
   ['an increment', INCREMENT],
-] as const)('%s that was sent twice, and folded with its repeat', (_, request) => {
+] as const)('%s that was sent twice, and compacted with its duplicate', (_, request) => {
   /** A has the first of it, which `c` has not, and both have what `c` accepted of it when it was sent again. */
   function sentTwice(): { readonly homes: [Home, Home, Home]; readonly first: AcceptStamp } {
     const homes = three();
@@ -98,7 +98,7 @@ describe.each([
     return { homes, first };
   }
 
-  test('counts once with a retired replica that has only the repeat', () => {
+  test('counts once with a retired replica that has only the duplicate', () => {
     const { homes, first } = sentTwice();
     const [a, b, c] = homes;
     pull(a.replica, c.replica, LIMITS, REPEATED);
@@ -112,7 +112,7 @@ describe.each([
     for (const { replica } of homes) expect(store(replica)).toEqual(expected);
   });
 
-  test('counts once with a replica restored from a backup that has only the repeat', () => {
+  test('counts once with a replica restored from a backup that has only the duplicate', () => {
     const { homes, first } = sentTwice();
     const [a, b, c] = homes;
     const backup = copyOf(c.storage);
@@ -123,7 +123,7 @@ describe.each([
     expect(store(c.replica)).toEqual(expected);
   });
 
-  test('counts once with a retired replica that hears from one who has not folded it yet', () => {
+  test('counts once with a retired replica that syncs with a peer that has not compacted it', () => {
     const { homes, first } = sentTwice();
     const [a, b, c] = homes;
     pull(a.replica, c.replica, LIMITS, REPEATED);
@@ -144,7 +144,7 @@ describe.each([
   });
 });
 
-test('who has taken a base store over goes on without those who have folded as much, should they be gone', () => {
+test('a replica that received a snapshot continues if the equally compacted members are gone', () => {
   const homes = three();
   const [a, b, c] = homes;
   const first = accept(a.replica, INCREMENT, NOW);
@@ -194,7 +194,7 @@ test('increments count once if they come in a page of one peer, and then in the 
   for (const { replica } of [b, late]) expect(store(replica)).toEqual(['k=3', 'l=1']);
 });
 
-describe('what a retired replica wrote, of which a cut transfer brought a part', () => {
+describe("a retired replica's writes, partly delivered by an interrupted transfer,", () => {
   /** All have folded something; `a` has one of two increments that `c` accepted since, without its claim. Returns what time it is. */
   function cutShort(): { readonly homes: [Home, Home, Home]; readonly now: number } {
     const homes = three();
@@ -211,7 +211,7 @@ describe('what a retired replica wrote, of which a cut transfer brought a part',
     return { homes, now };
   }
 
-  test('counts once when the replica returns', () => {
+  test('count once when the replica returns', () => {
     const { homes, now } = cutShort();
     const [a, , c] = homes;
     renew(c);
@@ -221,7 +221,7 @@ describe('what a retired replica wrote, of which a cut transfer brought a part',
     for (const { replica } of homes) expect(get(replica, 'k')).toBe('2');
   });
 
-  test('is claimed after a newcomer has taken the base store', () => {
+  test('are claimed after a new replica has received the snapshot', () => {
     const { homes, now } = cutShort();
     const [a, b] = homes;
     const late = homeOf('late', TERMS);
@@ -231,7 +231,7 @@ describe('what a retired replica wrote, of which a cut transfer brought a part',
   });
 });
 
-test('what is folded does not rest on what is not claimed', () => {
+test('compacted state never depends on unclaimed writes', () => {
   const retryWindow = 100;
   const rules = { machine: kvMachine, order: stampOrder('higher'), retryWindow };
   const log = new WriteLog(new MemoryStorage<KvOperation>(kvOperationCodec), rules);
@@ -261,7 +261,7 @@ test('a replica that returns after the retry window does not bring back what its
   expect([a, c].map(({ replica }) => get(replica, 'moved'))).toEqual(['new', 'new']);
 });
 
-test('a replica that has left takes nothing before its next incarnation, even after a restart', () => {
+test('a replica that has left accepts nothing before its next incarnation, even after a restart', () => {
   const [a, c] = ['a', 'c'].map((id) => homeOf(id, TERMS)) as [Home, Home];
   introduce([a.replica, c.replica]);
   exchange([a.replica, c.replica], NOW);
@@ -287,7 +287,7 @@ test('a replica that has left takes nothing before its next incarnation, even af
   for (const { replica } of [a, c]) expect(store(replica)).toEqual(['of a=w', 'of c=v']);
 });
 
-test('a replica hands on old writes to a peer that does not know it', () => {
+test('a replica sends old writes to a peer that does not know it', () => {
   const [a, b] = ['a', 'b'].map((id) => homeOf(id, TERMS)) as [Home, Home];
   introduce([a.replica, b.replica]);
   exchange([a.replica, b.replica], NOW);

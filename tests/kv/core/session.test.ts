@@ -28,7 +28,7 @@ describe('a session', () => {
     expect(s.write('n', 'op').after).toBe(9);
   });
 
-  test('by default a key needs the last value written or read there, and no other key does', () => {
+  test('by default a key depends on the last value written or read there, and no other key does', () => {
     const s = session('read-your-writes', 'monotonic-reads');
     s.wrote('k', at(A, 1), true);
     expect(needs(s, 'k')).toBe('a#1:1');
@@ -39,7 +39,7 @@ describe('a session', () => {
     expect(needs(s, 'l')).toBe('');
   });
 
-  test('an operation that reads what it changes adds to what its key needs', () => {
+  test("a read-modify-write operation adds to its key's dependencies", () => {
     const s = session('read-your-writes');
     s.wrote('k', at(A, 1), true);
     s.wrote('k', at(B, 4), false);
@@ -56,7 +56,7 @@ describe('a session', () => {
     expect(needs(seen, 'k')).toBe('b#1:4');
   });
 
-  test('with all four, a read needs what the session has read and written under any key', () => {
+  test("with all four guarantees, a read depends on the session's reads and writes of every key", () => {
     const s = session(...GUARANTEES);
     expect(s.read('k').needs).toBe(null);
     s.wrote('k', at(A, 1), true);
@@ -77,7 +77,7 @@ describe('a session', () => {
     expect(writes('read-your-writes', 'monotonic-reads')).toBe('');
   });
 
-  test('an answer that comes after a later one adds to what the key needs, and takes nothing away', () => {
+  test("an out-of-order reply adds to the key's dependencies, and removes none", () => {
     const s = session('read-your-writes', 'monotonic-reads');
     s.wrote('k', at(A, 1), true);
     const before = s.needsOf('k');
@@ -90,7 +90,7 @@ describe('a session', () => {
     expect(needs(s, 'k')).toBe('b#1:8');
   });
 
-  test('needs of more keys than are told apart are put together: no key needs less than it did', () => {
+  test('dependencies beyond the key limit are merged, and no key loses one', () => {
     const s = session('read-your-writes', 'monotonic-reads');
     for (let i = 1; i <= 3_000; i++) s.wrote(`k${i}`, at(i % 2 === 0 ? A : B, i), true);
     const { keyNeeds, otherNeeds } = s.state;
@@ -105,7 +105,7 @@ describe('a session', () => {
     expect(needs(s, 'never')).toBe(otherNeeds.toString());
   });
 
-  test('goes on elsewhere as it was, under another client id', () => {
+  test('resumes elsewhere unchanged, under another client id', () => {
     const s = session('read-your-writes', 'monotonic-reads', 'monotonic-writes');
     s.wrote('k', at(A, 1), true);
     s.found('l', at(B, 4));
@@ -117,7 +117,7 @@ describe('a session', () => {
     expect(needs(s, 'k')).toBe('a#1:1');
   });
 
-  test('a read of several keys needs what each of them does, and a range what each key in it does', () => {
+  test('a multi-key or range read has the dependencies of every key in it', () => {
     const s = session('read-your-writes', 'monotonic-reads');
     s.wrote('a1', at(A, 1), true);
     s.wrote('a2', at(B, 5), true);

@@ -52,7 +52,7 @@ function takeRest(to: KvReplica, from: KvReplica, writesMax: number): string[] {
   }
 }
 
-describe('a replica that lacks the base store', () => {
+describe('a replica that lacks the snapshot', () => {
   const KEYS = Array.from({ length: 10 }, (_, i) => `k${i}`);
   let a: KvReplica;
   let b: KvReplica;
@@ -94,7 +94,7 @@ describe('a replica that lacks the base store', () => {
     expect(pageOf(serve(big, small)).entries).toHaveLength(1);
   });
 
-  test('claims, hands on and compacts nothing of it before the tail is there', () => {
+  test('claims, replicates and compacts none of it until the tail has arrived', () => {
     const needs = a.seen();
     for (let more = true; more; ) {
       more = step(late.replica, a, 3).more;
@@ -111,7 +111,7 @@ describe('a replica that lacks the base store', () => {
     expect(tryPull(b, late.replica)).toMatchObject({ kind: 'integrated' });
   });
 
-  test('keeps it from being folded on, until a minute after the last page', () => {
+  test('holds off further compaction until a minute after the last page', () => {
     step(late.replica, a, 3);
     // As a member it would delay compaction by itself.
     a.retire(late.replica.id);
@@ -122,7 +122,7 @@ describe('a replica that lacks the base store', () => {
     expect(a.logSize).toBe(0);
   });
 
-  test('keeps it from being folded on for an hour in all', () => {
+  test('holds off further compaction for at most an hour', () => {
     const { base } = a;
     exchange([a, b]);
     for (let minute = 0; minute < 60; minute++) {
@@ -137,7 +137,7 @@ describe('a replica that lacks the base store', () => {
   });
 
   for (const at of [1, 2, 3, 4, 5]) {
-    test(`goes on where it was, when it is opened again after step ${at}`, () => {
+    test(`resumes when it is reopened after step ${at}`, () => {
       const brought: string[] = [];
       for (let i = 0; i < at; i++) brought.push(...step(late.replica, a, 3).keys);
       late.replica = openOver(late.storage, 'late', NO_WINDOW, { life: 1 });
@@ -146,7 +146,7 @@ describe('a replica that lacks the base store', () => {
       expectAll();
     });
 
-    test(`goes on with another that has the same one, when the first is lost after step ${at}`, () => {
+    test(`resumes with another peer that has the same snapshot when the first is lost after step ${at}`, () => {
       const brought: string[] = [];
       for (let i = 0; i < at; i++) brought.push(...step(late.replica, a, 3).keys);
       late.replica.interrupted(a.id);
@@ -155,7 +155,7 @@ describe('a replica that lacks the base store', () => {
       expectAll();
     });
 
-    test(`loses no more than one page when an answer is lost after step ${at}, and it is opened again`, () => {
+    test(`loses at most one page when a reply is lost after step ${at} and it is reopened`, () => {
       const brought: string[] = [];
       for (let i = 0; i < at; i++) brought.push(...step(late.replica, a, 3).keys);
       // One more is on its way, and nobody is there to take it.
@@ -168,7 +168,7 @@ describe('a replica that lacks the base store', () => {
     });
   }
 
-  test('begins again with one who has folded more, and ends with that', () => {
+  test('restarts with a peer that has compacted more, and ends with that snapshot', () => {
     exchange([a, b]);
     fold(b);
     step(late.replica, a, 3);
@@ -180,7 +180,7 @@ describe('a replica that lacks the base store', () => {
     expect([store(late.replica), late.replica.base, log(late.replica)]).toEqual([store(b), b.base, log(b)]);
   });
 
-  test('gets no page again when it has only been folded further than its own', () => {
+  test('gets no page again if the peer has merely compacted further', () => {
     takeRest(late.replica, a, 3);
     settle([a, b, late.replica], MINUTE);
     a.accept(put('z', 1, 'new', 'v'), 0);
@@ -191,7 +191,7 @@ describe('a replica that lacks the base store', () => {
     expect([batch.store, batch.writes, batch.more]).toEqual([null, [], false]);
   });
 
-  test('can claim it also when nothing has happened since all was folded, whoever it asks', () => {
+  test('can claim it from any peer even if nothing has happened since everything was compacted', () => {
     settle([a, b]);
     expect(sizes([a, b])).toEqual([0, 0]);
     for (let i = 0; i < 10; i++) {
@@ -203,14 +203,14 @@ describe('a replica that lacks the base store', () => {
     expect(late.replica.seen().dominates(b.seen())).toBe(true);
   });
 
-  test('hands it on to the next one', () => {
+  test('passes it on to the next replica', () => {
     pull(late.replica, a);
     const next = replicaOf('next', NO_WINDOW);
     pull(next, late.replica);
     expect(store(next)).toEqual(store(a));
   });
 
-  test('keeps its own writes that stand after it', () => {
+  test('keeps its own writes that follow it', () => {
     late.replica.accept(put('own', 1, 'own', 'mine', 1_000), 0);
     pull(late.replica, a);
     expect(store(late.replica)).toEqual([...store(a), 'own=mine'].sort());
@@ -219,7 +219,7 @@ describe('a replica that lacks the base store', () => {
   });
 });
 
-describe('a part of a base store is refused', () => {
+describe('a snapshot page is refused', () => {
   const a = replicaOf('a', NO_WINDOW);
   for (let i = 0; i < 6; i++) a.accept(put('x', i + 1, `k${i}`, 'v'), 0);
   fold(a);
@@ -253,7 +253,7 @@ describe('a part of a base store is refused', () => {
     expect([store(late), late.base, late.logSize]).toEqual([[], 0, 0]);
   });
 
-  test('and not otherwise', () => {
+  test('only if it is invalid: the unmodified page is accepted', () => {
     expect(late.integrate(a.id, request, batch, 0)).toMatchObject({ kind: 'integrated', more: true });
     expect(store(late)).toEqual(['k0=v', 'k1=v', 'k2=v']);
   });
@@ -261,7 +261,7 @@ describe('a part of a base store is refused', () => {
 
 describe('a transfer of the log', () => {
   for (const at of [1, 2, 4]) {
-    test(`goes on where it was when the requester is opened again after batch ${at}`, () => {
+    test(`resumes when the requester is reopened after batch ${at}`, () => {
       const a = replicaOf('a');
       for (let i = 0; i < 10; i++) a.accept(put('x', i + 1, `k${i}`, 'v'), 0);
       const late = homeOf('late');
@@ -277,7 +277,7 @@ describe('a transfer of the log', () => {
     });
   }
 
-  test('is forgotten by the storage when a clock correction drops what it brought', () => {
+  test('is forgotten by the storage when a clock correction drops what it delivered', () => {
     const a = replicaOf('a');
     for (let i = 0; i < 4; i++) a.accept(put('x', i + 1, `k${i}`, 'v'), 0);
     const late = homeOf('late');
@@ -289,7 +289,7 @@ describe('a transfer of the log', () => {
     expect([store(late.replica), late.replica.nextPull(a.id, LIMITS).resume]).toEqual([['k0=v'], null]);
   });
 
-  test('is forgotten once it is whole, also by the storage', () => {
+  test('is forgotten once it is complete, also by the storage', () => {
     const a = replicaOf('a');
     for (let i = 0; i < 4; i++) a.accept(put('x', i + 1, `k${i}`, 'v'), 0);
     const late = homeOf('late');

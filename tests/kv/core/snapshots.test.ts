@@ -89,7 +89,7 @@ describe('a scan', () => {
     }
   });
 
-  test('without holding it each page shows a state, and keys that stay are given once, in order', () => {
+  test('without a held state shows one state per page, and lists unchanged keys once, in order', () => {
     const store = new Store();
     const keys = Array.from({ length: 50 }, (_, i) => `k${String(i).padStart(2, '0')}`);
     for (const key of keys) store.put(key, 'old');
@@ -114,7 +114,7 @@ describe('a scan', () => {
     expect(store.page(next)).toEqual(second);
   });
 
-  test('that is behind what it asks for, or another, is refused', () => {
+  test('rejects a request that it has moved past, or that is for another scan', () => {
     const store = new Store();
     for (let i = 0; i < 9; i++) store.put(`k${i}`, 'v');
     const first = store.page({ entriesMax: 3 });
@@ -132,7 +132,7 @@ describe('a scan', () => {
     expect(store.page(next)).toMatchObject({ kind: 'page' });
   });
 
-  test('is let go of when it ends, when it is left for long, when many are open, or when too much changes', () => {
+  test('is released when it ends, when it is idle, when too many are open, or when too much changes', () => {
     const store = new Store();
     const keys = Array.from({ length: 100 }, (_, i) => `k${i}`);
     for (const key of keys) store.put(key, 'v');
@@ -164,7 +164,7 @@ describe('a scan', () => {
     expect(isHeld(larger)).toBe(false);
   });
 
-  test('looks at a bounded number of keys for a page, and says how far it came', () => {
+  test('examines a bounded number of keys per page, and reports how far it got', () => {
     const store = new Store();
     const keys = sortBy(Array.from({ length: 20_000 }, (_, i) => `k${i}`));
     for (const key of keys) store.put(key, null);

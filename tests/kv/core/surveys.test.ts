@@ -17,8 +17,8 @@ const standpoint = (id: string, seen: Record<string, number>): SurveyState => ({
 });
 const survey = (id: number, writes = vector({ a: 5 })): Survey => ({ id, writes });
 
-describe('a replica that passes surveys on', () => {
-  test('asks each other neighbour once, and those not that have it', () => {
+describe('a replica that forwards surveys', () => {
+  test('asks each other neighbour once, except those that already have the survey', () => {
     const relay = new SurveyRelay();
     expect(relay.heard(left, { asked: [survey(1)], answers: [] }, [far], 0).all).toBe(true);
     expect([left, right, far].map((peer) => relay.next(peer)?.asked)).toEqual([undefined, [survey(1)], undefined]);
@@ -26,7 +26,7 @@ describe('a replica that passes surveys on', () => {
     expect(relay.heard(right, { asked: [survey(1)], answers: [] }, [], 0).all).toBe(false);
   });
 
-  test('tells a neighbour all again that may not have heard it', () => {
+  test('resends everything to a neighbour that may have missed it', () => {
     const relay = new SurveyRelay();
     relay.heard(left, { asked: [survey(1)], answers: [] }, [], 0);
     relay.next(right);
@@ -34,7 +34,7 @@ describe('a replica that passes surveys on', () => {
     expect(relay.next(right)?.asked).toEqual([survey(1)]);
   });
 
-  test('answers when it holds what is asked, and each thing once; the answer goes where the survey came from', () => {
+  test('replies once per item when it holds it, to the neighbour that sent the survey', () => {
     const relay = new SurveyRelay();
     relay.heard(left, { asked: [survey(1)], answers: [] }, [], 0);
     expect(relay.answers(standpoint('b', { a: 4 }), [], 1)).toEqual([]);
@@ -55,7 +55,7 @@ describe('a replica that passes surveys on', () => {
   });
 });
 
-describe('a replica that asks', () => {
+describe('a replica that starts a survey', () => {
   const self = standpoint('a', { a: 5, b: 0, c: 0 });
   const awaited = { writes: vector({ a: 5 }), stable: vector({ a: 5 }) };
   const answer = (id: number, member: string, beyond: Record<string, number>) => ({
@@ -75,7 +75,7 @@ describe('a replica that asks', () => {
     expect(surveyor.everywhere).toMatchObject({ time: 5 });
   });
 
-  test('asks once more if somebody holds more: it may stand before the write, and not be everywhere', () => {
+  test('asks again if a member holds more, which may precede the write and not be everywhere', () => {
     const surveyor = new Surveyor();
     const first = surveyor.next(awaited, self, 0) as Survey;
     surveyor.take(answer(first.id, 'b', { b: 4 }), self);
@@ -87,7 +87,7 @@ describe('a replica that asks', () => {
     expect(surveyor.everywhere).toMatchObject({ time: 5 });
   });
 
-  test('waits for a member too that only others know', () => {
+  test('also waits for a member that only others know', () => {
     const surveyor = new Surveyor();
     const { id } = surveyor.next(awaited, self, 0) as Survey;
     surveyor.take(answer(id, 'c', { d: 0 }), self);
@@ -97,7 +97,7 @@ describe('a replica that asks', () => {
     expect(surveyor.everywhere?.members.has(origin('d'))).toBe(true);
   });
 
-  test('asks the same again only after a while, and something else soon', () => {
+  test('repeats a survey only after a delay, and starts a different one promptly', () => {
     const surveyor = new Surveyor();
     const more = { writes: vector({ a: 6 }), stable: null };
     const times = [0, 5, 20, 1_000, 2_000, 4_000, 6_000];

@@ -18,7 +18,7 @@ function expectSame(vector: VersionVector, model: Model): void {
 
 const isCovered = (model: Model, [origin, time]: [Origin, number]): boolean => (model.get(origin) ?? 0) >= time;
 
-test('vectors that begin as one change apart, and answer as maps would', () => {
+test('cloned vectors change independently, and behave like maps', () => {
   for (let seed = 1; seed <= 30; seed++) {
     const random = seededRandom(seed);
     const pick = <T>(from: readonly T[]): T => from[random.below(from.length)] as T;
@@ -60,7 +60,7 @@ test('vectors that begin as one change apart, and answer as maps would', () => {
   }
 });
 
-test('an origin that is given twice stands once, with its last time', () => {
+test('an origin that is given twice appears once, with its last time', () => {
   const [a, b] = ORIGINS as [Origin, Origin];
   const twice: [Origin, number][] = [
     [a, 3],

@@ -67,7 +67,7 @@ const code = (call: () => unknown): string => {
 };
 
 describe('a watch', () => {
-  test('tells of what is accepted from where it began, under its prefix, deletes too', () => {
+  test('delivers the writes under its prefix since it began, including deletes', () => {
     const a = replicaOf('a');
     a.accept(put('c', 1, 'k', 'before'), 0);
     const begun = now(a);
@@ -78,7 +78,7 @@ describe('a watch', () => {
     expect(drain(a, begun, '').told).toEqual(['k/1(v)', 'other=v', 'k/1']);
   });
 
-  test('from the start tells of all that is there, and then of what changes', () => {
+  test('from the start delivers all existing keys, then changes', () => {
     const a = replicaOf('a');
     a.accept(put('c', 1, 'k', '1'), 0);
     const { told, cursor } = drain(a, START, 'k');
@@ -87,7 +87,7 @@ describe('a watch', () => {
     expect(drain(a, cursor, 'k').told).toEqual(['k=2']);
   });
 
-  test('from a stamp tells of what stands after it, and of what comes, wherever that stands', () => {
+  test('from a stamp delivers the writes after it, and new arrivals at any position', () => {
     const [a, b] = [replicaOf('a'), replicaOf('b')];
     a.accept(put('c', 1, 'k/1', 'v'), 0);
     a.accept(put('c', 2, 'k/2', 'v'), 0);
@@ -100,14 +100,14 @@ describe('a watch', () => {
     expect(code(() => ask(b, { kind: 'stamp', stamp }))).toBe('ERR_DEP');
   });
 
-  test('gives what is pruned meanwhile only as what replaced it', () => {
+  test('delivers only the replacement of a write that is pruned meanwhile', () => {
     const a = replicaOf('a');
     const begun = now(a);
     for (let i = 1; i <= 3; i++) a.accept(put('c', i, 'k', `${i}`), 0);
     expect(drain(a, begun).told).toEqual(['k=3']);
   });
 
-  test('does not tell of what a transfer has brought that is not claimed yet', () => {
+  test('does not deliver unclaimed writes of a transfer', () => {
     const [a, b] = [replicaOf('a'), replicaOf('b')];
     for (let i = 1; i <= 3; i++) a.accept(put('c', i, `k/${i}`, 'v'), 0);
     const begun = now(b);
@@ -120,7 +120,7 @@ describe('a watch', () => {
     expect(drain(b, begun).told).toEqual(['k/1=v', 'k/2=v', 'k/3=v']);
   });
 
-  test('tells of a write that comes late behind one that it told of: the value stays, and who lost', () => {
+  test('reports a late write that precedes a delivered one as lost, with the value unchanged', () => {
     const [a, b] = [replicaOf('a'), replicaOf('b')];
     a.accept(put('early', 1, 'k', 'old'), 0);
     b.accept(put('other', 1, 'x', ''), 0);
@@ -137,7 +137,7 @@ describe('a watch', () => {
     });
   });
 
-  test('tells of an operation that two replicas accepted once, unless its place changes', () => {
+  test('delivers an operation that two replicas accepted once, unless its position changes', () => {
     const [a, b] = [replicaOf('a'), replicaOf('b')];
     b.accept(put('x', 1, 'x', ''), 0);
     a.accept(put('c', 1, 'k', 'v'), 0);
@@ -152,7 +152,7 @@ describe('a watch', () => {
     expect(drain(b, atB.cursor, 'k').told).toEqual(['~k=v']);
   });
 
-  test('can be left after any change, and goes on behind it elsewhere', () => {
+  test('can stop after any change, and resume after it elsewhere', () => {
     const [a, b] = [replicaOf('a'), replicaOf('b')];
     const begun = now(a);
     for (let i = 1; i <= 4; i++) a.accept(put('c', i, `k/${i}`, 'v'), 0);
@@ -163,7 +163,7 @@ describe('a watch', () => {
     expect(drain(b, left, 'k').told).toEqual(['k/2=v', 'k/3=v', 'k/4=v']);
   });
 
-  test('may ask for a few at a time, and is told when it looked at many in vain', () => {
+  test('may request small pages, and is notified when many writes were scanned without a match', () => {
     const a = replicaOf('a');
     const begun = now(a);
     for (let i = 1; i <= 5_000; i++) a.accept(put('c', i, `x${i}`, 'v'), 0);
@@ -174,7 +174,7 @@ describe('a watch', () => {
   });
 });
 
-describe('a watch of what is folded', () => {
+describe('a watch of compacted data', () => {
   /** Two members that have folded all they hold: `k/1` to `k/5`, `k/deleted` and `other`. */
   function folded(): KvReplica[] {
     const replicas = clusterOf(['a', 'b']);
@@ -188,7 +188,7 @@ describe('a watch of what is folded', () => {
     return replicas;
   }
 
-  test('from the start tells of the base store by key, then of the log; each once, also elsewhere', () => {
+  test('from the start delivers the snapshot by key, then the log, each once, even across replicas', () => {
     const [a, b] = folded() as [KvReplica, KvReplica];
     a.accept(put('d', 1, 'k/2', 'new'), 0);
     const reply = ask(a, on(START), 'k/', 3);
@@ -200,14 +200,14 @@ describe('a watch of what is folded', () => {
     expect(drain(a, START, '').told).toHaveLength(7);
   });
 
-  test('a key that is the prefix itself is told', () => {
+  test('delivers a key that equals the prefix', () => {
     const replicas = clusterOf(['a', 'b']);
     (replicas[0] as KvReplica).accept(put('c', 1, 'k', 'v'), 0);
     settle(replicas);
     expect(drain(replicas[0] as KvReplica, START, 'k').told).toEqual(['k=v']);
   });
 
-  test('is refused to who was told of some of it, and not of all: what was deleted has left no trace', () => {
+  test('is refused if it has seen only part of it, since compacted deletes leave no trace', () => {
     const replicas = clusterOf(['a', 'b']);
     const [a, b] = replicas as [KvReplica, KvReplica];
     a.accept(put('c', 1, 'k', 'v'), 0);
@@ -220,7 +220,7 @@ describe('a watch of what is folded', () => {
     expect(drain(a, START).told).toEqual([]);
   });
 
-  test('is refused to who was told of what was pruned and deleted, though none of that was folded itself', () => {
+  test('is refused if it has seen a write that was pruned and deleted, although not itself compacted', () => {
     const replicas = clusterOf(['a', 'b']);
     const [a, b] = replicas as [KvReplica, KvReplica];
     a.accept(put('c', 1, 'k', 'v'), 0);
@@ -232,14 +232,14 @@ describe('a watch of what is folded', () => {
     expect(code(() => ask(b, on(cursor)))).toBe('ERR_FOLDED');
   });
 
-  test('goes on for who was told of all of it', () => {
+  test('continues if it has seen all of it', () => {
     const [a] = folded() as [KvReplica];
     const begun = now(a);
     a.accept(put('d', 1, 'k/1', 'v'), 0);
     expect(drain(a, begun).told).toEqual(['k/1=v']);
   });
 
-  test('nothing is folded while it is told; if it was all the same the watch begins again', () => {
+  test('holds off compaction while it reads the snapshot, and restarts if compaction happens anyway', () => {
     const replicas = folded();
     const [a, b] = replicas as [KvReplica, KvReplica];
     const { base } = a;
@@ -254,7 +254,7 @@ describe('a watch of what is folded', () => {
     expect(drain(a, cursor, 'k/').told).toHaveLength(4);
   });
 
-  test('that a newcomer takes over is told to who watched it from the beginning', () => {
+  test('delivers a snapshot that a new replica receives, if it watched from the beginning', () => {
     const replicas = folded();
     const [a] = replicas as [KvReplica];
     const c = replicaOf('c', NO_WINDOW);
@@ -269,7 +269,7 @@ describe('a watch of what is folded', () => {
   });
 });
 
-test('what was told by a replica that has lost its disk since, and by nobody else, is not waited for in vain', () => {
+test('a watch does not wait forever for writes that only a lost disk held', () => {
   const replicas = clusterOf(['a', 'b', 'c']);
   const [a, b, c] = replicas as [KvReplica, KvReplica, KvReplica];
   exchange(replicas);
@@ -285,7 +285,7 @@ test('what was told by a replica that has lost its disk since, and by nobody els
   expect(code(() => ask(a, on(cursor)))).toBe('ERR_FOLDED');
 });
 
-test('what a waiting watch keeps of its cursor is no more than the replica knows', () => {
+test('a waiting watch retains no more of its cursor than the replica knows', () => {
   const a = replicaOf('a');
   a.accept(put('c', 1, 'k', 'v'), 0);
   const { target } = now(a);

@@ -58,12 +58,12 @@ function pullFive(isTaken: (batch: number) => boolean): { readonly events: reado
   return { events, to };
 }
 
-test('the peer is asked for the next batch before the last is taken, and for each once', () => {
+test('the next batch is requested before the previous one is integrated, and each only once', () => {
   const { events } = pullFive(() => true);
   expect(events).toEqual(['asked', 'asked', 'took k1,k2', 'asked', 'took k3,k4', 'took k5', 'done']);
 });
 
-test('what was asked for ahead is left if the batch before was not taken', () => {
+test('a prefetched batch is discarded if the previous one was not integrated', () => {
   const { events, to } = pullFive((batch) => batch !== 1);
   expect(events.filter((event) => event !== 'asked')).toEqual([
     'took k1,k2',

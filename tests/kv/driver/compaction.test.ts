@@ -17,7 +17,7 @@ const BY_ITSELF = { antiEntropyMs: 500, compactMs: 1_000 } as const;
 /** For so long after who takes a base store last asked nothing is folded. */
 const PIN_MS = 60_000;
 
-describe('replicas that exchange by themselves', () => {
+describe('replicas that sync automatically', () => {
   let world: World;
   beforeEach(() => {
     world = new World();
@@ -82,7 +82,7 @@ describe('replicas that exchange by themselves', () => {
     ['five in a chain', ['a', 'b', 'c', 'd', 'e'], chain],
   ] as const;
   for (const [what, ids, link] of shapes) {
-    test(`fold what is older than the retry window, and nothing younger: ${what}`, () => {
+    test(`compact writes older than the retry window, and no younger ones: ${what}`, () => {
       const nodes = ids.map((id) => start(id));
       link(nodes);
       const keys = nodes.flatMap((node, i) => [0, 1, 2, 3].map((n) => [node, `k${i}${n}`] as const));
@@ -108,7 +108,7 @@ describe('replicas that exchange by themselves', () => {
     });
   }
 
-  test('do no more than the pulls of the period once all is folded, and make nothing durable', () => {
+  test('make only periodic pulls once everything is compacted, and flush nothing', () => {
     const disks = ['a', 'b', 'c'].map(() => new FaultyDirectory(1));
     const nodes = ['a', 'b', 'c'].map((id, i) => {
       const directory = disks[i] as FaultyDirectory;
@@ -134,7 +134,7 @@ describe('replicas that exchange by themselves', () => {
     expect(world.calls('pull') - pulls).toBeLessThanOrEqual(6 * 101);
   });
 
-  test('wait for a member that is away, until it is retired; it returns by itself, with what only it had', () => {
+  test('wait for an absent member until it is retired; it rejoins automatically with its unreplicated writes', () => {
     const [a, b, c] = ['a', 'b', 'c'].map((id) => start(id)) as [Node, Node, Node];
     mesh([a, b, c]);
     put(a, 'shared', 1);
@@ -160,7 +160,7 @@ describe('replicas that exchange by themselves', () => {
     expectEqual([a, b, c], ['shared', 'meanwhile', 'only c had this', 'and this']);
   });
 
-  test('join what two clusters have compacted apart, however seldom they pull', () => {
+  test('merge what two clusters compacted separately, however seldom they pull', () => {
     const SELDOM = { antiEntropyMs: 12 * WINDOW_MS };
     const [a, away, gone] = ['a', 'away', 'gone'].map((id) => start(id)) as [Node, Node, Node];
     const [b, c] = ['b', 'c'].map((id) => start(id, SELDOM)) as [Node, Node];
@@ -186,7 +186,7 @@ describe('replicas that exchange by themselves', () => {
     expectEqual([a, b, c], ['folded', 'folded apart', 'kept']);
   });
 
-  test('give the base store to who joins late, also by way of another that joined late', () => {
+  test('send the snapshot to a late joiner, even through another late joiner', () => {
     const [a, b] = [start('a'), start('b')];
     world.link(a, b);
     const keys = Array.from({ length: 30 }, (_, i) => `k${String(i).padStart(2, '0')}`);
@@ -208,7 +208,7 @@ describe('replicas that exchange by themselves', () => {
     expectEqual([a, b, late, later], [...keys, 'new']);
   });
 
-  test('fold nothing that one who has just joined lacks', () => {
+  test('compact nothing that a new member lacks', () => {
     const [a, b] = [start('a'), start('b')];
     world.link(a, b);
     world.sleep(2_000);
@@ -247,7 +247,7 @@ for (const folded of [false, true]) {
       return late;
     };
 
-    test('shows in the status how far it is, and no more when it is over', () => {
+    test('shows its progress in the status until it completes', () => {
       const late = start();
       expect(world.status(late).links).toMatchObject([{ progress: null }]);
       let last = 0;
@@ -272,7 +272,7 @@ for (const folded of [false, true]) {
       expect(world.status(late).seen.dominates(world.status(a).seen)).toBe(true);
     });
 
-    test('goes on where it was when the replica is started again in the middle', () => {
+    test('resumes when the replica restarts midway', () => {
       const storage = new MemoryStorage<KvOperation>(kvOperationCodec);
       const pulls = world.calls('pull');
       for (const restarts of [1, 2, 3]) {
@@ -292,7 +292,7 @@ for (const folded of [false, true]) {
       expect(world.calls('pull') - pulls).toBeLessThanOrEqual(COUNT / BATCH + 5 * 3 + 3);
     });
 
-    test('is over when the first stabilize says so', () => {
+    test('is complete when the first stabilize says so', () => {
       const late = start();
       expect(world.stabilize(late, [a], 60_000).outcomes).toEqual([{ peer: 'a', done: true, error: null }]);
       expect(world.status(late).seen.dominates(world.status(a).seen)).toBe(true);

@@ -40,7 +40,7 @@ describe('a neighbour whose clock is an hour ahead', () => {
     expect(world.status(fast).links).toMatchObject([{ lastError: null, drift: null }]);
   });
 
-  test('is taken from again, by itself, when time has caught up', () => {
+  test('is pulled from again automatically once time has caught up', () => {
     world.put(fast, 'k');
     world.link(right, fast);
     world.sleep(HOUR - 2 * MINUTE);
@@ -51,7 +51,7 @@ describe('a neighbour whose clock is an hour ahead', () => {
     expect(world.said.at(-1)).toBe('right: writes from replica fast are no longer deferred');
   });
 
-  test('is taken from at once by a replica that allows it', () => {
+  test('is pulled from immediately by a replica that allows the drift', () => {
     const open = start('open', null);
     world.put(fast, 'k');
     world.link(open, fast);
@@ -73,7 +73,7 @@ describe('a neighbour whose clock is an hour ahead', () => {
     expect([world.has(right, 'from-behind'), world.has(right, 'ahead')]).toEqual([true, false]);
   });
 
-  test('costs the pulls of the period and no more, also if both wait for each other', () => {
+  test('costs only the periodic pulls, even if both wait for each other', () => {
     const [third, behind] = [start('third'), start('behind')];
     // Each side holds something the other may not take yet, and something of others that it could.
     right.host.skewMs = HOUR;

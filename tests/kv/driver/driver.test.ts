@@ -17,7 +17,7 @@ describe('the driver', () => {
     expect(world.status(b).writes).toBe(10);
   });
 
-  test('exchanges nothing by itself unless it has a period', () => {
+  test('syncs automatically only if it has a period', () => {
     const [a, b, c] = [world.start('a'), world.start('b', { antiEntropyMs: 100 }), world.start('c')];
     world.link(a, b);
     world.link(a, c);
@@ -49,7 +49,7 @@ describe('the driver', () => {
     expect(world.has(a, 'from-b')).toBe(true);
   });
 
-  test('a neighbour killed in the middle of a transfer loses nothing that another can go on with', () => {
+  test('a transfer from a neighbour that is killed midway resumes with another', () => {
     const [a, b, c] = [world.start('a'), world.start('b', { batchWritesMax: 2 }), world.start('c')];
     world.link(a, b);
     world.link(a, c);
@@ -71,7 +71,7 @@ describe('the driver', () => {
     ]);
   });
 
-  test('a cut link carries nothing, not even the rest of a transfer', () => {
+  test('a removed link carries nothing, not even the rest of a transfer', () => {
     const [a, b] = [world.start('a'), world.start('b', { batchWritesMax: 1 })];
     world.link(a, b);
     for (let i = 0; i < 10; i++) world.put(a, `k${i}`);
@@ -104,14 +104,14 @@ describe('the driver', () => {
     }
   });
 
-  test('a link to the wrong address is found out', () => {
+  test('a link to the wrong address is detected', () => {
     const [a, b, c] = [world.start('a'), world.start('b'), world.start('c')];
     const request = { peer: b.id, address: c.host.address, incarnation: null };
     world.answer<void>((done) => a.line.link(request, 1_000, done));
     expect(world.stabilize(a, [b]).outcomes).toMatchObject([{ error: { code: 'ERR_IDENTITY' } }]);
   });
 
-  test('it cannot be linked with itself', () => {
+  test('a replica cannot be linked with itself', () => {
     const a = world.start('a');
     const request = { peer: a.id, address: a.host.address, incarnation: null };
     expect(world.answer<void>((done) => a.line.link(request, 1_000, done))).toMatchObject({

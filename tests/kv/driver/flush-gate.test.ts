@@ -47,7 +47,7 @@ describe('the flush gate', () => {
     expect(storage.flushes).toHaveLength(0);
   });
 
-  test('holds an answer until what it rests on is durable', () => {
+  test('holds a reply until the data it depends on is durable', () => {
     storage.dirty = true;
     answer('a');
     endTurn();
@@ -56,7 +56,7 @@ describe('the flush gate', () => {
     expect(answers).toEqual(['a']);
   });
 
-  test('tells the storage whether somebody who wrote waits for it', () => {
+  test('tells the storage whether a writer is waiting', () => {
     for (const what of ['claims', 'own writes', null] as const) {
       storage.dirty = true;
       if (what !== null) gate.changed(what);
@@ -67,7 +67,7 @@ describe('the flush gate', () => {
     expect(storage.awaited).toEqual([false, true, false]);
   });
 
-  test('has no place for more bytes than may wait, and has again after the flush', () => {
+  test('has no room beyond the limit on pending bytes, until the next flush', () => {
     gate = new FlushGate(
       storage,
       3,
@@ -96,7 +96,7 @@ describe('the flush gate', () => {
     expect(answers).toEqual(['b ERR_OVERLOADED', 'a ', 'c ', 'd ']);
   });
 
-  test('one flush serves all of a turn, and the next all that came meanwhile, also a read of what is not durable', () => {
+  test('serves one event-loop turn with one flush, and later arrivals with the next, including reads of unflushed data', () => {
     storage.dirty = true;
     answer('first');
     answer('first too');
@@ -114,7 +114,7 @@ describe('the flush gate', () => {
     expect(answers).toEqual(['first', 'first too', 'second', 'read']);
   });
 
-  test('a failed flush fails every answer that rested on it, and those that came since', () => {
+  test('fails every reply that depended on a failed flush, and those queued since', () => {
     storage.dirty = true;
     answer('a');
     endTurn();
@@ -126,7 +126,7 @@ describe('the flush gate', () => {
     expect(storage.flushes).toHaveLength(1);
   });
 
-  test('says so when too many wait', () => {
+  test('reports when too many replies wait', () => {
     storage.dirty = true;
     for (const name of ['a', 'b']) answer(name);
     expect(gate.overload()).toBeNull();

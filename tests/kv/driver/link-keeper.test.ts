@@ -103,7 +103,7 @@ describe('a link', () => {
     }
   });
 
-  test('leads to where a peer has moved to, though the replica is started with its old address', () => {
+  test('follows a peer that has moved, although the replica starts with its old address', () => {
     for (const delayMs of [0, 300, 30_000]) {
       const till = start(`till${delayMs}`, [{ id: `hub${delayMs}` as never, address: NOWHERE }]);
       world.sleep(delayMs);
@@ -127,7 +127,7 @@ describe('a link', () => {
     expect(world.said.filter((line) => line.startsWith('hub: cannot pull from')).length).toBeLessThan(2);
   });
 
-  test('does not wait for a connection that nobody answers when the peer comes by itself', () => {
+  test('does not wait for an unanswered connection when the peer connects by itself', () => {
     const hub = start('hub', []);
     const hole = world.start('hole');
     hole.host.process.pause();
@@ -141,7 +141,7 @@ describe('a link', () => {
     }
   });
 
-  test('is not moved, and what comes over it not lost, while nothing is wrong with it', () => {
+  test('keeps its connection, and loses no traffic, while it is healthy', () => {
     const [a, b] = [start('a', []), start('b', [])];
     const direct = { peer: a.id, address: a.host.address, incarnation: 1 };
     world.answer<void>((done) => b.keeper.link({ ...direct, address: NOWHERE }, done));
@@ -264,7 +264,7 @@ describe.each([
   });
 });
 
-describe('what an operator says', () => {
+describe("an operator's link or unlink", () => {
   const link = (node: Kept, peer: Peer) => {
     const request = { peer: peer.id as NonNullable<Peer['id']>, address: peer.address, incarnation: null };
     return world.answer<void>((done) => node.keeper.link({ ...request, by: 'operator' }, done));
@@ -287,7 +287,7 @@ describe('what an operator says', () => {
     exchange(again, b, 'l');
   });
 
-  test('is refused if another replica is there than was meant', () => {
+  test('is refused if the address has a different replica than intended', () => {
     const [a, b] = [start('a', []), start('b', [])];
     expect(link(a, { id: 'hub' as never, address: b.host.address })).toMatchObject({
       error: { code: 'ERR_IDENTITY' },
@@ -295,7 +295,7 @@ describe('what an operator says', () => {
     expect(world.status(a).links).toEqual([]);
   });
 
-  test('stands: a peer cannot link itself again with who was told to cut the link, until an operator does', () => {
+  test('persists: an unlinked peer cannot relink itself until an operator links it', () => {
     const b = start('b', []);
     const a = start('a', [at(b)]);
     world.sleep(3_000);
@@ -308,7 +308,7 @@ describe('what an operator says', () => {
     exchange(a, b, 'k');
   });
 
-  test('also ends what the peer had asked for', () => {
+  test('also removes a link that the peer had requested', () => {
     const [a, b] = [start('a', []), start('b', [])];
     link(a, at(b));
     world.sleep(3_000);
@@ -319,19 +319,17 @@ describe('what an operator says', () => {
   });
 });
 
-test('a peer that was reached and is the wrong one is not told of as out of reach', () => {
+test('a reachable but wrong peer is not reported as unreachable', () => {
   const foreign = world.start('foreign', OFTEN, { ...TERMS, cluster: 'another' });
   const till = start('till', [at(foreign, false)]);
   world.put(till, 'k');
   world.sleep(25_000);
   expect(world.status(till).notices).toEqual([
-    expect.stringMatching(
-      /reached no other replica yet: the replica at \S+ belongs to cluster another, not test\. /,
-    ),
+    expect.stringMatching(/reached no other replica yet: the replica at \S+ belongs to cluster another, not test\. /),
   ]);
 });
 
-test('a peer that stays away is told of when it goes, when it is back, and now and then', () => {
+test('an absent peer is logged when it leaves, when it returns, and periodically in between', () => {
   const b = start('b', []);
   const a = start('a', [at(b)]);
   world.sleep(5_000);

@@ -11,7 +11,7 @@ import { type KvOperation, kvMachine, kvOperationCodec } from '../../../src/kv/m
 import { MemoryStorage } from '../../../src/kv/storage/memory.js';
 import { TERMS } from './world.js';
 
-test('news of a write is sent before its flush begins, which may keep the thread until it is done', () => {
+test('an update notice is sent before the flush starts, which may block the thread', () => {
   const done: string[] = [];
   /** What is put off to the end of the turn: flushes, and what a connection has to send. */
   const turn: (() => void)[] = [];

@@ -44,7 +44,7 @@ describe('news', () => {
     return world.answer((done) => to.line.news(news, 1_000, done));
   }
 
-  test('brings a put to a neighbour in three messages, however long the period', () => {
+  test('delivers a put to a neighbour in three messages, however long the period', () => {
     const [a, b] = start('a', 'b') as [Node, Node];
     linkAll([a, b]);
     world.put(a, 'k');
@@ -53,7 +53,7 @@ describe('news', () => {
     expect(world.has(b, 'k')).toBe(true);
   });
 
-  test('goes along a chain, at three messages a link', () => {
+  test('travels along a chain, at three messages per link', () => {
     const nodes = start('a', 'b', 'c', 'd', 'e', 'f');
     linkInARow(nodes);
     const [first, last] = [nodes[0], nodes.at(-1)] as [Node, Node];
@@ -65,14 +65,14 @@ describe('news', () => {
     expect(calls).toEqual({ news: 5, pulls: 5 });
   });
 
-  test('is not told back to where it came from', () => {
+  test('is not sent back to its source', () => {
     const [a, b] = start('a', 'b') as [Node, Node];
     linkAll([a, b]);
     expect(callsOf(() => world.put(a, 'k'))).toEqual({ news: 1, pulls: 1 });
     expect(callsOf(() => world.put(b, 'k'))).toEqual({ news: 1, pulls: 1 });
   });
 
-  test('in a mesh of ten, a put is pulled once by each, and told by its writer alone', () => {
+  test('in a mesh of ten is sent only by the writer, and each replica pulls the put once', () => {
     for (let seed = 1; seed <= 20; seed++) {
       world = new World(seed);
       const nodes = start('0', '1', '2', '3', '4', '5', '6', '7', '8', '9');
@@ -83,7 +83,7 @@ describe('news', () => {
     }
   });
 
-  test('in a mesh of 20, which are too many to name, everybody tells everybody', () => {
+  test('in a mesh of 20, too many to list, is sent by every replica to every other', () => {
     const nodes = start(...Array.from({ length: 20 }, (_, i) => `${i}`));
     linkAll(nodes);
     const calls = callsOf(() => world.put(nodes[0] as Node, 'k'));
@@ -93,7 +93,7 @@ describe('news', () => {
     expect(calls.news).toBeLessThanOrEqual(19 + 342);
   });
 
-  test('in a ring goes round both ways until it meets', () => {
+  test('in a ring travels both ways until it meets', () => {
     const nodes = start('a', 'b', 'c', 'd', 'e');
     linkInARow(nodes);
     world.link(nodes[0] as Node, nodes[4] as Node);
@@ -104,7 +104,7 @@ describe('news', () => {
     expect(calls.news).toBeLessThanOrEqual(6);
   });
 
-  test('that a neighbour does not take comes to it by another, which is told so', () => {
+  test('that a neighbour does not accept is delegated to another neighbour', () => {
     const [a, b, c] = start('a', 'b', 'c') as [Node, Node, Node];
     linkAll([a, b, c]);
     world.answer<void>((done) => b.line.unlink({ peer: a.id }, 1_000, done));
@@ -131,7 +131,7 @@ describe('news', () => {
     expect(calls.pulls).toBeLessThanOrEqual(4);
   });
 
-  test('an idle cluster sends nothing but the pulls of the period', () => {
+  test('is not sent in an idle cluster, which makes only periodic pulls', () => {
     const nodes = start('a', 'b', 'c');
     linkAll(nodes);
     world.put(nodes[0] as Node, 'k');
@@ -142,14 +142,14 @@ describe('news', () => {
     expect(world.calls('pull') - pulls).toBe(6 * 10);
   });
 
-  test('is neither told nor heeded by a replica without a period', () => {
+  test('is neither sent nor acted on by a replica without a period', () => {
     const [a, b] = [world.start('a'), world.start('b', { antiEntropyMs: HOUR })];
     linkAll([a, b]);
     expect(callsOf(() => world.put(a, 'k'))).toEqual({ news: 0, pulls: 0 });
     expect(callsOf(() => world.put(b, 'k'))).toEqual({ news: 1, pulls: 0 });
   });
 
-  test('a link that is made brings each side what the other has', () => {
+  test('on a new link gives each side what the other has', () => {
     const [a, b] = start('a', 'b') as [Node, Node];
     world.put(a, 'from-a');
     world.put(b, 'from-b');
@@ -157,7 +157,7 @@ describe('news', () => {
     expect([world.has(a, 'from-b'), world.has(b, 'from-a')]).toEqual([true, true]);
   });
 
-  test('for a neighbour that is gone costs one call, and begins again when it is back', () => {
+  test('for an unreachable neighbour costs one call, and resumes when it returns', () => {
     const [a, b] = [world.start('a', { antiEntropyMs: 60_000 }), world.start('b', { antiEntropyMs: 60_000 })];
     linkAll([a, b]);
     b.host.process.pause();
@@ -175,7 +175,7 @@ describe('news', () => {
     expect(world.has(b, 'k')).toBe(true);
   });
 
-  test('a write whose announcer dies comes from another that announced it', () => {
+  test('whose sender dies is followed up with another replica that announced the write', () => {
     const [a, b, c] = start('a', 'b', 'c') as [Node, Node, Node];
     linkAll([a, b, c]);
     b.host.process.pause();
@@ -188,7 +188,7 @@ describe('news', () => {
     expect(calls.pulls).toBe(2);
   });
 
-  test('a neighbour that announces what it has not got is asked once', () => {
+  test('of writes that its sender lacks causes only one pull', () => {
     const [a, b] = start('a', 'b') as [Node, Node];
     linkAll([a, b]);
     const ghost = originOf('ghost' as ReplicaId, 1);
@@ -205,7 +205,7 @@ describe('news', () => {
     ['meant for another', () => ({ to: 'z' as ReplicaId }), 'ERR_IDENTITY'],
     ['of stamps the replica never gave', (a) => ({ fresh: new VersionVector([[a, 9]]) }), 'ERR_FORGED_STAMPS'],
   ];
-  test.each(refusals)('%s is refused, and leads to nothing', (_what, change, code) => {
+  test.each(refusals)('%s is refused, and has no effect', (_what, change, code) => {
     const [a, b] = start('a', 'b') as [Node, Node];
     linkAll([a, b]);
     const calls = callsOf(() =>

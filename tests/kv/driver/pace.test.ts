@@ -44,7 +44,7 @@ describe('batches', () => {
   // More than four of the largest batches are never on their way.
   const links = rates.flatMap((perMs) => delays.map((delayMs) => [perMs, delayMs] as const));
   test.each(links.filter(([perMs, delayMs]) => 2 * delayMs * perMs < 4 * 1024 * 1024))(
-    'fill a link of %i kB/s that delays by %i ms, and are a small part of what goes through it',
+    'saturate a link of %i kB/s with %i ms of delay, and are a small part of its traffic',
     (perMs, delayMs) => {
       const total = perMs * 400_000;
       const { tookMs, largest, sent } = pulled(total, perMs, delayMs, true);
@@ -55,13 +55,13 @@ describe('batches', () => {
     },
   );
 
-  test('of a peer that cannot tell what follows are larger, and fill most of it', () => {
+  test('from a peer that does not support prefetching are larger, and fill most of the link', () => {
     for (const delayMs of delays) {
       expect(pulled(4_000_000, 10, delayMs, false).tookMs).toBeLessThan(1.6 * 400_000);
     }
   });
 
-  test('get smaller with each connection that breaks, but not too small to be worth their heads', () => {
+  test('shrink with each broken connection, but stay large enough to justify their headers', () => {
     const pace = new Pace(1024 * 1024);
     pulled(100_000_000, 10_000, 0, true, pace);
     expect(pace.bytes).toBe(1024 * 1024);
@@ -69,7 +69,7 @@ describe('batches', () => {
     expect(pace.bytes).toBe(4 * 1024);
   });
 
-  test('go on after one that was empty', () => {
+  test('continue after an empty one', () => {
     const pace = new Pace(1024 * 1024);
     for (const at of [1_000, 9_000]) {
       pace.begin();
@@ -78,7 +78,7 @@ describe('batches', () => {
     }
   });
 
-  test('are never larger than the replica takes', () => {
+  test("never exceed the replica's limit", () => {
     const pace = new Pace(1_000);
     expect(pulled(100_000, 10_000, 10, true, pace).largest).toBe(1_000);
   });

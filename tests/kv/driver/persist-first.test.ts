@@ -45,7 +45,7 @@ class SlowStorage extends MemoryStorage<KvOperation> {
   }
 }
 
-describe('while a flush is under way', () => {
+describe('while a flush is in flight', () => {
   let world: World;
   let storage: SlowStorage;
   let a: Node;
@@ -85,7 +85,7 @@ describe('while a flush is under way', () => {
     world.sleep(200);
   };
 
-  test('a write is not answered, nor is who reads it', () => {
+  test('neither the write nor a read of it is answered', () => {
     const written = put('k');
     const read = get('k');
     expect([written, read]).toEqual([[], []]);
@@ -93,7 +93,7 @@ describe('while a flush is under way', () => {
     expect([written, read]).toMatchObject([[{ ok: true }], [{ ok: true }]]);
   });
 
-  test('nobody is sent what the replica holds', () => {
+  test("no peer is sent the replica's own writes", () => {
     const written = put('k');
     const pulled = pull(a, b);
     expect([pulled, world.has(a, 'k')]).toEqual([[], false]);
@@ -102,7 +102,7 @@ describe('while a flush is under way', () => {
     expect(world.has(a, 'k')).toBe(true);
   });
 
-  test('nobody is sent what the replica has from others', () => {
+  test('no peer is sent writes received from others', () => {
     world.put(c, 'k');
     pull(b, c);
     pull(a, b);
@@ -111,7 +111,7 @@ describe('while a flush is under way', () => {
     expect(world.has(a, 'k')).toBe(true);
   });
 
-  test('nobody is asked under claims that rest on it', () => {
+  test('no pull carries claims that depend on it', () => {
     world.put(a, 'of a');
     world.put(c, 'of c');
     pull(b, c);
@@ -121,7 +121,7 @@ describe('while a flush is under way', () => {
     expect(world.has(b, 'of a')).toBe(true);
   });
 
-  test('and fails, so do the write that rests on it and who read that', () => {
+  test('its failure fails the dependent write and its readers', () => {
     const written = put('k');
     const read = get('k');
     end(fail(new BaristaError('ERR_STORAGE', 'the disk is gone')));

@@ -14,7 +14,7 @@ function watched(retryWindowMs = 10 * MINUTE) {
 }
 
 describe('writes that reach a process', () => {
-  test('are taken as long as it runs, however little it has to do', () => {
+  test('are accepted while it runs, however idle it is', () => {
     const { watch, sleep } = watched();
     for (const ms of [0, 1, MINUTE, 9 * MINUTE, 24 * 60 * MINUTE]) {
       sleep(ms);
@@ -22,7 +22,7 @@ describe('writes that reach a process', () => {
     }
   });
 
-  test('are refused for a moment when it stood still for most of the retry window', () => {
+  test('are briefly refused after it stalled for most of the retry window', () => {
     const { process, watch, sleep } = watched();
     sleep(MINUTE);
     process.pause();
@@ -35,7 +35,7 @@ describe('writes that reach a process', () => {
     expect(watch.refusal()).toBeNull();
   });
 
-  test('are taken after a short stop', () => {
+  test('are accepted after a short stall', () => {
     const { process, watch, sleep } = watched();
     process.pause();
     sleep(2 * MINUTE);
@@ -43,7 +43,7 @@ describe('writes that reach a process', () => {
     expect(watch.refusal()).toBeNull();
   });
 
-  test('are refused no longer if the clock is set meanwhile, either way', () => {
+  test('are not refused for longer if the clock is set meanwhile, in either direction', () => {
     const { process, watch, sleep } = watched(MINUTE);
     for (const skewMs of [60 * MINUTE, -60 * MINUTE]) {
       process.skewMs = skewMs;

@@ -57,7 +57,7 @@ describe('a replica whose disk fails', () => {
   const untilTriedAgain = (): void => world.sleep(DEFAULT_SETTINGS.storageRetryMs + 10);
 
   for (const call of ['sync', 'append'] as const) {
-    test(`refuses writes while ${call} fails, reads on, and forgets nothing that it acknowledged`, () => {
+    test(`refuses writes while ${call} fails, keeps serving reads, and loses nothing that it acknowledged`, () => {
       expect(put('before')).toBe('accepted');
       directory.failAt(call, 1, true);
       expect(put('refused')).toBe('ERR_STORAGE');
@@ -76,7 +76,7 @@ describe('a replica whose disk fails', () => {
     });
   }
 
-  test('who watches is told of no write that was taken back, and of each that is accepted then', () => {
+  test('delivers no rolled-back write to watchers, and every write accepted afterwards', () => {
     const asked = (from: WatchFrom, budgetMs: number) => {
       const request = { prefix: '', from, needs: null, changesMax: 10, budgetMs, name: null };
       return world.answer<WatchReply<Uint8Array>>((done) => a.line.watch(request, 60_000, done));
@@ -114,7 +114,7 @@ describe('a replica whose disk fails', () => {
     expect(world.status(a).writes).toBe(2);
   });
 
-  test('a full disk is told of once, though some writes fit, and once more when it works again', () => {
+  test('reports a full disk once, although some writes fit, and once more on recovery', () => {
     for (let i = 0; i < 20; i++) {
       directory.capacityBytes = 0;
       expect(put(`refused ${i}`)).toBe('ERR_STORAGE');
@@ -130,7 +130,7 @@ describe('a replica whose disk fails', () => {
     ]);
   });
 
-  test('what it refused is stamped anew, and nothing of it has left', () => {
+  test('stamps a refused write again on retry, and has replicated none of it', () => {
     const b = world.start('b');
     world.link(a, b);
     expect(put('k1')).toBe('accepted');
@@ -146,7 +146,7 @@ describe('a replica whose disk fails', () => {
     expect([world.has(b, 'k2'), world.has(b, 'k3')]).toEqual([false, true]);
   });
 
-  test('a transfer that the disk cut claims nothing, and is made good later', () => {
+  test('claims nothing of a transfer that the failure interrupted, and completes it later', () => {
     const b = world.start('b');
     world.link(a, b);
     for (let i = 0; i < 9; i++) world.put(b, `k${i}`);
@@ -162,7 +162,7 @@ describe('a replica whose disk fails', () => {
     expect(world.status(a).writes).toBe(9);
   });
 
-  test('a replica that was retired rejoins, though the disk fails when it is to keep that its incarnation has ended', () => {
+  test('rejoins after retirement, although the disk fails while it records the end of its incarnation', () => {
     const b = world.start('b');
     world.link(a, b);
     expect(put('of both')).toBe('accepted');
@@ -186,7 +186,7 @@ describe('a replica whose disk fails', () => {
     expect(put('after')).toBe('accepted');
   });
 
-  test('what others tell of meanwhile is left to the period: it does not ask, and complain, for each', () => {
+  test('leaves update notices to the periodic pull, instead of pulling and logging for each', () => {
     const b = world.start('b', { antiEntropyMs: 1_000 });
     a.host.end();
     a = world.start('a', { antiEntropyMs: 1_000 }, TERMS, null, openStorage());
@@ -221,7 +221,7 @@ function driverOver(
   return new Driver({ ...config, openReplica, storage, reincarnate });
 }
 
-test('a replica that is closed with a write under way says so, and leaves its files alone from then on', () => {
+test('reports a write that is in flight at close, and no longer touches its files', () => {
   const scheduler = new Scheduler();
   const directory = new FaultyDirectory(1, { sectorBytes: SECTOR_BYTES });
   const storage = storageOver(directory, new MemoryTable());

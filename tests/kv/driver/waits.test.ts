@@ -29,7 +29,7 @@ function stateOf(node: Node, id: string, asked: { holders?: number; stable?: boo
 describe('a caller that waits for writes', () => {
   const needs = new VersionVector([[origin('a'), 1]]);
 
-  test('is answered when they come, long before its budget is spent', () => {
+  test('is answered when they arrive, long before its timeout', () => {
     const [a, b] = [world.start('a', { antiEntropyMs: HOUR }), world.start('b', { antiEntropyMs: HOUR })];
     world.link(a, b);
     const answers: Outcome<HoldsReply>[] = [];
@@ -41,7 +41,7 @@ describe('a caller that waits for writes', () => {
     expect(answers).toEqual([{ ok: true, value: { missing: null } }]);
   });
 
-  test('is told what is missing when its budget is spent, at once if it has none', () => {
+  test('learns what is missing at its timeout, immediately if that is zero', () => {
     const a = world.start('b');
     expect(holds(a, needs, 0)).toEqual({ ok: true, value: { missing: needs } });
     const before = world.scheduler.now;
@@ -49,7 +49,7 @@ describe('a caller that waits for writes', () => {
     expect(world.scheduler.now - before).toBeGreaterThanOrEqual(5_000);
   });
 
-  test('waits no longer than a call may, and no more than so many wait', () => {
+  test('is subject to the limits on wait time and on the number of waiters', () => {
     const a = world.start('b', { waitsMax: 2, waitMsMax: 1_000 });
     const answers: Outcome<HoldsReply>[] = [];
     const wait = (): void => a.line.holds({ needs, budgetMs: HOUR }, HOUR, (outcome) => answers.push(outcome));
@@ -65,7 +65,7 @@ describe('a caller that waits for writes', () => {
 describe('the state of a write', () => {
   const exchange = { antiEntropyMs: HOUR };
 
-  test('names who holds it and who does not, as the replica knows from what neighbours say', () => {
+  test('lists who holds it and who does not, as reported by neighbours', () => {
     const [a, b] = [world.start('a'), world.start('b')];
     world.link(a, b);
     world.stabilize(b, [a]);
@@ -89,7 +89,7 @@ describe('the state of a write', () => {
     expect(world.scheduler.now - before).toBeLessThan(1_000);
   });
 
-  test('is known soon to be held by those that are not linked, and stable, since whoever is asked asks on', () => {
+  test('soon includes unlinked holders and becomes stable, since surveys are forwarded', () => {
     const nodes = ['a', 'b', 'c', 'd', 'e'].map((id) => world.start(id, exchange));
     const [a, b, c, d, e] = nodes as [Node, Node, Node, Node, Node];
     for (const [one, other] of [
@@ -125,7 +125,7 @@ describe('the state of a write', () => {
     });
   });
 
-  test('with a member away it does not, and the answer names the member', () => {
+  test('does not become stable while a member is absent, and names that member', () => {
     const [a, b, c] = ['a', 'b', 'c'].map((id) => world.start(id, { antiEntropyMs: 500, compactMs: 1_000 })) as [
       Node,
       Node,
@@ -143,7 +143,7 @@ describe('the state of a write', () => {
     });
   });
 
-  test('of a write that is nowhere is that nobody holds it', () => {
+  test('lists no holder for a write that exists nowhere', () => {
     const a = world.start('a');
     expect(stateOf(a, 'z', { holders: 1, budgetMs: 10 })).toEqual({
       holders: [],

@@ -6,7 +6,7 @@ import { TERMS, World } from './world.js';
 const SETTINGS = { antiEntropyMs: 100, compactMs: 10_000 };
 const YEAR = 365 * 86_400_000;
 
-test('writes that reached nobody are told of while no peer can be reached, and no longer than that', () => {
+test('unreplicated writes are reported only while no peer is reachable', () => {
   const world = new World();
   const [hub, till] = ['hub', 'till'].map((id) => world.start(id, SETTINGS)) as [
     ReturnType<World['start']>,
@@ -40,7 +40,7 @@ test('a peer that was never reached may have another address', () => {
   ]);
 });
 
-test('a replica without peers has nobody to hand its writes to, and nothing to say', () => {
+test('a replica without peers does not warn of unreplicated writes', () => {
   const world = new World();
   const alone = world.start('alone', SETTINGS);
   world.put(alone, 'k');
@@ -48,7 +48,7 @@ test('a replica without peers has nobody to hand its writes to, and nothing to s
   expect(world.status(alone).notices ?? []).toEqual([]);
 });
 
-test('writes that a peer asks for and takes none of are told of so, and not as if nobody asked', () => {
+test('writes that a peer pulls but never accepts are reported differently from writes that nobody pulls', () => {
   const world = new World();
   const terms = { ...TERMS, clock: 'hybrid' } as const;
   const [hub, till] = ['hub', 'till'].map((id) => world.start(id, SETTINGS, terms, 60_000)) as [
@@ -87,7 +87,7 @@ test('writes from a clock that was ahead are reported while no peer can confirm 
   expect([world.has(hub, 'k'), world.status(till).notices ?? []]).toEqual([true, []]);
 });
 
-test('a peer that is refused is told of in the log once, however often it asks', () => {
+test('a refused peer is logged once, however often it asks', () => {
   const world = new World();
   const hub = world.start('hub', SETTINGS);
   const till = world.start('till', SETTINGS, { ...TERMS, tieBreak: 'lower' });
@@ -96,7 +96,7 @@ test('a peer that is refused is told of in the log once, however often it asks',
   expect(world.said.filter((line) => line.startsWith('hub: refused a pull of till#1'))).toHaveLength(1);
 });
 
-test('a peer that looks for an id of before is told of once, though its other link works', () => {
+test('a peer that looks for a former id is logged once, although its other link works', () => {
   const world = new World();
   const hub = world.start('hub', SETTINGS);
   const till = world.start('till', SETTINGS);
@@ -109,7 +109,7 @@ test('a peer that looks for an id of before is told of once, though its other li
   ]);
 });
 
-test('a retired peer is not missed, until it is back', () => {
+test('a retired peer is not reported as absent until it has returned', () => {
   const world = new World();
   const hub = world.start('hub', SETTINGS);
   const till = world.start('till', SETTINGS);

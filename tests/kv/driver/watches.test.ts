@@ -63,7 +63,7 @@ describe('a watch that waits', () => {
     expect(toldTo(answers)).toEqual([['k/1']]);
   });
 
-  test('is answered when a neighbour has brought the change and it is claimed', () => {
+  test('is answered when the change has arrived from a neighbour and is claimed', () => {
     const [a, b] = [world.start('a', { antiEntropyMs: HOUR }), world.start('b', { antiEntropyMs: HOUR })];
     world.link(a, b);
     const answers = wait(b, 'k');
@@ -72,7 +72,7 @@ describe('a watch that waits', () => {
     expect(toldTo(answers)).toEqual([['k']]);
   });
 
-  test('is answered with what a transfer had brought before, once that is claimed', () => {
+  test('is answered with the earlier writes of a transfer once they are claimed', () => {
     const [a, b] = [world.start('a'), world.start('b', { batchWritesMax: 1 })];
     world.link(a, b);
     world.put(a, 'k');
@@ -87,7 +87,7 @@ describe('a watch that waits', () => {
     expect(toldTo(answers)).toEqual([['k']]);
   });
 
-  test('is told of nothing when its budget is spent, and then stands where the replica does', () => {
+  test("returns no changes at its timeout, with its cursor at the replica's position", () => {
     const a = world.start('a');
     const answers = wait(a, 'k');
     world.put(a, 'other');
@@ -107,7 +107,7 @@ describe('a watch that waits', () => {
     expect(answers).toMatchObject([{ ok: true }]);
   });
 
-  test('is one of so many; beyond they are refused, and when one has ended another may wait', () => {
+  test('is refused beyond the limit on waiters, until another one ends', () => {
     const a = world.start('a', { watchesMax: 2 });
     const waiting = ['x', 'y', 'z'].map((prefix) => wait(a, prefix));
     expect(waiting.map(toldTo)).toEqual([[], [], ['ERR_OVERLOADED']]);
@@ -116,7 +116,7 @@ describe('a watch that waits', () => {
     expect(toldTo(wait(a, 'z'))).toEqual([]);
   });
 
-  test('is answered when the next request under its name comes, so that who is gone leaves nothing', () => {
+  test('is answered when the next request with its name arrives, so that a vanished client leaks nothing', () => {
     const a = world.start('a', { watchesMax: 1 });
     const name = 'w' as ClientId;
     const first = wait(a, 'k', { name });
@@ -135,7 +135,7 @@ describe('a watch that waits', () => {
     expect(answers).toHaveLength(1);
   });
 
-  test('costs nothing while other keys change; those that wait alike share one look', () => {
+  test('costs nothing while other keys change, and shares one check with identical watches', () => {
     const a = world.start('a');
     const cursor = begin(a);
     const answers = Array.from({ length: 500 }, () => {

@@ -70,7 +70,7 @@ describe('a set', () => {
     expect(run(value, setAdd('b'), setRemove('a'))).toEqual([value, false, false]),
   );
 
-  test('takes no member for which there is no room', () => {
+  test('rejects a member that does not fit', () => {
     const full = `["${'x'.repeat(2 ** 20 - 8)}"]`;
     expect(run(full, setAdd('ab'), setAdd('a'))).toEqual([full.replace('["x', '["a","x'), false, true]);
   });
@@ -93,7 +93,7 @@ const operation: fc.Arbitrary<KvOperation> = fc.oneof(
   fc.constantFrom('9', '[]').map((value): KvOperation => ({ kind: 'putIfAbsent', value: bytes(value) })),
 );
 
-test('of a set alone it can be that what an operation would bring about is so already', () => {
+test('only a set operation can find that its effect already holds', () => {
   const isMet = (before: string | null, one: KvOperation): boolean =>
     kvMachine.begin(before === null ? undefined : bytes(before)).isMet(one);
   expect([setAdd('a'), setAdd('b'), setRemove('a'), setRemove('b')].map((one) => isMet('["a"]', one))).toEqual([
@@ -107,7 +107,7 @@ test('of a set alone it can be that what an operation would bring about is so al
   expect(isMet('x', { kind: 'putIfAbsent', value: bytes('x') })).toBe(false);
 });
 
-test('a run of operations comes to the same as each alone on the value before', () => {
+test('a run of operations gives the same value as applying them one by one', () => {
   fc.assert(
     fc.property(fc.array(operation, { maxLength: 30 }), (operations) => {
       let value: string | null = null;
@@ -117,7 +117,7 @@ test('a run of operations comes to the same as each alone on the value before', 
   );
 });
 
-test('operations come back from disk as they were', () => {
+test('operations round-trip through the disk format', () => {
   const { kindOf, bodyOf, decode } = kvOperationCodec;
   fc.assert(
     fc.property(operation, (one) => {

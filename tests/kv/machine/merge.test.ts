@@ -45,7 +45,7 @@ describe('a merge whose check holds', () => {
     expect(folding.lacks).toBeNull();
   });
 
-  test('does not hold for a key that is absent where a value is expected, nor the other way round', () => {
+  test('does not match an absent key where a value is expected, or the reverse', () => {
     expect(run(null, merge('first-wins@1', '11', ''))).toBeNull();
     expect(run('', merge('first-wins@1', '11', null))).toBe('');
     expect(run('1', merge('first-wins@1', '11', '12'))).toBe('1');
@@ -152,7 +152,7 @@ describe.each<readonly [procedure: string, cases: readonly (readonly [string | n
     ],
   ],
 ])('%s', (procedure, cases) => {
-  test.each(cases)('makes of %j and %j: %j', (before, value, after) => {
+  test.each(cases)('merges %j and %j into %j', (before, value, after) => {
     for (const amongReleased of [true, false]) {
       expect(run(before, accepted(merge(procedure, value), amongReleased))).toBe(after);
       // So it does where the check fails.
@@ -160,7 +160,7 @@ describe.each<readonly [procedure: string, cases: readonly (readonly [string | n
     }
   });
 
-  test('leaves what is no text as it is, and makes nothing of what is none', () => {
+  test('leaves a non-text value unchanged, and ignores a non-text operand', () => {
     const folding = kvMachine.begin(new Uint8Array([0xff]));
     expect(folding.apply(merge(procedure, '1'), 0)).toBe(false);
     const other = kvMachine.begin(bytes('[]'));
@@ -226,12 +226,12 @@ describe('an exact merge', () => {
       '{"slots":["mon","tue"],"who":9007199254740995}',
       '{"mon":9007199254740993,"tue":9007199254740995}',
     ],
-  ])('%s leaves what it does not change as it was written: %s and %s', (procedure, before, value, after) => {
+  ])('%s preserves the formatting of what it does not change: %s and %s', (procedure, before, value, after) => {
     expect(run(before, accepted(merge(procedure, value)))).toBe(after);
   });
 
   // Numbers are texts to it that it does not look into: so it does with them what the other does with texts that are as many.
-  test('does to the values what one does that reads them', () => {
+  test('gives the same values as a merge that parses them', () => {
     const number = fc.constantFrom('0', '-0', '9007199254740993', '1e400', '-1.50', '0.1E+1');
     const document = fc.letrec((tie) => ({
       value: fc.oneof({ maxDepth: 3 }, number, tie('object'), tie('array')),
@@ -256,7 +256,7 @@ describe('an exact merge', () => {
     );
   });
 
-  test('compares numbers as whole numbers of any length do, moved by as many places', () => {
+  test('compares numbers like arbitrary-precision integers scaled by the same power of ten', () => {
     const power = 10n ** 60n;
     const decimal = fc.tuple(
       fc.bigInt({ min: -power, max: power }),
@@ -274,7 +274,7 @@ describe('an exact merge', () => {
     );
   });
 
-  test('is the same on disk, to a retry, and under a name that release 0.1.0 does not know', () => {
+  test('round-trips on disk, matches its retry, and has a name that release 0.1.0 does not know', () => {
     const { kindOf, bodyOf, decode } = kvOperationCodec;
     const sent = merge('highest@1', '9');
     const operation = accepted(sent);
@@ -288,19 +288,19 @@ describe('an exact merge', () => {
     expect(accepted(merge('keep-both@1', '9'))).toEqual(merge('keep-both@1', '9'));
   });
 
-  test('rounds where a member must come to the same that rounds', () => {
+  test('rounds if it must match a member that rounds', () => {
     const patch = accepted(merge('json-merge-patch@1', '{"a":1e400}'), true);
     expect(run('{"id":9007199254740993}', patch)).toBe('{"id":9007199254740992,"a":null}');
   });
 });
 
-test('a procedure that makes too long a value of what is there leaves it as it is', () => {
+test('a procedure whose result is too long leaves the value unchanged', () => {
   const long = JSON.stringify(['x'.repeat(2 ** 20 - 5)]);
   expect(run(long, merge('add-to-list@1', '1'))).toBe(long);
 });
 
 describe('without the procedure', () => {
-  test('nothing can be told until something overwrites it, and nothing is guessed of what comes between', () => {
+  test('the value is unknown until it is overwritten, and operations in between are not guessed', () => {
     const folding = kvMachine.begin(bytes('1'));
     folding.apply(merge('unheard-of@1', '2'), 0);
     expect(folding.lacks).toBe('unheard-of@1');
@@ -314,7 +314,7 @@ describe('without the procedure', () => {
     expect(new TextDecoder().decode(folding.value())).toBe('8');
   });
 
-  test('and with it, from then on, as with any other', () => {
+  test('the value becomes known as soon as the procedure is registered', () => {
     const procedures = new Procedures();
     const machine = kvMachineWith(procedures);
     const operation = merge('longest@1', 'bb');
@@ -338,7 +338,7 @@ describe('without the procedure', () => {
   });
 });
 
-test('on disk a merge is what it was', () => {
+test('a merge round-trips through the disk format', () => {
   const { kindOf, bodyOf, decode } = kvOperationCodec;
   fc.assert(
     fc.property(
@@ -380,11 +380,11 @@ test.each([
   'a@1000000000',
   'é@1',
   'a@1\n',
-])('no procedure is called %j', (procedure) =>
+])('%j is not a valid procedure name', (procedure) =>
   expect(checkOperation(merge(procedure, 'v'))).toMatchObject({ code: 'ERR_INVALID_VALUE' }),
 );
 
-test('a merge takes no more than a value may, with what it expects', () => {
+test('a merge and its expected value together must fit the value size limit', () => {
   const half = 'x'.repeat(2 ** 19);
   expect(checkOperation(merge('a@1', half, half.slice(9)))).toBeNull();
   expect(checkOperation(merge('a@1', half, half))).toMatchObject({ code: 'ERR_INVALID_VALUE' });

@@ -40,8 +40,8 @@ const OPERATIONS: readonly KvOperation[] = [
   merge('keep-both@1', 'x'),
 ];
 
-describe('why an operation does not apply', () => {
-  test('is only said where it changes nothing', () => {
+describe('the reason why an operation does not apply', () => {
+  test('is given only if the operation changes nothing', () => {
     fc.assert(
       fc.property(fc.constantFrom(...OPERATIONS), fc.constantFrom(undefined, ...TEXTS), (operation, text) => {
         const current = text === undefined ? undefined : bytes(text);

@@ -5,7 +5,7 @@ describe('the Bloom filter of the keys in a storage', () => {
   const keysFrom = (from: number, count: number): string[] =>
     Array.from({ length: count }, (_, i) => `key ${from + i}`);
 
-  test('no key that came is new, and most of the others are', () => {
+  test('reports no added key as new, and most other keys as new', () => {
     const known = new BloomFilter(true);
     expect(known.isTableEmpty).toBe(true);
     known.initialize(keysFrom(0, 5_000));
@@ -16,7 +16,7 @@ describe('the Bloom filter of the keys in a storage', () => {
     expect(keysFrom(10_000, 10_000).filter((key) => known.isNew(key)).length).toBeGreaterThan(9_900);
   });
 
-  test('nothing is known of a table that had something when it was opened, or of far too many keys', () => {
+  test('gives no answer for a table that was not empty when opened, or with far too many keys', () => {
     const opened = new BloomFilter(false);
     opened.initialize(keysFrom(0, 10));
     const full = new BloomFilter(true);

@@ -7,7 +7,7 @@ import { DurableStorage } from '../../../src/kv/storage/durable.js';
 import { FaultyDirectory } from '../../../src/lab/sim/disk/faulty-directory.js';
 import { MemoryTable } from '../../../src/lab/sim/disk/memory-table.js';
 
-test('a checkpoint keeps how much there is, and the highest accept time, also when that write is gone', () => {
+test('a checkpoint keeps the counts and the highest accept time, even after that write is gone', () => {
   const config = {
     directory: new FaultyDirectory(1),
     table: new MemoryTable(),

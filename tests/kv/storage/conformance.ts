@@ -55,7 +55,7 @@ export function runStorageConformance(
       storage = await settle(storage);
     };
 
-    test('an empty one has nothing', async () => {
+    test('an empty storage has no data', async () => {
       expect(storage.size).toBe(0);
       expect(storage.history('k')).toEqual([]);
       expect(storage.base('k')).toBeNull();
@@ -78,7 +78,7 @@ export function runStorageConformance(
       expect(storage.size).toBe(4);
     });
 
-    test('keys are told apart, whatever they are called', async () => {
+    test('keys are distinct, whatever their names', async () => {
       for (const key of ['__proto__', 'constructor', 'a b', '\u0000', 'é', '😀']) {
         storage.insert(write(A, storage.size + 1, key), 0);
         expect(storage.history(key)).toHaveLength(1);
@@ -87,7 +87,7 @@ export function runStorageConformance(
       expect(storage.history('toString')).toEqual([]);
     });
 
-    test('every key that a replica accepts is there, in order, either way, with what is under it', async () => {
+    test('every valid key is listed in order, in both directions, with its data', async () => {
       // Neither in order nor at random.
       const shuffled = EDGE_KEYS.map((_, i) => EDGE_KEYS[(i * 67) % EDGE_KEYS.length] as string);
       expect(new Set(shuffled).size).toBe(EDGE_KEYS.length);
@@ -136,7 +136,7 @@ export function runStorageConformance(
       expect(found).toEqual(lengths.map(() => true));
     });
 
-    test('keys come in the order of their code points, from any place', async () => {
+    test('keys are in code point order, from any start', async () => {
       const keys = ['b', 'a', '\uffff', '😀', 'ab', 'z'];
       for (const [i, key] of keys.entries()) storage.insert(write(A, i + 1, key), 0);
       const sorted = ['a', 'ab', 'b', 'z', '\uffff', '😀'];
@@ -154,7 +154,7 @@ export function runStorageConformance(
       expect(walked(storage, 'a', true)).toEqual([]);
     });
 
-    test('a walk gives what is under each key, until no more is wanted', async () => {
+    test('a walk yields the data of each key until it is stopped', async () => {
       for (const time of [1, 2, 3]) storage.insert(write(A, time, 'b'), time - 1);
       storage.settle('b', true);
       storage.setBase('c', write(B, 4, 'c'));
@@ -224,7 +224,7 @@ export function runStorageConformance(
       expect(storage.size).toBe(0);
     });
 
-    test('several writes come into a history at once, and stand as if they had come one by one', async () => {
+    test('inserting several writes at once orders them as if inserted one by one', async () => {
       for (const [i, time] of [2, 4, 6].entries()) storage.insert(write(A, time, 'k'), i);
       const late = [1, 5, 7, 8].map((time) => write(B, time, 'k'));
       storage.insertAll('k', late, [0, 3, 5, 6]);
@@ -270,7 +270,7 @@ export function runStorageConformance(
       expect(storage.size).toBe(0);
     });
 
-    test('the parts of a batch share a stamp, stand in their run by key, and come and go one by one', async () => {
+    test('the parts of a batch share a stamp, are ordered by key in their run, and are added and removed individually', async () => {
       const keys = Array.from({ length: 128 }, (_, i) => `k${i}`);
       const sorted = [...keys].sort();
       for (const key of keys) storage.insert({ ...write(A, 5, key), part: true }, 0);
@@ -352,7 +352,7 @@ export function runStorageConformance(
       expect([storage.base('k'), storage.history('k').length, storage.keyCount]).toEqual([null, 1, 1]);
     });
 
-    test('a base comes and goes beside the history', async () => {
+    test('a base is added and removed independently of the history', async () => {
       storage.setBase('k', write(A, 1, 'k'));
       storage.setBase('l', write(A, 2, 'l'));
       storage.insert(write(B, 3, 'k'), 0);
@@ -374,7 +374,7 @@ export function runStorageConformance(
       expect([storage.size, storage.keyCount]).toEqual([0, 1]);
     });
 
-    test('finds the bases that expire, those first that expire first', async () => {
+    test('finds expiring bases, earliest first', async () => {
       const lasting = (origin: typeof A, acceptTime: number, key: string, expires: number): Write<KvOperation> => {
         const value = new TextEncoder().encode(key);
         return { ...write(origin, acceptTime, key), operation: { kind: 'put', value, ttlMs: 5, expires } };
@@ -407,7 +407,7 @@ export function runStorageConformance(
       expect([...storage.origins()]).toEqual([A]);
     });
 
-    test('knows about how many writes a run has between two times', async () => {
+    test('estimates the number of writes in a run between two times', async () => {
       for (const time of [1, 3, 4, 7]) storage.insert(write(A, time, `k${time}`), 0);
       await settled();
       expect([storage.count(A, 0, Number.POSITIVE_INFINITY), storage.count(B, 0, 100)]).toEqual([4, 0]);

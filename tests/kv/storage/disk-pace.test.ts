@@ -15,18 +15,18 @@ function blocking(pace: SyncPolicy, syncs: number, msOf: (sync: number) => numbe
 const QUICK = QUICK_SYNC_MS / 10;
 const SLOW = 10 * QUICK_SYNC_MS;
 
-describe('the caller waits for the disk itself', () => {
-  test('always while it is quick', () => {
+describe('the caller syncs on its own thread', () => {
+  test('always while the disk is fast', () => {
     expect(blocking(new SyncPolicy(), 10_000, () => QUICK)).toBe(10_000);
   });
 
-  test('hardly ever while it is slow', () => {
+  test('hardly ever while the disk is slow', () => {
     const blocked = blocking(new SyncPolicy(), 10_000, () => SLOW);
     expect(blocked).toBeGreaterThan(10);
     expect(blocked).toBeLessThan(60);
   });
 
-  test('but for a few syncs after one that took long', () => {
+  test('except for a few syncs after a slow one', () => {
     expect(blocking(new SyncPolicy(), 10_000, (sync) => (sync % 100 === 0 ? SLOW : QUICK))).toBeGreaterThan(9_500);
   });
 

@@ -21,7 +21,7 @@ const ORIGINS = ['a', 'b', 'c'].map((id) => originOf(id as ReplicaId, 1));
 
 type Storage = FlushedStorage<KvOperation>;
 
-test('every life begins with what the last flush that answered left, or one asked for since', {
+test('every restart recovers the state of the last acknowledged flush, or of a later one', {
   timeout: 600_000,
 }, () => {
   for (let seed = 1; seed <= SEEDS; seed++) {

@@ -90,7 +90,7 @@ describe('over files and LMDB', () => {
   );
 });
 
-describe('what the table answered before', () => {
+describe('an entry read from the table', () => {
   /** Counts how often it is asked. */
   class CountingTable extends MemoryTable {
     asked = 0;
@@ -112,7 +112,7 @@ describe('what the table answered before', () => {
   const times = (storage: DurableStorage<KvOperation>, key: string): number[] =>
     storage.history(key).map(({ acceptTime }) => acceptTime);
 
-  test('is not asked for again, until a checkpoint has changed the table', () => {
+  test('is not read again until a checkpoint has changed the table', () => {
     const table = new CountingTable();
     const config = { directory: new FaultyDirectory(1), table, codec: kvOperationCodec, checksum };
     const storage = new EagerStorage({ ...config, limits: { checkpointLogBytes: 1 } });
@@ -128,7 +128,7 @@ describe('what the table answered before', () => {
     expect(table.asked).toBeGreaterThan(asked);
   });
 
-  test('is asked for once for all writes of a long history, whoever goes through them', () => {
+  test('is read once for all writes of a long history, whoever iterates over them', () => {
     const table = new CountingTable();
     const config = { directory: new FaultyDirectory(1), table, codec: kvOperationCodec, checksum };
     const storage = new DurableStorage<KvOperation>({ ...config, limits: { checkpointLogBytes: 1 } });
@@ -196,7 +196,7 @@ describe('a data directory on disk', () => {
   });
 });
 
-test('a table that takes nothing has writes refused before memory is full, and they go on when it takes them again', async () => {
+test('a failing table causes writes to be refused before memory is full, and they resume when it recovers', async () => {
   const table = new MemoryTable();
   const failures: string[] = [];
   const folder = mkdtempSync(join(tmpdir(), 'barista-storage-'));

@@ -18,7 +18,7 @@ function isThere(arena: EntryArena, entry: number, length: number, byte: number)
   return end - start - length <= 4 && Buffer.alloc(length, byte).equals(body);
 }
 
-test('entries of any length are found by their numbers, also those taken over', () => {
+test('entries of any length are found by number, including adopted ones', () => {
   const [arena, other] = [new EntryArena(), new EntryArena()];
   const [mine, theirs] = [filled(arena, 0), filled(other, 100)];
   const moved = arena.absorb(other);
@@ -35,7 +35,7 @@ test('entries of any length are found by their numbers, also those taken over', 
   }
 });
 
-test('behind a long one of many parts, as of a key with a long history, the next is found too', () => {
+test('the entry after a long multi-part entry, as of a long history, is found', () => {
   const arena = new EntryArena();
   const writer = arena.begin();
   for (let part = 0; part < 3; part++) writer.bytes(new Uint8Array(3_000_000));

@@ -31,7 +31,7 @@ describe('the cache of entries', () => {
     expect([1, 2, 3, 4].map(() => ask(cache, 'a'))).toEqual([false, false, true, true]);
   });
 
-  test('keeps nothing of what is asked for once, and lets nothing go for it', () => {
+  test('does not admit an entry that is read once, and evicts nothing for it', () => {
     const cache = new EntryCache<null>();
     const often = keys(1_000, 'often');
     for (const key of [...often, ...often]) ask(cache, key);
@@ -43,7 +43,7 @@ describe('the cache of entries', () => {
     expect(held(cache, once)).toHaveLength(0);
   });
 
-  test('is bounded in keys, and lets go of those that were not asked for lately', () => {
+  test('is bounded in keys, and evicts those not read recently', () => {
     const cache = new EntryCache<null>();
     const all = keys(100_000);
     for (const [i, key] of all.entries()) {
@@ -67,7 +67,7 @@ describe('the cache of entries', () => {
     expect(left * 10_000).toBeGreaterThanOrEqual(BYTES_MAX / 2 - 10_000);
   });
 
-  test('takes no entry that would have the place of many', () => {
+  test('does not admit an entry that would displace many', () => {
     const cache = new EntryCache<null>();
     expect([1, 2, 3].map(() => ask(cache, 'a', 1_000_000))).toEqual([false, false, false]);
   });
@@ -75,7 +75,7 @@ describe('the cache of entries', () => {
   test.each([
     ['few', 10],
     ['many', 100_000],
-  ])('forgets what has changed, if that are %s keys, and nothing else', (_, others) => {
+  ])('invalidates only the changed entries, with %s changed keys', (_, others) => {
     const cache = new EntryCache<null>();
     const all = keys(20_000);
     for (const key of all) cache.keep(found(key, 300));

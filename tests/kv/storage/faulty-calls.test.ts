@@ -20,7 +20,7 @@ const fileOf = (name: string): string => fileURLToPath(new URL(`./faults/${name}
 
 /** In a process of its own, since what fails is below Node. */
 test.runIf(isThere)(
-  'whichever call to the system fails, nothing acknowledged is lost, and the replica goes on or says why not',
+  'whichever system call fails, nothing acknowledged is lost, and the replica continues or reports why not',
   // The long run plays for 45 seconds of the processor's time, of which a busy machine gives little. The process itself notices what hangs.
   { timeout: 3_600_000 },
   async () => {

@@ -68,7 +68,7 @@ const base = fc.oneof(
   fc.tuple(write, summaryOf(origin)).map(([last, summary]) => ({ ...last, summary })),
 );
 
-describe('what stands on disk', () => {
+describe('the disk format', () => {
   test('reads back as it was written', () => {
     fc.assert(
       fc.property(fc.array(fc.oneof(time, text, fc.uint8Array())), (items) => {
@@ -89,7 +89,7 @@ describe('what stands on disk', () => {
     );
   });
 
-  test('stays as it was cut, whatever is written and taken after it', () => {
+  test('leaves an encoded buffer unchanged by later writes', () => {
     const pieces = fc.array(fc.record({ bytes: fc.uint8Array({ maxLength: 200 }), isKept: fc.boolean() }));
     fc.assert(
       fc.property(pieces, fc.integer({ min: 1, max: 64 }), (written, bytesMin) => {
@@ -151,7 +151,7 @@ describe('what stands on disk', () => {
     );
   });
 
-  test('what a replica keeps beside its writes reads back as it was written', () => {
+  test('replica metadata reads back as it was written', () => {
     const format = new RecordFormat(kvOperationCodec, dictionary);
     fc.assert(
       fc.property(state, (kept) => {
@@ -170,7 +170,7 @@ describe('what stands on disk', () => {
     );
   });
 
-  test('what a checkpoint says of the whole reads back as it was written', () => {
+  test('checkpoint metadata reads back as it was written', () => {
     const meta = fc.record({
       segment: time,
       from: time,
@@ -192,7 +192,7 @@ describe('what stands on disk', () => {
     expect(() => decodeMeta(other)).toThrow(expect.objectContaining({ code: 'ERR_CORRUPT' }));
   });
 
-  test('anything else is a RangeError, never more', () => {
+  test('invalid bytes throw only RangeError', () => {
     const format = new RecordFormat(kvOperationCodec, dictionary);
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
@@ -211,7 +211,7 @@ describe('what stands on disk', () => {
     );
   });
 
-  test('an entry that is none is ERR_CORRUPT, never more, and names its key', () => {
+  test('an invalid entry throws only ERR_CORRUPT, and names its key', () => {
     const format = new RecordFormat(kvOperationCodec, dictionary);
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {

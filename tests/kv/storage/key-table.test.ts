@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { KeyTable } from '../../../src/base/maps.js';
 
 describe('a table of keys', () => {
-  test('answers as a map does', () => {
+  test('behaves like a map', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.string({ maxLength: 3 }), fc.nat()), { maxLength: 3_000 }), (entries) => {
         const table = new KeyTable<number>();

@@ -74,7 +74,7 @@ describe('checkpoints in LMDB', () => {
     return found === undefined ? undefined : new TextDecoder().decode(found);
   };
 
-  test('an empty one has nothing', () => {
+  test('an empty table has no data', () => {
     expect([table.meta(), table.entry('k'), all(table.keys()), run(A, 0, 100)]).toEqual([undefined, undefined, [], []]);
   });
 
@@ -150,7 +150,7 @@ describe('checkpoints in LMDB', () => {
     expect([text(`${long}a`), text(`${long}b`)]).toEqual([undefined, 'xxb']);
   });
 
-  test('a run shows what came and went of it, in any order, and about how many there are', async () => {
+  test('a run reflects additions and removals in any order, and estimates its size', async () => {
     const random = seededRandom(1);
     const byTimeAndKey = (a: readonly [number, string, ...unknown[]], b: readonly [number, string, ...unknown[]]) =>
       a[0] - b[0] || compareKeys(a[1], b[1]);
@@ -183,7 +183,7 @@ describe('checkpoints in LMDB', () => {
     expect(run(A, 0, Number.POSITIVE_INFINITY)).toEqual([]);
   });
 
-  test('iterators that were not used up keep nothing', async () => {
+  test('unfinished iterators leak nothing', async () => {
     const keys = Array.from({ length: 1_000 }, (_, i) => `k${String(i).padStart(4, '0')}`);
     await commit({
       entries: keys.map((key) => [key, bytes(key)] as const),
@@ -198,7 +198,7 @@ describe('checkpoints in LMDB', () => {
     expect(walked('k0700', true).map(([key]) => key)).toEqual(keys.slice(0, 700).reverse());
   });
 
-  test('has every key that a replica accepts, in order, in any range, and after the file was written anew', async () => {
+  test('has every valid key, in order, in any range, also after the file was rewritten', async () => {
     const check = (): void => {
       expect(all(table.keys())).toEqual(EDGE_KEYS);
       expect(walked(null, false)).toEqual(EDGE_KEYS.map((key) => [key, `=${key}`]));
@@ -226,7 +226,7 @@ describe('checkpoints in LMDB', () => {
     check();
   });
 
-  test('a file that became much longer than what is in it is written anew, while the table is in use', async () => {
+  test('a file that is much larger than its contents is rewritten while the table is in use', async () => {
     await promised<void>((done) => table.close(done));
     table = new LmdbTable(path, 1);
     const keys = Array.from({ length: 3_000 }, (_, i) => `k${String((i * 7_919) % 3_000).padStart(4, '0')}`);
@@ -258,7 +258,7 @@ describe('checkpoints in LMDB', () => {
     expect(readdirSync(path).sort()).toEqual(['data.mdb', 'lock.mdb']);
   });
 
-  test('a commit while the file is being written anew is in the table', async () => {
+  test('a commit during a rewrite of the file is kept', async () => {
     await promised<void>((done) => table.close(done));
     for (let round = 0; round < 10; round++) {
       table = new LmdbTable(path, 1);

@@ -68,7 +68,7 @@ async function put(data: Data, acceptTime: number): Promise<void> {
   await promised<void>((done) => data.storage.flush(done));
 }
 
-describe('the space of deleted large values returns', () => {
+describe('the space of deleted large values is reclaimed', () => {
   const MIB = 2 ** 20;
   const tableBytes = (): number => statSync(join(path, 'table', 'data.mdb')).size;
 
@@ -219,7 +219,7 @@ describe('a data directory', () => {
     expect(() => open()).toThrow(refusal('ERR_CORRUPT', new RegExp(`^${file}, offset 28: `)));
   });
 
-  test('names the table whose file is none of LMDB', async () => {
+  test('names a table whose file is not an LMDB file', async () => {
     await visit();
     writeFileSync(join(path, 'table', 'data.mdb'), Buffer.alloc(16_384, 7));
     expect(() => open()).toThrow(refusal('ERR_CORRUPT', new RegExp(`^${join(path, 'table', 'data.mdb')}, offset 0: `)));
@@ -276,7 +276,7 @@ describe('a copy of a data directory', () => {
     await close(data);
   });
 
-  test('in the place of the original is one, too', () => {
+  test('is detected at the path of the original', () => {
     shell('tar cf ../backup.tar .');
     rmSync(path, { recursive: true });
     mkdirSync(path);
@@ -284,7 +284,7 @@ describe('a copy of a data directory', () => {
     expect(() => open()).toThrow(copied(path));
   });
 
-  test('that was restored over the original is one, too', async () => {
+  test('is detected when it was restored over the original', async () => {
     shell('tar cf ../backup.tar .');
     const data = open();
     await put(data, 2);
@@ -301,7 +301,7 @@ describe('a copy of a data directory', () => {
     ['cp -r', 'cp -r ../backup/. .'],
     ['rsync -a', 'rsync -a ../backup/ .'],
     ['tar', 'tar cf - -C ../backup . | tar xf -'],
-  ])('that was restored in place by %s is one, too, whoever owns it now', async ([tool, restore], { skip }) => {
+  ])('is detected when it was restored in place by %s, whoever owns it now', async ([tool, restore], { skip }) => {
     if (tool === 'rsync -a' && !hasTool(spawnSync('rsync', ['--version']).status === 0, 'rsync: apt install rsync'))
       skip();
     const data = open();
@@ -317,7 +317,7 @@ describe('a copy of a data directory', () => {
     expect(await visit()).toBe(20);
   });
 
-  test('is told from the original also after an upgrade from a version that made no link', async () => {
+  test('is detected after an upgrade from a version that made no link', async () => {
     editIdentity(({ mark, ...stored }) => ({ ...stored, mark: { ...(mark as object), link: undefined } }));
     rmSync(join(path, 'mark-link'));
     const data = open();
@@ -328,12 +328,12 @@ describe('a copy of a data directory', () => {
     expect(() => open()).toThrow(copied(path));
   });
 
-  test('without the mark is one, too', () => {
+  test('is detected without the marker', () => {
     rmSync(join(path, 'mark'));
     expect(() => open()).toThrow(copied(path));
   });
 
-  test('is not what was renamed, or opened many times', async () => {
+  test('is not confused with a directory that was renamed, or opened many times', async () => {
     for (let round = 0; round < 3; round++) expect(await visit()).toBe(7);
     const moved = join(folder, 'elsewhere', 'data');
     mkdirSync(join(folder, 'elsewhere'));
@@ -343,14 +343,14 @@ describe('a copy of a data directory', () => {
     expect(await visit(moved)).toBe(7);
   });
 
-  test('is known by its inode alone where the time of birth is not told', async () => {
+  test('is detected by its inode alone if there is no birth time', async () => {
     editIdentity((stored) => ({ ...stored, mark: { ...(stored['mark'] as object), bornNs: '0' } }));
     expect(await visit()).toBe(7);
     shell(`cp -a . ${copy}`);
     expect(() => open(join(folder, 'copy'))).toThrow(copied(join(folder, 'copy')));
   });
 
-  test('is known by the time of birth if it got the inode of the original', () => {
+  test('is detected by its birth time if it reuses the inode of the original', () => {
     editIdentity((stored) => ({ ...stored, mark: { ...(stored['mark'] as object), bornNs: '1' } }));
     expect(() => open()).toThrow(copied(path));
   });

@@ -220,7 +220,7 @@ describe('a damaged log', () => {
     expect((await found()).state).toBe(kept.at(-1)?.state);
   });
 
-  test('with a record that is whole and cannot be read ends before its group', async () => {
+  test('with a complete but unreadable record is truncated before that group', async () => {
     const flushed = await fill(seededRandom(5), 10);
     const log = WriteAheadLog.open(new FileLogDirectory(join(path, 'log')), checksum, 1, () => undefined);
     const sound = sizeOf(segments().at(-1) as string);
@@ -237,7 +237,7 @@ describe('a damaged log', () => {
     expect((await found()).state).toBe(flushed.at(-1)?.state);
   });
 
-  test('is not one that power loss tore', async () => {
+  test('is not confused with one torn by power loss', async () => {
     const flushed = await fill(seededRandom(6), 20);
     const last = segments().at(-1) as string;
     truncateSync(join(path, 'log', last), sizeOf(last) - 1);
@@ -245,7 +245,7 @@ describe('a damaged log', () => {
     expect(await found()).toEqual({ state: flushed.at(-2)?.state, incarnation: 7 });
   });
 
-  test('is set aside beside what was set aside before', async () => {
+  test('is set aside without replacing what was set aside before', async () => {
     await fill(seededRandom(7), 60);
     for (const round of [1, 2]) {
       const segment = segments()[2 - round] as string;
@@ -281,7 +281,7 @@ describe('a damaged table', () => {
     expect((await found()).state).toBe(flushed.at(-1)?.state);
   });
 
-  test('that is gone is like one', async () => {
+  test('is assumed if the table is missing', async () => {
     await fill(seededRandom(10), 60, CHECKPOINT_BYTES);
     rmSync(join(path, 'table'), { recursive: true });
     const before = contents();
@@ -291,7 +291,7 @@ describe('a damaged table', () => {
     expect((await found()).state).toBe(EMPTY);
   });
 
-  test('or a sound one is told by reading all of it, whatever bit was flipped', async () => {
+  test('is distinguished from a sound one by a full read, whichever bit was flipped', async () => {
     const random = seededRandom(11);
     const state = (await fill(random, 120, CHECKPOINT_BYTES)).at(-1)?.state;
     const whole = readFileSync(table());
@@ -344,13 +344,13 @@ describe('a damaged table', () => {
     },
   );
 
-  test('that lost what it says of the whole is left as it is', async () => {
+  test('that lost its metadata is left as it is', async () => {
     await fill(seededRandom(16), 60, CHECKPOINT_BYTES);
     flipText('meta', (page) => !page.includes('meta\0'));
     await expectDamaged('the checkpoint has keys but no metadata');
   });
 
-  test('that lost the beginning of its tree is left as it is', async () => {
+  test('that lost the root of its tree is left as it is', async () => {
     await fill(seededRandom(17), 60, CHECKPOINT_BYTES);
     const bytes = readFileSync(table());
     for (const meta of [0, PAGE_BYTES]) bytes.writeBigUInt64LE(2n ** 64n - 1n, meta + MAIN_ROOT);
@@ -358,7 +358,7 @@ describe('a damaged table', () => {
     await expectDamaged('data.mdb, offset 0: a tree has entries but no root page');
   });
 
-  test('is told from one that a crash kept from being made', async () => {
+  test('is distinguished from one whose creation a crash interrupted', async () => {
     await fill(seededRandom(18), 10);
     rmSync(join(path, 'table'), { recursive: true });
     const unfinished = open({ path: join(path, 'table'), noSubdir: false, maxDbs: 4 });
@@ -370,7 +370,7 @@ describe('a damaged table', () => {
     await found();
   });
 
-  test('is not what writing it anew has left, and that stays where it is', async () => {
+  test('is not confused with the leftover of a rewrite, which stays in place', async () => {
     await fill(seededRandom(19), 60, CHECKPOINT_BYTES);
     cpSync(table(), join(path, 'table', 'repacked-1', 'data.mdb'));
     const before = contents();
@@ -378,14 +378,14 @@ describe('a damaged table', () => {
     expect(contents()).toEqual(before);
   });
 
-  test('whose end was lost is found out', async () => {
+  test('that was truncated is detected', async () => {
     await fill(seededRandom(12), 120, CHECKPOINT_BYTES);
     truncateSync(table(), Math.floor(statSync(table()).size / 8_192) * 4_096);
     expect(repairData(path, true).table.kind).toBe('damaged');
     expect((await found()).state).toBe(EMPTY);
   });
 
-  test('is one that holds a part of a checkpoint, if the log is damaged that the rest was to come from', async () => {
+  test('is assumed if it holds part of a checkpoint and the log with the rest is damaged', async () => {
     const flushed = await fill(seededRandom(15), 40);
     const table = new LmdbTable(join(path, 'table'));
     const commit = table.commit.bind(table);
@@ -431,7 +431,7 @@ describe('a damaged table', () => {
   });
 });
 
-describe('what cannot be repaired', () => {
+describe('a repair is refused for a directory that', () => {
   test('is in use', async () => {
     const data = DataDirectory.open(path, IDENTITY, 7, kvOperationCodec);
     expect(() => repairData(path, false)).toThrow(expect.objectContaining({ code: 'ERR_LOCKED' }));
@@ -439,7 +439,7 @@ describe('what cannot be repaired', () => {
     expect(repairData(path, false).origin).toBe('a#7');
   });
 
-  test('is no data directory, and is left as it is', () => {
+  test('is not a data directory, which is left unchanged', () => {
     for (const at of [folder, join(folder, 'absent')]) {
       const message = `${at} is not a data directory: it has no replica.json`;
       expect(() => repairData(at, true)).toThrow(expect.objectContaining({ code: 'ERR_STORAGE', message }));
@@ -447,7 +447,7 @@ describe('what cannot be repaired', () => {
     expect(readdirSync(folder)).toEqual([]);
   });
 
-  test('does not say whose it is', async () => {
+  test('has no identity', async () => {
     await fill(seededRandom(14), 3);
     writeFileSync(join(path, 'replica.json'), '{');
     expect(() => repairData(path, true)).toThrow(expect.objectContaining({ code: 'ERR_CORRUPT' }));

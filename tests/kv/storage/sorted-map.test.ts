@@ -13,7 +13,7 @@ function drain(map: SortedMap<number, string>, after?: number): [number, string]
 }
 
 describe('a sorted map', () => {
-  test('shows what a map would, in order, through any changes and from any place', () => {
+  test('matches a sorted Map through any changes and from any start', () => {
     const random = seededRandom(1);
     const sorted = new SortedMap<number, string>(byNumber);
     const plain = new Map<number, string>();
@@ -37,7 +37,7 @@ describe('a sorted map', () => {
     }
   });
 
-  test('a cursor goes on where it was, whatever comes and goes', () => {
+  test('keeps a cursor valid across insertions and removals', () => {
     const sorted = new SortedMap<number, string>(byNumber);
     for (let key = 0; key < 2_000; key += 2) sorted.set(key, 'even');
     const cursor = sorted.cursor(-1);
@@ -77,7 +77,7 @@ describe('sorted keys', () => {
     );
   });
 
-  test('that come and go while nobody looks are forgotten', () => {
+  test('that are added and removed between reads are forgotten', () => {
     const map = new Map<string, null>();
     const keys = new SortedKeys(map);
     for (let i = 0; i < 10_000; i++) {

@@ -9,7 +9,7 @@ import { A1, A2, A3, ALL, B2, B3, logged, MERGES, Story, story } from './story.j
 const PLAYED = searchLength('BARISTA_HISTORIES', 16, 60);
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 
-describe('a history that keeps every promise', () => {
+describe('a valid history passes', () => {
   test('of real replicas, also when members come and go', { timeout: 600_000 }, () => {
     const looked = new Set<CheckName>();
     for (let seed = FIRST_SEED; seed < FIRST_SEED + PLAYED; seed++) {
@@ -30,7 +30,7 @@ describe('a history that keeps every promise', () => {
     expect(CHECKS.filter((check) => !looked.has(check))).toEqual(['linearizable', 'serializable']);
   });
 
-  test('with nothing in it was looked at by no check', () => {
+  test('when it is empty, with no check examining anything', () => {
     const { ok, checks } = checkHistory({
       header: { type: 'history', version: 1, tieBreak: 'higher', retryWindow: 0 },
       events: [],
@@ -93,7 +93,7 @@ describe('a history that keeps every promise', () => {
     expect(new Story().write('c', 'k', 'x', A1).state(state).broken()).toEqual([]);
   });
 
-  test('in which a log has the name of a write before its client is told of it', () => {
+  test("in which a log has a write's ID before its client does", () => {
     const log = [{ ...logged(A1, 'c:1', 'k', null), replaced: true } as const, logged(B3, 'd:1', 'k', 'y')];
     const state = { seen: [A1, B3], log, store: [['k', 'y', B3]] as const };
     const told = (value: string): Story => story().write('d', 'k', 'y', B3).state(state).write('c', 'k', value, A1);
@@ -344,7 +344,7 @@ const PLANTED: readonly (readonly [name: string, check: CheckName, story: Story,
   ],
 ];
 
-describe('a history with a fault planted in it', () => {
+describe('the checkers, given a planted fault:', () => {
   for (const [name, check, planted, retryWindow] of PLANTED) {
     test(name, () => expect(planted.broken(retryWindow)).toEqual([check]));
   }
@@ -371,7 +371,7 @@ describe('a history with a fault planted in it', () => {
     expect(['7', '5', '4', '9'].map((shown) => unsure(shown).broken())).toEqual([[], [], ['changes'], ['changes']]);
   });
 
-  test('a log that comes to another value than is shown', () => {
+  test('a log that folds to another value than the one shown', () => {
     const logOf = (shown: string): Story =>
       story()
         .write('c', 'k', 'a', A1)
@@ -390,7 +390,7 @@ describe('a history with a fault planted in it', () => {
     expect(logOf('ab1').broken()).toEqual(['store', 'changes']);
   });
 
-  test('a merge that came to something else, unless its procedure is not known', () => {
+  test('a merge with a wrong result, unless its procedure is unknown', () => {
     const of = (procedure: string, expects?: string | null) =>
       JSON.stringify({ procedure, value: '7', ...(expects === undefined ? {} : { expects }) });
     const merged = (carried: string, shown: string): Story =>
@@ -411,7 +411,7 @@ describe('a history with a fault planted in it', () => {
     expect(merged(of('guess@1'), 'anything').broken()).toEqual([]);
   });
 
-  test('a merge that came to something else by what it read of another key', () => {
+  test('a merge with a wrong result for what it read of another key', () => {
     const carried = JSON.stringify({ procedure: 'if-there@1', value: '7', reads: ['table'] });
     const shown = (table: string | null, store: [string, string, Stamp][]): Story =>
       story()
@@ -433,7 +433,7 @@ describe('a history with a fault planted in it', () => {
     expect(shown(null, [['k', '7', A2]]).broken()).toEqual(['changes']);
   });
 
-  test('a session that reads where its own increment is not', () => {
+  test('a session that does not read its own increment', () => {
     const add = { change: 'increment' } as const;
     const lacks = story('read-your-writes').write('d', 'n', '2', B2, add).write('c', 'n', '5', A1, add);
     expect(lacks.read('c', 'n', '2', B2, [B2]).broken()).toEqual(['read-your-writes-set']);
@@ -448,7 +448,7 @@ describe('a history with a fault planted in it', () => {
     expect(later(add).broken()).toContain('read-your-writes-set');
   });
 
-  test('an answer without a write, also if its replica was retired since', () => {
+  test('an acknowledgement without a write, even if its replica was since retired', () => {
     const wrote = story('read-your-writes').write('d', 'k', 'y', A3).write('c', 'k', 'x', B2).life('retired', 'b');
     expect(wrote.read('c', 'k', 'y', A3, [A3]).broken()).toEqual(['read-your-writes-set']);
   });
@@ -479,7 +479,7 @@ describe('a history with a fault planted in it', () => {
     expect(other.state(final).broken()).toEqual(['durability']);
   });
 
-  test('a read of what yields to the next put of its client, unless that client had an answer', () => {
+  test("a read of a write that yields to its client's next put, unless that client was acknowledged", () => {
     const of = (answered: Stamp | null): Story =>
       story('monotonic-reads')
         .write('d', 'k', 'x', answered)
@@ -502,7 +502,7 @@ describe('a history with a fault planted in it', () => {
     expect(writes.broken()).toEqual(['order', 'monotonic-writes']);
   });
 
-  test('a session that asked for nothing is promised nothing of the kind', () => {
+  test('a session that asked for no guarantees is not held to them', () => {
     const backwards = (it: Story): Story =>
       it.write('d', 'k', 'x', A1).write('c', 'k', 'y', A2).read('c', 'k', 'y', A2).read('c', 'k', 'x', A1);
     expect(backwards(story()).broken()).toEqual([]);
@@ -512,7 +512,7 @@ describe('a history with a fault planted in it', () => {
     ]);
   });
 
-  test('a message names what is concerned', () => {
+  test('a violation names what it concerns', () => {
     const events = story('read-your-writes').write('c', 'k', 'y', B2).read('c', 'k', null, null).events;
     const header = { type: 'history', version: 1, tieBreak: 'higher', retryWindow: 0 } as const;
     expect(checkHistory({ header, events }).violations).toEqual([

@@ -40,7 +40,7 @@ const broken: readonly (Header | HistoryEvent)[] = [
 ];
 
 describe('barista check', () => {
-  test('says of a correct history what each check looked at, and ends with 0', async () => {
+  test('reports what each check examined in a correct history, and exits with 0', async () => {
     const { status, out, error } = await check([file('correct.jsonl', textOf(correct))]);
     expect({ status, error }).toEqual({ status: 0, error: '' });
     const [history, head, ...rows] = out.split('\n');
@@ -58,7 +58,7 @@ describe('barista check', () => {
     expect(await check(['-'], textOf(broken.with(1, none)))).toMatchObject({ status: 0, error: '' });
   });
 
-  test('prints each violation on a line, and ends with 1', async () => {
+  test('prints each violation on a line, and exits with 1', async () => {
     const { status, out } = await check(['-'], textOf(broken));
     const [violation, history, ...rows] = out.split('\n');
     expect(status).toBe(1);
@@ -72,7 +72,7 @@ describe('barista check', () => {
     ]);
   });
 
-  test('reads text that comes in any parts, and needs no line break at the end', async () => {
+  test('reads input in any chunks, and needs no final newline', async () => {
     const accents = textOf(broken).replaceAll('"x"', '"é€😀"');
     expect(await check(['-'], accents.trimEnd())).toMatchObject({ status: 1, error: '' });
   });
@@ -83,7 +83,7 @@ describe('barista check', () => {
     ['another file', 'a,b,c\n', 'line 1 is not JSON, or is truncated'],
     ['a history without its header', textOf([...events]), 'line 1 is not the header'],
     ['bytes that are not UTF-8', Uint8Array.of(0x7b, 0xff, 0x7d, 0x0a), 'the history cannot be read'],
-  ])('says what is wrong with %s, and ends with 2', async (_name, text, message) => {
+  ])('says what is wrong with %s, and exits with 2', async (_name, text, message) => {
     const { status, out, error } = await check(['-'], text);
     expect({ status, out }).toEqual({ status: 2, out: '' });
     expect(error).toContain('barista: ERR_HISTORY: ');

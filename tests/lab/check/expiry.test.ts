@@ -13,8 +13,8 @@ function written(...guarantees: readonly GuaranteeName[]): Story {
   return story(...guarantees).write('c', 'k', 'x', A1, TTL);
 }
 
-describe('what has a time to live', () => {
-  test('is there until that ends, and then is gone', () => {
+describe('a value with a time to live', () => {
+  test('is present until it expires, and absent afterwards', () => {
     const read = (time: number, isThere: boolean): Story =>
       isThere
         ? written('read-your-writes').read('c', 'k', 'x', A1, [A1], { ...END, ...at(time) })
@@ -34,7 +34,7 @@ describe('what has a time to live', () => {
     expect(written().read('d', 'k', null, null, [A1]).broken()).toEqual([]);
   });
 
-  test('ends when its first stamp says so, and at no other time', () => {
+  test('expires by its first stamp, and at no other time', () => {
     expect(written().read('d', 'k', 'x', A1, [A1], at(2)).broken()).toEqual(['expiry']);
     expect(
       written()
@@ -50,20 +50,20 @@ describe('what has a time to live', () => {
     expect([anew(6).broken(), anew(10).broken()]).toEqual([[], ['expiry']]);
   });
 
-  test('takes with it what it had overwritten, and stays gone', () => {
+  test('does not uncover what it overwrote when it expires, and stays absent', () => {
     const hidden = (): Story => story('monotonic-reads').write('d', 'k', 'old', A1).write('c', 'k', 'x', A2, TTL);
     const gone = hidden().read('d', 'k', 'old', A1).read('d', 'k', null, null, [A2], at(7));
     expect(gone.broken()).toEqual([]);
     expect(hidden().read('d', 'k', 'old', A1, [A2], at(7)).broken()).toEqual(['oracle']);
   });
 
-  test('is no lost write in the end, unless it is lost before', () => {
+  test('is not a lost write at the end, unless it was lost before it expired', () => {
     const final = (time: number): Story =>
       written().state({ replica: 'b', seen: [A1], base: 2, stable: 2, final: true, ...at(time) });
     expect([final(6).broken(), final(5).broken()]).toEqual([[], ['oracle']]);
   });
 
-  test('stands in the log until it is folded, also if the store does not show it any more', () => {
+  test('stays in the log until it is compacted, even if the store no longer shows it', () => {
     const shown = (time: number): Story => written().state({ seen: [A1], log: [LOGGED], ...at(time) });
     expect([shown(6).broken(), shown(5).broken()]).toEqual([[], ['store', 'oracle']]);
   });
@@ -76,7 +76,7 @@ describe('what has a time to live', () => {
     expect([both(5, 6).broken(), both(3, 4).broken()]).toEqual([[], ['oracle', 'convergence']]);
   });
 
-  test('is found absent by what stands after its end, and changed with its end as it is by what stands before', () => {
+  test('is absent for writes after its expiry, and keeps its expiry when earlier writes change it', () => {
     const add = { change: 'increment' } as const;
     const counted = (stamp: Stamp, shown: string, time: number, expires?: number): Story => {
       const entry = ['n', shown, stamp] as const;
@@ -90,7 +90,7 @@ describe('what has a time to live', () => {
     expect(counted(A2, '7', 9).broken()).toEqual(['changes']);
   });
 
-  test('does not come back to who was told that it has expired', () => {
+  test('does not reappear for a session that saw it expire', () => {
     const told = (asked: readonly GuaranteeName[], expires: number): Story =>
       written(...asked).read('c', 'l', null, null, [A1], { expires, ...at(9) });
     const back = (asked: readonly GuaranteeName[], expires: number): Story =>
@@ -108,7 +108,7 @@ describe('what has a time to live', () => {
     expect(story().write('c', 'k', 'x', A1).state(state).broken()).toContain('operations');
   });
 
-  test('is another operation without it', () => {
+  test('differs from the same operation without a time to live', () => {
     const state = { seen: [A1], log: [logged(A1, 'c:1', 'k', 'x')], store: [['k', 'x', A1]] as const };
     expect(written().state(state).broken()).toContain('operations');
   });

@@ -17,7 +17,7 @@ const read = (client, begin, end, index, value, version, more = {}) => ({
   ...{ outcome: 'found', value, version, ...more },
 });
 
-test('tells which operations are wrong, in which order they came, and what was expected', () => {
+test('reports which operations are wrong, their order, and what was expected', () => {
   const lost = [put('ann', 1, 2, 1, 'x', 1), put('bob', 3, 4, 2, 'y', 2), read('cid', 5, 6, 2, 'x', 1)];
   expect(check(lost).violations).toEqual([
     {
@@ -38,7 +38,7 @@ test('tells which operations are wrong, in which order they came, and what was e
   expect(check(bare).violations[0].message).toContain('No order explains all results');
 });
 
-test('a read here may be old, and shows nothing that is yet to come', () => {
+test('a local read may be stale, but never shows a future write', () => {
   const changes = [put('ann', 1, 2, 1, 'x', 1), put('bob', 5, 6, 2, 'y', 2)];
   const here = (begin, end, index, value) => [...changes, read('cid', begin, end, index, value, index, { at: 'here' })];
   expect(check(here(7, 8, 1, 'x')).ok).toBe(true);
@@ -47,7 +47,7 @@ test('a read here may be old, and shows nothing that is yet to come', () => {
   expect(check(withoutIndexes(here(3, 4, 2, 'y'))).ok).toBe(false);
 });
 
-test('a change without an answer may take effect late, once, or never', () => {
+test('an unacknowledged change may take effect late, once, or never', () => {
   const { nodes: _, index: __, ...asked } = put('ann', 1, null, 1, 'x', 1);
   const lost = { ...asked, outcome: 'unknown' };
   const seen = [lost, read('bob', 2, 3, 0, undefined, undefined, { outcome: 'absent' }), read('bob', 4, 5, 1, 'x', 1)];
@@ -66,7 +66,7 @@ test('finds nothing wrong in histories of the real machine, with and without ind
   }
 });
 
-test('the replay by index and the search for an order agree on right histories and on spoilt ones', () => {
+test('the replay by index and the search for an order agree on valid and on corrupted histories', () => {
   let [right, wrong, otherOrder] = [0, 0, 0];
   const seeds = searchLength('BARISTA_GROUP_HISTORIES', 50, 30_000);
   for (let seed = 1; seed <= seeds; seed++) {

@@ -80,7 +80,7 @@ describe('a history as JSON lines', () => {
     expect(wrong(HEADER)).toBe('line 2 is a second header: a file holds one history');
   });
 
-  test('is read line by line, so that an error comes where it stands', () => {
+  test('is read line by line, so that an error is raised at its line', () => {
     const { events } = parseHistory([HEADER, JSON.stringify(WRITE), '{"type":"wri']);
     const all = events[Symbol.iterator]();
     expect(all.next().value).toEqual(WRITE);

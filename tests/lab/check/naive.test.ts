@@ -36,7 +36,7 @@ function compare(history: History, seed: string): void {
 }
 
 describe('the fast checks and the naive ones agree', () => {
-  test('on correct histories, and on the same with things changed in them', { timeout: 600_000 }, () => {
+  test('on correct histories, and on mutations of them', { timeout: 600_000 }, () => {
     for (let seed = FIRST_SEED; seed < FIRST_SEED + PLAYED; seed++) {
       const random = seededRandom(seed);
       const spec = {
@@ -54,11 +54,11 @@ describe('the fast checks and the naive ones agree', () => {
     }
   });
 
-  test('on histories of chance', { timeout: 600_000 }, () => {
+  test('on random histories', { timeout: 600_000 }, () => {
     for (let seed = FIRST_SEED; seed < FIRST_SEED + 4 * PLAYED; seed++) compare(makeGarbage(seed), `${seed}`);
   });
 
-  test('and each of them was seen to fail', () => {
+  test('on histories that made each check fail at least once', () => {
     // These are of operations that these histories have not. Other tests here break them.
     expect(CHECKS.filter((check) => !found.has(check))).toEqual(['changes', 'linearizable', 'serializable']);
   });

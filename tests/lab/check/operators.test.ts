@@ -80,7 +80,7 @@ describe('a write that its replica has moved', () => {
     expect([shows('x', moved), shows('y', earlier)]).toEqual([[], ['oracle']]);
   });
 
-  test('never stands later than its client was told', () => {
+  test('is never ordered later than its client was told', () => {
     const moved: Stamp = [9, 'b~0', 77];
     const written = story().write('c', 'k', 'x', B2).write('d', 'k', 'y', A3);
     expect(written.state(compacted([A3, moved], ['k', 'x', moved])).broken()).toEqual(['oracle']);

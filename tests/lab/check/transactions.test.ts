@@ -20,7 +20,7 @@ const did = (client, begin, end, words, more = {}) => ({
 });
 
 describe('transactions', () => {
-  test('that took effect one after the other are right', () => {
+  test('that took effect serially are valid', () => {
     const events = [
       did('ann', 1, 4, '+a1 +b1', { index: 5 }),
       did('bob', 2, 6, 'a:a1 +a2', { index: 6 }),
@@ -57,7 +57,7 @@ describe('transactions', () => {
     expect(check(events).wrong).toHaveLength(1);
   });
 
-  test('are judged as a search through all orders does', () => {
+  test('get the same verdict as from a search through all orders', () => {
     const found = { right: 0, wrong: 0 };
     for (let seed = 1; seed <= 1_000; seed++) {
       const events = play(seededRandom(seed));

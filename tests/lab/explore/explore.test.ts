@@ -51,14 +51,18 @@ function expectSound(options: WorldOptions, states: number): void {
   expect(result.states).toBeGreaterThan(states);
 }
 
-describe('every run of a small world keeps all promises', () => {
+describe('every run of a small world keeps all guarantees', () => {
   test.runIf(isLong)('three replicas, two clients, three writes', { timeout: 900_000 }, () => {
     expectSound(world(['put k, get k, put k', 'delete k, get k']), 100_000);
   });
 
-  test.runIf(isLong)('three replicas, a cut, a crash, or a request that is lost or late', { timeout: 900_000 }, () => {
-    expectSound(world(['put k, put k'], { faults: 1 }), 10_000);
-  });
+  test.runIf(isLong)(
+    'three replicas, a partition, a crash, or a request that is lost or late',
+    { timeout: 900_000 },
+    () => {
+      expectSound(world(['put k, put k'], { faults: 1 }), 10_000);
+    },
+  );
 
   test.runIf(isLong)(
     'two replicas that pull from each other at the same time, a fault, larger batches',
@@ -73,7 +77,7 @@ describe('every run of a small world keeps all promises', () => {
     expectSound(world(programs, { replicas: 2, faults: 2, faultKinds: ['cut', 'crash'], lives: true }), 300);
   });
 
-  test.runIf(isLong)('two replicas that fold what is stable', { timeout: 900_000 }, () => {
+  test.runIf(isLong)('two replicas that compact stable writes', { timeout: 900_000 }, () => {
     const options = world(['put k', 'delete k'], { replicas: 2, reports: 2, faults: 1, faultKinds: ['crash'] });
     const search = explore(options);
     const { replicas, ids } = search.world;
@@ -140,7 +144,7 @@ describe('a mistake is found, by a shortest run that shows it', () => {
   });
 });
 
-describe.runIf(isLong)('the search leaves nothing out', () => {
+describe.runIf(isLong)('the search is exhaustive', () => {
   /** What can be seen of a state from outside: what replicas show, what is under way, what clients know. */
   function views(options: WorldOptions, depthMax: number): Set<string> {
     const search = explore(options, { ...LIMITS, depthMax });
@@ -199,12 +203,16 @@ describe.runIf(isLong)('the search leaves nothing out', () => {
     ['three replicas', world(['put k, put k']), 3],
   ];
 
-  test.each(MERGED)('states taken for one have one future: %s', { timeout: 900_000 }, (_what, options, depth) => {
-    const taken = views(options, depth);
-    const kept = views({ ...options, open: remembersAll }, depth);
-    expect(taken).toEqual(kept);
-    expect(taken.size).toBeGreaterThan(100);
-  });
+  test.each(MERGED)(
+    'states that are treated as equal have the same future: %s',
+    { timeout: 900_000 },
+    (_what, options, depth) => {
+      const taken = views(options, depth);
+      const kept = views({ ...options, open: remembersAll }, depth);
+      expect(taken).toEqual(kept);
+      expect(taken.size).toBeGreaterThan(100);
+    },
+  );
 
   const REDUCED: readonly (readonly [string, WorldOptions])[] = [
     ['faults', world(['put k, put k'], { replicas: 2, faults: 1, pulls: 2 })],
@@ -212,7 +220,7 @@ describe.runIf(isLong)('the search leaves nothing out', () => {
     ['three replicas', world(['put k, put k'])],
   ];
 
-  test.each(REDUCED)('orders that are left out show nothing new: %s', { timeout: 900_000 }, (_what, options) => {
+  test.each(REDUCED)('pruned orderings show nothing new: %s', { timeout: 900_000 }, (_what, options) => {
     const parts = (reduce: boolean): readonly ReadonlySet<string>[] => {
       const search = explore({ ...options, reduce });
       expect(search.result()).toMatchObject({ complete: true, violations: [] });

@@ -124,14 +124,14 @@ describe('the page', () => {
     growth: [grown, { ...grown, replicas: 10, allMs: 20 }],
   };
 
-  test('begins with what it comes to, in a sentence', () => {
+  test('begins with a one-sentence summary', () => {
     const { lead } = conclusionOf(data);
     expect(lead).toMatch(/^Users keep working .* replicas converge 2 s after .* 25 % of their reads/);
     const page = pageOf(conclusionOf(data), sectionsOf(data), []);
     expect(page.indexOf(lead)).toBeLessThan(page.indexOf('<svg'));
   });
 
-  test('needs nothing else, no script either, and shows every line of every chart', () => {
+  test('is self-contained, has no script, and shows every line of every chart', () => {
     const page = pageOf({ title: 'a </title> & more', lead: '<b>', advice: [] }, sectionsOf(data), ['how']);
     expect(page).not.toMatch(/<script|(src|href)=/);
     expect(page).toContain('<title>a &lt;/title&gt; &amp; more</title>');

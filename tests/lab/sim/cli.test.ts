@@ -60,8 +60,8 @@ async function sim(...words: readonly string[]) {
 
 const SMALL = '--replicas 3 --clients 4 --hours 0.02 --faults crash,connection-break,loss'.split(' ');
 
-describe('the words of barista sim', () => {
-  it('are a seed, unless they are a search', async () => {
+describe('the arguments of barista sim', () => {
+  it('select one seed, unless they select a search', async () => {
     const onFailure = { out: 'tests/lab/sim/seeds', shrinking: { runsMax: 1000, minutesMax: 10 } };
     expect((await asked()).requests).toEqual([
       {
@@ -147,7 +147,7 @@ describe('the words of barista sim', () => {
     ['--history h --minutes 1', '--record and --minutes cannot be used together'],
     ['--jobs 2', '--first-seed and --jobs apply only to a search'],
     ['7', 'sim takes no arguments but was given 1'],
-  ])('are refused with what would be right: %s', async (words, message) => {
+  ])('are refused with advice: %s', async (words, message) => {
     const { status, error, requests } = await asked(...words.split(' '));
     expect({ status, requests }).toEqual({ status: 2, requests: [] });
     expect(error).toContain('barista: ERR_OPTION: ');
@@ -162,7 +162,7 @@ describe('the words of barista sim', () => {
 });
 
 describe('barista sim', () => {
-  it('sums up a run, and prints the same hash of the same', async () => {
+  it('summarizes a run, and prints the same hash for the same run', async () => {
     const file = join(tmp, 'history.jsonl');
     const first = await sim(...SMALL, '--seed', '3', '--record', file);
     expect(first).toMatchObject({ status: 0 });
@@ -226,7 +226,7 @@ describe('barista sim', () => {
 });
 
 describe('a search that finds something', () => {
-  it('says so, goes on, and keeps a script for each seed that failed', async () => {
+  it('reports it, continues, and keeps a script for each seed that failed', async () => {
     const world = { ...plantForgetfulSession(), procedureFiles: [] };
     const merging = await mergingOf([]);
     const runner: SimRunner = {

@@ -38,7 +38,7 @@ function run(...actions: readonly (readonly [at: number, action: Action])[]): Ru
 }
 
 describe('a copy of a data directory', () => {
-  test('that runs beside the original has that give no more stamps, and nobody else', () => {
+  test('that runs beside the original stops that replica from issuing stamps, and no other', () => {
     const { faults, failures, operations } = run([30_000, { kind: 'clone', replica: 'r2', forMs: 5_000 }]);
     expect(failures).toEqual([]);
     expect(faults.get('condemned')).toBe(1);
@@ -47,7 +47,7 @@ describe('a copy of a data directory', () => {
     expect(operations.accepted).toBeGreaterThan(500);
   });
 
-  test('that takes its place is not opened under the same incarnation', () => {
+  test('that replaces the original is not opened under the same incarnation', () => {
     const { faults, failures } = run(
       [20_000, { kind: 'backup', replica: 'r2' }],
       [40_000, { kind: 'crash', replica: 'r2', how: 'kill' }],
@@ -60,7 +60,7 @@ describe('a copy of a data directory', () => {
   });
 });
 
-describe('a replica is not taken for a copy', () => {
+describe('a replica is not mistaken for a copy', () => {
   const expectNone = ({ codes, failures }: RunResult): void => {
     expect(failures).toEqual([]);
     expect(codes.get('ERR_COPIED')).toBeUndefined();
@@ -85,7 +85,7 @@ describe('a replica is not taken for a copy', () => {
     expectNone(run(...[30_000, 50_000, 70_000].map((at) => [at, CLOG] as const)));
   });
 
-  test('when it is killed, or its machine loses power, in the middle of all that', () => {
+  test('when it is killed or loses power during replication', () => {
     expectNone(
       run(
         ...[20_000, 40_000, 60_000, 80_000].flatMap((at, i) => [

@@ -10,7 +10,7 @@ const SEEDS = searchLength('BARISTA_GROUP_SEEDS', 1, 20);
 const FIRST_SEED = Number(process.env['BARISTA_FIRST_SEED'] ?? 2);
 
 test.each(isLong ? GROUP_ORDERS : ['raft'])(
-  'a group that changes its leader by %s keeps its promises beside the stores, whatever fails',
+  'a group that changes its leader by %s keeps its guarantees beside the stores, whatever fails',
   {
     timeout: 600_000,
   },

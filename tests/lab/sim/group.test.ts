@@ -14,7 +14,7 @@ import { TERMS, World } from '../../kv/driver/world.js';
 
 const bytes = (text) => new TextEncoder().encode(text);
 
-test('replicas of a simulated network found a group, and agree beside their stores', () => {
+test('replicas of a simulated network initialize a group, and commit beside their stores', () => {
   const world = new World();
   const ids = ['a', 'b', 'c'];
   const disks = new Map(ids.map((id, i) => [id, new FaultyDirectory(i)]));
@@ -67,7 +67,7 @@ test('replicas of a simulated network found a group, and agree beside their stor
   expect(ask(dead, 'readNode', read).node).toMatchObject({ value: bytes('two'), version: 2 });
 });
 
-test('a data directory that was put back is no member any more', () => {
+test('a reverted data directory is no longer a member', () => {
   const world = new World();
   const host = world.network.host('a');
   const disk = new SimGroupDisk(new FaultyDirectory(1), (data) => crc32(data));

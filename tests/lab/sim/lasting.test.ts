@@ -37,7 +37,7 @@ function play(read: Extract<Action, { kind: 'get' | 'getMany' }>) {
   return { violations, shown, looked: checked['expiry'] ?? 0 };
 }
 
-describe('a simulated client that was told that something has expired', () => {
+describe('a simulated client that has seen a value expire', () => {
   const reads = [
     { kind: 'get', client: 'c1', key: 'k' },
     { kind: 'getMany', client: 'c1', keys: ['k', 'l'] },

@@ -7,7 +7,7 @@ function commit(table: MemoryTable, key: string, isThere: boolean): void {
   table.commit({ entries: (put) => put(key, entry), runs: [], meta: new Uint8Array() }, () => undefined);
 }
 
-test('a simulated table knows the key that comes after any number of them that came and went while nobody looked', () => {
+test('a simulated table finds the next key after any number of keys were added and removed between reads', () => {
   for (let gone = 1_000; gone < 1_050; gone++) {
     const table = new MemoryTable();
     for (let i = 0; i < gone; i++) {

@@ -72,7 +72,7 @@ function add(times: number, connection = client.connect(server.address)): (numbe
 }
 
 describe('a network without faults', () => {
-  test('brings every call there and its answer back, in order', () => {
+  test('delivers every call and its reply, in order', () => {
     expect(add(20)).toEqual(Array.from({ length: 20 }, (_, i) => i + 1));
     expect([recorder.messages, recorder.bytes, recorder.faults.size]).toEqual([40, 0, 0]);
   });
@@ -91,7 +91,7 @@ describe('a network without faults', () => {
     expect(add(1)).toEqual([1]);
   });
 
-  test('tells the callers of a process that it ended, unless its machine lost power', () => {
+  test('notifies callers that a process exited, unless its machine lost power', () => {
     for (const [how, code] of [
       ['kill', 'ERR_CONN'],
       ['power', 'ERR_TIMEOUT'],
@@ -104,7 +104,7 @@ describe('a network without faults', () => {
 });
 
 describe('faults', () => {
-  test('end each call once, whatever is lost, repeated or late', () => {
+  test('complete each call once, whatever is lost, duplicated or delayed', () => {
     network.conditions = { ...CALM, loss: 0.2, duplication: 0.3, reordering: 0.3 };
     const answers = Array.from({ length: 50 }, () => add(4)).flat();
     expect(answers).toHaveLength(200);

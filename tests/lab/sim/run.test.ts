@@ -57,7 +57,7 @@ describe('a run', () => {
     expect(rounds).toBe(1);
   });
 
-  test('tells its history, and how far it is', () => {
+  test('reports its history and its progress', () => {
     const types = new Map<string, number>();
     const minutes: number[] = [];
     const sink = ({ type }: { readonly type: string }): void => void types.set(type, (types.get(type) ?? 0) + 1);

@@ -25,7 +25,7 @@ describe('a plan as a script', () => {
     );
   });
 
-  it('is short, and a line for each thing that is done', () => {
+  it('is short, with one line per action', () => {
     const plan: Plan = {
       ...QUIET,
       clients: [{ id: 'ana', guarantees: ['read-your-writes', 'monotonic-reads'], tries: 1 }],
@@ -64,7 +64,7 @@ describe('a plan as a script', () => {
     expect(plan).toMatchObject({ seed: 1, clock: 'hybrid', tieBreak: 'higher', durationMs: 60_000 });
   });
 
-  it('lets a replica be named that joins, and nobody who never is there', () => {
+  it('may name a replica that joins, but not one that never exists', () => {
     expect(messageOf('at 5 crash 3 kill')).toBe(
       'ERR_UNKNOWN_ID: at 5 crash: the simulation has no replica or client 3',
     );
@@ -100,7 +100,7 @@ describe('a plan as a script', () => {
       'ERR_SYNTAX: weather LOSS DUPLICATION REORDERING DELAY_MIN_MS DELAY_MAX_MS: "2" is not a chance',
     ],
     ['at 5 "constructor" 1', 'ERR_SYNTAX: unknown ACTION "constructor"'],
-  ])('says what is wrong, and what would be right: %s', (line, message) => {
+  ])('reports an error with advice: %s', (line, message) => {
     expect(messageOf(line)).toContain(message);
   });
 

@@ -78,7 +78,7 @@ describe('shrinking', () => {
     expect(plan.replicas).toHaveLength(3);
   });
 
-  it('keeps times, weather and guarantees that a failure needs, and no more of them', () => {
+  it('keeps only the times, network conditions and guarantees that a failure needs', () => {
     const fails = ({ actions, clients, durationMs, clock }: Plan): boolean =>
       clock === 'hybrid' &&
       durationMs >= 30_000 &&
@@ -109,7 +109,7 @@ describe('shrinking', () => {
     expect(puts(shrunk.plan, 'c3')).toBeGreaterThan(0);
   });
 
-  it('gives the same for the same', () => {
+  it('is deterministic', () => {
     const fails = (plan: Plan): boolean => puts(plan, 'c3') > 1 && plan.replicas.length > 1;
     expect(shrink(busyPlan(5, 500), fails, upTo(100))).toEqual(shrink(busyPlan(5, 500), fails, upTo(100)));
   });
@@ -119,7 +119,7 @@ describe('shrinking', () => {
     expect(shrink(plan, (other) => other === plan, RUNS).plan).toBe(plan);
   });
 
-  it('only ever tries plans that fit together, and ends with one that fails', () => {
+  it('tries only consistent plans, and ends with one that fails', () => {
     fc.assert(
       fc.property(anyPlan, fc.nat(), (plan, salt) => {
         const fails = (other: Plan): boolean => other === plan || (JSON.stringify(other).length * 7 + salt) % 3 === 0;
@@ -135,7 +135,7 @@ describe('shrinking', () => {
     );
   });
 
-  it('keeps those linked that were linked through who is left out', () => {
+  it('keeps replicas connected that were linked through a removed one', () => {
     const links = ['1 2', '2 3', '3 4', '3 5'].map((link) => link.split(' ') as [string, string]);
     const ends = ({ links = [] }: Plan): string[] => links.map((link) => [...link].sort().join(' '));
     const left = (replicas: readonly string[]): string[] =>

@@ -31,7 +31,7 @@ function secondsFor(bytesPerSecond: number): number | null {
 
 const RATES = isLong ? [5_000, 50_000] : [50_000];
 
-test.each(RATES)('a newcomer has all as soon as %i bytes a second bring it', (bytesPerSecond) => {
+test.each(RATES)('a new replica catches up as fast as %i bytes a second allow', (bytesPerSecond) => {
   const needed = (WRITES * BYTES) / bytesPerSecond;
   const took = secondsFor(bytesPerSecond);
   expect(took).toBeGreaterThanOrEqual(Math.floor(needed));

@@ -69,7 +69,7 @@ test('a replica whose certificate has expired recovers when the files are replac
   expect(await status()).toBe('done');
 });
 
-test('an expired authority issues nothing, and is named as the cause', async () => {
+test('an expired CA issues nothing, and is named as the cause', async () => {
   const cwd = freshFolder();
   const expired = issue('shop', { kind: 'authority', name: 'old' }, Date.now() - HOUR_MS, null);
   writeFileSync(join(cwd, 'ca.crt'), `${expired.certificate}`);
@@ -79,7 +79,7 @@ test('an expired authority issues nothing, and is named as the cause', async () 
 
 describe.skipIf(!hasOpenssl)('with certificates of OpenSSL', () => {
   test.each(['ended.crt ca.crt', 'ca.crt ended.crt'])(
-    'an expired authority beside its renewal is ignored: %s',
+    'an expired CA beside its renewal is ignored: %s',
     async (order) => {
       const cwd = freshFolder();
       await runHere(['certs', 'init', 'c', '--cluster', 'shop', '--replicas', 'hub'], { cwd });
@@ -103,7 +103,7 @@ describe.skipIf(!hasOpenssl)('with certificates of OpenSSL', () => {
     },
   );
 
-  test('an intermediate authority issues certificates and permissions, and a broken chain is named', async () => {
+  test('an intermediate CA issues certificates and permissions, and a broken chain is named', async () => {
     const cwd = freshFolder();
     shell(
       cwd,

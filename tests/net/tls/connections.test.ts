@@ -42,7 +42,7 @@ const readError = (replica: ReturnType<typeof connectTo>, timeoutMs = 10_000) =>
 afterEach(() => void vi.useRealTimers());
 
 describe('a server with certificates', () => {
-  test('knows replicas, users, and those who show nothing', async () => {
+  test('identifies replicas, users, and anonymous callers', async () => {
     const { address, principals } = await secureServer();
     for (const tls of [alice, authority.options('replica', '2'), { ca: authority.ca }]) {
       await get(connectTo(address, { secure: secureDialer(tls) }), 'k');
@@ -50,7 +50,7 @@ describe('a server with certificates', () => {
     expect(principals).toEqual([{ kind: 'user', name: 'alice' }, { kind: 'replica', id: '2' }, { kind: 'nobody' }]);
   });
 
-  test('resumes a session, and knows the caller all the same', async () => {
+  test('resumes a session, and still identifies the caller', async () => {
     const { address, principals } = await secureServer();
     const link = await slowLink(address, { bytesPerMs: 10_000 });
     const secure = secureDialer(alice);
@@ -95,7 +95,7 @@ describe('a server with certificates', () => {
     await vi.waitFor(() => expect(logged).toEqual([expect.stringContaining('does not support TLS 1.3')]));
   });
 
-  test('ends a handshake that stalls', async () => {
+  test('aborts a handshake that stalls', async () => {
     const { address } = await startServer({ tls: new CredentialFiles(server), stallMsMax: 100 });
     for (const beginning of [Buffer.alloc(0), Buffer.from([0x16, 3, 1, 2, 0, 1])]) {
       const socket = (await import('node:net')).connect(address);
@@ -131,7 +131,7 @@ describe('a server with certificates', () => {
     expect(logged).toEqual([expect.stringMatching(message)]);
   });
 
-  test('refuses a certificate whose time has not come by its clock', async () => {
+  test('refuses a certificate that is not yet valid by its clock', async () => {
     const { address } = await secureServer();
     const secure = secureDialer(alice);
     const replica = connectTo(address, { secure });
@@ -188,12 +188,12 @@ describe('a client', () => {
     expect(principals).toEqual([]);
   });
 
-  test('takes a replica that goes on under another number', async () => {
+  test('accepts a replica that continues under another number', async () => {
     const { address } = await secureServer();
     await get(connectTo(address, { secure: secureDialer(alice), expects: '1~2' }), 'k');
   });
 
-  test('hears at once that a server does not use TLS', async () => {
+  test('detects immediately that a server does not use TLS', async () => {
     const { address } = await startServer();
     expect(await readError(connectTo(address, { secure: secureDialer(alice) }))).toMatchObject({
       code: 'ERR_TLS',
@@ -210,7 +210,7 @@ describe('a client', () => {
     expect(error).toMatchObject({ code: 'ERR_TLS', message: `127.0.0.1:${port} does not support TLS 1.3` });
   });
 
-  test('gives up a server that does not go on with the handshake', async () => {
+  test('abandons a server that stalls in the handshake', async () => {
     const silent = createServer((socket) => void socket.on('error', () => undefined).resume()).listen(0, '127.0.0.1');
     await once(silent, 'listening');
     const { port } = silent.address() as AddressInfo;

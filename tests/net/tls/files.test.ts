@@ -48,7 +48,7 @@ describe('certificates are read', () => {
     expect(own && subjectOf(own)).toEqual({ cluster: 'shop', principal: { kind: 'replica', id: '1' } });
   });
 
-  test('with those between them and the authority, in any order', () => {
+  test('with their intermediate certificates, in any order', () => {
     const between = issue('shop', { kind: 'authority', name: 'ship' }, until, authority.issued);
     const own = issue('shop', { kind: 'replica', name: '1' }, until, between);
     const [first, second] = [own.certificate.toString(), between.certificate.toString()];
@@ -57,7 +57,7 @@ describe('certificates are read', () => {
     }
   });
 
-  test('from beside them where the options leave them out', () => {
+  test('from the same directory if the options omit them', () => {
     const folder = freshFolder();
     authority.write(folder, 'replica', 'till');
     expect(loadCredentials({ cert: join(folder, 'till.crt') }).own).not.toBeNull();
@@ -108,7 +108,7 @@ describe('a wrong file is named, with what it holds:', () => {
     );
   });
 
-  test('one that is not there, and options of a wrong type', () => {
+  test('a missing file, and options of a wrong type', () => {
     expect(() => loadCredentials({ ca: '/no/ca.crt' })).toThrow('cannot read /no/ca.crt: no such file or directory');
     expect(() => loadCredentials({ ca: 7 as never })).toThrow('ca must be a file path or a PEM string, not number');
     expect(() => loadCredentials({ cert, key })).toThrow('no CA certificate');
@@ -156,7 +156,7 @@ describe('a folder of certificates', () => {
     expect(content()).toEqual(before);
   });
 
-  test('goes on with an authority of RSA', ({ skip }) => {
+  test('works with an RSA CA', ({ skip }) => {
     const folder = freshFolder();
     const made = spawnSync('openssl', [
       'req',

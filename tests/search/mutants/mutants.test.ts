@@ -15,13 +15,13 @@ const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const mutants = readMutants(`${ROOT}tests/search/mutants/bugs`);
 
 describe('the planted bugs', () => {
-  test.each(mutants)('$name finds its place in the source', (mutant) => {
+  test.each(mutants)('$name applies to the source', (mutant) => {
     const sources = new Map(mutant.changes.map((file) => [file, readFileSync(join(ROOT, file), 'utf8')]));
     const planted = plantIn(sources, mutant);
     for (const [file, source] of sources) expect(planted.get(file)).not.toBe(source);
   });
 
-  test('are each to be seen by a check that exists', () => {
+  test('each name a check that exists', () => {
     const files = mutants.flatMap(({ checks }) =>
       checks.flatMap((check) => (check.kind === 'tests' ? check.file : [])),
     );
@@ -70,7 +70,7 @@ describe('an edit', () => {
   });
 });
 
-test.runIf(isLong)('bugs that are built together are judged each as if it was alone', async () => {
+test.runIf(isLong)('bugs that are built together each get the same verdict as alone', async () => {
   const tree = join(mkdtempSync(join(tmpdir(), 'barista-mutants-')), 'tree');
   copyTree(ROOT, tree);
   const adding = (name, file, line, find = 'import') => {

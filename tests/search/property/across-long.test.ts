@@ -8,6 +8,6 @@ const LIMITS = { longWritesMin: 3, markGap: 2 };
 /** More by BARISTA_ACROSS=100000. */
 const SEEDS = searchLength('BARISTA_ACROSS', 5, 600);
 
-test('operations that read other keys with long histories come to what a plain fold of all writes does', () => {
+test('cross-key operations with long histories match a plain fold of all writes', () => {
   for (let seed = 1; seed <= SEEDS; seed++) expect(runAcross(seed, LIMITS), `seed ${seed}`).toBeNull();
 });

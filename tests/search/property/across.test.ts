@@ -5,6 +5,6 @@ import { runAcross } from './across.js';
 /** More by BARISTA_ACROSS=100000. */
 const SEEDS = searchLength('BARISTA_ACROSS', 10, 600);
 
-test('operations that read other keys come to what a plain fold of all writes does', () => {
+test('cross-key operations match a plain fold of all writes', () => {
   for (let seed = 1; seed <= SEEDS; seed++) expect(runAcross(seed), `seed ${seed}`).toBeNull();
 });

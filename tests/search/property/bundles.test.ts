@@ -22,7 +22,9 @@ function search(clock: 'logical' | 'hybrid', exchange: keyof typeof SEEDS): void
 }
 
 for (const clock of ['logical', 'hybrid'] as const) {
-  test(`bundles made and taken beside pulls lose no write, with ${clock} clocks`, { timeout: 600_000 }, () => {
+  test(`bundles exported and imported alongside pulls lose no write, with ${clock} clocks`, {
+    timeout: 600_000,
+  }, () => {
     search(clock, 'both');
   });
 

@@ -112,7 +112,7 @@ class Judge {
 
 const RUNS = searchLength('BARISTA_CONFLICT_RUNS', 75, 3_000);
 
-test('each loss is told once to each who asks, none is missed, and nothing false is said of who knew what', {
+test('each conflict is reported exactly once to each reader, with correct causality', {
   timeout: 600_000,
 }, () => {
   fc.assert(

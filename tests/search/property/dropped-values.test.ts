@@ -22,7 +22,7 @@ function asName(write) {
   return write.operation.kind === 'put' ? { ...write, operation: { kind: 'delete' }, replaced: true } : write;
 }
 
-test('replicas agree on a key, whichever overwritten values each has dropped', () => {
+test('replicas converge on a key, whichever overwritten values each has dropped', () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
     const random = seededRandom(seed);
     const rules = { machine: kvMachine, order: stampOrder('higher'), retryWindow: [2, 4, 6, 100][random.below(4)] };

@@ -128,7 +128,7 @@ function checkSoon(graph: Graph): void {
   expect(fleet.calls).toBe(calls);
 }
 
-describe('how far a write has come', () => {
+describe('the replication state of a write', () => {
   test.each([
     ['a ring of 15', ring(15)],
     ['a ring of 30', ring(30)],
@@ -140,7 +140,7 @@ describe('how far a write has come', () => {
     fc.assert(fc.property(graph, checkSoon), cases(60));
   });
 
-  test('is known with one away: so many hold the write all the same', () => {
+  test('is known with one member absent, and counts the remaining holders', () => {
     const fleet = new Fleet(ring(10));
     fleet.nodes[5]?.host.end();
     const { state, delays } = fleet.wait({ holders: 9, stable: false });
@@ -148,7 +148,7 @@ describe('how far a write has come', () => {
     expect(delays).toBeLessThanOrEqual(delaysMax(5));
   });
 
-  test('is known of replicas of an earlier version too, if later: by what they show their neighbours', () => {
+  test('is known later for replicas of an earlier version, from what they show their neighbours', () => {
     const fleet = new Fleet(ring(10), { antiEntropyMs: 1_000, compactMs: 10_000 });
     forgetSurveys(fleet.nodes[4] as Node);
     expect(fleet.wait({ holders: 9, stable: false }).delays).toBeLessThanOrEqual(delaysMax(5));
@@ -158,7 +158,7 @@ describe('how far a write has come', () => {
     expect(fleet.wait({ holders: 10, stable: true })).toMatchObject({ state: { stable: true } });
   });
 
-  test('is not stable before every member holds all that stands before it, whoever writes meanwhile', () => {
+  test('is not stable until every member holds all writes that precede it, whoever writes meanwhile', () => {
     const step = fc.record({ writer: fc.nat({ max: 1_000 }), pauseMs: fc.nat({ max: 3 * DELAY_MS }) });
     const check = (graph: Graph, steps: readonly (typeof step extends fc.Arbitrary<infer T> ? T : never)[]): void => {
       const fleet = new Fleet(graph);

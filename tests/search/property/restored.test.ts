@@ -84,11 +84,11 @@ function playRestored(seed: number): string | null {
 }
 
 /** Two that were both restored refused each other, each since an earlier incarnation of the other had known it. */
-test.each([2232, 2494])('restored replicas agree in history %i', (seed) => {
+test.each([2232, 2494])('restored replicas converge in history %i', (seed) => {
   expect(playRestored(seed)).toBeNull();
 });
 
-test('replicas that are restored, and go on with earlier data, come to agree', { timeout: 3_600_000 }, () => {
+test('replicas that are restored and continue with older data converge', { timeout: 3_600_000 }, () => {
   for (let seed = FIRST; seed < FIRST + HISTORIES; seed++) {
     const wrong = playRestored(seed);
     if (wrong !== null) expect.fail(`seed ${seed}: ${wrong}`);

@@ -6,7 +6,7 @@ const HISTORIES = searchLength('BARISTA_RETURNS', 10, 1_000);
 const FIRST = Number(process.env['BARISTA_FIRST_SEED'] ?? 1);
 
 test.each(['put', 'append'])(
-  'replicas that return at once keep what sessions need, and converge, where clients %s',
+  'replicas that return together keep session dependencies, and converge, where clients %s',
   { timeout: 3_600_000 },
   (kind) => {
     for (let seed = FIRST; seed < FIRST + HISTORIES; seed++) {

@@ -12,15 +12,21 @@ function search(seeds: number, clock: 'logical' | 'hybrid', withBundles = false)
   }
 }
 
-test('no schedule of accepts, reads, pulls and cuts breaks a session or a vector', { timeout: 600_000 }, () => {
+test('no schedule of accepts, reads, pulls and interruptions breaks a session or a vector', {
+  timeout: 600_000,
+}, () => {
   search(SEEDS, 'logical');
 });
 
-test('nor does one in which bundles answer, made while things go on, and old', { timeout: 600_000 }, () => {
+test('no schedule with concurrently exported or stale bundles breaks a session or a vector', {
+  timeout: 600_000,
+}, () => {
   search(SEEDS / 40, 'logical', true);
   search(SEEDS / 40, 'hybrid', true);
 });
 
-test('nor does one with wall clocks that are wrong, and no clock drags another along', { timeout: 600_000 }, () => {
+test('no schedule with wrong wall clocks breaks a session or a vector, or lets one clock drag another', {
+  timeout: 600_000,
+}, () => {
   search(SEEDS / 2, 'hybrid');
 });

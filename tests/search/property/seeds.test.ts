@@ -29,7 +29,7 @@ test.each([1_089, 7_848, 12_965, 40_870, 40_985, 18_938, 71_601, 32_616, 82_633]
   },
 );
 
-test('a reverted replica learns that from a transfer that was cut', () => {
+test('a reverted replica detects the reversion from an interrupted transfer', () => {
   expect(runOperators(581, 'snapshots')).toBeNull();
 });
 

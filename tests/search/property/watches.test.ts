@@ -16,7 +16,7 @@ const MIXES = [
 ] as const;
 
 test.each(MIXES.filter((_, i) => isLong || i % 3 === 0))(
-  'no history of joins, folding, retirements and crashes has a watch miss a change or see it twice: %s clocks, operations %s, across keys %s',
+  'no history of joins, compaction, retirements and crashes makes a watch miss or repeat a change: %s clocks, operations %s, across keys %s',
   {
     timeout: 600_000,
   },

@@ -9,7 +9,7 @@ import { addressOf, codeOf, eventually, Shop } from './shop.js';
 
 const DENIED = 'ERR_DENIED';
 
-test('a limited replica that is not a member changes nothing in the group', async () => {
+test('a restricted replica that is not a member changes nothing in the group', async () => {
   const shop = new Shop();
   const { members, admin } = await shop.group(['hub'], { sql: true });
   await admin.group.sql('payroll').exec('create table pay(sum); insert into pay values (1)');

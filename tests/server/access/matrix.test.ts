@@ -194,7 +194,7 @@ test('each method admits the callers of its row, and denies all others', async (
   expect(found).toEqual(expected);
 });
 
-test('no caller reads, lists, writes or deletes a reserved key, but the authority and admins list permissions', async () => {
+test('no caller reads, lists, writes or deletes a reserved key, but the CA and admins list permissions', async () => {
   const { ask, recordKey } = await cluster();
   const reached = [];
   for (const [method, { keys }] of Object.entries(ROWS)) {

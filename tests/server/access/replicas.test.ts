@@ -100,7 +100,7 @@ describe('a replica', () => {
     expect(await codeOf(promised((done) => lost.status(5_000, done)))).toBe('ERR_DENIED');
   });
 
-  test('speaks for no other, and calls nothing that is for users', async () => {
+  test('cannot impersonate another, or call methods that are for users', async () => {
     const shop = new Shop();
     const hub = await shop.open('hub');
     const connection = shop.connect(hub, ['replica', 'till']);
@@ -136,7 +136,7 @@ describe('a replica', () => {
     for (const call of calls) expect(await codeOf(call)).toBe('ERR_DENIED');
   });
 
-  test('that was revoked is refused at once, also where that was heard of later', async () => {
+  test('that was revoked is refused immediately, even where the revocation arrives later', async () => {
     const shop = new Shop();
     const hub = await shop.open('hub');
     const till = await shop.open('till', [hub]);
@@ -157,7 +157,7 @@ describe('a replica', () => {
     expect(await eventually(there, (found) => found === 'ERR_DENIED')).toBe('ERR_DENIED');
   });
 
-  test('with limits accepts only what it may bring', async () => {
+  test('with limits accepts only writes that it may replicate', async () => {
     const shop = new Shop();
     const hub = await shop.open('hub');
     const till = await shop.open('till', [hub]);

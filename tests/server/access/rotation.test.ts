@@ -81,7 +81,7 @@ async function cluster() {
   };
 }
 
-test('rotating the authority keeps users, tokens and limits, and is audited', async () => {
+test('rotating the CA keeps users, tokens and limits, and is audited', async () => {
   const { path, trust, install, audits, barista, connect, reads, expectLimits } = await cluster();
   const listed = (await barista('user list --authority old')).out;
   const old = connect({ cert: path('old/replica-till.crt') });
@@ -110,24 +110,21 @@ test('rotating the authority keeps users, tokens and limits, and is audited', as
   expect(await eventually(status, (code) => code === 'ERR_TLS')).toBe('ERR_TLS');
 });
 
-test.each(['while it runs', 'while it is stopped'])(
-  'replacing the authority of a replica %s lifts no limit',
-  async (when) => {
-    const { trust, install, audits, barista, reads, restart, expectLimits } = await cluster();
-    const replace = () => [trust('new'), install('new')];
-    if (when === 'while it runs') replace();
-    else await restart(replace);
-    expect(await reads('ann')).toBe(DENIED);
-    await expectLimits();
-    expect(audits.filter(({ signer }) => signer === 'untrusted').map(({ name }) => name)).toEqual([
-      'lost',
-      'till',
-      'ann',
-    ]);
-    expect((await barista('status --tls-cert live/hub.crt')).out).toContain('barista user reissue');
-    expect(JSON.parse((await barista('user list ann --json --authority new')).out)).toMatchObject({ trusted: false });
-    expect((await barista('user reissue --authority new --tls-ca both.crt')).status).toBe(0);
-    expect([await reads('ann'), await reads('ben')]).toEqual(['done', DENIED]);
-    expect((await barista('status --tls-cert live/hub.crt')).out).not.toContain('reissue');
-  },
-);
+test.each(['while it runs', 'while it is stopped'])('replacing the CA of a replica %s lifts no limit', async (when) => {
+  const { trust, install, audits, barista, reads, restart, expectLimits } = await cluster();
+  const replace = () => [trust('new'), install('new')];
+  if (when === 'while it runs') replace();
+  else await restart(replace);
+  expect(await reads('ann')).toBe(DENIED);
+  await expectLimits();
+  expect(audits.filter(({ signer }) => signer === 'untrusted').map(({ name }) => name)).toEqual([
+    'lost',
+    'till',
+    'ann',
+  ]);
+  expect((await barista('status --tls-cert live/hub.crt')).out).toContain('barista user reissue');
+  expect(JSON.parse((await barista('user list ann --json --authority new')).out)).toMatchObject({ trusted: false });
+  expect((await barista('user reissue --authority new --tls-ca both.crt')).status).toBe(0);
+  expect([await reads('ann'), await reads('ben')]).toEqual(['done', DENIED]);
+  expect((await barista('status --tls-cert live/hub.crt')).out).not.toContain('reissue');
+});

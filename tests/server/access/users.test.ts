@@ -15,7 +15,7 @@ const scan = (connection, from, before) => {
 };
 
 describe('a user', () => {
-  test('does what the rights say, and nothing else', async () => {
+  test('can do what the permissions allow, and nothing else', async () => {
     const shop = new Shop();
     const hub = await shop.open('hub');
     const ann = shop.connect(hub, ['user', 'ann']);
@@ -57,7 +57,7 @@ describe('a user', () => {
     expect(await codeOf(promised((done) => ann.status(5_000, done)))).toBe('done');
   });
 
-  test('is known by a token, until that is changed, ends or is taken away', async () => {
+  test('is identified by a token until it is changed, expires or is revoked', async () => {
     const shop = new Shop();
     const hub = await shop.open('hub');
     await shop.grant(hub, 'user', 'ann', { grants: { read: [''] }, token: 'ann:one' });
@@ -95,8 +95,8 @@ describe('a user', () => {
   });
 });
 
-describe('records of rights', () => {
-  test('are taken only as the authority signed them', async () => {
+describe('permission records', () => {
+  test('are accepted only as the CA signed them', async () => {
     const shop = new Shop();
     const hub = await shop.open('hub');
     const known = shop.connect(hub, ['user', 'mallory']);
@@ -126,7 +126,7 @@ describe('records of rights', () => {
     expect(await codeOf(promised((done) => known.unlink({ peer: 'x' }, 5_000, done)))).toBe('done');
   });
 
-  test('change nothing when an old one is brought again', async () => {
+  test('change nothing when an old one is replayed', async () => {
     const shop = new Shop();
     const hub = await shop.open('hub');
     const old = await shop.grant(hub, 'user', 'ann', { grants: { read: [''] } });
@@ -135,7 +135,7 @@ describe('records of rights', () => {
     expect(await codeOf(read(shop.connect(hub, ['user', 'ann']), 'k'))).toBe('ERR_DENIED');
   });
 
-  test('reach replicas that were away, and stay over a restart', async () => {
+  test('reach replicas that were offline, and survive a restart', async () => {
     const shop = new Shop();
     const hub = await shop.open('hub');
     await shop.grant(hub, 'user', 'ann', { grants: { read: [''] }, token: 'ann:one' });
@@ -159,7 +159,7 @@ describe('records of rights', () => {
     expect(await readAt(back)).toBe('ERR_DENIED');
   });
 
-  test('are not among what users and programs see', async () => {
+  test('are hidden from users and programs', async () => {
     const shop = new Shop();
     const hub = await shop.open('hub');
     await shop.grant(hub, 'user', 'ann', { grants: { read: [''], write: [''] } });

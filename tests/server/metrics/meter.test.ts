@@ -27,7 +27,7 @@ function classesOf(method: string): readonly (number | undefined)[] {
   return counts.flatMap((count, at) => Array.from({ length: count }, () => BOUNDS_SECONDS[at]));
 }
 
-test('calls count by method and ending, from their arrival to the end of the turn in which they were answered', () => {
+test('calls are counted by method and outcome, and timed from arrival to the end of the turn that answers them', () => {
   const since = meter.now();
   meter.completed('get', succeed({ kind: 'found' }), since);
   meter.completed('get', succeed({ kind: 'missing' }), since);

@@ -50,7 +50,7 @@ async function isLoaded({ server }) {
   return (await answer)[0];
 }
 
-test('a server tells what it does, and never of whom or of what', async () => {
+test('a server exports metrics of its activity, but no identities or data', async () => {
   const watched = await start('--metrics-port', '0', '--data-dir', folder());
   const { port, metricsPort } = watched.said;
   const connection = new ReplicaConnection({ address: { host: '127.0.0.1', port } });
@@ -88,7 +88,7 @@ test('a server tells what it does, and never of whom or of what', async () => {
   expect(await isLoaded(watched)).toBe(true);
 });
 
-test('a server that nobody watches does not load what that takes', async () => {
+test('a server without monitoring does not load the metrics code', async () => {
   expect(await isLoaded(await start())).toBe(false);
 });
 
@@ -105,7 +105,7 @@ test('a port for metrics that is taken is named', async () => {
   expect((await server).exitCode).toBe(1);
 });
 
-test('a member tells how its group is, and the leader how the others are', async () => {
+test('a member reports the state of its group, and the leader that of the other members', async () => {
   const options = ['--metrics-port', '0', '--group', 'shop'];
   const { said } = await start(...options);
   const silent = { number: 2, part: 'learner', replica: 'attic', address: { host: '127.0.0.1', port: 1 } };

@@ -25,7 +25,7 @@ test('docs/reference/metrics.md has every metric, and no other', () => {
   expect(new Set(documented)).toEqual(new Set(exported));
 });
 
-test.each(alerts)('the alert $alert asks for metrics that there are, and says what to do', (rule) => {
+test.each(alerts)('the alert $alert uses existing metrics, and says what to do', (rule) => {
   expect(namesIn(rule.expr).filter((name) => !queried.has(name))).toEqual([]);
   expect(rule.expr).toMatch(/barista/);
   expect(rule.annotations).toEqual({ summary: expect.any(String), action: expect.stringMatching(/^\w.{20,}\.$/) });
@@ -33,7 +33,7 @@ test.each(alerts)('the alert $alert asks for metrics that there are, and says wh
   expect(named.filter((name) => !exported.includes(name))).toEqual([]);
 });
 
-test.each(panels)('the panel "$title" asks for metrics that there are', ({ targets, description }) => {
+test.each(panels)('the panel "$title" uses existing metrics', ({ targets, description }) => {
   expect(targets.length).toBeGreaterThan(0);
   for (const { expr } of targets) {
     expect(namesIn(expr).length).toBeGreaterThan(0);

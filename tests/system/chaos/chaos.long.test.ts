@@ -16,7 +16,7 @@ const KEEP = process.env['BARISTA_CHAOS_KEEP'] !== undefined;
 /** Whatever else happens, a run that does not end is a failure. */
 const LIMIT_MS = SECONDS * 2_000 + 1_800_000;
 
-test(`replicas and clients keep every promise through ${SECONDS} s of chaos, seed ${SEED}`, {
+test(`replicas and clients keep every guarantee through ${SECONDS} s of chaos, seed ${SEED}`, {
   timeout: LIMIT_MS,
 }, async () => {
   const print = (line: string): void => {

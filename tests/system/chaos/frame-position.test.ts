@@ -8,7 +8,7 @@ function frame(bodyBytes: number): Buffer {
   return bytes;
 }
 
-test('however a stream of frames is cut into chunks, it is known where one ends', () => {
+test('frame boundaries are tracked however the stream is chunked', () => {
   const random = seededRandom(1);
   for (let round = 0; round < 200; round++) {
     const frames = Array.from({ length: 5 }, () => frame(random.below(300)));

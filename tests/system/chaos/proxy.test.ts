@@ -132,7 +132,7 @@ test('a cut in the middle of a frame delivers a beginning of it, once', async ()
   expect((await other.has(sent.length)).equals(sent)).toBe(true);
 });
 
-test('a half-open link swallows one direction, and is of no use when that is over', async () => {
+test('a half-open link drops one direction, and is unusable afterwards', async () => {
   proxy.set('to', { swallows: true });
   const [near, far] = await linked();
   near.socket.write('lost');

@@ -17,7 +17,7 @@ function kindsOf(faults: readonly Fault[]): ReadonlySet<FaultKind> {
   return new Set(faults.map(({ kind }) => kind));
 }
 
-test('a seed draws the same faults each time, and another one others', () => {
+test('a seed always draws the same faults, and another seed draws different ones', () => {
   expect(drawSchedule(3, HOUR_MS, WORLD)).toEqual(drawSchedule(3, HOUR_MS, WORLD));
   expect(drawSchedule(3, HOUR_MS, WORLD)).not.toEqual(drawSchedule(4, HOUR_MS, WORLD));
 });
@@ -30,7 +30,7 @@ test('every kind of fault is drawn, but for those that the system does not offer
   expect([...all].filter((kind) => !rest.has(kind)).sort()).toEqual(['file-limit', 'full-disk', 'read-only']);
 });
 
-test('a process, and a link, has one fault of its own at a time, and who has not joined yet none', () => {
+test('a process or link has one fault at a time, and none before it has joined', () => {
   const faults = drawSchedule(2, HOUR_MS, WORLD);
   const busyUntil = new Map<string, number>();
   const joinAt = faults.find(({ kind }) => kind === 'join')?.at ?? 0;

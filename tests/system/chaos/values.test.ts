@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { makeValue, nameOf, withNames } from './values.js';
 
-test('a value goes into a history by its name, and one that came back damaged as it is', () => {
+test('a value is recorded in a history by its name, and a corrupted one verbatim', () => {
   for (const bytes of [0, 1, 25, 26, 27, 20_000]) {
     const value = makeValue('c1.7', bytes);
     expect(nameOf(value)).toBe('c1.7');

@@ -66,7 +66,7 @@ const whole = (peer: string): ReturnType<typeof batch> => {
   return batch(peer, { 3: writes, 4: vector(entry(peer, time)) });
 };
 
-test('a batch cut at every byte is refused', { timeout: 600_000 }, async () => {
+test('a batch truncated at any byte is refused', { timeout: 600_000 }, async () => {
   const length = replyFrame(whole('peer 000'), 1).length - 4;
   for (let end = 0; end < length; end++) {
     const code = await pullFrom((peer, { socket, sequenceId }) => {
@@ -80,11 +80,11 @@ test('a batch cut at every byte is refused', { timeout: 600_000 }, async () => {
   expect(await target.dump()).toEqual(before);
 });
 
-test('what the bad writes are made of is nothing bad', () => {
+test('the write that the invalid ones are derived from is valid', () => {
   expect(readPackedWrites(GOOD_WRITE)).toMatchObject([{ origin: 'o#1', client: 'c', key: 'k' }]);
 });
 
-test('a batch as it should be is taken', async () => {
+test('a valid batch is accepted', async () => {
   expect(await pullFrom((peer, asked) => asked.batch(whole(peer)))).toBeNull();
   expect(await target.read('from a peer')).toMatchObject({ kind: 'found' });
   onTestFinished(async () => {

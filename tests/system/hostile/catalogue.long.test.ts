@@ -91,7 +91,7 @@ describe.each(CATALOGUE)('%s', (_, inputs) => {
 describe.each(WHOLE_CALLS)('a call of $method', ({ method, frame: whole, body }) => {
   beforeAll(() => target.rest());
 
-  test('cut at every byte of its header ends the connection', async () => {
+  test('truncated at any byte of its header closes the connection', async () => {
     for (let end = 4; end < body; end++) {
       await withClient(async (client) => {
         client.send(frame(whole.subarray(4, end)));
@@ -101,7 +101,7 @@ describe.each(WHOLE_CALLS)('a call of $method', ({ method, frame: whole, body })
     }
   });
 
-  test('cut at every byte of its body is refused', async () => {
+  test('truncated at any byte of its body is refused', async () => {
     await withClient(async (client) => {
       for (let end = body; end < whole.length; end++) {
         client.send(frame(whole.subarray(4, end)));
@@ -142,7 +142,7 @@ test('the catalogue names at least 300 inputs, each once, of clients, peers and 
   }
 });
 
-test('after all of it a restart finds the same', async () => {
+test('a restart after all hostile inputs finds the same data', async () => {
   await target.kill();
   await target.open();
   expect(await target.dump()).toEqual(before);
@@ -151,7 +151,7 @@ test('after all of it a restart finds the same', async () => {
   }
 });
 
-test('a frame of ones that arrives slowly is told of, and then refused', async () => {
+test('a frame of ones that arrives slowly gets progress reports, and is then refused', async () => {
   await withClient(async (client) => {
     const ones = frame(Buffer.alloc(100_000, 0xff));
     client.send(ones.subarray(0, 50_000));

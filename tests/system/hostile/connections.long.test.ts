@@ -67,7 +67,7 @@ async function expectAtRestWithout(target: Target, sockets: readonly Socket[], g
 }
 
 describe('connections', () => {
-  test('by the thousands, that say nothing, make room for who comes', async () => {
+  test('that are idle by the thousands are evicted for new clients', async () => {
     const target = await startTarget();
     const sockets: Socket[] = [];
     while (sockets.length < CONNECTIONS_MAX + 500) sockets.push(...(await open(target, 250)));
@@ -76,7 +76,7 @@ describe('connections', () => {
     await expectAtRestWithout(target, sockets);
   });
 
-  test('that send a byte at a time are let go, and others are served meanwhile', async () => {
+  test('that send a byte at a time are closed, and others are served meanwhile', async () => {
     const target = await startTarget();
     const sockets = await open(target, 300);
     const bytes = frame(Buffer.alloc(1_000), 1_000);
@@ -101,7 +101,7 @@ describe('connections', () => {
     await expectAtRestWithout(target, sockets, 96);
   });
 
-  test('that send most of the largest frame, and wait, take no more together than may be', async () => {
+  test('that send most of the largest frame and wait stay within the shared memory limit', async () => {
     const target = await startTarget();
     const sockets = await open(target, 100);
     // Together 1.5 GB.
@@ -118,7 +118,7 @@ describe('connections', () => {
     await expectAtRestWithout(target, sockets, HELD_MB_MAX + GROWTH_MB_MAX);
   });
 
-  test('that are closed on their side only are answered, and forgotten', async () => {
+  test('that are half-closed are answered, and released', async () => {
     const target = await startTarget();
     const sockets = await open(target, 300, true);
     for (const [i, socket] of sockets.entries()) {
@@ -143,7 +143,7 @@ describe('connections', () => {
     await target.expectAtRest();
   });
 
-  test('by the thousands, one after the other, that are reset at once leave nothing', async () => {
+  test('that are reset immediately, thousands in a row, leak nothing', async () => {
     const target = await startTarget();
     for (let i = 0; i < 20; i++) {
       const sockets = await open(target, 100);

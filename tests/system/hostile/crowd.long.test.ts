@@ -23,7 +23,7 @@ test('for a minute, fast clients are served beside 2,000 that are slow or silent
   await target.expectAtRest(GROWTH_MB_MAX + HELD_MB_MAX);
 });
 
-test('a server that is asked for far more than it can do refuses the rest, and then serves as before', async () => {
+test('an overloaded server refuses the excess, and then serves as before', async () => {
   const target = await startTarget();
   const { answered, refused } = await flood(target.address, 30_000, 10_000);
   expect(answered).toBeGreaterThan(100);

@@ -350,7 +350,7 @@ describe.skipIf(GIVEN !== undefined)(`${FRAMES} frames of seed ${SEED}`, () => {
     expect(batches).toBeGreaterThan(READ_REPLIES / 1_000);
   });
 
-  test(`${INTEGRATED} batches are taken or refused by the core`, { timeout: TIMEOUT_MS }, () => {
+  test(`${INTEGRATED} batches are accepted or refused by the core`, { timeout: TIMEOUT_MS }, () => {
     const outcomes: Record<string, number> = {};
     let replica = newReplica();
     const from = batchFrames(NOW * 2048);
@@ -392,7 +392,7 @@ describe.skipIf(GIVEN !== undefined)(`a real replica and frames of seed ${SEED}`
     await target.expectAtRest();
   });
 
-  test(`takes or refuses ${ANSWERED} batches that answer its pulls`, { timeout: TIMEOUT_MS }, async () => {
+  test(`accepts or refuses ${ANSWERED} batches that answer its pulls`, { timeout: TIMEOUT_MS }, async () => {
     await target.rest();
     const from = batchFrames(timeIn(-60_000));
     let last: Buffer = Buffer.alloc(0);

@@ -32,7 +32,7 @@ function oneWrite(time: number, key: string, more: boolean, seen = time, client 
   return batch(PEER, { 3: writes, 4: vector(entry(PEER, seen)), 5: bool(more) });
 }
 
-describe('stamps that the replica never gave', () => {
+describe('stamps that the replica never issued', () => {
   // Beyond the last that was given, which is what a copy of its data would bring.
   test.each<[string, () => Value]>([
     ['in a vector', () => batch(PEER, { 4: vector(entry(TARGET_ID, timeIn(0))) })],
@@ -44,7 +44,7 @@ describe('stamps that the replica never gave', () => {
         return batch(PEER, { 3: writes, 4: vector(entry(TARGET_ID, time)) });
       },
     ],
-  ])('%s: it takes none of it, and goes on under another incarnation with all its data', async (_, lie) => {
+  ])('%s: it accepts none of them, and continues under a new incarnation with all its data', async (_, lie) => {
     const target = await startTarget();
     const before = await target.dump();
     await linkPeer(target, (asked) => asked.batch(lie()));
@@ -100,7 +100,7 @@ describe('a transfer that never ends', () => {
     ['since the same batch comes again', (asked) => asked.batch(oneWrite(1, 'replayed', true))],
   ];
 
-  test.each(endless)('%s: the replica serves on, and the link can be cut', async (_, answer) => {
+  test.each(endless)('%s: the replica keeps serving, and the link can be removed', async (_, answer) => {
     const target = await startTarget();
     const peer = await linkPeer(target, answer);
     target.watchPeak();
@@ -115,7 +115,7 @@ describe('a transfer that never ends', () => {
   });
 });
 
-describe('batches that were given before', () => {
+describe('replayed batches', () => {
   test('in the wrong order are refused', async () => {
     const target = await startTarget();
     const time = timeIn(-60_000);
@@ -136,7 +136,7 @@ describe('batches that were given before', () => {
     expect(await target.dump()).toEqual(before);
   });
 
-  test('under a transfer that has gone on from there are refused', async () => {
+  test('in a transfer that has moved past them are refused', async () => {
     const target = await startTarget();
     const time = timeIn(-60_000);
     await linkPeer(target, (asked) => {
@@ -157,7 +157,7 @@ function batchResumed({ type, bytes }: Value): Value {
 }
 
 describe('one stamp given to two writes', () => {
-  test('the replica folds past it, and lives', async () => {
+  test('does not keep the replica from compacting past it and running', async () => {
     const target = await startTarget();
     const time = timeIn(-60_000);
     let clock = 0;
@@ -198,7 +198,7 @@ describe('a peer that says the replica', () => {
     asked.socket.write(frame(message('pull', failure, asked.sequenceId, MessageType.reply)));
   };
 
-  test('was retired has it take another incarnation, with all its data', async () => {
+  test('was retired makes it take a new incarnation, with all its data', async () => {
     const target = await startTarget();
     const before = await target.dump();
     await linkPeer(target, saying('ERR_RETIRED'));
@@ -207,7 +207,7 @@ describe('a peer that says the replica', () => {
     expect((await target.dump()).store).toEqual(before.store);
   });
 
-  test('is a copy has it take another incarnation, with all its data', async () => {
+  test('is a copy makes it take a new incarnation, with all its data', async () => {
     const target = await startTarget();
     const before = await target.dump();
     await linkPeer(target, saying('ERR_COPIED'));
@@ -226,7 +226,7 @@ describe('a peer that says the replica', () => {
     ['is a copy', saying('ERR_COPIED')],
     ['gave stamps that it never gave', (asked) => asked.batch(own(asked, 0))],
     ['has a later incarnation', (asked) => asked.batch(own(asked, 1))],
-  ])('%s, and again of each incarnation, has it take no more than a few', async (_, answer) => {
+  ])('%s, and repeats that for each incarnation, makes it take only a few', async (_, answer) => {
     const target = await startTarget();
     const before = await target.dump();
     const askers = new Set<string>();

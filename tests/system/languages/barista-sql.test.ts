@@ -78,7 +78,7 @@ const LANGUAGES = isLong ? Object.keys(NEEDS) : ['Python', 'JavaScript'];
 
 describe.each(LANGUAGES)('the program in %s', (language) => {
   test(
-    'prints the rows, passes a server that is gone, and says why a statement failed',
+    'prints the rows, skips a server that is down, and says why a statement failed',
     async ({ skip }) => {
       if (MISSING !== null) skip(MISSING);
       const tool = `${language} and its Thrift library: see clients/barista-sql`;

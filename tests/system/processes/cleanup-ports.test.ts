@@ -85,11 +85,11 @@ async function holdPort(): Promise<number> {
   throw new Error('every port from 6262 to 6280 is in use');
 }
 
-test('with nothing left behind there is nothing to end', async () => {
+test('with nothing left behind there is nothing to kill', async () => {
   expect(await cleanup()).toMatchObject({ status: 0, said: expect.stringContaining('nothing to end\n') });
 });
 
-test('a recorded replica whose master is gone is ended, and the record removed', async () => {
+test('a recorded replica whose master is gone is killed, and the record removed', async () => {
   const replica = await startLingering('the 3rd');
   writeRecord(DEAD_RUN, `replica ${replica.pid} 0 the 3rd`, `replica ${replica.pid} ${replica.port} the 3rd`);
 
@@ -108,7 +108,7 @@ test('a recorded replica whose master is gone is ended, and the record removed',
   expect(existsSync(record(DEAD_RUN))).toBe(false);
 });
 
-test('a paused replica is ended too', async () => {
+test('a paused replica is killed', async () => {
   const replica = await startLingering('1');
   process.kill(replica.pid, 'SIGSTOP');
   writeRecord(DEAD_RUN, `replica ${replica.pid} ${replica.port} 1`);
@@ -157,7 +157,7 @@ test('a damaged record harms nobody', async () => {
   });
 });
 
-test('a planted directory of records is not believed', async () => {
+test('a planted directory of records is not trusted', async () => {
   const replica = await startLingering('1');
   const elsewhere = join(current.directory, 'elsewhere');
   mkdirSync(elsewhere);
@@ -178,7 +178,7 @@ test('replicas of a master that is alive are left alone', async () => {
   expect(existsSync(record(master.runId))).toBe(true);
 });
 
-test('replicas of a master that died with its watchdog are ended', async () => {
+test('replicas of a master that died with its watchdog are killed', async () => {
   const master = await startMaster(current, { replicas: 2, paused: 2 });
   const [watchdog] = master.watchdogs();
   // Stopped, it neither acts on the master's end nor is replaced before that.
@@ -193,7 +193,7 @@ test('replicas of a master that died with its watchdog are ended', async () => {
   await eventually('they are gone', () => !master.replicas.some(isRunning));
 });
 
-test('an unrecorded replica on a port of the range is ended if its master is gone', async () => {
+test('an unrecorded replica on a port of the range is killed if its master is gone', async () => {
   const { pid, port } = await startLingeringInRange('4');
   expect((await cleanup()).said).toContain(`ended replica 4 (pid ${pid}, port ${port}) of run ${DEAD_RUN}\n`);
   await eventually('the replica is gone', () => !isRunning(pid));

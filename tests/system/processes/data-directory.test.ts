@@ -71,7 +71,7 @@ async function link(a: { readonly at: string }, b: { readonly at: string }): Pro
 }
 
 describe('a damaged data directory', () => {
-  test('is refused with the place, is repaired, and gets the rest from a peer', async () => {
+  test('is refused with the location of the damage, is repaired, and gets the rest from a peer', async () => {
     const [a, b] = await Promise.all([start('a', 'data'), start('b', null)]);
     await link(a, b);
     for (const key of ['j', 'k', 'l']) await barista('put', key, `value of ${key}`, '--at', a.at);
@@ -117,7 +117,7 @@ describe('a damaged data directory', () => {
     await expect.poll(() => value('m', b.at), { timeout: PATIENCE_MS }).toBe('written since');
   });
 
-  test('whose table is none is refused by name, and starts empty once it is repaired', async () => {
+  test('whose table is invalid is refused by name, and starts empty once it is repaired', async () => {
     const a = await start('a', 'data');
     await barista('put', 'k', 'v', '--at', a.at);
     await a.kill();
@@ -134,14 +134,14 @@ describe('a damaged data directory', () => {
     expect((await barista('get', 'k', '--at', again.at)).error).toContain('ERR_KEY');
   });
 
-  test('is told from what is none', async () => {
+  test('is distinguished from a directory that is not a data directory', async () => {
     expect(await barista('repair', folder)).toMatchObject({ status: 2, error: expect.stringContaining('ERR_STORAGE') });
     expect(readdirSync(folder)).toEqual([]);
   });
 });
 
 describe('a copied data directory', () => {
-  test('is refused with both ways out, and goes on under a new incarnation', async () => {
+  test('is refused with both remedies, and continues under a new incarnation', async () => {
     const a = await start('a', 'data');
     await barista('put', 'k', 'v', '--at', a.at);
     const before = await originAt(a.at);

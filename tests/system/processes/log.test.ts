@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { CLI } from '../../support/barista.js';
 
-test('a replica goes on when nobody reads its log any more', async ({ onTestFinished }) => {
+test('a replica keeps running when the reader of its log is gone', async ({ onTestFinished }) => {
   const server = spawn(process.execPath, [CLI, 'server', '--id', 'a', '--port', '0', '--json'], {
     stdio: ['ignore', 'pipe', 'pipe'],
   });

@@ -107,7 +107,7 @@ describe('a server keeps serving', () => {
     expect(await statusOfPut(at)).toBe(0);
   });
 
-  test('and writing its files when idle connections exceed its descriptors', async () => {
+  test('and keeps writing its files when idle connections exceed its descriptors', async () => {
     const { port, at, log } = await serve(['--data-dir', join(folder, 'few')], 'pipe', 'ulimit -n 128');
     const client = await connect({ endpoints: [at], attemptMs: 30_000 });
     onTestFinished(() => client.close());

@@ -75,26 +75,29 @@ describe('a watchdog that is killed is replaced', () => {
   });
 
   // A process that is ending takes what is written to it for a moment longer.
-  test.each(['is ending', 'has ended unnoticed'])('and learns of a replica that is paused when it %s', async (when) => {
-    const run = current.open();
-    const replica = current.start(run);
-    await replica.ready;
-    const watchdogs = () => processesWith(run.id).filter((pid) => pid !== replica.pid);
-    const [first] = watchdogs();
-    process.kill(first, when === 'is ending' ? 'SIGSTOP' : 'SIGKILL');
-    if (when !== 'is ending') Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100);
-    await replica.pause();
-    if (when === 'is ending') process.kill(first, 'SIGKILL');
-    await eventually('another watchdog runs', () => watchdogs().some((pid) => pid !== first));
-    expect(watchdogs()).toHaveLength(1);
-    // Only a watchdog that knows of the paused replica ends it.
-    await run.close();
-    await replica.exited;
-    await expectNothingLeftOf(run.id);
-  });
+  test.each(['is ending', 'has ended unnoticed'])(
+    'and the new one learns of a replica that is paused when it %s',
+    async (when) => {
+      const run = current.open();
+      const replica = current.start(run);
+      await replica.ready;
+      const watchdogs = () => processesWith(run.id).filter((pid) => pid !== replica.pid);
+      const [first] = watchdogs();
+      process.kill(first, when === 'is ending' ? 'SIGSTOP' : 'SIGKILL');
+      if (when !== 'is ending') Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100);
+      await replica.pause();
+      if (when === 'is ending') process.kill(first, 'SIGKILL');
+      await eventually('another watchdog runs', () => watchdogs().some((pid) => pid !== first));
+      expect(watchdogs()).toHaveLength(1);
+      // Only a watchdog that knows of the paused replica ends it.
+      await run.close();
+      await replica.exited;
+      await expectNothingLeftOf(run.id);
+    },
+  );
 });
 
-test('a run that ends in order leaves nothing', async () => {
+test('a run that exits cleanly leaves nothing behind', async () => {
   const run = current.open();
   const replicas = ['a', 'b'].map((id) => current.start(run, { id }));
   await Promise.all(replicas.map((replica) => replica.ready));
@@ -105,7 +108,7 @@ test('a run that ends in order leaves nothing', async () => {
   expect(records()).toEqual([]);
 });
 
-test('a replica under a lifeline ends when it is started with standard input closed', async () => {
+test('a replica with a lifeline exits when it starts with standard input closed', async () => {
   const args = ['server', '--id', '1', '--port', '0', '--lifeline', '--run-id', '1-0'];
   const command = [...BARISTA, ...args];
   const replica = spawn('/bin/sh', ['-c', 'exec "$@" <&-', 'sh', ...command], {

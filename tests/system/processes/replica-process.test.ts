@@ -45,7 +45,7 @@ test('killing twice, or before it is ready, is fine', async () => {
   await expect(replica.ready).rejects.toMatchObject({ code: 'ERR_START' });
 });
 
-test('a paused replica is stopped, goes on when resumed, and is killed all the same', async () => {
+test('a paused replica stops, continues when resumed, and can be killed while paused', async () => {
   const replica = current.start(current.open());
   await replica.ready;
   await replica.pause();
@@ -93,7 +93,7 @@ test('a run has no more ports than its range', async () => {
   expect(() => current.start(run)).toThrow(/6262 to 6280/);
 });
 
-test('a replica that dies at its start is reported with its last words', async () => {
+test('a replica that dies at startup is reported with its final output', async () => {
   const log = new Lines();
   const replica = current.start(current.open(), { command: misbehaving('dies-at-start'), log });
   const error = await failureOf(replica.ready);
@@ -120,7 +120,7 @@ test.each([
   ['says-nothing', 'within 300 ms'],
   ['says-nonsense', '"hello"'],
   ['endless-line', '"xxx'],
-] as const)('a replica that %s is ended', async (how, words) => {
+] as const)('a replica that %s is killed', async (how, words) => {
   const spec = { command: misbehaving(how), ...(how === 'says-nothing' ? { startLimitMs: 300 } : {}) };
   const replica = current.start(current.open(), spec);
   const error = await failureOf(replica.ready);
@@ -129,7 +129,7 @@ test.each([
   expect(isRunning(replica.pid ?? 0)).toBe(false);
 });
 
-test('a replica that dies by itself is reported with its last words', async () => {
+test('a replica that dies unexpectedly is reported with its final output', async () => {
   const deaths: BaristaError[] = [];
   const replica = current.start(current.open(), {
     command: misbehaving('dies-later'),

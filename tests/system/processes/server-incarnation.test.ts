@@ -22,7 +22,7 @@ async function incarnationOfServer(): Promise<number> {
   return incarnationOf(origin);
 }
 
-test('a server that lost what it had in memory is another incarnation, and gives no stamp again', async () => {
+test('a server that lost its in-memory data is a new incarnation, and reuses no stamp', async () => {
   const first = await incarnationOfServer();
   expect(await incarnationOfServer()).toBeGreaterThan(first);
 });

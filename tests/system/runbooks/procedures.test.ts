@@ -40,7 +40,7 @@ test('one backup restores everything on empty machines', async () => backUpAndRe
 onlyLong('all members move to other machines', async () => moveAll(await filledSite()));
 
 describe.runIf(isLong)('in the long run', () => {
-  test.each(['vr', 'paxos'])('a group with the order %s is restored and moved', async (order) => {
+  test.each(['vr', 'paxos'])('a group with the election policy %s is restored and moved', async (order) => {
     for (const procedure of [backUpAndRestore, moveAll]) {
       const site = await filledSite(['--order', order]);
       site.words = [];
